@@ -54,6 +54,7 @@ export type Priority = "high" | "normal" | "low";
  * - `sizes`: {@linkcode BrokerQueue.sizes} counts the jobs.
  * - `memo`: the queue stores a short text for its workers, and reads it when it is opened.
  * - `save`: a job keeps a text that its handler saved, until it has ended.
+ * - `append`: a save can add to that text. See {@linkcode Save.isAppended}.
  * - `keepDone`: an ack can keep the finished job for a while.
  * - `followUps`: an ack can add jobs to its queue, in the same step.
  * - `otherQueues`: and to other queues of the broker.
@@ -76,6 +77,7 @@ export type Capability =
   | "sizes"
   | "memo"
   | "save"
+  | "append"
   | "keepDone"
   | "followUps"
   | "otherQueues"
@@ -360,6 +362,11 @@ export type Verdict =
 export interface Save {
   readonly kind: "save";
   readonly saved: string;
+  /**
+   * True to add `saved` to the end of the job's text, at a cost that does not depend on that text's length.
+   * A repeated call may add it again, because the reader skips repeats. Needs `append`.
+   */
+  readonly isAppended?: boolean | undefined;
 }
 
 /** How to keep a finished job. */
