@@ -8,7 +8,7 @@ import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import type { Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
-const SCHEMA_VERSION = 4;
+const SCHEMA_VERSION = 5;
 
 const NOW_MS = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)";
 
@@ -150,7 +150,7 @@ export function prepareSchema(driver: SqlDriver): void {
     driver.exec(META);
     const stored = driver.prepare("SELECT value FROM eddy_meta WHERE key = 'schema'").get();
     const version = Number(stored?.value ?? SCHEMA_VERSION);
-    if (![1, 2, 3, SCHEMA_VERSION].includes(version)) {
+    if (![1, 2, 3, 4, SCHEMA_VERSION].includes(version)) {
       throw new SqlRefusal(
         `its tables have version ${stored?.value}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,
       );
