@@ -7,6 +7,13 @@ import { SETTLE } from "./settle.ts";
 import { TABLES } from "./tables.ts";
 import { TURNS } from "./turns.ts";
 
+/** The tables that version 4 adds or changes. Each needs a primary key, for logical replication. */
+const TABLES_4 = `
+alter table eddy.version replica identity full;
+alter table eddy.new_in_line replica identity full;
+alter table eddy.recent replica identity full;
+`;
+
 /** Supabase grants everything in `public` to the two roles of its web API. This takes Eddy's part back. */
 const HIDE_FROM_SUPABASE_API = `
 for _role in select rolname from pg_roles where rolname in ('anon', 'authenticated') and 'eddy' = 'public'
@@ -37,6 +44,9 @@ begin
   end if;
   if _version < 2 then
     ${HIDE_FROM_SUPABASE_API}
+  end if;
+  if _version < 4 then
+    ${TABLES_4}
   end if;
   if _version < ${VERSION} then
     ${ENQUEUE}
