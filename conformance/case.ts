@@ -18,6 +18,12 @@ const METHODS = ["peek", "clear", "redrive", "pause", "find", "cancel", "runNow"
  */
 export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simulatedTime" | "maxBytes";
 
+/**
+ * Abilities that a harness need not list in `lacks`, so that one for an earlier release still passes. Their
+ * cases check nothing on an adapter without them.
+ */
+const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append"]);
+
 /** One promise of the contract, as a test. */
 export interface ConformanceCase {
   readonly name: string;
@@ -101,6 +107,16 @@ const METHOD_OF = [
   ["wake", "watch"],
 ] as const;
 
+function abilitiesOf(broker: Broker, queue: BrokerQueue): ReadonlySet<CaseNeed> {
+  const declares = new Set<CaseNeed>(broker.capabilities);
+  for (const method of METHODS) {
+    if (queue[method] === undefined) declares.delete(method);
+    else declares.add(method);
+  }
+  if (broker.queues !== undefined) declares.add("queues");
+  return declares;
+}
+
 /** Fails unless the broker has exactly the abilities that its harness does not list as lacking. */
 export function checkDeclared(cases: readonly ConformanceCase[], harness: Harness, broker: Broker): void {
   const queue = broker.queue("declared", {
@@ -108,18 +124,13 @@ export function checkDeclared(cases: readonly ConformanceCase[], harness: Harnes
     requestTimeoutMs: 1_000,
     dedupeWindowMs: LONG_MS,
   });
-  const declares = new Set<CaseNeed>(broker.capabilities);
-  for (const method of METHODS) {
-    if (queue[method] === undefined) declares.delete(method);
-    else declares.add(method);
-  }
-  if (broker.queues !== undefined) declares.add("queues");
+  const declares = abilitiesOf(broker, queue);
   const wrong: string[] = [];
   for (const need of new Set(cases.flatMap((one) => one.needs))) {
     if (need === "simulatedTime" || need === "maxBytes") continue;
     const isLacking = harness.lacks[need] !== undefined;
     if (declares.has(need) && isLacking) wrong.push(`the adapter has ${need}, but lacks lists it`);
-    if (!declares.has(need) && !isLacking)
+    if (!declares.has(need) && !isLacking && !NEWER_NEEDS.has(need))
       wrong.push(`the adapter has no ${need}; add it to lacks, with a reason`);
   }
   for (const [capability, method] of METHOD_OF) {
@@ -179,7 +190,8 @@ export async function runCase(
       passShort: () => engine.passMs(Math.ceil(harness.shortMs * 1.1)),
       until,
     };
-    await one.run(context);
+    const declares = abilitiesOf(broker, context.queue);
+    if (one.needs.every((need) => declares.has(need) || !NEWER_NEEDS.has(need))) await one.run(context);
   } finally {
     for (const each of opened) await each.close();
   }

@@ -6,6 +6,7 @@
 
 import type { ConformanceCase } from "./case.ts";
 import { adminCases } from "./cases/admin.ts";
+import { appendCases } from "./cases/append.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { claimCases } from "./cases/claim.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
@@ -34,6 +35,7 @@ export const cases: readonly ConformanceCase[] = [
   ...adminCases,
   ...exchangeCases,
   ...jobCases,
+  ...appendCases,
   ...lifeCases,
   ...movingCases,
 ];

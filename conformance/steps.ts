@@ -63,6 +63,11 @@ export async function take(queue: BrokerQueue, max = 100, id?: string): Promise<
   }
 }
 
+/** Claims one job, which has to be ready. */
+export async function takeOne(queue: BrokerQueue): Promise<Delivery> {
+  return (await take(queue, 1))[0] as Delivery;
+}
+
 /** Claims and acks jobs until none is left. Returns the deliveries. */
 export async function drain(queue: BrokerQueue): Promise<Delivery[]> {
   const all: Delivery[] = [];

@@ -365,6 +365,9 @@ export interface Save {
   /**
    * True to add `saved` to the end of the job's text, at a cost that does not depend on that text's length.
    * A repeated call may add it again, because the reader skips repeats. Needs `append`.
+   *
+   * Lookups and later deliveries return the whole text, however the lease ends. A verdict's `saved` replaces
+   * all of it. So does a greater plain save, which the engine may compare with the text before the appends.
    */
   readonly isAppended?: boolean | undefined;
 }

@@ -492,7 +492,8 @@ export class QueueStore {
     const job = lease.jobs[slot];
     if (job === undefined) return slot < lease.jobs.length ? "done" : "lost";
     if (verdict.kind === "save") {
-      if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;
+      if (verdict.isAppended) job.saved = (job.saved ?? "") + verdict.saved;
+      else if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;
       return "done";
     }
     job.saved = verdict.saved ?? job.saved;

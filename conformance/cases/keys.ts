@@ -1,7 +1,7 @@
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
-import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take } from "../steps.ts";
+import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 
 /** Jobs of one key: `a1`, `a2`, … with the key `a`. */
 function of(key: string, count: number, more = {}) {
@@ -17,10 +17,6 @@ async function oneByOne(queue: BrokerQueue): Promise<string[]> {
     came.push(delivery.id);
     await settle(queue, [delivery], ACK);
   }
-}
-
-async function takeOne(queue: BrokerQueue): Promise<Delivery> {
-  return (await take(queue, 1))[0] as Delivery;
 }
 
 /** Jobs that share a key: fair turns, limits and strict order. */

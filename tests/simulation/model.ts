@@ -466,7 +466,8 @@ export class QueueModel {
     this.#count(verdict.kind);
     const { job } = slot;
     if (verdict.kind === "save") {
-      if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;
+      if (verdict.isAppended) job.saved = (job.saved ?? "") + verdict.saved;
+      else if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;
       else this.#count("savedAgain");
       return;
     }
