@@ -43,7 +43,7 @@ const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof MemoryBrokerOptions>(["
 /** A connection to queues in the memory of this process. */
 export class MemoryBroker implements Broker {
   readonly name = "memory";
-  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "history"]);
   /** Always 0: the engine needs no requests. */
   readonly requests = 0;
   #engine: Engine;

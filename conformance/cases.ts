@@ -11,6 +11,7 @@ import { bodyCases } from "./cases/bodies.ts";
 import { claimCases } from "./cases/claim.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
+import { historyCases } from "./cases/history.ts";
 import { idCases } from "./cases/ids.ts";
 import { jobCases } from "./cases/jobs.ts";
 import { keyCases, uniqueCases } from "./cases/keys.ts";
@@ -34,6 +35,7 @@ export const cases: readonly ConformanceCase[] = [
   ...bodyCases,
   ...adminCases,
   ...exchangeCases,
+  ...historyCases,
   ...jobCases,
   ...appendCases,
   ...lifeCases,

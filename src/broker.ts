@@ -18,7 +18,9 @@
  *
  * @module
  */
+
 import type { Diagnostics } from "./diagnostics.ts";
+import type { HistoryMethods, HistoryReply, HistoryRequest } from "./port/history.ts";
 
 /**
  * A job's body as the engine stores it. A string stands for its UTF-8 bytes. An adapter may return bytes for
@@ -53,6 +55,7 @@ export type Priority = "high" | "normal" | "low";
  * - `wake`: {@linkcode BrokerQueue.watch} reports new work.
  * - `sizes`: {@linkcode BrokerQueue.sizes} counts the jobs.
  * - `memo`: the queue stores a short text for its workers, and reads it when it is opened.
+ * - `history`: the queue keeps a record of what its workers did. See `port/history.ts`.
  * - `save`: a job keeps a text that its handler saved, until it has ended.
  * - `append`: a save can add to that text. See {@linkcode Save.isAppended}.
  * - `keepDone`: an ack can keep the finished job for a while.
@@ -76,6 +79,7 @@ export type Capability =
   | "wake"
   | "sizes"
   | "memo"
+  | "history"
   | "save"
   | "append"
   | "keepDone"
@@ -414,7 +418,7 @@ export type SettleResult = "done" | "lost";
 export type RenewResult = "held" | "lost" | { readonly cancelled: readonly string[] };
 
 /** Settles, then renews, then claims, in one request. Each part may be empty. */
-export interface ExchangeRequest {
+export interface ExchangeRequest extends HistoryRequest {
   readonly settle: readonly Settlement[];
   readonly renew: readonly string[];
   readonly claim?: ClaimRequest | undefined;
@@ -422,7 +426,7 @@ export interface ExchangeRequest {
   readonly remember?: string | undefined;
 }
 
-export interface ExchangeReply {
+export interface ExchangeReply extends HistoryReply {
   /** One result for each settlement, in order. */
   readonly settled: readonly SettleResult[];
   /** One result for each lease, in order. */
@@ -601,7 +605,7 @@ interface ConsumingMethods {
 }
 
 /** Optional methods that inspect and change jobs, for commands, the HTTP API and the dashboard. */
-interface ManagingMethods {
+interface ManagingMethods extends HistoryMethods {
   /** Counts the jobs. Needs the capability `sizes`. */
   sizes?(): Promise<QueueSizes>;
 
@@ -685,6 +689,7 @@ interface MovingMethods {
 export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 
 export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME } from "./names.ts";
+export * from "./port/history.ts";
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */
 export const MAX_ERROR_LENGTH = 1000;

@@ -43,7 +43,8 @@ export function absentError(broker: string, queue: string): QueueAbsentError {
  * methods that the adapter's queue has.
  *
  * The adapter can rely on this:
- * - `open()` has succeeded before any other call. Only `enqueue` comes earlier, if `opensOnEnqueue` is true.
+ * - `open()` has succeeded before any other call. Only `overview` comes earlier, and `enqueue` if
+ *   `opensOnEnqueue` is true.
  * - Names, ids, sizes and numbers are within the contract and within the queue's `limits`.
  * - Lists are not empty, except those of an `exchange`.
  * - The errors of verdicts are well-formed and at most {@linkcode MAX_ERROR_LENGTH} characters long.
@@ -71,7 +72,12 @@ export function checkedQueue(
   const guard = <T>(verb: string, call: () => Promise<T>): Promise<T> => {
     try {
       if (broker.isClosed) throw closedError(broker.name, verb);
-      if (!isOpen && verb !== "open" && !(verb === "enqueue" && queue.opensOnEnqueue === true)) {
+      if (
+        !isOpen &&
+        verb !== "open" &&
+        verb !== "overview" &&
+        !(verb === "enqueue" && queue.opensOnEnqueue === true)
+      ) {
         const why = `queue ${name} is not open; call open() first`;
         throw new BrokerError(broker.name, verb, `Cannot ${verb}: ${why}`);
       }

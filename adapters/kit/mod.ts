@@ -18,6 +18,7 @@ export type {
   ExchangeReply,
   ExchangeRequest,
   FollowUp,
+  HistoryWrite,
   JobState,
   KeepDone,
   KeyRules,
@@ -27,6 +28,7 @@ export type {
   PeekedJob,
   PeekOptions,
   Priority,
+  QueueOverview,
   QueueRules,
   QueueSettings,
   QueueSizes,
@@ -49,6 +51,7 @@ export {
 export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
 export { fromBase64, toBase64 } from "./base64.ts";
 export { type BrokerState, checkedQueue, closedError } from "./checked_queue.ts";
+export { writeHistory } from "./history.ts";
 export {
   type Level,
   levelOf,

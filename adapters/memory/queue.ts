@@ -11,6 +11,7 @@ import type {
   NewJob,
   PeekedJob,
   PeekOptions,
+  QueueOverview,
   QueueRules,
   QueueSettings,
   QueueSizes,
@@ -19,6 +20,7 @@ import type {
   SettleResult,
   Watch,
 } from "../../src/broker.ts";
+import { writeHistory } from "../kit/history.ts";
 import { looseLimits } from "../kit/offers.ts";
 import type { Instant, QueueStore } from "./store.ts";
 
@@ -83,7 +85,9 @@ export class MemoryQueue implements BrokerQueue {
     const settled = this.#store.settle(request.settle, at);
     const renewed = this.#renew(request.renew, at);
     if (request.remember !== undefined) this.#store.remember(request.remember);
-    return { settled, renewed, claimed: request.claim && this.#claim(request.claim, at) };
+    const history = request.history && writeHistory(this.#store.history, request.history);
+    const claimed = request.claim && this.#claim(request.claim, at);
+    return { settled, renewed, claimed, ...(history && { history }) };
   }
 
   async abandon(leaseIds: readonly string[]): Promise<void> {
@@ -109,6 +113,10 @@ export class MemoryQueue implements BrokerQueue {
 
   async sizes(): Promise<QueueSizes> {
     return this.#store.sizes(this.#connection.at().now);
+  }
+
+  async overview(): Promise<QueueOverview> {
+    return { sizes: await this.sizes(), history: [...this.#store.history] };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

@@ -94,6 +94,7 @@ export class QueueStore {
   #rules: QueueRules = {};
   /** The deliveries that count for the queue's rate. */
   #recent: Recent = [];
+  readonly history: string[] = [];
   #memo: string | undefined;
 
   constructor(queue: (name: string) => QueueStore) {
