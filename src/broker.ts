@@ -21,6 +21,7 @@
 
 import type { Diagnostics } from "./diagnostics.ts";
 import type { HistoryMethods, HistoryReply, HistoryRequest } from "./port/history.ts";
+import type { RecordMethods, RecordSummary } from "./port/records.ts";
 
 /**
  * A job's body as the engine stores it. A string stands for its UTF-8 bytes. An adapter may return bytes for
@@ -316,6 +317,8 @@ export interface ClaimReply {
    * Set it if fewer than `max` deliveries came, also for a repeated claim.
    */
   readonly nextDueMs?: number | undefined;
+  /** Left out if the queue has no records. `nextDueMs` does not count them. */
+  readonly records?: RecordSummary | undefined;
   /** @deprecated Read the queue's `memo` after `open`. Only set for a claim with `recall`. */
   readonly memo?: string | undefined;
 }
@@ -568,7 +571,7 @@ export interface RequiredMethods {
 }
 
 /** The methods and fields that a queue may leave out. Eddy then works without them, or refuses by name. */
-export interface OptionalMethods extends ConsumingMethods, ManagingMethods, MovingMethods {}
+export interface OptionalMethods extends ConsumingMethods, ManagingMethods, MovingMethods, RecordMethods {}
 
 /** Optional members that save workers and producers requests or time. */
 interface ConsumingMethods {
@@ -690,6 +693,7 @@ export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 
 export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME } from "./names.ts";
 export * from "./port/history.ts";
+export * from "./port/records.ts";
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */
 export const MAX_ERROR_LENGTH = 1000;

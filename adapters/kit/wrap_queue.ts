@@ -35,6 +35,8 @@ export const PURPOSE_OF = {
   runNow: "managing",
   pause: "managing",
   resume: "managing",
+  readRecords: "managing",
+  writeRecords: "managing",
   moveOut: "moving",
   moveIn: "moving",
 } as const satisfies Record<QueueMethod, string>;

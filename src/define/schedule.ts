@@ -52,6 +52,8 @@ export interface WorkerSchedules {
   readonly queues: readonly string[];
   /** Returns the names of a queue's schedules. */
   namesOf(queue: string): readonly string[];
+  /** Returns a short text that changes with the schedules of a queue. Makes no request. */
+  digestOf(queue: string, context: ScheduleContext): Promise<string>;
   /**
    * Adds those of a queue, unless they are there. Takes one request, or none if the queue has no schedules.
    * After a change in the code, a few more replace the old schedules. They stay paused.

@@ -162,7 +162,7 @@ export async function toStoredJob(
 }
 
 /** Returns a short text that differs when the content does (cyrb53). It protects from nothing. */
-function hashOf(text: string, bytes: Uint8Array): string {
+export function hashOf(text: string, bytes: Uint8Array = new Uint8Array()): string {
   let one = 0xdeadbeef;
   let two = 0x41c6ce57;
   const add = (code: number) => {

@@ -14,7 +14,7 @@ import {
 import { ignoreRejection, withDeadline } from "../util/async.ts";
 import { invalid } from "../util/validate.ts";
 import { advance } from "./advance.ts";
-import { type Schedule, toStoredJob } from "./declare.ts";
+import { hashOf, type Schedule, toStoredJob } from "./declare.ts";
 import { assertSchedules, ScheduleEditor, toDueJob, toScheduleJob } from "./editor.ts";
 import { timesOf } from "./times.ts";
 
@@ -50,6 +50,11 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
   return Object.freeze<WorkerSchedules>({
     queues: [...new Set(all.map(({ queue }) => queue.name))],
     namesOf: (queue) => all.filter((one) => one.queue.name === queue).map(({ name }) => name),
+    async digestOf(queue, context) {
+      const own = all.filter((schedule) => schedule.queue.name === queue);
+      const jobs = await Promise.all(own.map((schedule) => toStoredJob(context, schedule, 0)));
+      return hashOf(jobs.map(({ id }) => id).join());
+    },
     async start(queue, opened, context, requestTimeoutMs) {
       const { broker, platform } = context;
       assertSchedules(broker);

@@ -1,0 +1,73 @@
+/**
+ * The part of the port that stores records: named texts that belong to a queue, but are not jobs. Schedules
+ * are stored in them. `clear`, `sizes` and the queue's rules ignore records.
+ *
+ * @module
+ */
+import type { NewJob } from "../broker.ts";
+
+/** Claims report the version of the record with this name. */
+export const MAIN_RECORD = "main";
+/** The most records that one call reads or writes. */
+export const MOST_RECORDS = 1_000;
+/** A read may end once its values have this many characters. */
+export const MOST_RECORDS_LENGTH = 500_000;
+
+export interface QueueRecord {
+  /** Has the form of a job's id. */
+  readonly name: string;
+  /** The writer chooses a new one for each write. Has the form of a job's id. */
+  readonly version: string;
+  /** Well-formed text without the character NUL. */
+  readonly value: string;
+}
+
+export type RecordQuery =
+  /** The records with these names, in any order. The reply has all that exist. */
+  | { readonly kind: "named"; readonly names: readonly string[] }
+  /** The records whose names lie strictly between these two, in the order of their bytes. */
+  | { readonly kind: "range"; readonly after: string; readonly before: string }
+  /** The records that are due, earliest first. They stay due until they are written. */
+  | { readonly kind: "due" };
+
+export interface RecordPage {
+  readonly records: readonly QueueRecord[];
+  /** True if more records may match. The page then has at least one. */
+  readonly hasMore: boolean;
+}
+
+export interface RecordWrite {
+  readonly name: string;
+  /** The version that the record must have. Undefined if it must not exist. */
+  readonly ifVersion: string | undefined;
+  readonly version: string;
+  /** Undefined deletes the record. */
+  readonly value: string | undefined;
+  /** Whole milliseconds until the record is due, from its arrival at the engine. Default never. */
+  readonly dueInMs?: number | undefined;
+}
+
+/** The state of a queue's records, as each claim reports it, whatever the queue's backlog and rules. */
+export interface RecordSummary {
+  /** The version of {@linkcode MAIN_RECORD}, if it exists. */
+  readonly version?: string | undefined;
+  /**
+   * Milliseconds until the first record is due, or 0. A pause of the queue puts this off until its end.
+   * Undefined for never.
+   */
+  readonly dueInMs?: number | undefined;
+}
+
+/** Optional methods for records. A queue has both or neither. With them, it sets `ClaimReply.records`. */
+export interface RecordMethods {
+  readRecords?(query: RecordQuery): Promise<RecordPage>;
+
+  /**
+   * Writes records with different names, enqueues up to `maxEnqueue` jobs, and wakes the queue's watches.
+   * Returns false and changes nothing if a record does not have its `ifVersion`. So does a repeated call.
+   *
+   * Without `atomic`, an adapter checks all versions, enqueues the jobs, and then writes the records in
+   * order. It may stop halfway, because the jobs have `dedupe` and the caller reads again.
+   */
+  writeRecords?(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean>;
+}
