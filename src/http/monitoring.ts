@@ -1,11 +1,11 @@
 /**
- * Health for load balancers, and metrics for Prometheus.
+ * Metrics for Prometheus.
  *
  * @module
  */
 import * as v from "valibot";
 import type { Broker, QueueSizes } from "../broker.ts";
-import { BrokerError, BrokerRefusedError } from "../errors.ts";
+import { BrokerError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
@@ -14,68 +14,6 @@ import type { QueueHistograms, WorkerHistory } from "./history.ts";
 import { reportQueues } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { Refusal } from "./request.ts";
-
-/** `ok`, or the first thing that is wrong. */
-export type HealthStatus =
-  | "ok"
-  | "worker-refused"
-  | "worker-stopped"
-  | "broker-refused"
-  | "broker-unreachable";
-
-/**
- * The broker's state is remembered for so long, in milliseconds. Callers need no token, and must not keep the
- * broker busy.
- */
-const PROBE_COUNTS_MS = 2_000;
-
-/** Reports whether the worker runs and the broker can be reached. */
-export class Health {
-  readonly #registry: QueueRegistry;
-  readonly #platform: Platform;
-  #worker: "none" | "running" | "refused" | "stopped";
-  #probe: { readonly at: number; readonly status: Promise<HealthStatus> } | undefined;
-
-  constructor(registry: QueueRegistry, platform: Platform, worker: RunningWorker | undefined) {
-    this.#registry = registry;
-    this.#platform = platform;
-    this.#worker = worker === undefined ? "none" : "running";
-    worker?.done.then(
-      () => {
-        this.#worker = "stopped";
-      },
-      () => {
-        this.#worker = "refused";
-      },
-    );
-    worker?.on((event) => {
-      if (event.type === "stopping" && this.#worker === "running") this.#worker = "stopped";
-    });
-  }
-
-  /** Returns the status. Never rejects. */
-  async status(): Promise<HealthStatus> {
-    if (this.#worker === "refused") return "worker-refused";
-    if (this.#worker === "stopped") return "worker-stopped";
-    const now = this.#platform.now();
-    if (this.#probe === undefined || now - this.#probe.at >= PROBE_COUNTS_MS) {
-      this.#probe = { at: now, status: this.#askBroker() };
-    }
-    return await this.#probe.status;
-  }
-
-  async #askBroker(): Promise<HealthStatus> {
-    const name = this.#registry.names[0];
-    if (name === undefined) return "ok";
-    try {
-      const queue = await this.#registry.open(name);
-      await queue.sizes?.();
-      return "ok";
-    } catch (error) {
-      return error instanceof BrokerRefusedError ? "broker-refused" : "broker-unreachable";
-    }
-  }
-}
 
 /** The content type of Prometheus' text format. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
