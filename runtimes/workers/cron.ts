@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BudgetOptions, type DrainReport, drain } from "../../src/drain/drain.ts";
+import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { definitionOf } from "./definition.ts";
@@ -23,7 +23,7 @@ export interface CronHandlerOptions<Env> extends InvocationOptions<Env> {
   readonly drain?: WorkersDrainOptions | false;
   /** Receives the worker's events during a cron's drain. */
   readonly on?: EventListener;
-  /** Called with the report of each cron's drain. */
+  /** Called with the report of each cron's drain. With it, drains also count the jobs that are left. */
   readonly onReport?: (report: DrainReport, env: Env) => void;
 }
 
@@ -60,14 +60,11 @@ export function createCronHandler<Env>(options: CronHandlerOptions<Env>): CronHa
       if (options.drain === false) return await invocations.addSchedules(env, platform);
       const { queues, budget } = options.drain ?? {};
       const report = await invocations.withBroker(env, platform, (broker) =>
-        drain(definitionOf(options.definition, env), {
-          broker,
-          platform,
-          queues,
-          budget,
-          log,
-          on: options.on,
-        }),
+        hostedDrain(
+          definitionOf(options.definition, env),
+          { broker, platform, queues, budget, log, on: options.on },
+          { countsLeft: options.onReport !== undefined },
+        ),
       );
       log("info", "Drained", { cron: event.cron, ...report });
       options.onReport?.(report, env);

@@ -103,6 +103,8 @@ export interface HostOptions {
   readonly watches?: boolean;
   /** False to never give one job the whole budget. Default true. */
   readonly mayRunAlone?: boolean;
+  /** False if nobody reads the report's `left`. A drain that ran jobs then does not count. Default true. */
+  readonly countsLeft?: boolean;
   /** Receives a function that makes the drain poll its queues. It does nothing after the drain's end. */
   readonly onStart?: (wake: () => void) => void;
 }
@@ -127,7 +129,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watches = false, mayRunAlone = true, onStart }: HostOptions,
+  { watches = false, mayRunAlone = true, countsLeft = true, onStart }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -210,8 +212,9 @@ export async function hostedDrain(
   if (failure !== undefined) throw failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;
-  if (isOutOfTime || signal?.aborted) return buildReport(loop, loopDeps, isOutOfTime ? "time" : "signal");
-  return buildReport(loop, loopDeps, loop.state.queues.length < queues.length ? "requests" : undefined);
+  const reportDeps = { ...loopDeps, countsLeft };
+  if (isOutOfTime || signal?.aborted) return buildReport(loop, reportDeps, isOutOfTime ? "time" : "signal");
+  return buildReport(loop, reportDeps, loop.state.queues.length < queues.length ? "requests" : undefined);
 }
 
 /**

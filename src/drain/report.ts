@@ -67,6 +67,11 @@ export interface DrainReport {
 /** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
 export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";
 
+interface ReportDeps extends WorkerLoopDeps {
+  readonly budget: DrainBudget;
+  readonly countsLeft: boolean;
+}
+
 /**
  * Returns the report of a drain whose loop has stopped.
  *
@@ -74,7 +79,7 @@ export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requ
  */
 export async function buildReport(
   loop: WorkerLoop,
-  { broker, platform, budget, queues }: WorkerLoopDeps & { readonly budget: DrainBudget },
+  { broker, platform, budget, queues, countsLeft }: ReportDeps,
   cause: DrainEnd | undefined,
 ): Promise<DrainReport> {
   const opened = loop.state.queues;
@@ -83,7 +88,10 @@ export async function buildReport(
   const couldNotWait = opened.some(
     (queue) => isRateLimited(queue) && budget.roomFor(queue, 1, queue.dueAt) === "requests",
   );
-  const sizes = opened.length < queues.length ? undefined : await sizesOf(loop, broker, platform, budget);
+  // If no job came, only the sizes can tell why.
+  const needsSizes = countsLeft || loop.stats().every(({ received }) => received === 0);
+  const sizes =
+    needsSizes && opened.length === queues.length ? await sizesOf(loop, broker, platform, budget) : undefined;
   const usedUp = opened
     .map(({ stoppedTaking }) => stoppedTaking)
     .find((why) => why !== undefined && why !== "empty");

@@ -24,22 +24,28 @@ const WORTH_HIDING = 1 / 50;
 export class ClaimSize {
   readonly #options: ResolvedOptions;
   readonly #clockStops: boolean;
+  readonly #isDrain: boolean;
   readonly #rule: AutoPrefetch;
   readonly #recentTrips: number[] = [];
   #ownAverageMs: number | undefined;
   #roundTripMs: number | undefined;
-  #prefetch = 1;
+  #prefetch: number;
   #lastAsked = 1;
   #lastGot = 0;
+  /** Jobs per slot since the queue last ran dry, and in the two bursts before that. */
+  #burst = 0;
+  #lastBursts: readonly [number, number] = [0, 0];
   /** Where the clock stops during computation: the times of jobs that ended at `#unmeasuredAt`. */
   #unmeasured: number[] = [];
   #unmeasuredAt = 0;
 
   /** @param clockStops True if the platform's clock stands still while code computes. */
-  constructor(options: ResolvedOptions, clockStops: boolean, measured?: Measured) {
+  constructor(options: ResolvedOptions, clockStops: boolean, measured?: Measured, isDrain = false) {
+    this.#isDrain = isDrain;
     this.#options = options;
     this.#clockStops = clockStops;
     this.#rule = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
+    this.#prefetch = this.#rule.current;
   }
 
   /** The moving average of the job time, in milliseconds, including what an earlier drain measured. */
@@ -88,8 +94,20 @@ export class ClaimSize {
     this.#lastAsked = asked;
     this.#lastGot = got;
     const perSlot = Math.ceil(got / slots);
-    if (got >= asked) this.#rule.claimed(1, 1);
-    else this.#rule.claimed(perSlot + 1, perSlot);
+    this.#burst += perSlot;
+    if (got >= asked) return this.#rule.claimed(1, 1);
+    if (this.#burst > 0) this.#lastBursts = [this.#lastBursts[1], this.#burst];
+    this.#burst = 0;
+    const size = Math.max(perSlot, this.#keptSize);
+    this.#rule.claimed(size + 1, size);
+  }
+
+  /**
+   * The batch size that outlasts a short claim. A drain keeps all of it, because jobs pile up until the next
+   * drain. A worker keeps no more than its share of the last two bursts, which leaves the rest to others.
+   */
+  get #keptSize(): number {
+    return this.#isDrain ? this.#rule.current : Math.min(this.#rule.current, ...this.#lastBursts);
   }
 
   /** Records how long a request took that the broker answered at once. */

@@ -330,7 +330,12 @@ export class WorkerLoop implements JobRunner {
       name: queue.name,
       options,
       limits: queue.limits,
-      claimSize: new ClaimSize(options, platform.clockStopsDuringCpu, budget?.readMemo(queue)),
+      claimSize: new ClaimSize(
+        options,
+        platform.clockStopsDuringCpu,
+        budget?.readMemo(queue),
+        this.state.isDrain,
+      ),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
       exchanges: capabilities.has("exchange") && !waits,
       waits,

@@ -33,6 +33,50 @@ test("the 250 ms rule works per free slot, and a short claim counts with what it
   expect([claim(4, full), claim(4, full), claim(4, full)]).toEqual([16, 16, 32]);
 });
 
+describe("after the queue ran dry", () => {
+  /** Claims a burst of jobs until a claim is empty. Returns how many jobs each claim brought. */
+  function burst(size: ClaimSize, jobs: number): number[] {
+    const asked = size.wanted(1);
+    const got = Math.min(asked, jobs);
+    size.claimed(asked, got, 1);
+    return got === 0 ? [] : [got, ...burst(size, jobs - got)];
+  }
+
+  test("a worker takes recurring bursts in one claim, also after empty polls", () => {
+    const size = sizeOf({}, false, 1);
+    for (const jobs of [16, 16, 16, 0, 0]) burst(size, jobs);
+    expect(burst(size, 16)).toEqual([16]);
+  });
+
+  test.each([
+    ["a single backlog", [500], 1],
+    ["a lone job", [16, 16, 16, 1], 1],
+    ["a burst that other workers shared", [16, 16, 16, 4], 4],
+  ])("a worker leaves jobs to others after %s", (_, bursts, wanted) => {
+    const size = sizeOf({}, false, 1);
+    for (const jobs of bursts) burst(size, jobs);
+    expect(size.wanted(1)).toBe(wanted);
+  });
+
+  test("a kept size shrinks at once when jobs get slower", () => {
+    const size = sizeOf({}, false, 1);
+    for (const jobs of [16, 16, 16]) burst(size, jobs);
+    size.ran(1_000, 0);
+    expect(size.wanted(1)).toBe(1);
+  });
+
+  test("a drain passes its size on, however few jobs it found", async () => {
+    const world = new World();
+    const definition = defineWorker({ queues: [queue("work").handle(() => {})] });
+    const { broker, platform, on } = world;
+    for (const jobs of [50, 1, 3, 16]) {
+      await world.add(jobs);
+      await platform.run(drain(definition, { broker, platform, on }));
+    }
+    expect(world.told("claimed").slice(-2)).toMatchObject([{ got: 16 }, { got: 0 }]);
+  });
+});
+
 test("asking for the size twice changes nothing", () => {
   const size = sizeOf({}, false, 1);
   for (let claims = 0; claims < 12; claims += 1) {
