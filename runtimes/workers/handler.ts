@@ -5,6 +5,7 @@
  * @module
  */
 
+import { getPath } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
@@ -14,6 +15,7 @@ import { DrainLock } from "../../src/http/drain.ts";
 import type { Platform } from "../../src/platform.ts";
 import { type CronHandler, type CronHandlerOptions, createCronHandler } from "./cron.ts";
 import { definitionOf } from "./definition.ts";
+import { HealthCache } from "./health_cache.ts";
 import { Invocations, WHERE_TO_SET } from "./invocations.ts";
 import type { InvocationContext } from "./types.ts";
 
@@ -55,11 +57,12 @@ export function createWorkersHandler<Env>(options: WorkersHandlerOptions<Env>): 
   const { log } = invocations;
   // Shared by all invocations in this isolate.
   const drainLock = new DrainLock();
+  const healthCache = new HealthCache();
 
   const serve = async (request: Request, env: Env, platform: Platform): Promise<Response> => {
     const token = options.token?.(env);
     const usable = token !== undefined && isToken(token);
-    const health = request.method === "GET" && new URL(request.url).pathname === "/health";
+    const health = isHealthCheck(request);
     if (!health && !usable)
       return closed(options.token === undefined ? "none" : token ? "unusable" : "unset", log);
     const readToken = health ? undefined : options.readToken?.(env);
@@ -94,12 +97,20 @@ export function createWorkersHandler<Env>(options: WorkersHandlerOptions<Env>): 
 
     async fetch(request, env, ctx) {
       const platform = invocations.platform(ctx, "request");
-      const response = serve(request, env, platform);
+      // A HEAD request shares the response of a GET. The runtime drops the body.
+      const response = isHealthCheck(request)
+        ? healthCache.respond(platform, () => serve(new Request(request.url), env, platform))
+        : serve(request, env, platform);
       // If the caller hangs up, the runtime must still let running jobs be settled.
       platform.keepAlive(response.finally(() => invocations.addSchedules(env, platform)));
       return await response;
     },
   });
+}
+
+function isHealthCheck(request: Request): boolean {
+  // The router decodes paths. Their other spellings must not get past the cache.
+  return ["GET", "HEAD"].includes(request.method) && getPath(request) === "/health";
 }
 
 /**

@@ -61,8 +61,10 @@ export class Health {
     const name = this.#registry.names[0];
     if (name === undefined) return "ok";
     try {
+      const wasOpen = this.#registry.isOpen(name);
       const queue = await this.#registry.open(name);
-      await queue.sizes?.();
+      // Opening reaches the broker too, and costs less than counting.
+      if (wasOpen) await queue.sizes?.();
       return "ok";
     } catch (error) {
       return error instanceof BrokerRefusedError ? "broker-refused" : "broker-unreachable";

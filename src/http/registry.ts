@@ -94,6 +94,11 @@ export class QueueRegistry {
     }
   }
 
+  /** True if {@linkcode QueueRegistry.open} would not ask the broker for this queue of the worker. */
+  isOpen(name: string): boolean {
+    return this.#opened.has(name);
+  }
+
   /** Gives a queue other rules, as a worker does when it opens the queue. Refuses unknown names with 404. */
   async setRules(name: string, rules: QueueRules): Promise<void> {
     await this.#open(await this.find(name), rules);
