@@ -8,6 +8,8 @@ import type { ConformanceCase } from "./case.ts";
 import { adminCases } from "./cases/admin.ts";
 import { appendCases } from "./cases/append.ts";
 import { bodyCases } from "./cases/bodies.ts";
+import { cancelCases } from "./cases/cancel.ts";
+import { changedRateCases } from "./cases/changed_rates.ts";
 import { claimCases } from "./cases/claim.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
@@ -38,6 +40,8 @@ export const cases: readonly ConformanceCase[] = [
   ...historyCases,
   ...jobCases,
   ...appendCases,
+  ...cancelCases,
+  ...changedRateCases,
   ...lifeCases,
   ...movingCases,
 ];

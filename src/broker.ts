@@ -135,6 +135,9 @@ export interface QueueSettings {
    * The rules that the queue gets when it is opened. The engine keeps them for all connections, until a later
    * `open` brings others. Workers always have rules, even if they are empty. Producers and tools leave them
    * out, which changes nothing.
+   *
+   * A rate that is removed stops blocking at once. After a rate is loosened, the next job waits at most for
+   * one period of the new `rate`, or for one interval of the new `perKey.rate`.
    */
   readonly rules?: QueueRules | undefined;
 }
@@ -637,8 +640,8 @@ interface ManagingMethods extends HistoryMethods {
 
   /**
    * Returns the job with this id, if it is in one of the states. Default all. If an id was used again, a job
-   * that has not ended comes first, then a dead letter. Without an index this may take long for a ready or
-   * delayed job of a long queue.
+   * that has not ended comes first, then a dead letter. Like `cancel` and `runNow`, it should not scan the
+   * queue, not even for an absent id: `Producer.result` polls with it.
    */
   find?(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined>;
 
@@ -646,6 +649,9 @@ interface ManagingMethods extends HistoryMethods {
    * Deletes the job with this id, whatever its state, except `done`. Returns the state that it was in. The id
    * is free at once. A verdict for a held job then returns `done` and has no effect. `watch` and each renewal
    * notify its worker.
+   *
+   * The handler of a held job may still run. So the job keeps its key's turn and its place in `running` until
+   * any verdict for it arrives or its lease ends. `find`, `peek` and `sizes` no longer show it.
    */
   cancel?(id: string): Promise<JobState | undefined>;
 

@@ -8,8 +8,8 @@ export class Lease<J> {
   /** The number of jobs that are not settled. */
   open: number;
   deadline = 0;
-  /** The ids of its jobs that were cancelled. */
-  readonly cancelled: string[] = [];
+  /** The jobs that were cancelled and have no verdict yet, by their slots. */
+  cancelled: Map<number, J> | undefined;
   /** The list that contains the lease, and its neighbours there. */
   line: Line<J> | undefined;
   before: Lease<J> | undefined;
@@ -58,6 +58,12 @@ export class Leases<J> {
   readonly #lines = new Map<number, Line<J>>();
   readonly #ended = new RememberedIds<LostSlots>(REMEMBER_LEASE_MS, NONE);
   #held = 0;
+  #running = 0;
+
+  /** The number of jobs whose handlers may run: the held ones, and cancelled ones without a verdict. */
+  get running(): number {
+    return this.#running;
+  }
 
   /** The number of held jobs. */
   get held(): number {
@@ -77,6 +83,7 @@ export class Leases<J> {
     const lease = new Lease(id, jobs);
     this.#live.set(id, lease);
     this.#held += jobs.length;
+    this.#running += jobs.length;
     this.renew(lease, now, leaseMs);
     return lease;
   }
@@ -96,27 +103,20 @@ export class Leases<J> {
   settle(lease: Lease<J>, slot: number, now: number): void {
     lease.jobs[slot] = undefined;
     lease.open -= 1;
-    this.#held -= 1;
+    this.#running -= 1;
+    if (!lease.cancelled?.delete(slot)) this.#held -= 1;
     if (lease.open > 0) return;
     this.#drop(lease);
     this.#ended.set(lease.id, NONE, now);
   }
 
-  /**
-   * Removes the first job that passes the test. Its lease goes on, also without jobs, so that a renewal can
-   * report it.
-   */
-  cancel<K extends J & { readonly id: string }>(this: Leases<K>, test: (job: K) => boolean): K | undefined {
-    for (const lease of this.#live.values()) {
-      const slot = lease.jobs.findIndex((job) => job !== undefined && test(job));
-      const job = lease.jobs[slot];
-      if (job === undefined) continue;
-      lease.jobs[slot] = undefined;
-      lease.cancelled.push(job.id);
-      this.#held -= 1;
-      return job;
-    }
-    return undefined;
+  /** Takes a job out of its slot. The slot stays open until its verdict comes or the lease ends. */
+  cancel(lease: Lease<J>, job: J): void {
+    const slot = lease.jobs.indexOf(job);
+    lease.jobs[slot] = undefined;
+    lease.cancelled ??= new Map();
+    lease.cancelled.set(slot, job);
+    this.#held -= 1;
   }
 
   /** Ends a lease and returns its jobs. Later verdicts for them are `lost`. */
@@ -129,6 +129,7 @@ export class Leases<J> {
       lost.push(slot);
     });
     this.#held -= jobs.length;
+    this.#running -= lease.open;
     this.#drop(lease);
     this.#ended.set(lease.id, lost, now);
     return jobs;

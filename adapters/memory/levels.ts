@@ -122,13 +122,10 @@ export class ReadyJobs<J extends Placed> {
     }
   }
 
-  /** Removes and returns the first job that passes the test. Takes time for each job. */
-  remove(test: (job: J) => boolean): J | undefined {
-    for (const { arrived, returned } of this.#levels) {
-      const job = returned.remove(test) ?? arrived.take(1, test)[0];
-      if (job !== undefined) return job;
-    }
-    return undefined;
+  /** Removes a job. Returns false if it is not here. */
+  delete(job: J): boolean {
+    const { arrived, returned } = this.#levels[job.level];
+    return returned.delete(job) || arrived.delete(job);
   }
 
   clear(): void {

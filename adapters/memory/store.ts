@@ -11,7 +11,6 @@ import type {
   PeekOptions,
   QueueRules,
   QueueSizes,
-  RawBody,
   RenewResult,
   Settlement,
   SettleResult,
@@ -23,34 +22,18 @@ import { searchFor } from "../kit/search.ts";
 import { DoneJobs } from "./done.ts";
 import { Fifo } from "./fifo.ts";
 import { Heap } from "./heap.ts";
-import { HeldIds, type IdHolder } from "./ids.ts";
-import { type Lease, Leases } from "./leases.ts";
-import { type Level, levelOf, type Placed, priorityOf, ReadyJobs, sizeOf } from "./levels.ts";
-import { type Keyed, Turns } from "./turns.ts";
+import { HeldIds } from "./ids.ts";
+import { type Job, stateOf } from "./job.ts";
+import { JobIndex } from "./job_index.ts";
+import { Lease, Leases } from "./leases.ts";
+import { levelOf, priorityOf, ReadyJobs, sizeOf } from "./levels.ts";
+import { Turns } from "./turns.ts";
 
 /**
  * One claim moves at most this many jobs that came due or whose lease expired. The largest batch needs no
  * more.
  */
 const MOVES_PER_CLAIM = 1000;
-
-interface Job extends Placed, IdHolder, Keyed {
-  readonly body: RawBody;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly level: Level;
-  /** Unix milliseconds. */
-  readonly enqueuedAt: number;
-  position: number;
-  attempts: number;
-  suspect: boolean;
-  /** When a delayed job is due, by the broker's clock. */
-  dueAt: number;
-  /** Why and when the job became a dead letter, by the broker's clock. */
-  error: string;
-  diedAt: number;
-  /** The text that was last saved with it. */
-  saved: string | undefined;
-}
 
 /** The time: `now` decides, `wall` is shown to people. */
 export interface Instant {
@@ -78,6 +61,9 @@ export class QueueStore {
   readonly #dead = new Fifo<Job>();
   readonly #turns = new Turns<Job>();
   readonly #leases = new Leases<Job>();
+  readonly #index = new JobIndex<Job>(() =>
+    ANY_BUT_DONE.flatMap((state) => this.#inState(state, Infinity, 0)),
+  );
   readonly #ids = new HeldIds();
   readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
@@ -128,8 +114,11 @@ export class QueueStore {
       deliveries = this.#deliveries(known);
     } else if (this.#leases.ended(leaseId, now) === undefined) {
       const jobs = this.#take(max, maxBytes, now);
-      if (jobs.length > 0) deliveries = this.#deliveries(this.#leases.start(leaseId, jobs, now, leaseMs));
-      else this.#leases.bar(leaseId, now);
+      if (jobs.length > 0) {
+        const lease = this.#leases.start(leaseId, jobs, now, leaseMs);
+        for (const job of jobs) job.place = lease;
+        deliveries = this.#deliveries(lease);
+      } else this.#leases.bar(leaseId, now);
     }
     const nextDueMs = deliveries.length < max ? this.#nextDueMs(now) : undefined;
     return { deliveries, nextDueMs };
@@ -143,13 +132,13 @@ export class QueueStore {
     const lease = this.#leases.get(leaseId);
     if (lease === undefined) return "lost";
     this.#leases.renew(lease, now, leaseMs);
-    return lease.cancelled.length > 0 ? { cancelled: [...lease.cancelled] } : "held";
+    return lease.cancelled?.size ? { cancelled: [...lease.cancelled.values()].map(({ id }) => id) } : "held";
   }
 
   abandon(leaseId: string, now: number): void {
     const lease = this.#leases.get(leaseId);
     if (lease === undefined) this.#leases.bar(leaseId, now);
-    else for (const job of this.#leases.end(lease, now)) this.#release(job);
+    else for (const job of this.#endLease(lease, now)) this.#release(job);
   }
 
   /** Sets the rules that a worker brought. */
@@ -158,6 +147,10 @@ export class QueueStore {
     this.#rules = rules;
     if (rules.rate !== undefined) this.#recent = underNewRate(rules.rate, this.#recent, now);
     this.#turns.rules = rules.perKey ?? {};
+    for (const job of this.#delayed.sorted().filter(({ place }) => place === "paced")) {
+      this.#delayed.delete(job);
+      this.#delay(job, "paced", Math.min(job.dueAt, this.#turns.readyAt(job.key as string, now)));
+    }
     for (const key of new Set([...this.#turns.all()].map((job) => job.key as string)))
       this.#callNext(key, now);
     this.#news();
@@ -212,8 +205,9 @@ export class QueueStore {
       else this.#delayed.push(job);
     }
     if (states.includes("ready")) {
-      for (const job of this.#turns.remove(Infinity, () => true)) cleared.push(job);
+      for (const job of this.#turns.all()) cleared.push(job);
       for (const job of this.#ready.all()) cleared.push(job);
+      this.#turns.clear();
       this.#ready.clear();
     }
     for (const job of cleared) {
@@ -222,6 +216,7 @@ export class QueueStore {
     }
     const dead = states.includes("dead") ? this.#dead.take(this.#dead.size, () => true) : [];
     for (const job of dead) this.#ids.free(job, true, now);
+    for (const job of [...cleared, ...dead]) this.#index.delete(job);
     return (states.includes("done") ? this.#done.clear(now) : 0) + cleared.length + dead.length;
   }
 
@@ -234,41 +229,40 @@ export class QueueStore {
 
   find(id: string, states: readonly JobState[], at: Instant): PeekedJob | undefined {
     for (const state of states) {
-      const found = state === "done" ? this.#done.get(id, at.now) : this.#findIn(state, id, at.now);
+      const found = state === "done" ? this.#done.get(id, at.now) : this.#findIn([state], id, at.now);
       if (found !== undefined) return "state" in found ? found : this.#peeked(found, state, at);
     }
     return undefined;
   }
 
   cancel(id: string, now: number): JobState | undefined {
-    const state = ANY_BUT_DONE.find((one) => this.#findIn(one, id, now) !== undefined);
-    const has = (job: Job) => job.id === id;
-    let job: Job | undefined;
-    if (state === "held") {
-      job = this.#leases.cancel(has);
-      // Idle workers may claim again.
-      if (this.#rules.running !== undefined) this.#news();
-      for (const listener of this.#cancelListeners) queueMicrotask(() => listener(id));
-    } else if (state === "dead") [job] = this.#dead.take(1, has);
-    else if (state !== undefined) job = this.#removeWaiting(has);
-    if (job !== undefined) {
-      this.#ids.free(job, state === "dead" || (state === "held" && job.unique !== undefined), now);
-      this.#endTurn(job, state === "held", now);
+    const job = this.#findIn(ANY_BUT_DONE, id, now);
+    if (job === undefined) return this.#done.get(id, now) && "done";
+    const state = stateOf(job, now);
+    if (state === "ready" || state === "delayed") this.#deleteWaiting(job, now);
+    else {
+      this.#index.delete(job);
+      this.#ids.free(job, state === "dead" || job.unique !== undefined, now);
+      if (job.place instanceof Lease) {
+        this.#leases.cancel(job.place, job);
+        for (const listener of this.#cancelListeners) queueMicrotask(() => listener(id));
+      } else this.#dead.delete(job);
     }
-    return state ?? (this.#done.get(id, now) && "done");
+    return state;
   }
 
   runNow(id: string, now: number): JobState | undefined {
-    const has = (job: Job) => job.id === id;
-    const delayed = this.#delayed.remove((job) => has(job) && job.dueAt > now);
-    if (delayed !== undefined) {
-      this.#append(delayed, now);
-      return "delayed";
+    const job = this.#findIn(["delayed", "dead", "ready", "held"], id, now);
+    if (job === undefined) return this.#done.get(id, now) && "done";
+    const state = stateOf(job, now);
+    if (state === "delayed") {
+      this.#delayed.delete(job);
+      this.#append(job, now);
+    } else if (state === "dead") {
+      this.#dead.delete(job);
+      this.#revive(job, now);
     }
-    const [dead] = this.#dead.take(1, has);
-    if (dead === undefined) return this.find(id, ["ready", "held", "done"], { now, wall: now })?.state;
-    this.#revive(dead, now);
-    return "dead";
+    return state;
   }
 
   pause(until: number): void {
@@ -319,15 +313,21 @@ export class QueueStore {
    * several if one returned to the queue when the next one was there already.
    */
   #replace(id: string, now: number): void {
-    const has = (job: Job) => job.id === id && job.unique !== undefined;
-    for (let job = this.#removeWaiting(has); job !== undefined; job = this.#removeWaiting(has)) {
-      this.#ids.free(job, false, now);
-      this.#endTurn(job, false, now);
+    for (const job of this.#index.get(id)) {
+      const state = stateOf(job, now);
+      if (job.unique !== undefined && (state === "ready" || state === "delayed"))
+        this.#deleteWaiting(job, now);
     }
   }
 
-  #removeWaiting(has: (job: Job) => boolean): Job | undefined {
-    return this.#ready.remove(has) ?? this.#delayed.remove(has) ?? this.#turns.remove(1, has)[0];
+  /** Deletes a job that is ready, delayed or in the line of its key. */
+  #deleteWaiting(job: Job, now: number): void {
+    if (job.place === "line") this.#turns.delete(job);
+    else if (job.place === "ready") this.#ready.delete(job);
+    else this.#delayed.delete(job);
+    this.#index.delete(job);
+    this.#ids.free(job, false, now);
+    this.#endTurn(job, false, now);
   }
 
   #revive(job: Job, now: number): void {
@@ -337,8 +337,10 @@ export class QueueStore {
     this.#append(job, now);
   }
 
-  #findIn(state: Exclude<JobState, "done">, id: string, now: number): Job | undefined {
-    return this.#inState(state, Number.POSITIVE_INFINITY, now).find((job) => job.id === id);
+  /** Returns the oldest job with this id in the first of the states that has one. */
+  #findIn(states: readonly JobState[], id: string, now: number): Job | undefined {
+    const jobs = this.#index.get(id).sort((a, b) => a.position - b.position);
+    return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state))[0];
   }
 
   #add(job: NewJob, at: Instant, windowMs: number): void {
@@ -354,6 +356,7 @@ export class QueueStore {
       unique: job.unique,
       key: job.key,
       inTurn: false,
+      place: "delayed",
       position: this.#position,
       attempts: 0,
       suspect: false,
@@ -362,6 +365,7 @@ export class QueueStore {
       diedAt: 0,
       saved: job.saved,
     };
+    this.#index.add(added);
     this.#ids.hold(added);
     if (job.delayMs > 0) this.#delayed.push(added);
     else this.#append(added, at.now);
@@ -374,11 +378,19 @@ export class QueueStore {
     this.#position += 1;
     job.position = this.#position;
     if (job.key !== undefined && !job.inTurn) {
+      job.place = "line";
       this.#turns.wait(job);
       return this.#callNext(job.key, now);
     }
+    job.place = "ready";
     this.#ready.append(job);
     this.#news();
+  }
+
+  #delay(job: Job, place: "delayed" | "paced", dueAt: number): void {
+    job.place = place;
+    job.dueAt = dueAt;
+    this.#delayed.push(job);
   }
 
   /** Makes the next job of a key ready, if it is its turn. */
@@ -386,8 +398,7 @@ export class QueueStore {
     const next = this.#turns.takeNext(key, now);
     if (next === undefined) return;
     if (next.at <= now) return this.#append(next.job, now);
-    next.job.dueAt = next.at;
-    this.#delayed.push(next.job);
+    this.#delay(next.job, "paced", next.at);
     this.#news();
   }
 
@@ -398,10 +409,23 @@ export class QueueStore {
     this.#callNext(job.key as string, now);
   }
 
+  /** Ends a lease, and returns its jobs that were not cancelled. */
+  #endLease(lease: Lease<Job>, now: number): Job[] {
+    for (const job of lease.cancelled?.values() ?? []) this.#endCancelled(job, now);
+    return this.#leases.end(lease, now);
+  }
+
+  /** Call when the handler of a cancelled job has ended or lost its lease. Other jobs may run now. */
+  #endCancelled(job: Job, now: number): void {
+    this.#endTurn(job, true, now);
+    if (this.#rules.running !== undefined) this.#news();
+  }
+
   /** Returns a held job to its old place. */
   #putBack(job: Job): void {
     if (job.inTurn) this.#turns.returned(job);
     if (job.unique !== undefined) this.#ids.hold(job);
+    job.place = "ready";
     this.#ready.putBack(job);
     this.#news();
   }
@@ -441,10 +465,11 @@ export class QueueStore {
   /** Returns how many more jobs the queue's rules allow now and, if none, when to try again. */
   #room(now: number): { room: number; nextAt: number } {
     const { running = Infinity, rate } = this.#rules;
-    if (this.#leases.held >= running) return { room: 0, nextAt: this.#leases.next()?.deadline ?? Infinity };
+    if (this.#leases.running >= running)
+      return { room: 0, nextAt: this.#leases.next()?.deadline ?? Infinity };
     const { room, nextAt } =
       rate === undefined ? { room: Infinity, nextAt: now } : roomFor(rate, this.#recent, now);
-    return { room: Math.min(room, running - this.#leases.held), nextAt };
+    return { room: Math.min(room, running - this.#leases.running), nextAt };
   }
 
   /**
@@ -457,7 +482,7 @@ export class QueueStore {
       lease !== undefined && lease.deadline <= now && moved < MOVES_PER_CLAIM;
       lease = this.#leases.next()
     ) {
-      for (const job of this.#leases.end(lease, now)) {
+      for (const job of this.#endLease(lease, now)) {
         job.suspect = true;
         this.#putBack(job);
         moved += 1;
@@ -490,6 +515,11 @@ export class QueueStore {
       const lost = this.#leases.ended(delivery.leaseId, now);
       return lost === undefined || lost === "all" || lost.includes(slot) ? "lost" : "done";
     }
+    const cancelled = lease.cancelled?.get(slot);
+    if (cancelled !== undefined && verdict.kind !== "save") {
+      this.#leases.settle(lease, slot, now);
+      this.#endCancelled(cancelled, now);
+    }
     const job = lease.jobs[slot];
     if (job === undefined) return slot < lease.jobs.length ? "done" : "lost";
     if (verdict.kind === "save") {
@@ -504,6 +534,7 @@ export class QueueStore {
     switch (verdict.kind) {
       case "ack": {
         const { keep, enqueue = NO_FOLLOW_UPS } = verdict;
+        this.#index.delete(job);
         this.#ids.end(job, now);
         this.#endTurn(job, true, now);
         if (keep !== undefined) {
@@ -525,10 +556,8 @@ export class QueueStore {
         else this.#endTurn(job, true, now);
         this.#position += 1;
         job.position = this.#position;
-        if (verdict.delayMs > 0) {
-          job.dueAt = now + verdict.delayMs;
-          this.#delayed.push(job);
-        } else this.#append(job, now);
+        if (verdict.delayMs > 0) this.#delay(job, "delayed", now + verdict.delayMs);
+        else this.#append(job, now);
         break;
       case "dead":
         job.error = verdict.error;
@@ -536,6 +565,7 @@ export class QueueStore {
         job.diedAt = now;
         this.#ids.end(job, now);
         this.#endTurn(job, true, now);
+        job.place = "dead";
         this.#dead.push(job);
         break;
     }

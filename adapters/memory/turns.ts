@@ -1,4 +1,4 @@
-import type { KeyRules } from "../../src/broker.ts";
+import type { KeyRules, Rate } from "../../src/broker.ts";
 import { nextOfKeyAt } from "../kit/rate.ts";
 import { Remembered } from "../kit/remembered.ts";
 import { Fifo } from "./fifo.ts";
@@ -27,8 +27,8 @@ interface Line<J> {
 /** Decides which jobs of each key are in turn. The others wait in the line of their key. */
 export class Turns<J extends Keyed> {
   readonly #lines = new Map<string, Line<J>>();
-  /** When the next job of each key may be ready, if keys have a rate. */
-  readonly #readyAt = new Remembered<number>(1);
+  /** The last claim of each key, if keys have a rate: its time, the rate then, and the next job's time. */
+  readonly #lastClaims = new Remembered<{ at: number; rate: Rate; nextAt: number }>(1);
   rules: KeyRules = {};
   #waiting = 0;
 
@@ -60,7 +60,7 @@ export class Turns<J extends Keyed> {
   takeNext(key: string, now: number): { job: J; at: number } | undefined {
     const line = this.#lines.get(key);
     if (line === undefined) return undefined;
-    const { running = Number.POSITIVE_INFINITY, ordered, rate } = this.rules;
+    const { running = Number.POSITIVE_INFINITY, ordered } = this.rules;
     const isFree = line.upNext === 0 && line.inTurn < (ordered ? 1 : running);
     const job = isFree ? line.waiting.shift() : undefined;
     if (job === undefined) {
@@ -71,8 +71,7 @@ export class Turns<J extends Keyed> {
     job.inTurn = true;
     line.inTurn += 1;
     line.upNext += 1;
-    const readyAt = rate && this.#readyAt.get(key, now);
-    return { job, at: Math.max(now, Math.ceil(readyAt ?? 0)) };
+    return { job, at: this.readyAt(key, now) };
   }
 
   /** Call when a job in turn was claimed. */
@@ -81,8 +80,9 @@ export class Turns<J extends Keyed> {
     const { rate } = this.rules;
     if (rate === undefined) return;
     const key = job.key as string;
-    this.#readyAt.keepFor(2 * rate.perMs);
-    this.#readyAt.set(key, nextOfKeyAt(rate, this.#readyAt.get(key, now) ?? 0, now), now);
+    this.#lastClaims.keepFor(2 * rate.perMs);
+    const nextAt = nextOfKeyAt(rate, this.#pacedUntil(key, now), now);
+    this.#lastClaims.set(key, { at: now, rate, nextAt }, now);
   }
 
   /** Call when a held job returned to the queue and keeps its turn. */
@@ -103,13 +103,28 @@ export class Turns<J extends Keyed> {
     for (const { waiting } of this.#lines.values()) yield* waiting.first(waiting.size);
   }
 
-  /** Removes and returns the first waiting jobs that pass the test, up to `most`. */
-  remove(most: number, test: (job: J) => boolean): J[] {
-    const removed: J[] = [];
-    for (const { waiting } of this.#lines.values())
-      removed.push(...waiting.take(most - removed.length, test));
-    this.#waiting -= removed.length;
-    return removed;
+  /** Removes a job from the line of its key. */
+  delete(job: J): void {
+    if (this.#lineOf(job).waiting.delete(job)) this.#waiting -= 1;
+  }
+
+  /** Empties all lines. Jobs that are in turn keep it. */
+  clear(): void {
+    for (const { waiting } of this.#lines.values()) waiting.clear();
+    this.#waiting = 0;
+  }
+
+  /** Returns when the present rate lets the next job of a key be ready, at the earliest now. */
+  readyAt(key: string, now: number): number {
+    return Math.max(now, Math.ceil(this.#pacedUntil(key, now)));
+  }
+
+  #pacedUntil(key: string, now: number): number {
+    const { rate } = this.rules;
+    const last = this.#lastClaims.get(key, now);
+    if (rate === undefined || last === undefined) return 0;
+    const isLooser = rate.perMs / rate.jobs < last.rate.perMs / last.rate.jobs;
+    return isLooser ? Math.min(last.nextAt, nextOfKeyAt(rate, last.at, last.at)) : last.nextAt;
   }
 
   #lineOf({ key }: J): Line<J> {

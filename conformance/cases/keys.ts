@@ -116,8 +116,9 @@ export const keyCases: readonly ConformanceCase[] = [
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
       await put(queue, ...of("a", 3));
-      await takeOne(queue);
+      const first = await takeOne(queue);
       same(await queue.cancel?.("a1"), "held", "cancel");
+      await settle(queue, [first], RELEASE);
       same(await oneByOne(queue), ["a2", "a3"], "the others");
     },
   },

@@ -189,6 +189,12 @@ export class HandlerRunner {
       if (ended.kind === "ignored")
         events.emit({ type: "abandoned", queue: state.name, jobId: held.delivery.id });
       if (held.isOver) continue;
+      if (held.isCancelled) {
+        // A handler that still runs keeps its key's turn until the lease expires.
+        if (ended.kind === "ignored") state.forgetJob(held);
+        else state.addVerdict(held, { kind: "release" }, now);
+        continue;
+      }
       const { keepDone } = state.options;
       const verdict = this.#verdictOf(held, outcome, now);
       const whole = withWork(this.#deps, verdict, run.jobs[index] as ActiveJob, outcome, keepDone);

@@ -223,6 +223,7 @@ export class QueueConsumer {
     if (result !== "done") return this.#loseJob(job);
     const { id: jobId, leaseId } = job.delivery;
     state.forgetJob(job);
+    if (job.isCancelled) return;
     if (!isSchedule(job.delivery))
       this.#deps.events.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: verdict.kind });
     if (verdict.kind === "ack" && verdict.enqueue !== undefined)
@@ -397,18 +398,21 @@ export class QueueConsumer {
     if (jobs.length > 0) this.#deps.changed();
   }
 
-  /** Aborts a job that was cancelled. The broker has deleted it. */
+  /**
+   * Aborts a job that was cancelled. The broker has deleted it, but counts it for the queue's limits until a
+   * verdict comes. So the worker keeps the lease while the handler runs.
+   */
   #cancelled(lease: Lease, jobId: string): void {
     const { state } = this;
     const job = state.findUnfinished(jobId).find((one) => one.lease === lease);
     if (job === undefined) return;
-    state.forgetJob(job);
-    state.unqueue([job]);
+    job.isCancelled = true;
     if (!job.isStarted) state.taken -= 1;
-    for (const run of state.runs.all()) {
-      const running = run.jobs[run.held.indexOf(job)];
-      if (running !== undefined) this.handlers.abort(running, new JobCancelledError(jobId));
-    }
+    const run = state.runs.all().find(({ held }) => held.includes(job));
+    if (run === undefined) {
+      state.unqueue([job]);
+      state.addVerdict(job, { kind: "release" }, this.#deps.platform.now());
+    } else this.handlers.abort(run.jobs[run.held.indexOf(job)] as ActiveJob, new JobCancelledError(jobId));
     this.#deps.events.emit({ type: "cancelled", queue: state.name, jobId, started: job.isStarted });
   }
 
@@ -442,7 +446,7 @@ export class QueueConsumer {
 
   #loseJob(job: HeldJob): void {
     const { state } = this;
-    if (!state.forgetJob(job) || isSchedule(job.delivery)) return;
+    if (!state.forgetJob(job) || job.isCancelled || isSchedule(job.delivery)) return;
     const { id: jobId, leaseId } = job.delivery;
     this.#deps.events.emit({ type: "lost", queue: state.name, jobId, leaseId, started: job.isStarted });
   }

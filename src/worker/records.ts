@@ -44,6 +44,8 @@ export interface HeldJob {
   readonly isLastChance: boolean;
   /** True once a handler was called with it. */
   isStarted: boolean;
+  /** True once the broker reported its cancellation. Its verdict then only makes room for other jobs. */
+  isCancelled: boolean;
   /** True once it is settled or lost. */
   isOver: boolean;
 }

@@ -362,7 +362,7 @@ export class QueueState {
       const isLast = isLastChance(delivery, this.options.maxAttempts);
       if (isLast) this.worker.idleLastChances += 1;
       this.heldBytes += delivery.body.length;
-      return { delivery, lease, isLastChance: isLast, isStarted: false, isOver: false };
+      return { delivery, lease, isLastChance: isLast, isStarted: false, isCancelled: false, isOver: false };
     });
   }
 
@@ -418,11 +418,11 @@ export class QueueState {
     return this.verdicts.splice(0);
   }
 
-  /** Returns the jobs with this id that are in hand and have no verdict yet. */
+  /** Returns the jobs with this id that are in hand, not cancelled, and have no verdict yet. */
   findUnfinished(id: string): HeldJob[] {
     const running = this.runs.all().flatMap(({ held }) => held);
     return [...this.waiting, ...this.lastChances, ...running].filter(
-      (job) => job.delivery.id === id && !job.isOver,
+      (job) => job.delivery.id === id && !job.isOver && !job.isCancelled,
     );
   }
 

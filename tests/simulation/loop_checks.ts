@@ -19,6 +19,7 @@ export interface Received {
   /** True if its handler's end was reported, or it needs none. */
   verdict: Verdict["kind"] | undefined;
   lost: boolean;
+  cancelled: boolean;
   /** True if its handler has ended, or it needs none. */
   decided: boolean;
   /** True if it has neither started nor been lost or decided. */

@@ -138,6 +138,11 @@ export class LoopWatch {
         this.#fail("unjustVerdict", `sent ${what}, which it never received`);
         continue;
       }
+      if (known.cancelled) {
+        const isRunning = [...queue.running].some((run) => known.run && run.get(delivery.id) === known.run);
+        if (isRunning) this.#fail("unjustVerdict", `sent ${what}, whose cancelled handler still runs`);
+        continue;
+      }
       if (known.lost) this.#fail("verdictAfterLoss", `sent ${what} after it had lost it`);
       this.#checkLease(queue, delivery, what);
       if (known.verdict !== undefined && known.verdict !== verdict.kind) {
@@ -184,6 +189,7 @@ export class LoopWatch {
         if (queue.model.jobs.get(event.jobId)?.lease?.id === name.split(" ")[0]) continue;
         this.#waitsNoMore(queue, known);
         known.lost = true;
+        known.cancelled = true;
       }
     } else if (event.type === "abandoned") {
       // Its handler was abandoned, and no longer counts as running.
@@ -265,6 +271,7 @@ export class LoopWatch {
         run: undefined,
         verdict: undefined,
         lost: false,
+        cancelled: false,
         decided: false,
         waits: true,
       });

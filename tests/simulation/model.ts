@@ -105,7 +105,7 @@ export class QueueModel {
     if (this.#rules.isEmpty && !endsItself) return this.#nextChangeAt();
     const times = new Set([this.pausedUntil, ...this.#rules.changes()]);
     for (const job of this.jobs.values()) if (job.state === "delayed") times.add(job.dueAt);
-    for (const lease of this.leases.values()) if (!lease.over && holdsJobs(lease)) times.add(lease.deadline);
+    for (const lease of this.leases.values()) if (!lease.over) times.add(lease.deadline);
     const later = [...times].filter((at) => at > now && at < Number.POSITIVE_INFINITY);
     return later.sort((a, b) => a - b).find((at) => this.claimable(at)) ?? Number.POSITIVE_INFINITY;
   }
@@ -208,6 +208,7 @@ export class QueueModel {
     if (job.state === "held") {
       for (const slot of (job.lease as LeaseView).slots.values())
         if (slot.job === job) slot.state = "cancelled";
+      this.#rules.stopping.add(job);
     }
     job.state = "cancelled";
     this.#dead.delete(job);
@@ -262,14 +263,13 @@ export class QueueModel {
     leaseIds.forEach((id, index) => {
       const lease = this.leases.get(id);
       const held = lease !== undefined && !lease.over;
-      const cancelled = held
-        ? [...lease.slots.values()].filter(({ state }) => state === "cancelled").map(({ job }) => job.id)
-        : [];
-      const expected = shown(!held ? "lost" : cancelled.length === 0 ? "held" : { cancelled });
+      const all = held ? [...lease.slots.values()].filter(({ state }) => state === "cancelled") : [];
+      // An engine may go on reporting a cancelled job after its verdict.
+      const [expected, orElse] = [all.filter(({ job }) => this.#rules.stopping.has(job)), all].map((slots) =>
+        shown(!held ? "lost" : slots.length === 0 ? "held" : { cancelled: slots.map(({ job }) => job.id) }),
+      );
       const result = shown(results[index]);
-      // A lease may end with its last job, also if that was cancelled.
-      const mayBeLost = held && !holdsJobs(lease);
-      if (result !== expected && !(mayBeLost && results[index] === "lost"))
+      if (result !== expected && result !== orElse)
         this.#fail("wrongAnswer", `renewing lease ${id} was answered ${result}; ${expected} is right`);
       this.#count(held ? "renewed" : "renewedInVain");
       if (held) lease.deadline = now + this.#leaseMs;
@@ -462,6 +462,10 @@ export class QueueModel {
       const promised = expected === "lost" ? "lateFence" : "wrongAnswer";
       this.#fail(promised, `${verdict.kind} of job ${delivery.id} was answered ${result}; it is ${expected}`);
     }
+    if (slot.state === "cancelled" && verdict.kind !== "save" && this.#rules.stopping.delete(slot.job)) {
+      if (!this.#isInUse(lease)) this.#end(lease, now);
+      return this.#count("settledCancelled");
+    }
     if (slot.state !== "held") return this.#count(slot.state === "lost" ? "lost" : "settledAgain");
     this.#count(verdict.kind);
     const { job } = slot;
@@ -500,7 +504,7 @@ export class QueueModel {
         if (job.state === "ready" && !job.isReturned) this.#joins(job);
         break;
     }
-    if ([...lease.slots.values()].every((one) => one.state === "done")) this.#end(lease, now);
+    if (!this.#isInUse(lease)) this.#end(lease, now);
   }
 
   /** An ack brought a job. That of a group comes with the group's last ack. */
@@ -553,7 +557,17 @@ export class QueueModel {
     }
   }
 
+  /** True while a job of the lease has no verdict, also a cancelled one. */
+  #isInUse({ slots }: LeaseView): boolean {
+    const { stopping } = this.#rules;
+    return [...slots.values()].some(
+      ({ state, job }) => state === "held" || (state === "cancelled" && stopping.has(job)),
+    );
+  }
+
   #end(lease: LeaseView, now: number): void {
+    for (const { state, job } of lease.slots.values())
+      if (state === "cancelled") this.#rules.stopping.delete(job);
     lease.over = true;
     lease.endedAt = now;
   }

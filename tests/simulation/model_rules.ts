@@ -31,6 +31,8 @@ interface KeyTurns {
 }
 
 export class RulesModel {
+  /** Jobs that were cancelled while held. They count as held until their verdict or their lease's end. */
+  readonly stopping = new Set<JobView>();
   readonly #rules: QueueRules;
   readonly #jobs: ReadonlyMap<string, JobView>;
   readonly #fail: Fail;
@@ -56,6 +58,7 @@ export class RulesModel {
     const { key } = job;
     if (key === undefined) return place;
     if (this.#rules.perKey?.rate !== undefined) return Number.POSITIVE_INFINITY;
+    for (const other of this.stopping) if (other.key === key) return Number.POSITIVE_INFINITY;
     for (const other of this.#jobs.values()) {
       if (other !== job && other.key === key && isOpen(other)) return Number.POSITIVE_INFINITY;
     }
@@ -70,7 +73,7 @@ export class RulesModel {
   /** Checks the jobs that a claim has just taken. */
   delivered(taken: readonly JobView[], place: number, now: number): void {
     const { running = Number.POSITIVE_INFINITY, rate } = this.#rules;
-    const held = [...this.#jobs.values()].filter(({ state }) => state === "held");
+    const held = [...this.#jobs.values()].filter(({ state }) => state === "held").concat(...this.stopping);
     if (taken.length > 0 && held.length > running)
       this.#fail("tooManyRunAtOnce", `${held.length} jobs are held; ${running} is the limit`);
     for (const _ of taken) this.#deliveredAt.push(now);
@@ -88,8 +91,9 @@ export class RulesModel {
     const keys = new Map<string, Key>();
     const ready: JobView[] = [];
     let held = 0;
-    for (const job of this.#jobs.values()) {
-      const isHeld = job.state === "held" && (job.lease as LeaseView).deadline > now;
+    for (const job of [...this.#jobs.values(), ...this.stopping]) {
+      const isHeld =
+        (job.state === "held" || job.state === "cancelled") && (job.lease as LeaseView).deadline > now;
       if (isHeld) held += 1;
       else if (isOpen(job) && (job.state !== "delayed" || job.dueAt <= now)) ready.push(job);
       if (job.key === undefined) continue;

@@ -1,0 +1,33 @@
+import type { JobState, RawBody } from "../../src/broker.ts";
+import type { IdHolder } from "./ids.ts";
+import { Lease } from "./leases.ts";
+import type { Level, Placed } from "./levels.ts";
+import type { Keyed } from "./turns.ts";
+
+/** A job as the store keeps it. */
+export interface Job extends Placed, IdHolder, Keyed {
+  readonly body: RawBody;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly level: Level;
+  /** Unix milliseconds. */
+  readonly enqueuedAt: number;
+  /** `line` is the line of its key. A `paced` job is among the delayed ones, for its key's rate. */
+  place: "ready" | "line" | "delayed" | "paced" | "dead" | Lease<Job>;
+  position: number;
+  attempts: number;
+  suspect: boolean;
+  /** When a delayed job is due, by the broker's clock. */
+  dueAt: number;
+  /** Why and when the job became a dead letter, by the broker's clock. */
+  error: string;
+  diedAt: number;
+  /** The text that was last saved with it. */
+  saved: string | undefined;
+}
+
+/** Returns the state that lookups show. */
+export function stateOf({ place, dueAt }: Job, now: number): Exclude<JobState, "done"> {
+  if (place instanceof Lease) return "held";
+  if (place === "delayed" || place === "paced") return dueAt > now ? "delayed" : "ready";
+  return place === "dead" ? "dead" : "ready";
+}
