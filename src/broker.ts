@@ -20,6 +20,7 @@
  */
 
 import type { Diagnostics } from "./diagnostics.ts";
+import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryMethods, HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
 
@@ -62,6 +63,7 @@ export type Priority = "high" | "normal" | "low";
  * - `keepDone`: an ack can keep the finished job for a while.
  * - `followUps`: an ack can add jobs to its queue, in the same step.
  * - `otherQueues`: and to other queues of the broker.
+ * - `groups`: the queue stores groups of jobs. See `port/groups.ts`.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `keys`: {@linkcode NewJob.key} and the rules in `perKey` work.
@@ -86,6 +88,7 @@ export type Capability =
   | "keepDone"
   | "followUps"
   | "otherQueues"
+  | "groups"
   | "unique"
   | "limits"
   | "keys"
@@ -243,6 +246,8 @@ export interface NewJob {
   readonly key?: string | undefined;
   /** The first {@linkcode Delivery.saved}. Needs `save`. */
   readonly saved?: string | undefined;
+  /** A group to store in the same step. Its first member brings it. Needs `groups`. */
+  readonly opens?: NewGroup | undefined;
 }
 
 /** The outcome for one job of an enqueue. */
@@ -339,6 +344,8 @@ export type Verdict =
        * of the request. Needs `followUps`.
        */
       readonly enqueue?: readonly FollowUp[] | undefined;
+      /** Set if and only if the job is a member of a group. Needs `groups`. */
+      readonly member?: MemberAck | undefined;
     }
   /** The job runs again after `delayMs`, behind the jobs that are ready then. It is no longer suspect. */
   | {
@@ -400,7 +407,8 @@ export interface FollowUp {
   readonly dedupeWindowMs: number;
   /**
    * Adds the job only with the last of `size` acks that name this group. An adapter remembers an unfinished
-   * group for at least 30 days after its last ack.
+   * group for at least 30 days after its last ack. Only for brokers without `groups`, and for jobs that
+   * earlier releases enqueued.
    */
   readonly group?: { readonly id: string; readonly size: number } | undefined;
 }
@@ -611,7 +619,7 @@ interface ConsumingMethods {
 }
 
 /** Optional methods that inspect and change jobs, for commands, the HTTP API and the dashboard. */
-interface ManagingMethods extends HistoryMethods {
+interface ManagingMethods extends GroupMethods, HistoryMethods {
   /** Counts the jobs. Needs the capability `sizes`. */
   sizes?(): Promise<QueueSizes>;
 
@@ -698,6 +706,7 @@ interface MovingMethods {
 export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 
 export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME } from "./names.ts";
+export * from "./port/groups.ts";
 export * from "./port/history.ts";
 export * from "./port/records.ts";
 

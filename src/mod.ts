@@ -105,7 +105,9 @@ export {
   UnknownJobError,
   WorkerStoppedError,
 } from "./errors.ts";
+export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
+export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export { retryAfterMs } from "./util/retry_after.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";

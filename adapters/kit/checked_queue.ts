@@ -125,6 +125,8 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
       checkLeaseIds("abandon", leaseIds);
       return leaseIds.length === 0 ? Promise.resolve() : queue.abandon(leaseIds);
     },
+    groups: (query) => queue.groups("id" in query ? { id: checkedId("find a group", query.id) } : query),
+    changeGroup: (change) => queue.changeGroup({ ...change, id: checkedId("change a group", change.id) }),
     peek: (state, limit, options) => queue.peek(state, limit, peekOptions(options)),
     find: (id, states) => queue.find(checkedId("find", id), states),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),

@@ -33,6 +33,8 @@ export const PURPOSE_OF = {
   find: "managing",
   cancel: "managing",
   runNow: "managing",
+  groups: "managing",
+  changeGroup: "managing",
   pause: "managing",
   resume: "managing",
   readRecords: "managing",

@@ -62,6 +62,13 @@ export type JobToEnqueue<Input> = { readonly body: Input } & EnqueueOptions;
 export interface GroupOptions {
   /** A job that is enqueued when all of these are done. Create it with {@linkcode jobFor}. */
   readonly whenDone?: PlannedJob | undefined;
+  /**
+   * If a member becomes a dead letter, the `whenDone` job can `"wait"` until it is redriven and done, or
+   * `"continue"` without it. `"cancel"` drops the `whenDone` job. Default `"wait"`.
+   */
+  readonly onDead?: "wait" | "continue" | "cancel" | undefined;
+  /** The same for a member that is cancelled or cleared. Default `"cancel"`. */
+  readonly onCancelled?: "continue" | "cancel" | undefined;
 }
 
 /** A job that is enqueued later. */

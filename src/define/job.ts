@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Priority } from "../broker.ts";
+import type { GroupCounts, Priority } from "../broker.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
 import type { Log } from "./log.ts";
 
@@ -39,6 +39,8 @@ export interface Job<Body = unknown> {
   readonly priority: Priority;
   /** The `key` that the job was enqueued with. */
   readonly key: string | undefined;
+  /** For a `whenDone` job: how the members of its group ended. */
+  readonly group?: GroupCounts | undefined;
   /**
    * Aborted when the job must stop. The reason is a `LeaseLostError`, a `WorkerStoppedError`, a
    * `JobTimeoutError` or a `JobCancelledError`. Pass it on to everything that the handler waits for.

@@ -15,14 +15,7 @@ import {
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
-import type {
-  EnqueueOptions,
-  GroupOptions,
-  JobToEnqueue,
-  PlannedJob,
-  QueueRef,
-} from "../define/enqueue_options.ts";
-import { changeSaved, toSavedFollowUp } from "../define/saved.ts";
+import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
@@ -59,9 +52,6 @@ const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
 
 /** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
 export const EXPIRES_HEADER = "eddy-expires-ms";
-
-/** The most characters of a job that follows a group. */
-const MOST_GROUP_LENGTH = 100_000;
 
 /** The broker that the jobs are for, and the source of their ids. */
 export interface Target {
@@ -132,12 +122,11 @@ export async function checkAndEncode(
   target: Target,
   queue: QueueRef,
   jobs: readonly unknown[],
-  { whenDone }: GroupOptions = {},
 ): Promise<NewJob[]> {
   // Comes before the first await, so that later changes to the caller's objects have no effect.
   const newJobs = toNewJobs(target, queue, jobs, (body) => encodeBody(queue.codec, body));
   if (queue.schema !== undefined) await assertAllFit(queue, newJobs);
-  return whenDone === undefined ? newJobs : grouped(target, queue, newJobs, whenDone);
+  return newJobs;
 }
 
 /**
@@ -175,37 +164,6 @@ export function withBody<Input>(
   return { ...options, body };
 }
 
-/** Adds to each job the one that is enqueued when the last of them is done. */
-async function grouped(
-  target: Target,
-  { name }: QueueRef,
-  jobs: readonly NewJob[],
-  { queue, job }: PlannedJob,
-): Promise<NewJob[]> {
-  const purpose = `for queue ${name}`;
-  mustSupport(target.broker, "save", "whenDone", purpose);
-  mustSupport(target.broker, queue.name === name ? "followUps" : "otherQueues", "whenDone", purpose);
-  const own = jobs.find(({ dedupe }) => dedupe);
-  if (own !== undefined) {
-    const why = "a duplicate would never be done. Leave out the ids, or leave out whenDone";
-    throw invalid("id", own.id, `${purpose}, with whenDone`, why);
-  }
-  const [last] = (await checkAndEncode(target, queue, [job])) as [NewJob];
-  const group = toSavedFollowUp({
-    queue: queue.name,
-    job: last,
-    dedupeWindowMs: queue.dedupeWindowMs,
-    group: { id: target.platform.randomId(), size: jobs.length },
-  });
-  const saved = JSON.stringify(changeSaved({}, { group }));
-  if (saved.length > MOST_GROUP_LENGTH) {
-    throw new TooLargeError(
-      `The job in whenDone ${purpose} has ${saved.length} characters, and ${MOST_GROUP_LENGTH} are allowed, because each job of the group carries it. Store the data elsewhere and enqueue a reference to it`,
-    );
-  }
-  return jobs.map((one) => ({ ...one, saved }));
-}
-
 /** @throws {NotSupportedError} when the broker would ignore the option: a delayed job would run at once. */
 export function mustSupport(
   { name, capabilities }: Target["broker"],
@@ -220,8 +178,8 @@ export function mustSupport(
 }
 
 /** Returns how much a job adds to a request, in characters: its body and what it carries for its group. */
-export function jobSize({ body, saved }: NewJob): number {
-  return body.length + (saved?.length ?? 0);
+export function jobSize({ body, saved, opens }: NewJob): number {
+  return body.length + (saved?.length ?? 0) + (opens === undefined ? 0 : JSON.stringify(opens).length);
 }
 
 /** @throws {InvalidOptionError} unless this is a queue's definition. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { Broker, BrokerLimits, BrokerQueue, Enqueued, JobState, NewJob, RawBody } from "../broker.ts";
 import { wellFormed } from "../define/body.ts";
@@ -15,12 +16,20 @@ import type {
 } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import { BrokerError, BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
+import {
+  cancelGroup,
+  findGroup,
+  type GroupDetails,
+  type ListGroupsOptions,
+  listGroups,
+} from "../groups/lookup.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
-import { assertAllFit, checkAndEncode, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
+import { planEnqueue } from "./new_groups.ts";
+import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
 
 export interface ProducerDeps {
@@ -51,6 +60,7 @@ export class Producer {
   readonly #platform: Platform;
   readonly #requestTimeoutMs: number;
   readonly #queues: OpenQueues;
+  readonly #existing: OpenQueues;
   readonly #jobs: SingleJobs;
   readonly #requestIds: NumberedIds;
 
@@ -63,8 +73,8 @@ export class Producer {
     this.#requestIds = new NumberedIds(platform.randomId());
     this.#queues = new OpenQueues({ broker, platform, requestTimeoutMs, create: true });
     // Looking for a job creates no queue.
-    const existing = new OpenQueues({ broker, platform, requestTimeoutMs, create: false });
-    this.#jobs = new SingleJobs(broker, platform, requestTimeoutMs, (queue) => existing.get(queue));
+    this.#existing = new OpenQueues({ broker, platform, requestTimeoutMs, create: false });
+    this.#jobs = new SingleJobs(broker, platform, requestTimeoutMs, (queue) => this.#existing.get(queue));
   }
 
   /**
@@ -112,8 +122,8 @@ export class Producer {
 
   /**
    * Enqueues many jobs and returns their ids in order. If one of them cannot be enqueued, nothing is sent.
-   * With `whenDone`, another job is enqueued when all of these are done. A dead letter keeps it back until it
-   * is done too.
+   * With `whenDone`, another job is enqueued when all of these are done. Each result then has the id of
+   * the `group`.
    *
    * @throws as {@linkcode Producer.enqueue}. An `EnqueueError` says how many jobs were accepted.
    */
@@ -121,14 +131,41 @@ export class Producer {
     queue: QueueRef<Input>,
     jobs: readonly JobToEnqueue<NoInfer<Input>>[],
     group: GroupOptions = {},
-  ): Promise<readonly Enqueued[]> {
-    const { whenDone } = group;
-    // An empty group is done at once.
-    if (whenDone !== undefined && jobs.length === 0) {
-      await this.enqueueMany(whenDone.queue, [whenDone.job]);
-      return [];
+  ): Promise<readonly (Enqueued & { readonly group?: string })[]> {
+    const isEmpty = jobs?.length === 0;
+    const planned = await planEnqueue(this.#target, queue, jobs, group);
+    const id = planned.jobs[0]?.opens?.id;
+    try {
+      const enqueued = await this.#send(planned.queue, planned.jobs);
+      if (isEmpty) return [];
+      return id === undefined ? enqueued : enqueued.map((one) => ({ ...one, group: id }));
+    } catch (error) {
+      const arrived = error instanceof EnqueueError ? error.accepted + error.uncertain : 0;
+      // A group that lacks members never completes. If this fails too, `groups` still lists it.
+      if (id !== undefined && arrived > 0 && arrived < planned.jobs.length)
+        await this.cancelGroup(queue, id).catch(() => false);
+      throw error;
     }
-    return this.#send(queue, await checkAndEncode(this.#target, queue, jobs, group));
+  }
+
+  /**
+   * Returns a group, or undefined if it is unknown or has ended.
+   *
+   * @param queue the queue that its members were enqueued to.
+   * @throws {NotSupportedError} when the broker does not store groups. So do the next two methods.
+   */
+  async group(queue: QueueName, id: string): Promise<GroupDetails | undefined> {
+    return findGroup(await this.#existing.get(queue), id);
+  }
+
+  /** Returns a page of the queue's groups that have not ended, in the order of their ids. */
+  async groups(queue: QueueName, page: ListGroupsOptions = {}): Promise<readonly GroupDetails[]> {
+    return listGroups(await this.#existing.get(queue), page);
+  }
+
+  /** Drops a group and its `whenDone` job. Its members go on. Returns false if there is no such group. */
+  async cancelGroup(queue: QueueName, id: string): Promise<boolean> {
+    return cancelGroup(await this.#existing.get(queue), id);
   }
 
   /**
@@ -217,7 +254,9 @@ export class Producer {
     const queue = await this.#queues.get(definition);
     const { maxBodyBytes, maxEnqueue } = queue.limits;
     const sizes = sizesWithin(maxBodyBytes, this.#broker, queue, jobs);
-    const sizesWithGroup = jobs.map(({ saved = "" }, index) => (sizes[index] as number) + saved.length);
+    const sizesWithGroup = jobs.map(
+      (job, index) => (sizes[index] as number) + jobSize(job) - job.body.length,
+    );
     const done: Enqueued[] = [];
     while (done.length < jobs.length) {
       const chunk = nextChunk(jobs, sizesWithGroup, done.length, maxEnqueue);

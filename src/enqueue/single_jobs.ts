@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
@@ -16,12 +17,13 @@ import {
   ResultTimeoutError,
   UnknownJobError,
 } from "../errors.ts";
+import { type GroupTies, tiesOf, withoutTies } from "../groups/headers.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
-export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved"> {
+export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved">, GroupTies {
   readonly queue: string;
   /** Why the last attempt failed. */
   readonly failure?: JobFailure | undefined;
@@ -160,6 +162,8 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
     (error === undefined ? undefined : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
   return {
     ...rest,
+    ...tiesOf(job.headers),
+    headers: withoutTies(job.headers),
     queue,
     steps,
     notes,

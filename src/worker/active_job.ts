@@ -11,8 +11,10 @@ import type { Job, RetryOptions } from "../define/job.ts";
 import type { Log, LogLevel, LogSink } from "../define/log.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { attemptOf } from "../define/saved.ts";
-import { checkAndEncode, jobSize, mustSupport } from "../enqueue/new_jobs.ts";
+import { planFollowUps } from "../enqueue/new_groups.ts";
+import { jobSize, mustSupport } from "../enqueue/new_jobs.ts";
 import { type JobTimeoutError, TooLargeError } from "../errors.ts";
+import { tiesOf, withoutTies } from "../groups/headers.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { assertKnownFields } from "../util/validate.ts";
@@ -133,7 +135,10 @@ export class ActiveJob implements Job<unknown> {
     return this.#delivery.enqueuedAt;
   }
   get headers(): Readonly<Record<string, string>> {
-    return this.#delivery.headers;
+    return withoutTies(this.#delivery.headers);
+  }
+  get group(): Job["group"] {
+    return tiesOf(this.#delivery.headers).group;
   }
   get priority(): Priority {
     return this.#delivery.priority;
@@ -253,20 +258,11 @@ export class ActiveJob implements Job<unknown> {
     group: GroupOptions = {},
   ): Promise<readonly string[]> {
     this.#mustSupport("followUps", "job.enqueue");
-    const { whenDone } = group;
-    // An empty group is done at once.
-    if (whenDone !== undefined && jobs.length === 0) {
-      await this.enqueueMany(whenDone.queue, [whenDone.job]);
-      return [];
-    }
-    const newJobs = await checkAndEncode(this.#context, queue, jobs, group);
-    if (queue.name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${queue.name}`);
+    const planned = await planFollowUps(this.#context, queue, jobs, group);
+    const name = planned.followUps[0]?.queue ?? queue.name;
+    if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
-    const { name, dedupeWindowMs } = queue;
-    const followUps = [
-      ...this.#followUps,
-      ...newJobs.map((job): FollowUp => ({ queue: name, job, dedupeWindowMs })),
-    ];
+    const followUps = [...this.#followUps, ...planned.followUps];
     const bytes = followUps.reduce((sum, { job }) => sum + jobSize(job), 0);
     if (followUps.length > MOST_FOLLOW_UPS || bytes > MOST_FOLLOW_UP_BYTES) {
       throw new TooLargeError(
@@ -276,7 +272,7 @@ export class ActiveJob implements Job<unknown> {
     this.#followUps = followUps;
     this.hasContinuation ||=
       this.#usesOwnFetch && this.#work === undefined && this.refusal !== undefined && name === this.queue;
-    return newJobs.map(({ id }) => id);
+    return planned.ids;
   }
 
   /** The work that the handler saves with the job. */

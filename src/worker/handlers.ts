@@ -12,6 +12,7 @@ import { attemptOf, readSaved } from "../define/saved.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
+import { asExpired } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
@@ -114,7 +115,7 @@ export class HandlerRunner {
     for (const job of jobs) {
       const { id: jobId } = job.delivery;
       // The job may belong to a group. The group does not wait for it.
-      state.addVerdict(job, this.#withUnrun(ACK, job), now);
+      state.addVerdict(job, asExpired(this.#withUnrun(ACK, job)), now);
       this.#deps.events.emit({ type: "expired", queue: state.name, jobId });
     }
   }

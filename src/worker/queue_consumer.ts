@@ -14,9 +14,11 @@ import type {
   Settlement,
   SettleResult,
 } from "../broker.ts";
+import { MEMBER_HEADER } from "../broker.ts";
 import { withoutOverrun } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { BrokerError, BrokerRefusedError, JobCancelledError, LeaseLostError } from "../errors.ts";
+import { readMembership } from "../groups/headers.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -228,6 +230,9 @@ export class QueueConsumer {
       this.#deps.events.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: verdict.kind });
     if (verdict.kind === "ack" && verdict.enqueue !== undefined)
       for (const { queue } of verdict.enqueue) state.worker.pollAgain(queue);
+    const membership = job.delivery.headers[MEMBER_HEADER];
+    if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
+      state.worker.pollAgain(readMembership(membership).target);
     if (verdict.kind === "retry")
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }

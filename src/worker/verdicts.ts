@@ -3,11 +3,13 @@
  *
  * @module
  */
-import type { Delivery, FollowUp, Verdict } from "../broker.ts";
+
+import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
 import { attemptOf, fromSavedFollowUp } from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
+import { ackOfMember } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { fullJitter, ignoreRejection } from "../util/async.ts";
 import type { ActiveJob, Outcome } from "./active_job.ts";
@@ -85,12 +87,13 @@ export function withWork(
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
   if (verdict.kind === "ack") {
-    const enqueue = followUpsOf(job);
-    if (enqueue.length === 0 && keepDone === undefined) return verdict;
+    const { enqueue, member } = followUpsOf(job);
+    if (enqueue.length === 0 && member === undefined && keepDone === undefined) return verdict;
     const result = keepDone && outcome.kind === "returned" ? asJson(job, outcome.value) : undefined;
     return {
       kind: "ack",
       ...(enqueue.length === 0 ? {} : { enqueue }),
+      ...(member === undefined ? {} : { member }),
       ...(keepDone === undefined ? {} : { keep: { ...keepDone, result }, saved: job.unsaved }),
     };
   }
@@ -108,11 +111,14 @@ export function withWork(
   return saved === undefined ? verdict : { ...verdict, saved };
 }
 
-/** Returns the jobs that the handler enqueued, and the one that follows the job's group. */
-function followUpsOf(job: ActiveJob): readonly FollowUp[] {
+/** Returns the jobs that the handler enqueued, and how the job counts in its group. */
+function followUpsOf(job: ActiveJob): { readonly enqueue: readonly FollowUp[]; readonly member?: MemberAck } {
   const { followUps } = job;
+  const membership = job.delivery.headers[MEMBER_HEADER];
+  if (membership !== undefined) return ackOfMember(membership, followUps);
+  // See `FollowUp.group`.
   const group = job.delivery.saved === undefined ? undefined : job.work.group;
-  return group === undefined ? followUps : [...followUps, fromSavedFollowUp(group)];
+  return { enqueue: group === undefined ? followUps : [...followUps, fromSavedFollowUp(group)] };
 }
 
 /** Returns a handler's result as JSON. The job is done, so a result that cannot be kept is left out. */
