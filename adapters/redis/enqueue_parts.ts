@@ -8,6 +8,8 @@ import { newRecord } from "./record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
 export const OVERHEAD_BYTES = 60_000;
+/** The same for an exchange, which has a longer script and may carry a summary of the history. */
+export const EXCHANGE_OVERHEAD_BYTES = 120_000;
 /** A character takes at most six bytes in JSON, as in `\u0000`. */
 const MAX_BYTES_PER_CHARACTER = 6;
 
@@ -22,9 +24,9 @@ export function jobArgs(job: NewJob): [string, string] {
   return [`${Math.ceil(job.delayMs)}${unique}${job.key === undefined ? "" : "="}`, newRecord(job)];
 }
 
-/** True if a request with these arguments is too large. */
+/** True if an exchange with these arguments is too large. */
 export function exceedsRequest(args: readonly string[], maxRequestBytes: number): boolean {
-  const maxBytes = Math.max(maxRequestBytes - OVERHEAD_BYTES, OVERHEAD_BYTES);
+  const maxBytes = Math.max(maxRequestBytes - EXCHANGE_OVERHEAD_BYTES, OVERHEAD_BYTES);
   let characters = 0;
   for (const arg of args) characters += arg.length + 4;
   if (characters * MAX_BYTES_PER_CHARACTER <= maxBytes) return false;

@@ -91,7 +91,7 @@ export type { RedisSource, RedisSources } from "./sources.ts";
  */
 export class RedisBroker implements Broker {
   readonly name = "redis";
-  readonly capabilities: ReadonlySet<Capability> = ALL_BUT_WAITS;
+  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "history"]);
   readonly #connection: Connection;
 
   /**

@@ -1,6 +1,7 @@
 /**
  * Remembers whose permissions were checked, for all brokers of a process or an isolate. On Workers each
- * invocation has a new broker, and the check takes over 30 commands.
+ * invocation has a new broker, and the check takes over 30 commands. For new isolates, Redis remembers it
+ * too: see `scripts/checks.ts`.
  *
  * @module
  */
@@ -18,8 +19,12 @@ export class PermissionCheck {
     this.#name = JSON.stringify([url, token, keys]);
   }
 
-  get isNeeded(): boolean {
-    return !passed.has(this.#name);
+  /** Returns the name under which Redis remembers the check, or `""` if it has passed in this process. */
+  async argument(): Promise<string> {
+    if (passed.has(this.#name)) return "";
+    const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(this.#name));
+    // 24 bits tell a queue's few tokens apart, and are too few to identify a token.
+    return (new DataView(digest).getUint32(0) >>> 8).toString(16);
   }
 
   pass(): void {

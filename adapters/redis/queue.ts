@@ -13,6 +13,7 @@ import type {
   NewJob,
   PeekedJob,
   PeekOptions,
+  QueueOverview,
   QueueRules,
   QueueSettings,
   QueueSizes,
@@ -43,6 +44,7 @@ import { readPeeked } from "./peek.ts";
 import { PermissionCheck } from "./permissions.ts";
 import { readRecord } from "./record.ts";
 import { SETTLED } from "./scripts/head.ts";
+import { historyArgs } from "./scripts/history.ts";
 import {
   ABANDON,
   CLEAR,
@@ -59,6 +61,7 @@ import {
   STAGE,
 } from "./scripts/mod.ts";
 import { HOLDS_ID, planSettlements, tokensOf } from "./settlements.ts";
+import { readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
 import { subscribe, watchSource } from "./watch.ts";
 
@@ -113,18 +116,17 @@ export class RedisQueue implements BrokerQueue {
 
   async open(): Promise<void> {
     const creates = this.#settings.create === false ? "" : "1";
-    const checksPermissions = this.#permissions.isNeeded;
     const reply = await this.#run("open", OPEN, [
       crypto.randomUUID(),
       creates,
       rulesText(this.#settings.rules),
-      checksPermissions ? "1" : "",
+      await this.#permissions.argument(),
     ]);
     const [, generation, stats, memory, memo, persistence, denied] = reply;
     if (typeof generation !== "string") throw this.#unexpectedReply("open");
     if (typeof denied === "string" && denied !== "")
       throw missingRights(denied).during("open", this.#client.origin);
-    if (checksPermissions) this.#permissions.pass();
+    this.#permissions.pass();
     let signs = readEvictionInfo(String(stats), String(memory));
     if (signs.policy === undefined) signs = { ...signs, policy: await this.#askPolicy() };
     if (!this.#isOpen) this.#evictedBefore = signs.evicted ?? 0;
@@ -146,6 +148,7 @@ export class RedisQueue implements BrokerQueue {
     const checks = this.#isChecked ? [] : this.#firstChecks();
     const reply = await this.#run("enqueue", ENQUEUE, [
       checks.join(" "),
+      checks.length > 0 ? await this.#permissions.argument() : "",
       crypto.randomUUID(),
       requestId,
       String(this.#settings.dedupeWindowMs),
@@ -158,7 +161,7 @@ export class RedisQueue implements BrokerQueue {
     }
     this.#generation = generation;
     this.#isChecked = true;
-    if (checks.includes("permissions")) this.#permissions.pass();
+    if (checks.length > 0) this.#permissions.pass();
     this.#warnOfLoss(persistence);
     return jobs.map((job, at) => ({ id: job.id, duplicate: digits[at] === "1" }));
   }
@@ -206,19 +209,14 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async sizes(): Promise<QueueSizes> {
-    const reply = await this.#run("sizes", SIZES, []);
-    const [, ready, delayed, held, dead, pauseMs, waiting, rules, oldestAt] = reply;
-    return {
-      ready: Number(ready),
-      delayed: Number(delayed),
-      held: Number(held),
-      dead: Number(dead),
-      paused: Number(pauseMs) !== 0,
-      ...(oldestAt !== "" && { oldestAt: Number(oldestAt) }),
-      ...(Number(pauseMs) > 0 && { pauseEndsInMs: Number(pauseMs) }),
-      ...(Number(waiting) > 0 && { waiting: Number(waiting) }),
-      ...(rules !== "" && { rules: JSON.parse(String(rules)) }),
-    };
+    return readSizes(await this.#run("sizes", SIZES, []));
+  }
+
+  async overview(): Promise<QueueOverview> {
+    const reply = await this.#run("overview", SIZES, ["1"]);
+    const history = reply.at(-1);
+    if (!Array.isArray(history)) throw this.#unexpectedReply("overview");
+    return { sizes: readSizes(reply), history };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
@@ -311,7 +309,6 @@ export class RedisQueue implements BrokerQueue {
   /** Returns the checks of a handle's first enqueue. */
   #firstChecks(): string[] {
     const checks = ["persistence"];
-    if (this.#permissions.isNeeded) checks.push("permissions");
     if (this.#connection.options.onEvictions === "refuse") checks.push("eviction");
     return checks;
   }
@@ -334,8 +331,8 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
-    const { claim, renew, settle, remember } = request;
-    if (claim === undefined && remember === undefined && settle.length + renew.length === 0) {
+    const { claim, renew, settle, remember, history } = request;
+    if ((claim ?? remember ?? history) === undefined && settle.length + renew.length === 0) {
       return { settled: [], renewed: [] };
     }
     const plan = planSettlements(settle);
@@ -353,8 +350,9 @@ export class RedisQueue implements BrokerQueue {
       claim?.leaseId ?? "",
       String(Math.min(claim?.maxBytes ?? maxReplyBytes, maxReplyBytes)),
       String(largestRecord(this.#connection.options)),
+      ...historyArgs(history),
     ]);
-    const [, letters, renewals, stats, memory, nextDue, records, cancelled] = reply;
+    const [, letters, renewals, stats, memory, nextDue, records, cancelled, entries] = reply;
     const settled = plan.results(letters);
     if (
       settled === undefined ||
@@ -373,6 +371,7 @@ export class RedisQueue implements BrokerQueue {
         deliveries: deliveriesOf(claim.leaseId, records),
         nextDueMs: Number(nextDue) < 0 ? undefined : Number(nextDue),
       },
+      ...(Array.isArray(entries) && { history: entries }),
     };
   }
 
@@ -399,7 +398,7 @@ export class RedisQueue implements BrokerQueue {
     const reply = await this.#client
       .run(verb, script, this.#keys, this.#argsOf(args))
       .catch((error: unknown) => {
-        // A permission may have been withdrawn. The next handle then names it.
+        // A permission may have been withdrawn. The next handle then asks Redis again.
         if (!(error instanceof BrokerError && error.unchanged)) this.#permissions.forget();
         throw error;
       });

@@ -120,7 +120,7 @@ function argsOf(verdict: Settlement["verdict"], jobId: string): string[] {
     case "ack":
       return ackArgs(verdict);
     case "save":
-      return ["s"];
+      return [verdict.isAppended ? "p" : "s"];
     case "release":
       return ["g"];
     case "retry":

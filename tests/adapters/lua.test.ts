@@ -1,13 +1,14 @@
 /** Lints the scripts as they are sent to Redis. */
 import { expect, test } from "bun:test";
-import { OVERHEAD_BYTES } from "../../adapters/redis/enqueue_parts.ts";
+import { EXCHANGE_OVERHEAD_BYTES, OVERHEAD_BYTES } from "../../adapters/redis/enqueue_parts.ts";
 import { lua } from "../../adapters/redis/scripts/lua.ts";
 import * as SCRIPTS from "../../adapters/redis/scripts/mod.ts";
 import { lintLua } from "../support/lua_lint.ts";
 
-test.each(Object.entries(SCRIPTS))("%s passes the linter, and fits beside a request's jobs", (_, code) => {
+test.each(Object.entries(SCRIPTS))("%s passes the linter, and fits beside a request's jobs", (name, code) => {
   expect(lintLua(code)).toEqual([]);
-  expect(JSON.stringify(code).length).toBeLessThan(OVERHEAD_BYTES - 2000);
+  const room = name === "EXCHANGE" ? EXCHANGE_OVERHEAD_BYTES - 32_000 : OVERHEAD_BYTES - 2000;
+  expect(JSON.stringify(code).length).toBeLessThan(room);
 });
 
 test.each([

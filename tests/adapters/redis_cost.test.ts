@@ -5,7 +5,7 @@ import type { BrokerQueue, Delivery, Settlement } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 
 /** The commands of an exchange that acks a full batch and claims another, without its EVALSHA. */
-const COMMANDS_A_BATCH = 12;
+const COMMANDS_A_BATCH = 10;
 
 const redis = redisForFile();
 
@@ -43,8 +43,8 @@ async function work(queue: BrokerQueue, batch: number, batches: number): Promise
 
 /** Returns the commands and script calls of an exchange after the warm-up. */
 async function cost(queue: BrokerQueue, batch: number, batches: number): Promise<[number, number]> {
-  await work(queue, batch, 2);
-  await queue.abandon!(["none"]);
+  const warmUp = await work(queue, batch, 2);
+  await queue.settle(warmUp.map((delivery) => ({ delivery, verdict: ACK })));
   let held = await queue.claim({ leaseId: leaseId(), max: batch, waitMs: 0 });
   await redis.server.command("CONFIG", "RESETSTAT");
   for (let n = 0; n < batches; n++) {
@@ -57,6 +57,7 @@ async function cost(queue: BrokerQueue, batch: number, batches: number): Promise
     expect(held.deliveries.length).toBe(batch);
   }
   const counts = await commands();
+  await queue.settle(held.deliveries.map((delivery) => ({ delivery, verdict: ACK })));
   const scripts = (counts.get("evalsha") ?? 0) + (counts.get("eval") ?? 0);
   const total = [...counts.values()].reduce((sum, calls) => sum + calls, 0);
   return [(total - scripts) / batches, scripts / batches];
@@ -71,7 +72,7 @@ test(`acking a whole batch takes ${COMMANDS_A_BATCH} commands and one script cal
   }
 });
 
-test("a backlog makes no difference: 100,000 ready, 100,000 delayed, 10,000 dead, hundreds of leases", async () => {
+test("a backlog costs two reads: 100,000 ready, 100,000 delayed, 10,000 dead, hundreds of leases", async () => {
   const queue = redis.connect().queue("backlog", LONG);
   await queue.open();
   await fill(queue, 10_000);
@@ -83,7 +84,7 @@ test("a backlog makes no difference: 100,000 ready, 100,000 delayed, 10,000 dead
   await fill(queue, 100_000, { delayMs: 3_600_000 });
   for (let n = 0; n < 300; n++) await queue.claim({ leaseId: leaseId(), max: 1, waitMs: 0 });
   expect(await queue.sizes!()).toMatchObject({ ready: 99_700, delayed: 100_000, held: 300, dead: 10_000 });
-  expect(await cost(queue, 16, 20)).toEqual([COMMANDS_A_BATCH, 1]);
+  expect(await cost(queue, 16, 20)).toEqual([COMMANDS_A_BATCH + 2, 1]);
 });
 
 test("1,600 jobs in batches of 16 need at most 0.07 requests per job and 1.1 script calls per batch", async () => {

@@ -15,7 +15,7 @@ import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 export const EXPECTED = {
   memory: 236,
   sqlite: 248,
-  redis: 248,
+  redis: 268,
   postgres: 248,
   nats: 152,
   rabbitmq: 93,

@@ -1,6 +1,10 @@
 import { PING } from "../watch.ts";
 import { lua } from "./lua.ts";
 
+/** For how long Redis remembers a passed check of permissions, and for how many tokens. */
+const REMEMBER_CHECK_MS = 24 * 3_600_000;
+const MOST_CHECKS = 8;
+
 /** The Lua code that reads the server's settings. */
 export const INFO = lua`
 -- Returns a section of INFO, or '' if the script may not read it.
@@ -13,11 +17,13 @@ end
 /**
  * The Lua code that finds missing permissions, so that they are named at the start. It tries every command in
  * a way that changes no job: on a key of another type, or on one that does not exist.
+ *
+ * The field `checked` lists the passed checks as ` NAME:TIME`, newest first. A denied command deletes it.
  */
 export const PERMISSIONS = lua`
 -- Returns the denied commands as a text, and the error reply of a Redis whose memory is full.
 -- The queue must exist, or a probe would create its key with another type.
-local function check_permissions()
+local function try_commands()
   local denied, full = {}, nil
   local function may(command, key, ...)
     local answer = try(command, key, ...)
@@ -44,5 +50,20 @@ local function check_permissions()
   may('UNLINK', PREFIX .. 'id:' .. none)
   may('PUBLISH', PREFIX .. 'wake', '${PING}')
   return table.concat(denied, ', '), full
+end
+
+-- Does the same, unless the name is '' or its check has passed lately.
+local function check_permissions(name)
+  if name == '' then return '' end
+  local checks = {' ' .. name .. ':' .. whole(now)}
+  for check, other, time in string.gmatch(state.checked or '', '( (%x+):(%d+))') do
+    if now - time < ${REMEMBER_CHECK_MS} then
+      if other == name then return '' end
+      if #checks < ${MOST_CHECKS} then checks[#checks + 1] = check end
+    end
+  end
+  local denied, full = try_commands()
+  if denied == '' then try('HSET', QUEUE, 'checked', table.concat(checks)) end
+  return denied, full
 end
 `;

@@ -51,7 +51,7 @@ end
 
 -- Makes jobs ready that have arrived, expired or come due. Each move is limited; the next claim continues it.
 -- Returns next_time, when there is more to move; is_plain, as pick takes it; and the refusal of a move.
-local function gather(max, is_plain)
+local function gather(max, is_plain, exists)
   local result, limit = {next_time = math.huge, is_plain = is_plain}, math.max(max, 100)
   local function expect(time) result.next_time = math.min(result.next_time, time) end
   -- A move may find its destination full. The claim goes on, because that makes room.
@@ -67,10 +67,14 @@ local function gather(max, is_plain)
       if move_source(max) then expect(now) end
     end)
   end
-  local lease, deadline = timed(LEASES, 0)
+  local function first_of(key)
+    if exists[key] then return timed(key, 0) end
+    return nil, math.huge
+  end
+  local lease, deadline = first_of(LEASES)
   if deadline > now then expect(deadline)
   else move(function() expect(take_back_expired(lease, limit)) end) end
-  local record, due = timed(DELAYED, 0)
+  local record, due = first_of(DELAYED)
   if due > now then expect(due)
   else move(function() expect(move_due(record, limit)) end) end
   return result
@@ -83,7 +87,7 @@ local function claimed_before(request)
   if held.err then return {} end
   if #held == 0 then return nil end
   must({'ZADD', LEASES, request.deadline, request.id})
-  return held
+  return with_appended(request.id, held, 1)
 end
 
 local function store_lease(request, records)
@@ -103,9 +107,9 @@ end
 -- Returns the claimed records, and in how many milliseconds more jobs may be ready, or -1.
 local function claim(request)
   if state.rules and state.keys then open_up() end
-  -- Usually none of these keys exists, and one command rules them all out.
-  local is_plain =
-    call('EXISTS', lease_key(request.id), INBOX, RETURNED, ready(0), ready(2), unpack(KEYS, 2)) == 0
+  local exists, has_rare =
+    existing({LEASES, DELAYED}, {lease_key(request.id), INBOX, RETURNED, ready(0), ready(2), SOURCE})
+  local is_plain = not has_rare
   local repeated = not is_plain and claimed_before(request)
   if repeated then return repeated, in_sight() end
   if state.paused then
@@ -113,7 +117,7 @@ local function claim(request)
     return {}, in_sight()
   end
 
-  local gathered = gather(request.max, is_plain)
+  local gathered = gather(request.max, is_plain, exists)
   local records, is_full = pick(request, gathered.is_plain)
   -- The queue is not empty, and the worker should learn why it gets nothing.
   if #records == 0 and gathered.refusal then

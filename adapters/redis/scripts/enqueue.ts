@@ -32,9 +32,9 @@ return {'ok'}
  * The first enqueue of a queue handle also checks Redis, so that a producer need not open the queue. If jobs
  * would not be safe there, nothing is enqueued.
  *
- * Arguments: generation; what to check (any of the words `permissions`, `eviction` and `persistence`);
- * the generation to set if there is none; request id; dedupe window in milliseconds; number of stored parts.
- * Then the jobs, as `add` takes them.
+ * Arguments: generation; what to check (any of the words `eviction` and `persistence`); the name for
+ * `check_permissions`; the generation to set if there is none; request id; dedupe window in milliseconds;
+ * number of stored parts. Then the jobs, as `add` takes them.
  *
  * Reply: `ok`, the generation, and a digit for each job (1 for a duplicate), or `''` if there is no
  * duplicate. After a check also the section `persistence` of INFO. If the check failed: `unsafe`, the section
@@ -43,15 +43,14 @@ return {'ok'}
 export const ENQUEUE = script(
   [INFO, PERMISSIONS, ADD],
   lua`
-local checks, founding, request, window, parts = arg(), arg(), arg(), arg(), tonumber(arg())
+local checks, check_name, founding, request, window, parts =
+  arg(), arg(), arg(), arg(), arg(), tonumber(arg())
 change.brings_jobs = true
 local refusal = not state.generation and optional(function() create(state, founding) end)
 if refusal then return is_denied(refusal) and {'unsafe', '', 'HSET'} or {err = refusal} end
-if contains(checks, 'permissions') then
-  local denied, full = check_permissions()
-  if denied ~= '' then return {'unsafe', '', denied} end
-  if full then return full end
-end
+local denied, full = check_permissions(check_name)
+if denied ~= '' then return {'unsafe', '', denied} end
+if full then return full end
 if contains(checks, 'eviction') then
   local memory = info('memory')
   local policy = string.match(memory, 'maxmemory_policy:(%S+)')

@@ -4,29 +4,43 @@
  *
  * @module
  */
+
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { INFO } from "./checks.ts";
 import { CLAIM } from "./claim.ts";
 import { ENDED } from "./ended.ts";
 import { FOLLOW_UPS } from "./follow_ups.ts";
+import { HISTORY } from "./history.ts";
 import { ENDING_LEASES } from "./leases.ts";
-import { lua } from "./lua.ts";
+import { exposing, lua } from "./lua.ts";
 import { PICK } from "./pick.ts";
+import { SAVES } from "./saves.ts";
 import { script } from "./script.ts";
 import { SETTLE } from "./settle.ts";
 
 /**
  * Arguments: generation; lease in milliseconds; `=` and the memo to store, or `''`; number of leases to
  * settle, and each; number of leases to renew, and each; `1` to read INFO; number of jobs to claim; the
- * lease's id; the most bytes of all records, and of one.
+ * lease's id; the most bytes of all records, and of one; the history to write.
  *
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
- * INFO, the milliseconds until more jobs may be ready, the records. If leases were renewed and some job was
- * cancelled, also the field `cancelled`.
+ * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
+ * renewed, and the result of `write_history`.
  */
 export const EXCHANGE = script(
-  [INFO, ENDING_LEASES, ARRIVALS, ENDED, ADD, FOLLOW_UPS, SETTLE, PICK, CLAIM],
+  [
+    INFO,
+    HISTORY,
+    ENDING_LEASES,
+    ARRIVALS,
+    ENDED,
+    ADD,
+    FOLLOW_UPS,
+    exposing(["settle"], SAVES + SETTLE),
+    exposing(["pick"], PICK),
+    CLAIM,
+  ],
   lua`
 local deadline, memo = now + tonumber(arg()), arg()
 prepare()
@@ -44,7 +58,9 @@ for _ = 1, tonumber(arg()) do
 end
 
 -- The memo is only a hint, so the exchange goes on without it.
-if memo ~= '' then write({'HSET', QUEUE, 'memo', string.sub(memo, 2)}) end
+if memo ~= '' and memo ~= '=' .. (state.memo or '') then
+  write({'HSET', QUEUE, 'memo', string.sub(memo, 2)})
+end
 
 local verify = arg() == '1'
 local stats, memory = verify and info('stats') or '', verify and info('memory') or ''
@@ -57,6 +73,7 @@ local records, next_due = {}, -1
 if request.max > 0 then records, next_due = claim(request) end
 
 conclude(#records, #records < request.max and next_due ~= 0)
-return {'ok', settled, renewed, stats, memory, next_due, records, renewed ~= '' and state.cancelled or nil}
+local cancelled = renewed ~= '' and state.cancelled or ''
+return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, write_history()}
 `,
 );

@@ -81,18 +81,34 @@ local function contains(text, part) return string.find(text, part, 1, true) end
 local function error_in(answer) return type(answer) == 'table' and answer.err end
 local function is_denied(text) return ${DENIED.map((words) => `contains(text, "${words}")`).join(" or ")} end
 
+-- Finds out with one command which keys need no reading. Returns a set of the common keys that may exist, and
+-- true if a rare one does. EXISTS counts a key as often as it is named, so each common key gets one bit.
+-- A server that counted each key once would only seem to have a rare one.
+local function existing(common, rare)
+  local unit, names, found = #common + #rare + 1, rare, {}
+  for i, key in ipairs(common) do
+    for at = #names + 1, #names + unit * 2 ^ (i - 1) do names[at] = key end
+  end
+  local count = call('EXISTS', unpack(names))
+  local has_rare = count % unit > 0
+  for i, key in ipairs(common) do found[key] = has_rare or count / unit % 2 ^ i >= 2 ^ (i - 1) end
+  return found, has_rare
+end
+
 -- Returns the state of a queue, or nil and an error. Functions that work on any queue take it as q.
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
-    'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held')
+    'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
+    'checked', 'appends', 'stopping')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
-  if format and format ~= '${FORMAT}' then return nil, '${NEWER_FORMAT} ' .. format end
+  if format and format ~= '${FORMAT}' and format ~= '1' then return nil, '${NEWER_FORMAT} ' .. format end
   if counter and (#counter > 15 or not string.find(counter, '^%d+$')) then
     return nil, 'WRONGTYPE of the counter of places'
   end
   return {
     prefix = prefix,
+    format = format,
     generation = fields[2],
     -- '1' for a pause with no end, or the time when it ends.
     paused = paused and (paused == '1' or tonumber(paused) > now) and paused,
@@ -114,6 +130,10 @@ local function read_state(prefix)
     rules = fields[13],
     recent = fields[14],
     held = tonumber(fields[15]) or 0,
+    -- For these three see checks.ts, saves.ts and stopping.ts.
+    checked = fields[16],
+    appends = fields[17],
+    stopping = fields[18],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

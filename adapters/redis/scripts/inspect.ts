@@ -1,11 +1,13 @@
 /**
- * The scripts that count and list jobs.
+ * The script that lists jobs.
  *
  * @module
  */
+
 import { ARRIVALS } from "./arrivals.ts";
 import { MOST_MOVED_BYTES } from "./head.ts";
 import { lua } from "./lua.ts";
+import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 
 /** People inspect a queue rarely, so a peek may move more than a claim. */
@@ -16,35 +18,6 @@ const HEADS_BYTES = 8;
 /** One request of a search looks at this many jobs or bytes. That blocks Redis for about 20 ms. */
 const MOST_SEARCHED = 4_000;
 const MOST_SEARCHED_BYTES = 1_500_000;
-
-/**
- * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
- * many of the ready jobs wait for their key, the rules as JSON or `''`, and when the next job was enqueued,
- * or `''`. A pause with no end is -1, and none is 0. Bodies in the inbox and in the source have no time.
- */
-export const SIZES = script(
-  [],
-  lua`
-local due = call('ZCOUNT', DELAYED, '-inf', whole(now))
-local count = due + call('ZCARD', RETURNED) + call('LLEN', INBOX) + (SOURCE and call('LLEN', SOURCE) or 0)
-for level = 0, 2 do count = count + call('LLEN', ready(level)) end
-local waiting = state.keys and call('ZCARD', WAITING) or 0
-local held = count_held() + math.floor(call('LLEN', PREFIX .. 'batch') / 2)
-local paused = state.paused
-local pause_ms = paused == '1' and -1 or paused and tonumber(paused) - now or 0
-
-local function first_of(key, min, max) return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', 0, 1)[1] end
-local first
-for level = 0, 2 do
-  first = first or first_of(RETURNED, scores_of(level)) or call('LINDEX', ready(level), 0)
-end
-if not first and due > 0 then first = first_of(DELAYED, '-inf', whole(now)) end
-if not first and waiting > 0 then first = in_line(state, 0, 0)[1] end
-local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
-local delayed, dead = call('ZCARD', DELAYED) - due, call('HLEN', DEAD)
-return {'ok', count + waiting, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest}
-`,
-);
 
 /**
  * Arguments: generation; state; limit; how many jobs to skip; the most bytes, roughly; `1` for bodies; `1`
@@ -59,7 +32,7 @@ return {'ok', count + waiting, delayed, held, dead, pause_ms, waiting, state.rul
  * in parts.
  */
 export const PEEK = script(
-  [ARRIVALS],
+  [ARRIVALS, APPENDED],
   lua`
 local where, limit, skip, most_bytes = arg(), tonumber(arg()), tonumber(arg()), tonumber(arg())
 local with_bodies, newest, wanted_json = arg() == '1', arg() == '1', arg()
@@ -128,9 +101,15 @@ local function look_at_scores(key, min, max)
   end)
 end
 
-local function look_at_list(key, first)
-  look(math.max(0, call('LLEN', key) - first), function(at, n)
-    return call('LRANGE', key, first + at, first + at + n - 1)
+local function look_at_list(key)
+  look(call('LLEN', key), function(at, n) return call('LRANGE', key, at, at + n - 1) end)
+end
+
+local function look_at_lease(id)
+  -- An ended lease is no list.
+  local length = tonumber(try('LLEN', lease_key(id))) or 0
+  look(math.max(0, length - 1), function(at, n)
+    return with_appended(id, call('LRANGE', lease_key(id), at + 1, at + n), at + 1)
   end)
 end
 
@@ -144,7 +123,7 @@ if where == 'ready' then
   local due = searches and {} or call('ZRANGEBYSCORE', DELAYED, '-inf', whole(now), 'LIMIT', 0, skip + limit)
   for i, list in ipairs(by_level(due)) do
     look_at_scores(RETURNED, scores_of(i - 1))
-    look_at_list(ready(i - 1), 0)
+    look_at_list(ready(i - 1))
     look(#list, function(at) return {list[at + 1]} end)
   end
   if searches then look_at_scores(DELAYED, '-inf', whole(now)) end
@@ -153,8 +132,7 @@ elseif where == 'delayed' then
   look_at_scores(DELAYED, '(' .. whole(now), '+inf')
 elseif where == 'held' then
   for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
-    -- An ended lease is no list.
-    if not error_in(try('LLEN', lease_key(id))) then look_at_list(lease_key(id), 1) end
+    look_at_lease(id)
     if page.more == 1 then break end
   end
 elseif where == 'done' then

@@ -1,8 +1,10 @@
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
 import { lua } from "./lua.ts";
+import { APPENDED } from "./saves.ts";
+import { STOPPED } from "./stopping.ts";
 
 /** The Lua code that ends leases. */
-export const ENDING_LEASES = lua`
+export const ENDING_LEASES = lua`${APPENDED}${STOPPED}
 -- Replaces a lease by its outcome: a digit for each delivery, 0 if it was settled and 1 if it was lost.
 -- The outcome is '' if all were settled, and '*' if all were lost. A full database just forgets the lease.
 local function end_lease(id, outcome)
@@ -11,6 +13,7 @@ local function end_lease(id, outcome)
     local refusal = insist({'SET', key, outcome, 'PX', ${REMEMBER_LEASE_MS}}) and insist({'UNLINK', key})
     -- An entry that stays behind is removed at its deadline.
     if not refusal then insist({'ZREM', LEASES, id}) end
+    if not refusal and state.appends then insist({'UNLINK', PREFIX .. 'appended:' .. id}) end
     return refusal
   end)
 end
@@ -52,15 +55,17 @@ end
 -- Every lease with a cancelled job ends here.
 local function take_back(id, charge)
   local records, outcome, bytes = {}, '', 0
-  for _, record in ipairs(try('LRANGE', lease_key(id), 1, -1)) do
+  for _, record in ipairs(with_appended(id, try('LRANGE', lease_key(id), 1, -1), 1)) do
     outcome = outcome .. (record == SETTLED and '0' or '1')
     if record ~= SETTLED then
       records[#records + 1] = record
       bytes = bytes + #record
+      if state.appends then measure(state, #record) end
     end
   end
   put_back(records, charge)
   end_lease(id, #records == #outcome and '*' or outcome)
+  stopped(id)
   if state.cancelled then forget_cancelled(id) end
   state.freed = state.freed + #records
   return #records, bytes

@@ -28,10 +28,11 @@ local function next_of_key(rate, line)
   line.starts = math.max(line.starts, now - rate.perMs * ${KEY_SLACK}) + interval
 end
 
-local function count_held()
+local function count_held(with_stopping)
   local held = 0
   for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
     held = held + (tonumber(try('LINDEX', lease_key(id), 0)) or 0)
+    if with_stopping then held = held + #stopping_in(state, id) end
   end
   return held
 end
@@ -71,15 +72,6 @@ local function room()
     end
   end
   return math.max(0, free), opens
-end
-
--- Call when the rules have changed. See underNewRate in kit/rate.ts.
-local function under_new_rate()
-  local rate = rules_of(state).rate
-  if not rate or not state.recent then return end
-  local latest = math.ceil(now + rate.perMs * ${PERIOD_FACTOR})
-  local function shorten(ends) return whole(math.min(tonumber(ends), latest)) .. ':' end
-  set_field(state, 'recent', (string.gsub(state.recent, '(%d+):', shorten)))
 end
 
 -- Counts deliveries for the rate.

@@ -8,8 +8,9 @@
  */
 export { ENQUEUE, STAGE } from "./enqueue.ts";
 export { EXCHANGE } from "./exchange.ts";
-export { PEEK, SIZES } from "./inspect.ts";
+export { PEEK } from "./inspect.ts";
 export { ABANDON, CLEAR, PAUSE, REDRIVE } from "./manage.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";
 export { OPEN } from "./open.ts";
 export { SEARCH } from "./search.ts";
+export { SIZES } from "./sizes.ts";

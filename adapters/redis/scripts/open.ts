@@ -1,5 +1,6 @@
 import { INFO, PERMISSIONS } from "./checks.ts";
 import { lua } from "./lua.ts";
+import { NEW_RATES } from "./new_rates.ts";
 import { script } from "./script.ts";
 
 /** New rules take effect at once for the keys of this many jobs, and for the others when one of them ends. */
@@ -7,16 +8,16 @@ const MOST_CALLED = 10_000;
 
 /**
  * Opens the queue. Arguments: generation; the generation to set if there is none; `''` if a missing queue is
- * not created; the rules to set as JSON, or `''`; `1` to check the permissions. A queue exists once it has a
- * generation, or bodies from other producers. Fails if its source is no list.
+ * not created; the rules to set as JSON, or `''`; the name for `check_permissions`. A queue exists once it
+ * has a generation, or bodies from other producers. Fails if its source is no list.
  *
  * Reply: `absent`, or `ok`, the generation, the sections `stats` and `memory` of INFO, the memo or `''`, the
  * section `persistence`, the denied commands or `''`.
  */
 export const OPEN = script(
-  [INFO, PERMISSIONS],
+  [INFO, PERMISSIONS, NEW_RATES],
   lua`
-local founding, creates, rules, checks = arg(), arg(), arg(), arg()
+local founding, creates, rules, check_name = arg(), arg(), arg(), arg()
 
 local function set_rules()
   local had_limit = rules_of(state).perKey
@@ -27,7 +28,8 @@ local function set_rules()
     set_field(state, 'rules', rules)
   end
   state.decoded_rules = nil
-  under_new_rate()
+  under_new_rate(rules_of(state).rate)
+  if state.keys then under_new_key_rate(state.key_rate) end
   -- The old limit may have held jobs back. conclude calls those of the touched keys.
   if had_limit and state.keys then
     local keys = keys_of((in_line(state, 0, ${MOST_CALLED})))
@@ -42,11 +44,11 @@ if not state.generation and creates == '' and call('EXISTS', INBOX, unpack(KEYS,
   return {'absent'}
 end
 create(state, founding)
-local denied = checks == '1' and check_permissions() or ''
+local denied = check_permissions(check_name)
 if rules ~= '' and denied == '' then
   prepare()
   if rules ~= (state.rules or '{}') then set_rules() end
-  if rules_of(state).running then save_held(state, count_held()) end
+  if rules_of(state).running then save_held(state, count_held(true)) end
   conclude()
 end
 return {'ok', state.generation, info('stats'), info('memory'), state.memo or '', info('persistence'), denied}

@@ -16,6 +16,7 @@ local function create(q, generation)
   if q.generation then return end
   must({'HSET', q.prefix .. 'queue', 'generation', generation, 'format', ${FORMAT}, 'counted', 1})
   q.generation = generation
+  q.format = '${FORMAT}'
   q.counted = true
 end
 
@@ -31,6 +32,10 @@ local function recount_leases(q)
     for _, key in ipairs(keys_of(list)) do keys[#keys + 1] = key end
     if list[1] and tonumber(list[1]) ~= open then must({'LSET', lease, 0, open}) end
     held = held + open
+    for _, job in ipairs(stopping_in(q, id)) do
+      if job.key then keys[#keys + 1] = job.key end
+      held = held + 1
+    end
   end
   if rules_of(q).running then save_held(q, held) end
   return keys
@@ -102,6 +107,7 @@ end
 
 -- Counts again if that is needed, and then returns true. Call it before changing the queue.
 local function recount(q)
+  if q.counted and q.format ~= '${FORMAT}' then write({'HSET', q.prefix .. 'queue', 'format', ${FORMAT}}) end
   if q.counted or not q.generation then return false end
   local _, refusal = write({'HSET', q.prefix .. 'queue', 'format', ${FORMAT}, 'counted', 1})
   if refusal then

@@ -5,15 +5,17 @@
  *
  * @module
  */
+
 import { HEAD } from "./head.ts";
 import { IDS } from "./ids.ts";
 import { TURNS } from "./keys.ts";
 import { LIMITS } from "./limits.ts";
 import { KEY_LINES } from "./lines.ts";
-import { lua } from "./lua.ts";
+import { exposing, lua } from "./lua.ts";
 import { READY } from "./ready.ts";
 import { RECORDS } from "./records.ts";
 import { RECOUNT } from "./recount.ts";
+import { STOPPING } from "./stopping.ts";
 import { WRITES } from "./writes.ts";
 
 const CHANGES = lua`
@@ -97,11 +99,24 @@ local function run(main)
   if is_done then return reply end
   undo()
   if state.has_unsaved_counters then distrust(state) end
-  return {err = error_in(reply) or tostring(reply)}
+  local message = error_in(reply) or tostring(reply)
+  if is_denied(message) then try('HDEL', QUEUE, 'checked') end
+  return {err = message}
 end
 `;
 
-const COMMON = HEAD + WRITES + RECORDS + IDS + READY + LIMITS + KEY_LINES + TURNS + RECOUNT + CHANGES;
+const COMMON =
+  HEAD +
+  WRITES +
+  RECORDS +
+  IDS +
+  READY +
+  STOPPING +
+  LIMITS +
+  KEY_LINES +
+  TURNS +
+  exposing(["create", "recount"], RECOUNT) +
+  CHANGES;
 
 /**
  * Returns a whole script.

@@ -2,6 +2,7 @@ import { CANCELLED } from "../watch.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
 import { lua } from "./lua.ts";
+import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 
 /**
@@ -31,7 +32,7 @@ const MOST_SEEN_BYTES = 1_500_000;
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */
 export const SEARCH = script(
-  [ARRIVALS, ENDED],
+  [APPENDED, ARRIVALS, ENDED],
   lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local function wants(where) return contains(states, where) end
@@ -42,10 +43,10 @@ local function cancel_held(lease, slot, record)
   local key = lease_key(lease)
   on_commit({'LSET', key, slot, SETTLED})
   on_commit({'LSET', key, 0, whole(call('LINDEX', key, 0) - 1)})
-  on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. ' ' .. lease .. '|' .. id})
+  local _, job_key = marks(record)
+  on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. ' ' .. lease .. '|' .. id,
+    'stopping', (state.stopping or '') .. ' ' .. lease .. '|' .. slot .. '|' .. (job_key or '')})
   free_id(record)
-  leave(state, record, 'held')
-  state.freed = state.freed + 1
   conclude()
   call('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)
 end
@@ -53,7 +54,7 @@ for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
   for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
     if id_of(record) == id then
       if deed == 'cancel' then cancel_held(lease, slot, record) end
-      return found('held', record)
+      return found('held', with_appended(lease, {record}, slot)[1])
     end
   end
 end

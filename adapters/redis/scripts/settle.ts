@@ -17,7 +17,7 @@ import { lua } from "./lua.ts";
  * - `d`: dead, with the number of attempts if the claim does not count as one. Two arguments: the error and
  *   the job's id.
  * - `g`: release.
- * - `s`: save only.
+ * - `s` and `p`: save only. With `p`, the text is appended.
  *
  * A `+` at the end announces a last argument: the JSON of the text to save with the job.
  *
@@ -72,17 +72,6 @@ local function retry(record, delay, is_free)
   if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now + delay), later}) end
 end
 
--- Returns the record with another saved text. A late copy of an older save changes nothing.
-local function with_saved(record, saved, kind)
-  local body = level_of(record) and contains(record, '\n')
-  if not body then return record end
-  local tab = string.find(record, '[\t\n]')
-  if kind == 's' and string.sub(record, tab + 1, body - 1) > saved then return record end
-  record = string.sub(record, 1, tab - 1) .. '\t' .. saved .. string.sub(record, body)
-  measure(state, #record)
-  return record
-end
-
 -- Carries out a verdict. An ack only adds to the lists finished and follow_ups, which are stored together.
 local function carry_out(record, verdict, finished, follow_ups)
   if verdict.kind == 'g' then
@@ -118,16 +107,14 @@ local function settle_each(id, open, verdicts)
     local slot = verdict.slot
     local record = slot > 0 and (records[slot] or call('LINDEX', key, slot))
     letters = letters .. (record and 'd' or 'l')
-    if record and record ~= SETTLED then
-      if verdict.saved then record = with_saved(record, verdict.saved, verdict.kind) end
-      if verdict.kind == 's' then
-        records[slot] = record
-        must({'LSET', key, slot, record})
-      else
-        records[slot] = SETTLED
-        slots[#slots + 1] = slot
-        carry_out(record, verdict, finished, follow_ups)
-      end
+    if verdict.kind == 's' or verdict.kind == 'p' then
+      if record and record ~= SETTLED then records[slot] = save_text(id, record, verdict) end
+    elseif record == SETTLED then
+      stopped(id, slot)
+    elseif record then
+      records[slot] = SETTLED
+      slots[#slots + 1] = slot
+      carry_out(with_last_text(id, record, verdict), verdict, finished, follow_ups)
     end
   end
   if #slots > 0 then free_slots(id, slots, open) end

@@ -1,0 +1,82 @@
+/**
+ * The Lua code for the texts that are saved with jobs.
+ *
+ * A text is a part of its job's record. Rewriting the record for each append would take quadratic time, so
+ * appends collect in the list `appended:LEASE` until the job leaves its lease. An entry is the job's slot and
+ * the JSON of a text. A slot alone drops the texts before it. Scripts only look for such lists once the
+ * queue's field `appends` is set.
+ *
+ * @module
+ */
+import { lua } from "./lua.ts";
+
+/** The part that reads appended texts. */
+export const APPENDED = lua`
+-- Returns the part of a record before its saved text, the text as JSON without quotes, and the rest.
+local function split_saved(record)
+  local body = level_of(record) and contains(record, '\n')
+  if not body then return end
+  local tab = string.find(record, '[\t\n]')
+  return string.sub(record, 1, tab - 1), string.sub(record, tab + 2, body - 2), string.sub(record, body)
+end
+
+-- Returns held jobs with their whole texts. The first one is in the slot first.
+local function with_appended(lease, records, first)
+  if not state.appends then return records end
+  if not state.appended or state.appended.lease ~= lease then
+    local by_slot = {lease = lease}
+    for _, entry in ipairs(call('LRANGE', PREFIX .. 'appended:' .. lease, 0, -1)) do
+      local slot, quote = string.match(entry, '^(%d+)("?)')
+      by_slot[slot] = quote ~= '' and (by_slot[slot] or {})
+      if by_slot[slot] then table.insert(by_slot[slot], string.sub(entry, #slot + 2, -2)) end
+    end
+    state.appended = by_slot
+  end
+  for i, record in ipairs(records) do
+    local texts = state.appended[whole(first + i - 1)]
+    local head, text, rest = split_saved(texts and record or '')
+    if head then
+      -- In parts, because table.concat uses the stack of gopher-lua.
+      for at = 1, #texts, 1000 do text = text .. table.concat(texts, '', at, math.min(at + 999, #texts)) end
+      records[i] = head .. '\t"' .. text .. '"' .. rest
+    end
+  end
+  return records
+end
+`;
+
+/** The part that changes texts. Needs `APPENDED`. */
+export const SAVES = lua`
+-- Returns the record with which a job leaves its lease.
+local function with_last_text(lease, record, verdict)
+  if verdict.saved then
+    local head, _, rest = split_saved(record)
+    if head then record = head .. '\t' .. verdict.saved .. rest end
+  elseif state.appends and (verdict.kind ~= 'a' or why_unreachable(verdict.follow_ups)) then
+    record = with_appended(lease, {record}, verdict.slot)[1]
+  else
+    return record
+  end
+  measure(state, #record)
+  return record
+end
+
+-- Carries out a save or an append. Returns the record that the lease holds afterwards.
+local function save_text(lease, record, verdict)
+  local key, slot = PREFIX .. 'appended:' .. lease, whole(verdict.slot)
+  state.appended = nil
+  if verdict.kind == 'p' then
+    if not state.appends then set_field(state, 'appends', '1') end
+    push(key, {slot .. verdict.saved})
+    return record
+  end
+  local head, text = split_saved(record)
+  -- A late copy of a save changes nothing.
+  if not head or text ~= '' and text >= string.sub(verdict.saved, 2, -2) then return record end
+  local changed = with_last_text(lease, record, verdict)
+  if state.appends then push(key, {slot}) end
+  must({'LSET', lease_key(lease), slot, changed})
+  on_undo({'LSET', lease_key(lease), slot, record})
+  return changed
+end
+`;

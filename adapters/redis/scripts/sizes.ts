@@ -1,0 +1,41 @@
+import { lua } from "./lua.ts";
+import { script } from "./script.ts";
+
+/**
+ * Counts the jobs. Arguments: generation; `1` to read the history too.
+ *
+ * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
+ * many of the ready jobs wait for their key, the rules as JSON or `''`, when the next job was enqueued or
+ * `''`, and the history. A pause with no end is -1, and none is 0. Bodies in the inbox and in the source have
+ * no time.
+ */
+export const SIZES = script(
+  [],
+  lua`
+local BATCH = PREFIX .. 'batch'
+local exists, has_rare =
+  existing({ready(1), DELAYED, LEASES, DEAD}, {ready(0), ready(2), RETURNED, INBOX, BATCH, SOURCE})
+local function count(command, key, ...) return (has_rare or exists[key]) and call(command, key, ...) or 0 end
+local function first_of(key, min, max) return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', 0, 1)[1] end
+
+local due, returned = count('ZCOUNT', DELAYED, '-inf', whole(now)), count('ZCARD', RETURNED)
+local waiting = state.keys and call('ZCARD', WAITING) or 0
+local total = due + returned + waiting + count('LLEN', INBOX) + (SOURCE and count('LLEN', SOURCE) or 0)
+local first
+for level = 0, 2 do
+  local length = count('LLEN', ready(level))
+  total = total + length
+  if not first and returned > 0 then first = first_of(RETURNED, scores_of(level)) end
+  if not first and length > 0 then first = call('LINDEX', ready(level), 0) end
+end
+if not first and due > 0 then first = first_of(DELAYED, '-inf', whole(now)) end
+if not first and waiting > 0 then first = in_line(state, 0, 0)[1] end
+local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
+
+local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', BATCH) / 2)
+local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
+local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now or 0
+local history = arg() == '1' and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
+return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, history}
+`,
+);

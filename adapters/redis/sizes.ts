@@ -1,0 +1,17 @@
+import type { QueueSizes } from "../../src/broker.ts";
+
+/** Reads the reply of the script in `scripts/sizes.ts`. */
+export function readSizes(reply: readonly unknown[]): QueueSizes {
+  const [, ready, delayed, held, dead, pauseMs, waiting, rules, oldestAt] = reply;
+  return {
+    ready: Number(ready),
+    delayed: Number(delayed),
+    held: Number(held),
+    dead: Number(dead),
+    paused: Number(pauseMs) !== 0,
+    ...(oldestAt !== "" && { oldestAt: Number(oldestAt) }),
+    ...(Number(pauseMs) > 0 && { pauseEndsInMs: Number(pauseMs) }),
+    ...(Number(waiting) > 0 && { waiting: Number(waiting) }),
+    ...(rules !== "" && { rules: JSON.parse(String(rules)) }),
+  };
+}
