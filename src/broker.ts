@@ -23,6 +23,7 @@ import type { Diagnostics } from "./diagnostics.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryMethods, HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
+import type { SurveyMethods } from "./port/survey.ts";
 
 /**
  * A job's body as the engine stores it. A string stands for its UTF-8 bytes. An adapter may return bytes for
@@ -177,7 +178,7 @@ export interface KeyRules {
 }
 
 /** A connection to an engine. The constructor does no I/O. */
-export interface Broker {
+export interface Broker extends SurveyMethods {
   /** The adapter's name, such as `"redis"`. */
   readonly name: string;
   readonly capabilities: ReadonlySet<Capability>;
@@ -709,6 +710,7 @@ export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME }
 export * from "./port/groups.ts";
 export * from "./port/history.ts";
 export * from "./port/records.ts";
+export type { QueueOutlook, SurveyedQueue, SurveyMethods } from "./port/survey.ts";
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */
 export const MAX_ERROR_LENGTH = 1000;

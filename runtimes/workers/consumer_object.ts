@@ -40,8 +40,8 @@ export interface ConsumerObjectOptions<Env> {
   /** The budget of one drain. Default: what the plan allows. */
   readonly budget?: BudgetOptions;
   /**
-   * The pauses between two polls of an idle queue, in milliseconds. Default: from 250 to 5,000. `poke` ends a
-   * pause.
+   * The pauses between two polls of an idle queue, in milliseconds. Default: from 250 to 5,000, and to 25,000
+   * on Redis, where each poll is billed. `poke` ends a pause.
    */
   readonly idleMs?: GapOptions;
   /** Receives log lines. Default: prints JSON to the console. */
@@ -87,6 +87,8 @@ export type ConsumerObjectClass<Env> = new (
  */
 const ON = "eddy:on";
 const FAILURE_GAPS: GapOptions = { min: 1_000, max: 60_000 };
+/** The longest pause on a broker with `survey`. It keeps an idle consumer below ten commands a minute. */
+const BILLED_GAP_MS = 25_000;
 
 /**
  * Returns the class of a consumer object. Export it from the Worker and name it in `new_sqlite_classes`.
@@ -104,7 +106,8 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
     readonly #storage: ObjectContext["storage"];
     readonly #platform: Platform;
     readonly #alarm: ObjectAlarm;
-    readonly #idle: Gaps;
+    #idle: Gaps;
+    #hasConnected = false;
     readonly #failing: Gaps;
     readonly #log: LogSink;
     readonly #once = new SchedulesOnce();
@@ -151,7 +154,6 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
       if (on === false) return;
       if (on !== true) await this.#storage.put(ON, true);
       this.#poked = true;
-      this.#idle.begin();
       this.#wake?.();
       if (this.#draining === undefined) this.#alarm.setBy(Date.now());
     }
@@ -185,6 +187,7 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
       try {
         const definition = definitionOf(options.definition, this.env);
         const broker = await options.broker(this.env, this.#platform);
+        if (!this.#hasConnected) this.#adaptTo(broker);
         try {
           const deps = { broker, platform: this.#platform, queues, budget, log: this.#log, on };
           const { signal } = this.#stopping;
@@ -204,6 +207,14 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
         this.#log("error", "Could not drain the queues", { error: this.#lastError, retryInMs: gapMs });
         return gapMs;
       }
+    }
+
+    #adaptTo(broker: Broker): void {
+      this.#hasConnected = true;
+      if (broker.survey === undefined) return;
+      this.#idle = growingGaps(options.idleMs ?? {}, BILLED_GAP_MS);
+      // The runtime evicts an object during a long pause. That is no reason for short ones.
+      this.#idle.end();
     }
 
     #gapAfter(report: DrainReport): number {

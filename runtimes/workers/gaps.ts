@@ -11,7 +11,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 export interface GapOptions {
   /** Default 250. */
   readonly min?: number;
-  /** Default 5,000, or `min` if that is longer. */
+  /** Default 5,000, on Redis 25,000, or `min` if that is longer. */
   readonly max?: number;
 }
 
@@ -24,6 +24,8 @@ export interface Gaps {
    * do not poll in step.
    */
   next(random: number): number;
+  /** Skips to the longest pause. */
+  end(): void;
 }
 
 /**
@@ -31,9 +33,9 @@ export interface Gaps {
  *
  * @throws {RangeError} if `min` or `max` is not a whole number above 0, or `max` is below `min`.
  */
-export function growingGaps(options: GapOptions): Gaps {
+export function growingGaps(options: GapOptions, defaultMaxMs = 5_000): Gaps {
   const min = options.min ?? 250;
-  const max = options.max ?? Math.max(5_000, min);
+  const max = options.max ?? Math.max(defaultMaxMs, min);
   for (const [field, value] of Object.entries({ min, max })) {
     if (!Number.isSafeInteger(value) || value < 1)
       throw new InvalidOptionError(`Cannot set gaps: ${field} is ${value}. Use a whole number, 1 or more`);
@@ -44,6 +46,9 @@ export function growingGaps(options: GapOptions): Gaps {
   return {
     begin() {
       gap = min;
+    },
+    end() {
+      gap = max;
     },
     next(random) {
       const now = gap;

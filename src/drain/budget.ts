@@ -10,6 +10,7 @@
 
 import type { Broker, BrokerQueue, Delivery } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
+import type { WorkerQueue } from "../define/worker.ts";
 import type { Platform } from "../platform.ts";
 import { Semaphore } from "../util/semaphore.ts";
 import type { Measured } from "../worker/claim_size.ts";
@@ -28,7 +29,7 @@ import {
   startRefused,
 } from "./planning.ts";
 import { RequestCosts, requestsOf } from "./request_costs.ts";
-import { awaitedAt, freePollAt, pollGapMs } from "./waiting.ts";
+import { awaitedAt, freePollAt, isNear, pollGapMs } from "./waiting.ts";
 
 export interface DrainLimits extends BudgetLimits {
   /** The drain waits only for jobs that are due within this time of its start, in milliseconds. */
@@ -60,6 +61,7 @@ export class DrainBudget implements Budget {
   readonly #requestsBefore: number;
   readonly #costs = new Map<string, RequestCosts>();
   #queues: readonly QueueState[] = [];
+  #surveyedInMs = 0;
   #openedInMs = 0;
   /** True if the broker is reached by requests, so that they cost something. */
   isRemote = true;
@@ -72,7 +74,10 @@ export class DrainBudget implements Budget {
   /** The number of jobs that have started, and of claims that have returned. */
   #started = 0;
   #claims = 0;
-  #emptyClaims = 0;
+  /** Claims that brought no job, and surveys after the first. */
+  #polls = 0;
+  /** The number of handler calls that have ended. */
+  ended = 0;
   #firstReplyMs = 0;
   /** The queue whose first job gets the whole budget. Nothing else is claimed until it has ended. */
   #alone: QueueState | undefined;
@@ -94,6 +99,11 @@ export class DrainBudget implements Budget {
     this.#requestsBefore = broker.requests;
   }
 
+  /** Call after the first survey, so that its time is not taken for the time of opening. */
+  beginOpening(): void {
+    this.#surveyedInMs = this.elapsedMs;
+  }
+
   /**
    * Call when the first queues are open. The list grows with later ones.
    *
@@ -102,7 +112,7 @@ export class DrainBudget implements Budget {
    */
   opened(queues: readonly QueueState[], moreRequests: number): void {
     this.#queues = queues;
-    this.#openedInMs = this.elapsedMs;
+    this.#openedInMs = this.elapsedMs - this.#surveyedInMs;
     this.isRemote = this.#broker.requests > 0;
     const least = this.requests + moreRequests + this.setAside + leastRequests(this.isRemote);
     if (this.#limits.maxRequests >= least) return;
@@ -260,6 +270,16 @@ export class DrainBudget implements Budget {
     return !this.#isBrokerCutOff && this.requests + this.setAside + count <= this.#limits.maxRequests;
   }
 
+  /** Keeps this many requests from the loop until `work` has ended. */
+  async withSetAside<T>(requests: number, work: () => Promise<T>): Promise<T> {
+    this.setAside += requests;
+    try {
+      return await work();
+    } finally {
+      this.setAside -= requests;
+    }
+  }
+
   /** True if there is room to open another queue with this many requests, and to run one of its jobs. */
   hasRoomForQueue(openRequests: number): boolean {
     if (this.#isAtLimit || this.#stillAlone !== undefined) return false;
@@ -276,9 +296,25 @@ export class DrainBudget implements Budget {
 
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {
     if (!this.isRemote) return now + pollGapMs(queue, emptyPolls, false);
-    const polls = this.#emptyClaims - this.#queues.length;
-    const mayPay = queue.dueInMs === 0 || polls < this.#limits.maxRequests * POLLING_SHARE;
+    const mayPay = queue.dueInMs === 0 || this.mayPoll;
     return Math.min(freePollAt(queue, now), mayPay ? now + pollGapMs(queue, emptyPolls, true) : NEVER);
+  }
+
+  /** True until polls of empty queues have used their share of the requests. */
+  get mayPoll(): boolean {
+    return this.#polls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
+  }
+
+  countPoll(): void {
+    this.#polls += 1;
+  }
+
+  /** True if the drain would wait for a delayed job of a queue that is not open. */
+  waitsForDelay({ options }: WorkerQueue, dueInMs: number): boolean {
+    const { maxWaitMs, waitsForDelayed } = this.#limits;
+    return (
+      waitsForDelayed && isNear(dueInMs, options.settings.leaseMs) && this.elapsedMs + dueInMs < maxWaitMs
+    );
   }
 
   waitsFor(queue: QueueState): boolean {
@@ -379,7 +415,7 @@ export class DrainBudget implements Budget {
 
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void {
     this.#claims += 1;
-    if (deliveries.length === 0) this.#emptyClaims += 1;
+    if (deliveries.length === 0) this.countPoll();
     if (this.#claims === 1) this.#firstReplyMs = this.elapsedMs;
     const costs = this.costsOf(queue);
     if (deliveries.length === 0 && this.#alone === queue) this.#endAlone(costs);
@@ -401,6 +437,7 @@ export class DrainBudget implements Budget {
     const costs = this.costsOf(queue);
     const wasAlone = this.#started === 1 && (this.#alone === queue || !this.isRemote || this.#claims === 1);
     costs.record(run);
+    this.ended += 1;
     if (this.#alone === queue) this.#endAlone(costs);
     if (lacked === undefined) return undefined;
     const isTime = lacked === "time";

@@ -29,6 +29,7 @@ import { WorkerLoop } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
 import type { DrainLimits } from "./budget.ts";
 import { DrainBudget } from "./budget.ts";
+import { IdleQueues } from "./idle_queues.ts";
 import { buildReport, type DrainReport } from "./report.ts";
 import { Turns } from "./turns.ts";
 import { isLimitInDoubt } from "./waiting.ts";
@@ -166,7 +167,9 @@ export async function hostedDrain(
     budget,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
-  const turns = new Turns(loopDeps, loop);
+  const idle = new IdleQueues(loopDeps, loop);
+  await idle.start();
+  const turns = new Turns(loopDeps, loop, idle.wanted);
   const moreRequests = await turns.openFirst(limits);
   budget.opened(loop.state.queues, moreRequests);
   if (mayRunAlone) budget.chooseAlone();
@@ -183,14 +186,18 @@ export async function hostedDrain(
   try {
     // The loop claims and runs jobs from here on. It asks the budget before each step.
     if (signal?.aborted !== true) await loop.start();
-    onStart?.(() => loop.poll(queues.map(({ handler }) => handler.queue.name)));
+    onStart?.(() => {
+      idle.pollSoon();
+      loop.poll(loop.state.queues.map(({ name }) => name));
+    });
     const isOver = () =>
       failure !== undefined ||
       signal?.aborted === true ||
       (loop.state.queues.every((queue) => queue.stoppedTaking !== undefined && queue.isIdle) &&
         !turns.isOpening &&
-        !turns.hasRoom);
-    const lateMs = await untilWorkEnds(loop, turns, budget, platform, isOver);
+        !turns.hasRoom &&
+        idle.isSettled);
+    const lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
     isOutOfTime = !isOver();
     // Handlers get half of the reserve to react to their signal. The other half is for the last verdicts. A
     // drain without a time limit has no reserve.
@@ -212,36 +219,45 @@ export async function hostedDrain(
   if (failure !== undefined) throw failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;
-  const reportDeps = { ...loopDeps, countsLeft };
+  const reportDeps = { ...loopDeps, countsLeft, idle };
   if (isOutOfTime || signal?.aborted) return buildReport(loop, reportDeps, isOutOfTime ? "time" : "signal");
-  return buildReport(loop, reportDeps, loop.state.queues.length < queues.length ? "requests" : undefined);
+  return buildReport(
+    loop,
+    reportDeps,
+    loop.state.queues.length + idle.count < queues.length ? "requests" : undefined,
+  );
 }
 
 /**
  * Waits until the drain is over, or until handlers have no time left. Their time depends on how long requests
- * take. Opens more queues meanwhile, if they take turns.
+ * take. Opens more queues meanwhile, if they take turns or get work.
  *
  * @returns How late the end was noticed, in milliseconds: a handler computed past it.
  */
 async function untilWorkEnds(
   loop: WorkerLoop,
   turns: Turns,
+  idle: IdleQueues,
   budget: DrainBudget,
   platform: Platform,
   isOver: () => boolean,
 ): Promise<number> {
   for (;;) {
     const { workEndsAt } = budget;
-    const lateMs = await loop.until(
-      workEndsAt,
+    const { pollAt } = idle;
+    await loop.until(
+      Math.min(workEndsAt, pollAt),
       () =>
         isOver() ||
         turns.hasRoom ||
+        idle.pollAt !== pollAt ||
         loop.state.queues.some(isLimitInDoubt) ||
         budget.workEndsAt !== workEndsAt,
     );
+    const lateMs = Math.max(0, platform.now() - workEndsAt);
     if (isOver() || platform.now() >= budget.workEndsAt) return lateMs;
     if (turns.hasRoom) void turns.openNext();
+    if (idle.pollAt <= platform.now()) void idle.poll();
     for (const queue of loop.state.queues.filter(isLimitInDoubt)) void checkBacklog(loop, queue, budget);
   }
 }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Broker, QueueSizes } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
@@ -10,6 +11,7 @@ import type { QueueStats } from "../worker/events.ts";
 import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
+import type { IdleQueues } from "./idle_queues.ts";
 import { isRateLimited } from "./waiting.ts";
 
 /**
@@ -70,6 +72,7 @@ export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requ
 interface ReportDeps extends WorkerLoopDeps {
   readonly budget: DrainBudget;
   readonly countsLeft: boolean;
+  readonly idle: IdleQueues;
 }
 
 /**
@@ -79,7 +82,7 @@ interface ReportDeps extends WorkerLoopDeps {
  */
 export async function buildReport(
   loop: WorkerLoop,
-  { broker, platform, budget, queues, countsLeft }: ReportDeps,
+  { broker, platform, budget, queues, countsLeft, idle }: ReportDeps,
   cause: DrainEnd | undefined,
 ): Promise<DrainReport> {
   const opened = loop.state.queues;
@@ -91,20 +94,24 @@ export async function buildReport(
   // If no job came, only the sizes can tell why.
   const needsSizes = countsLeft || loop.stats().every(({ received }) => received === 0);
   const sizes =
-    needsSizes && opened.length === queues.length ? await sizesOf(loop, broker, platform, budget) : undefined;
+    needsSizes && opened.length + idle.count === queues.length
+      ? await sizesOf(loop, broker, platform, budget)
+      : undefined;
   const usedUp = opened
     .map(({ stoppedTaking }) => stoppedTaking)
     .find((why) => why !== undefined && why !== "empty");
   const early = cause === "time" ? cause : (usedUp ?? cause ?? (couldNotWait ? "requests" : undefined));
   const dueAt =
-    early === undefined ? Math.min(...opened.map((queue) => queue.dueAt)) : Number.POSITIVE_INFINITY;
+    early === undefined
+      ? Math.min(idle.dueAt, ...opened.map((queue) => queue.dueAt))
+      : Number.POSITIVE_INFINITY;
   return {
     ...totals(loop.stats()),
     requests: budget.requests,
     ms: Math.floor(budget.elapsedMs),
     stopped: early ?? whyNothingCame(opened, sizes),
     ...(early === "time" && leftMs > 0 && jobMs > leftMs && { noRoomFor: { jobMs, leftMs } }),
-    ...leftIn(sizes),
+    ...leftIn(sizes && [...sizes, { ready: 0, delayed: idle.delayed, held: 0 }]),
     nextDueMs: Number.isFinite(dueAt) ? Math.max(0, Math.ceil(dueAt - platform.now())) : null,
   };
 }
@@ -156,7 +163,7 @@ function totals(queues: readonly QueueStats[]): Pick<DrainReport, "jobs" | Count
 
 /** Adds up what is left in the queues. */
 function leftIn(
-  queues: readonly QueueSizes[] | undefined,
+  queues: readonly Pick<QueueSizes, "ready" | "delayed" | "held">[] | undefined,
 ): Pick<DrainReport, "left" | "leftReady" | "leftDelayed" | "leftHeld"> {
   if (queues === undefined) return { left: null, leftReady: null, leftDelayed: null, leftHeld: null };
   const sum = (name: "ready" | "delayed" | "held") => queues.reduce((total, queue) => total + queue[name], 0);

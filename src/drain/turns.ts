@@ -25,16 +25,16 @@ type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
 export class Turns {
   readonly #deps: TurnsDeps;
   readonly #loop: WorkerLoop;
-  /** The queues that are not open yet, in order. */
-  #unopened: WorkerQueue[] = [];
+  readonly #unopened: WorkerQueue[];
   /** The queue whose memo has the turn. */
   #keeper: BrokerQueue | undefined;
-  #turn = 0;
   isOpening = false;
   /** The first error of `openNext`. The other queues go on. */
   failure: unknown;
 
-  constructor(deps: TurnsDeps, loop: WorkerLoop) {
+  /** @param unopened The queues to open. They are removed from this list, and the caller may add more. */
+  constructor(deps: TurnsDeps, loop: WorkerLoop, unopened: WorkerQueue[]) {
+    this.#unopened = unopened;
     this.#deps = deps;
     this.#loop = loop;
   }
@@ -46,16 +46,18 @@ export class Turns {
   async openFirst({ maxRequests, maxJobs }: BudgetLimits): Promise<number> {
     const { queues, broker, platform, budget } = this.#deps;
     const count = Math.max(1, Math.min(maxJobs, Math.floor(maxRequests / REQUESTS_PER_QUEUE)));
-    if (count >= queues.length) {
-      await this.#loop.open(queues);
+    if (count >= this.#unopened.length) {
+      await this.#loop.open(this.#unopened.splice(0));
       return 0;
     }
+    let turn: number;
     if (budget.hasMemo) {
       this.#keeper = await openQueue(this.#deps, queues[0] as WorkerQueue);
-      this.#turn = (turnIn(this.#keeper.memo) ?? 0) % queues.length;
+      turn = (turnIn(this.#keeper.memo) ?? 0) % queues.length;
       budget.setAside = broker.requests > 0 ? 1 : 0;
-    } else this.#turn = Math.floor(platform.random() * queues.length);
-    this.#unopened = [...queues.slice(this.#turn), ...queues.slice(0, this.#turn)];
+    } else turn = Math.floor(platform.random() * queues.length);
+    const passed = this.#unopened.filter((queue) => queues.indexOf(queue) < turn);
+    this.#unopened.push(...this.#unopened.splice(0, passed.length));
     const first = this.#unopened.splice(0, count);
     await this.#loop.open(first, this.#keeper);
     // In other turns the keeper is opened besides these queues. A budget has to be enough for every turn.
@@ -76,13 +78,11 @@ export class Turns {
     const next = this.#unopened.shift() as WorkerQueue;
     const requests = this.#requestsToOpen(next);
     this.isOpening = true;
-    budget.setAside += requests;
     try {
-      await this.#loop.open([next], this.#keeper);
+      await budget.withSetAside(requests, () => this.#loop.open([next], this.#keeper));
     } catch (error) {
       if (this.#loop.state.phase === "running") this.failure ??= error;
     }
-    budget.setAside -= requests;
     this.isOpening = false;
     this.#loop.poll([next.handler.queue.name]);
   }
@@ -99,15 +99,11 @@ export class Turns {
     const keeper = this.#keeper;
     const opened = this.#loop.state.queues;
     budget.setAside = 0;
-    const isAllEmpty =
-      opened.length === queues.length && opened.every((one) => one.stoppedTaking === "empty");
+    const isAllEmpty = this.#unopened.length === 0 && opened.every((one) => one.stoppedTaking === "empty");
     if (keeper?.exchange === undefined || isAllEmpty || !budget.hasRequests(budget.isRemote ? 1 : 0)) return;
-    // The turn moves on by at least one, so that no queue is always first.
-    const missed = opened.findIndex((queue, index) => index > 0 && !this.#wasServed(queue));
-    const served = missed < 0 ? opened.length % queues.length || 1 : missed;
     const state = opened.find(({ name }) => name === keeper.name);
     const memo = (state && budget.memo(state)) ?? keeper.memo ?? "";
-    const remember = withTurn(memo, (this.#turn + served) % queues.length);
+    const remember = withTurn(memo, this.#nextTurn());
     const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
     const withinMs = Math.min(requestTimeoutMs, budget.overAt - platform.now());
     if (withinMs <= 0) return;
@@ -122,6 +118,14 @@ export class Turns {
     } catch {
       // The same queues go first once more.
     }
+  }
+
+  /** Returns the index of the first queue that missed its turn. No queue goes first twice in a row. */
+  #nextTurn(): number {
+    const names = this.#deps.queues.map(({ handler }) => handler.queue.name);
+    const [first, ...others] = this.#loop.state.queues as [QueueState, ...QueueState[]];
+    const missed = others.find((queue) => !this.#wasServed(queue)) ?? this.#unopened[0]?.handler.queue;
+    return missed === undefined ? (names.indexOf(first.name) + 1) % names.length : names.indexOf(missed.name);
   }
 
   #wasServed(queue: QueueState): boolean {

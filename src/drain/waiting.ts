@@ -41,13 +41,21 @@ export function isLimitInDoubt(queue: QueueState): boolean {
 export function awaitedAt(queue: QueueState, withDelayed: boolean): number {
   const { dueAt, dueInMs, retryAt, limits } = queue;
   if (!withDelayed) return isRateLimited(queue) ? dueAt : NEVER;
+  return Math.min(retryAt, isNear(dueInMs, limits.leaseMs) || isRateLimited(queue) ? dueAt : NEVER);
+}
+
+/** True if a job that is due in this time is worth waiting for. */
+export function isNear(dueInMs: number, leaseMs: number): boolean {
   // The end of another worker's lease is reported like a due job. While it is renewed, it is further away.
-  const isNear = dueInMs > 0 && dueInMs <= Math.min(NEAR_MS, limits.leaseMs / 2);
-  return Math.min(retryAt, isNear || isRateLimited(queue) ? dueAt : NEVER);
+  return dueInMs > 0 && dueInMs <= Math.min(NEAR_MS, leaseMs / 2);
 }
 
 /** Returns the gap before the next poll, in milliseconds. It grows while the queue stays empty. */
-export function pollGapMs({ options }: QueueState, emptyPolls: number, isRemote: boolean): number {
+export function pollGapMs(
+  { options }: Pick<QueueState, "options">,
+  emptyPolls: number,
+  isRemote: boolean,
+): number {
   const leastMs = Math.max(options.pollMinMs, isRemote ? REMOTE_GAP_MS.least : 0);
   const mostMs = Math.min(options.pollMaxMs, isRemote ? REMOTE_GAP_MS.most : LOCAL_GAP_MS);
   return Math.max(leastMs, Math.min(mostMs, leastMs * 2 ** (emptyPolls - 1)));

@@ -92,6 +92,8 @@ export class WorkerState {
   blockedMs = 0;
   /** True if the last handler that was called kept the event loop busy for long. */
   isComputing = false;
+  /** Called when a queue that is not open has new jobs. */
+  onUnopened: ((queueName: string) => void) | undefined;
 
   constructor(budget?: Budget) {
     this.budget = budget;
@@ -121,7 +123,7 @@ export class WorkerState {
   /** Polls a queue again. Call when a job of this worker has enqueued others there. */
   pollAgain(queueName: string): void {
     const queue = this.queues.find(({ name }) => name === queueName);
-    if (queue === undefined) return;
+    if (queue === undefined) return this.onUnopened?.(queueName);
     if (queue.stoppedTaking === "empty") queue.stoppedTaking = undefined;
     queue.pollNow();
   }

@@ -1,0 +1,34 @@
+/**
+ * The part of the port that tells which of many queues have work, in one request. A drain opens only those.
+ * It is worth implementing if the engine bills each command.
+ *
+ * @module
+ */
+import type { QueueRules } from "../broker.ts";
+
+export interface SurveyedQueue {
+  readonly name: string;
+  /** The rules that the caller would open the queue with. */
+  readonly rules: QueueRules;
+  /** A short text that changes with the schedules that the caller declares for the queue. */
+  readonly digest: string;
+  /** True if the caller has just stored these rules and schedules. The engine notes that for later surveys. */
+  readonly isSetUp: boolean;
+}
+
+export type QueueOutlook =
+  /** The queue may lack the caller's rules or schedules, or may not exist. */
+  | { readonly kind: "unknown" }
+  /** The queue may have ready or held jobs, or due records. */
+  | { readonly kind: "busy" }
+  /** The queue has none of these. The engine's clock decides that, while `nextDueMs` may be an estimate. */
+  | { readonly kind: "idle"; readonly delayed: number; readonly nextDueMs: number | undefined };
+
+/** An optional method of a broker. */
+export interface SurveyMethods {
+  /**
+   * Returns an outlook for each queue, in order. Takes one request at most, and changes no job. If it
+   * rejects, a drain opens all of its queues.
+   */
+  survey?(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]>;
+}
