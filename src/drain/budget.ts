@@ -28,8 +28,9 @@ import {
   type Spending,
   startRefused,
 } from "./planning.ts";
-import { RequestCosts, requestsOf } from "./request_costs.ts";
+import { RequestCosts } from "./request_costs.ts";
 import { awaitedAt, freePollAt, isNear, pollGapMs } from "./waiting.ts";
+import { WholeBudget } from "./whole_budget.ts";
 
 export interface DrainLimits extends BudgetLimits {
   /** The drain waits only for jobs that are due within this time of its start, in milliseconds. */
@@ -44,12 +45,8 @@ const EARLY_SHARE = 0.05;
 const BATCH_MARGIN = 0.2;
 /** The requests to expect of a job of which little is known. */
 const UNKNOWN_REQUESTS = 3;
-/** Higher priorities can keep a job from ever being first. It may use half a budget in vain this often. */
-const FREE_LONG_RUNS = 3;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
-/** If the broker has no memo, this share of the drains with limited requests run their first job alone. */
-const ALONE_SHARE = 1 / 4;
 
 /** The budget of one running drain. `decide` asks it before each claim, start and request. */
 export class DrainBudget implements Budget {
@@ -79,8 +76,7 @@ export class DrainBudget implements Budget {
   /** The number of handler calls that have ended. */
   ended = 0;
   #firstReplyMs = 0;
-  /** The queue whose first job gets the whole budget. Nothing else is claimed until it has ended. */
-  #alone: QueueState | undefined;
+  readonly whole: WholeBudget;
   /** True once the platform has refused a request. */
   #isAtLimit = false;
   #isBrokerCutOff = false;
@@ -94,6 +90,7 @@ export class DrainBudget implements Budget {
     this.#platform = platform;
     this.#broker = broker;
     this.#limits = limits;
+    this.whole = new WholeBudget(this, limits);
     this.#startedAt = platform.now();
     this.#startedAtWall = platform.wallNow();
     this.#requestsBefore = broker.requests;
@@ -120,15 +117,6 @@ export class DrainBudget implements Budget {
     throw new RangeError(
       `Cannot drain: maxRequests is ${this.#limits.maxRequests}; give ${least} or more, to open ${what} and to claim, run and settle a job`,
     );
-  }
-
-  /** Gives the whole budget to the first job of a queue, if one needs it. Call before the first claim. */
-  chooseAlone(): void {
-    const { hasMemo } = this;
-    if (!hasMemo && this.#limits.maxRequests === NEVER) return;
-    const needy = this.#queues.filter((queue) => !hasMemo || this.costsOf(queue).needsWholeBudget);
-    if (needy.length === 0 || (!hasMemo && this.#platform.random() >= ALONE_SHARE)) return;
-    this.#alone = needy[Math.floor(this.#platform.random() * needy.length)];
   }
 
   /** Call when the drain is over. Code that a handler left running is no longer limited. */
@@ -210,7 +198,7 @@ export class DrainBudget implements Budget {
 
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd {
     if (this.#isAtLimit) return "requests";
-    const alone = this.#stillAlone;
+    const alone = this.whole.holder;
     if (alone !== undefined && (alone !== queue || queue.unfinished > 0)) return 0;
     const spent = this.#spending(queue, now);
     // A job that ran out of requests before would do so again. It waits for a drain of its own.
@@ -282,7 +270,7 @@ export class DrainBudget implements Budget {
 
   /** True if there is room to open another queue with this many requests, and to run one of its jobs. */
   hasRoomForQueue(openRequests: number): boolean {
-    if (this.#isAtLimit || this.#stillAlone !== undefined) return false;
+    if (this.#isAtLimit || this.whole.holder !== undefined) return false;
     let jobs = 0;
     let needed = openRequests + leastRequests(this.isRemote) + (this.#fetches > 0 ? UNKNOWN_REQUESTS : 0);
     for (const queue of this.#queues) {
@@ -373,10 +361,6 @@ export class DrainBudget implements Budget {
     return sum;
   }
 
-  get #stillAlone(): QueueState | undefined {
-    return this.#alone?.takesJobs ? this.#alone : undefined;
-  }
-
   #isEarly(at: number): boolean {
     return at - this.#startedAt <= this.#firstReplyMs + this.#requestMs + this.#limits.maxMs * EARLY_SHARE;
   }
@@ -418,7 +402,7 @@ export class DrainBudget implements Budget {
     if (deliveries.length === 0) this.countPoll();
     if (this.#claims === 1) this.#firstReplyMs = this.elapsedMs;
     const costs = this.costsOf(queue);
-    if (deliveries.length === 0 && this.#alone === queue) this.#endAlone(costs);
+    if (deliveries.length === 0) this.whole.release(queue);
     if (!this.isRemote || this.#platform.requestMeter === undefined) return;
     // A drain that the platform cut off could store nothing. Its jobs are the only sign of that.
     for (const { suspect, attempt } of deliveries)
@@ -433,32 +417,12 @@ export class DrainBudget implements Budget {
   }
 
   ran(queue: QueueState, run: Run, lacked: Resource | undefined): string | undefined {
-    const { maxMs, maxRequests } = this.#limits;
-    const costs = this.costsOf(queue);
-    const wasAlone = this.#started === 1 && (this.#alone === queue || !this.isRemote || this.#claims === 1);
-    costs.record(run);
+    const wasChosen = this.whole.release(queue);
+    const wasAlone = this.#started === 1 && (wasChosen || !this.isRemote || this.#claims === 1);
+    this.costsOf(queue).record(run);
     this.ended += 1;
-    if (this.#alone === queue) this.#endAlone(costs);
     if (lacked === undefined) return undefined;
-    const isTime = lacked === "time";
-    const isSingle = run.jobs.length === 1;
-    // A slow broker can leave little time even for the first job.
-    const hadHalf = isTime
-      ? this.workEndsAt - run.startedAt >= maxMs / 2
-      : requestsOf(run) >= maxRequests / 2;
-    const hadWhole = isTime
-      ? hadHalf && this.#isEarly(run.startedAt) && (isSingle || !this.hasMemo)
-      : wasAlone;
-    const isLong = hadHalf || (isTime && this.#isEarly(run.startedAt));
-    const longRuns = isLong ? Math.min(...run.jobs.map(({ work }) => work.addLongRun())) : 0;
-    if (hadWhole || longRuns > FREE_LONG_RUNS) return doesNotFit(isTime ? maxMs : maxRequests, lacked);
-    if (!isTime || !isSingle) costs.needsWholeBudget = true;
-    return undefined;
-  }
-
-  #endAlone(costs: RequestCosts): void {
-    this.#alone = undefined;
-    costs.needsWholeBudget = false;
+    return this.whole.judge(queue, { run, lacked, wasEarly: this.#isEarly(run.startedAt), wasAlone });
   }
 
   readMemo({ name, memo }: BrokerQueue): Measured | undefined {
@@ -474,10 +438,4 @@ export class DrainBudget implements Budget {
     if (!this.hasMemo || (averageMs === undefined && !costs.needsWholeBudget)) return undefined;
     return costs.memo({ averageMs: averageMs ?? 0, prefetch });
   }
-}
-
-function doesNotFit(limit: number, resource: Resource): string {
-  const unit = resource === "time" ? "ms" : "requests";
-  const amount = limit === NEVER ? unit : `${limit} ${unit}`;
-  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps with job.step, or give the drain more ${resource}`;
 }

@@ -172,7 +172,7 @@ export async function hostedDrain(
   const turns = new Turns(loopDeps, loop, idle.wanted);
   const moreRequests = await turns.openFirst(limits);
   budget.opened(loop.state.queues, moreRequests);
-  if (mayRunAlone) budget.chooseAlone();
+  if (mayRunAlone) budget.whole.choose(loop.state.queues, () => platform.random());
 
   const graceMs = () => Math.max(0, Math.min(definition.graceMs, budget.workEndsAt - platform.now()));
   // Runs at once, even if a handler aborts the signal. So no other handler starts.
