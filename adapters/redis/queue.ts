@@ -56,10 +56,10 @@ import {
   PAUSE,
   PEEK,
   REDRIVE,
-  SEARCH,
   SIZES,
   STAGE,
 } from "./scripts/mod.ts";
+import { searchById } from "./search.ts";
 import { HOLDS_ID, planSettlements, tokensOf } from "./settlements.ts";
 import { readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
@@ -321,13 +321,9 @@ export class RedisQueue implements BrokerQueue {
     id: string,
     states: readonly JobState[],
   ): Promise<{ state: JobState | undefined; texts: string[] }> {
-    for (let [place, skipped] = [1, 0]; ; ) {
-      const args = [verb, id, states.join(" "), String(place), String(skipped)];
-      const [, next, skip, state, ...texts] = await this.#run(verb, SEARCH, args);
-      if (typeof next !== "number" || typeof skip !== "number") throw this.#unexpectedReply(verb);
-      if (next === 0) return { state: ALL_STATES.find((one) => one === state), texts: texts.map(String) };
-      [place, skipped] = [next, skip];
-    }
+    const [, next, , state, ...texts] = await searchById(this.#run.bind(this, verb), verb, id, states);
+    if (next !== 0) throw this.#unexpectedReply(verb);
+    return { state: ALL_STATES.find((one) => one === state), texts: texts.map(String) };
   }
 
   async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {

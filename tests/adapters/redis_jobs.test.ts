@@ -25,18 +25,18 @@ async function fill(queue: BrokerQueue, prefix: string, count: number, delayMs: 
   }
 }
 
-/** Calls `act` after the first request of the next search. */
+/** Calls `act` after the first request of the next scan. Two requests try to get an index before it. */
 function afterFirstRequest(act: () => Promise<unknown>): void {
   let requests = 0;
   front.script = answering(async (forward) => {
     const response = await forward();
     requests += 1;
-    if (requests === 1) await act();
+    if (requests === 3) await act();
     return response;
   });
 }
 
-test("a search of a long queue takes several requests, and finds a job that moves meanwhile", async () => {
+test("a search without an index takes several requests, and finds a job that moves meanwhile", async () => {
   const queue = await redis.fresh();
   const distant = new RedisBroker({ url: front.url, token: redis.gateway.token, onWarning: () => {} });
   const searching = distant.queue(queue.name, LONG);
@@ -46,6 +46,7 @@ test("a search of a long queue takes several requests, and finds a job that move
   await fill(queue, "r", 25_000, 0);
   await fill(queue, "d", 25_000, 7_200_000);
 
+  await redis.server.command("SET", key("delayed:ids"), "in the way of the index");
   const before = distant.requests;
   expect(await searching.find!("nobody")).toBeUndefined();
   expect(distant.requests - before).toBeGreaterThan(2);

@@ -95,17 +95,24 @@ local function existing(common, rare)
   return found, has_rare
 end
 
+-- The keys whose changes also go to an index. See id_index.ts, which defines index_command.
+local indexed_keys, index_command = {}, nil
+local function keep_indexes(prefix)
+  for _, name in ipairs({'delayed', 'returned', 'lines'}) do indexed_keys[prefix .. name] = true end
+end
+
 -- Returns the state of a queue, or nil and an error. Functions that work on any queue take it as q.
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'stopping')
+    'checked', 'appends', 'stopping', 'indexed')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and format ~= '${FORMAT}' and format ~= '1' then return nil, '${NEWER_FORMAT} ' .. format end
   if counter and (#counter > 15 or not string.find(counter, '^%d+$')) then
     return nil, 'WRONGTYPE of the counter of places'
   end
+  if fields[19] then keep_indexes(prefix) end
   return {
     prefix = prefix,
     format = format,

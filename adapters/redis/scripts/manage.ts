@@ -69,6 +69,9 @@ if state.window or state.keys then
 end
 
 local is_complete = has_room(sweep)
+if is_complete and indexed_keys[DELAYED] and (wanted.ready or wanted.delayed) then
+  call('UNLINK', DELAYED .. ':ids', RETURNED .. ':ids')
+end
 if is_complete and wanted.ready then
   local lists = {ready(0), ready(1), ready(2), INBOX, unpack(KEYS, 2)}
   for _, key in ipairs(lists) do removed = removed + call('LLEN', key) end

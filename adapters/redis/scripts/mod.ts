@@ -6,6 +6,7 @@
  *
  * @module
  */
+export { BUILD_INDEX } from "./build_index.ts";
 export { ENQUEUE, STAGE } from "./enqueue.ts";
 export { EXCHANGE } from "./exchange.ts";
 export { PEEK } from "./inspect.ts";

@@ -39,6 +39,7 @@ local function under_new_key_rate(rate)
   for _, record in ipairs(paced_jobs(starts_by_key)) do add_pair(jobs, latest, record) end
   -- The jobs come first, because only the old paces lead to them.
   in_parts(must, 'ZADD', DELAYED, jobs)
+  if #jobs > 0 and indexed_keys[DELAYED] then insist({'UNLINK', DELAYED .. ':ids'}) end
   if rate then in_parts(must, 'ZADD', PACES, paces) else on_commit({'UNLINK', PACES}) end
   -- A recount may have read the old paces.
   state.lines = nil

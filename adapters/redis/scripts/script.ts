@@ -7,6 +7,7 @@
  */
 
 import { HEAD } from "./head.ts";
+import { INDEXING } from "./id_index.ts";
 import { IDS } from "./ids.ts";
 import { TURNS } from "./keys.ts";
 import { LIMITS } from "./limits.ts";
@@ -109,6 +110,7 @@ const COMMON =
   HEAD +
   WRITES +
   RECORDS +
+  INDEXING +
   IDS +
   READY +
   STOPPING +

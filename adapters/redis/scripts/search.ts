@@ -1,6 +1,7 @@
 import { CANCELLED } from "../watch.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
+import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
 import { lua } from "./lua.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
@@ -16,25 +17,26 @@ const MOST_SEEN_BYTES = 1_500_000;
  * Searches for one job by its id, and then finds, cancels or runs it.
  *
  * Arguments: generation; `find`, `cancel` or `runNow`; the id; the states to search; the number of the place
- * to start at, and how many jobs to skip there.
+ * to start at; how many jobs to skip there; `1` to read long places that have no index.
  *
- * Reply: `ok`; the place to go on from, or 0; how many jobs to skip there; then, if the job was found, its
- * state and for `find` also its record. A dead letter and a finished job begin with a line, as `PEEK` returns
- * them. A delayed job is followed by its due time.
+ * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
+ * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
+ * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time.
  *
- * Ready and delayed jobs have no index, so a long queue takes several requests. Workers move jobs meanwhile:
- * from the delayed ones to the line of a key, to the end of the ready ones, and from their head to a lease.
- * The search takes the same way. It reads each place from its end, because new jobs shift the others towards
- * the part that is not read yet. Deleted jobs shift them back, so each request reads a few jobs again. Every
- * request looks at the leases. So a search misses only a job that was claimed and retried between two of its
- * requests.
+ * Long places have an index (see `id_index.ts`). A full database has no room for one, and a search may then
+ * take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the end
+ * of the ready ones, and from their head to a lease. The search takes the same way. It reads each place from
+ * its end, because new jobs shift the others towards the part that is not read yet. Deleted jobs shift them
+ * back, so each request reads a few jobs again. Every request looks at the leases. So a search misses only a
+ * job that was claimed and retried between two of its requests.
  *
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */
 export const SEARCH = script(
-  [APPENDED, ARRIVALS, ENDED],
+  [APPENDED, ARRIVALS, LOOKUP, ENDED],
   lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
+local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
 local function wants(where) return contains(states, where) end
 local function found(where, record, due) return {'ok', 0, 0, where, deed == 'find' and record or '', due} end
 if deed ~= 'find' then prepare() end
@@ -79,11 +81,16 @@ local holders = try('GET', id_key(state, id))
 local known = not error_in(holders) and (tonumber(holders) or 0) < 1 and ended()
 if known then return known end
 
--- Reads one place from its end. Returns the job or nil, true unless there is more to read, and the field.
+-- Searches one place. Returns the job or nil, true unless there is more to read, and the field.
 local seen, bytes = 0, 0
 local function seek(command, key)
-  while seen < ${MOST_SEEN} and bytes < ${MOST_SEEN_BYTES} do
-    local most = math.min(${MOST_SEEN}, math.max(1, seen, math.floor(${MOST_SEEN_BYTES} / state.largest)))
+  if command == 'ZRANGE' and indexed_keys[DELAYED] then
+    local record, is_known, field = look_up(key, id)
+    if is_known then return record, true, field end
+  end
+  while seen < ${MOST_SEEN} and bytes < ${MOST_SEEN_BYTES} and skip < most_read do
+    local fitting = math.max(1, seen, math.floor(${MOST_SEEN_BYTES} / state.largest))
+    local most = math.min(${MOST_SEEN}, most_read - skip, fitting)
     local some, fields
     if key == WAITING then some, fields = in_line(state, -skip - most, -skip - 1)
     else some = call(command, key, -skip - most, -skip - 1) end
@@ -127,7 +134,8 @@ for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
     end
     return found(where, record, where == 'delayed' and due or nil)
   end
-  if not is_read then return {'ok', at, skip - math.floor(seen / 100)} end
+  if not is_read and skip >= most_read then return {'ok', -1, 0} end
+  if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen / 100))} end
   skip = 0
 end
 return ended() or {'ok', 0, 0}

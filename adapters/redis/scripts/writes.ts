@@ -35,11 +35,15 @@ end
 
 -- Sends a write. Returns the answer, and the error if it is one.
 local function write(command)
+  local for_index = indexed_keys[command[2]] and index_command(command)
   local answer = try(unpack(command))
   if error_in(answer) and contains(answer.err, 'OOM ') and not change.brings_jobs then
     -- Workers have to empty a full Redis. It lets a script go on that has begun with a harmless write.
     try('PERSIST', LEASES)
     answer = try(unpack(command))
+  end
+  if for_index and not error_in(answer) and error_in(try(unpack(for_index))) then
+    try('UNLINK', for_index[2])
   end
   return answer, error_in(answer)
 end

@@ -1,0 +1,45 @@
+/**
+ * Sends the requests that find, cancel or run a job by its id.
+ *
+ * @module
+ */
+import type { JobState } from "../../src/broker.ts";
+import { BUILD_INDEX, SEARCH } from "./scripts/mod.ts";
+
+/** Runs a script on the queue. */
+type Run = (script: string, args: string[]) => Promise<unknown[]>;
+
+/** The place in a reply of `SEARCH` that asks for an index. */
+const NEEDS_INDEX = -1;
+
+/** Returns the last reply of `SEARCH`. */
+export async function searchById(
+  run: Run,
+  verb: string,
+  id: string,
+  states: readonly JobState[],
+): Promise<unknown[]> {
+  for (let [place, skipped, mayScan] = [1, 0, false]; ; ) {
+    const args = [verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""];
+    const reply = await run(SEARCH, args);
+    const [, next, skip] = reply;
+    if (next === NEEDS_INDEX && !mayScan) {
+      // The search also works without an index, and reports an error that lasts.
+      await buildIndex(run).catch(() => {});
+      [place, skipped, mayScan] = [1, 0, true];
+    } else if (typeof next === "number" && next > 0) {
+      [place, skipped] = [next, Number(skip)];
+    } else {
+      return reply;
+    }
+  }
+}
+
+/** Indexes jobs until none is left, or until producers add them faster. */
+async function buildIndex(run: Run): Promise<void> {
+  for (let before = Infinity; ; ) {
+    const left = Number((await run(BUILD_INDEX, []))[1]);
+    if (!(left > 0 && left < before)) return;
+    before = left;
+  }
+}
