@@ -8,6 +8,7 @@ const ROWS = [
   "eddy_jobs WHERE queue = ? AND state = 'dead'",
   "eddy_jobs WHERE queue = ? AND seq IN (SELECT value FROM eddy_leases, json_each(held) WHERE queue = ?)",
   "eddy_leases WHERE queue = ?",
+  "eddy_history WHERE queue = ?",
   "eddy_seen WHERE queue = ?",
   "eddy_queues WHERE n = ?",
 ];

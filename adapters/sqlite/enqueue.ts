@@ -43,8 +43,7 @@ export function enqueueJobs(
   const answers = jobs.map((job): Enqueued => {
     const duplicate = !addJob(tables, job, now, windowMs);
     if (!duplicate) isNews = true;
-    // The id of the first, and the rate of the second may be remembered after their end.
-    if ((job.dedupe || job.key !== undefined) && !duplicate) added += 1;
+    if (!duplicate) added += seenRowsOf(job);
     return { id: job.id, duplicate };
   });
   // One letter per job: `d` for a duplicate.
@@ -54,7 +53,12 @@ export function enqueueJobs(
   return { answers, isNews };
 }
 
-function forgetSeen(sql: Statements, now: number, most: number): void {
+/** Returns how many rows of `eddy_seen` a job may leave: one for its id, and one for its key's rate. */
+export function seenRowsOf({ dedupe, key }: Pick<NewJob, "dedupe" | "key">): number {
+  return (dedupe ? 1 : 0) + (key === undefined ? 0 : 1);
+}
+
+export function forgetSeen(sql: Statements, now: number, most: number): void {
   for (const row of sql.oldSeen.all(now, most)) {
     sql.forgetSeen.run(Number(row.queue), String(row.kind), String(row.key));
   }
@@ -121,7 +125,7 @@ export function addOneJob(
   windowMs: number,
 ): number | undefined {
   const queue = queueNumber(sql, queueName);
-  if (job.dedupe || job.key !== undefined) forgetSeen(sql, now, 1 + FORGET_PER_JOB);
+  if (seenRowsOf(job) > 0) forgetSeen(sql, now, seenRowsOf(job) + FORGET_PER_JOB);
   return addJob(new Tables(sql, queue), job, now, windowMs) ? queue : undefined;
 }
 

@@ -177,6 +177,8 @@ function setUp(db: FileDatabase, file: string, synchronous: "full" | "normal"): 
   db.exec(`PRAGMA synchronous = ${synchronous}`);
   // On macOS, fsync alone does not empty the drive's own cache.
   if (synchronous === "full") db.exec("PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1");
+  // The checks are for other programs. In tables from before version 5, they double the time of an insert.
+  db.exec("PRAGMA ignore_check_constraints = 1");
   db.exec("PRAGMA journal_size_limit = 67108864");
 }
 

@@ -1,28 +1,31 @@
 import type { JobState, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
 import { searchFor } from "../kit/search.ts";
+import { withAppended } from "./appends.ts";
 import type { SqlRow } from "./driver.ts";
 import type { Found } from "./find.ts";
 import { heldRows, waitingRows } from "./leases.ts";
 import { peekedOf, wantedOf } from "./rows.ts";
-import { queueStateOf } from "./state.ts";
 import type { Tables } from "./statements.ts";
 
 /**
  * Counts the jobs of a queue. A delayed job that is due counts as ready, and so does one that waits for
  * others of its key. A job whose lease has expired still counts as held.
  */
-export function sizesOf({ sql, queue }: Tables, now: number): QueueSizes {
-  const row = sql.sizes.get(now, now, queue) ?? {};
-  const due = Number(row.due);
+export function sizesOf({ sql, queue, state }: Tables, now: number): QueueSizes {
+  const row = sql.counts.get(queue) ?? {};
+  const due = Number(sql.countDue.get(queue, now)?.jobs);
   const waiting = Number(row.waiting);
-  const { pausedUntil, rules } = queueStateOf(row);
+  const { pausedUntil, rules } = state;
+  const next =
+    sql.nextReady.get(queue, 1) ?? sql.dueRows.get(queue, now, 1) ?? sql.firstWaiting.get(queue, 1);
   return {
     ready: Number(row.ready) + due + waiting,
     delayed: Number(row.delayed) - due,
-    held: Number(row.held),
+    // Jobs that are being moved have the queue's negative number.
+    held: Number(sql.held.get(queue)?.jobs) + Number(sql.held.get(-queue)?.jobs),
     dead: Number(row.dead),
     paused: pausedUntil > now,
-    ...(typeof row.oldest_at === "number" && { oldestAt: row.oldest_at }),
+    ...(next && { oldestAt: Number(sql.look.get(Number(next.seq))?.enqueued_at) }),
     ...(pausedUntil > now && pausedUntil < Infinity && { pauseEndsInMs: pausedUntil - now }),
     ...(waiting > 0 && { waiting }),
     ...(Object.keys(rules).length > 0 && { rules }),
@@ -46,7 +49,7 @@ export function peekJobs(
 /** Returns a row as users see it. Reads its body only if that is wanted. */
 export function shown({ sql }: Tables, { state, row }: Found, withBody: boolean): PeekedJob {
   const body = () => (state === "done" ? sql.doneBody.get(Number(row.n)) : sql.body.get(Number(row.seq)));
-  return peekedOf(row, withBody ? body()?.body : "", state);
+  return peekedOf(state === "held" ? withAppended(sql, row) : row, withBody ? body()?.body : "", state);
 }
 
 /** Returns the rows of up to `limit` jobs of a state, without their bodies. */

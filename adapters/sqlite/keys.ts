@@ -73,14 +73,30 @@ export function countTurn(tables: Tables, key: string, now: number): void {
   const { sql, queue, state } = tables;
   const { rate } = state.rules.perKey ?? {};
   if (rate === undefined) return;
-  const nextAt = nextOfKeyAt(rate, readyAt(tables, key), now);
+  const nextAt = nextOfKeyAt(rate, readyAt(tables, key, now), now);
+  const answer = `${nextAt} ${now} ${rate.perMs / rate.jobs}`;
   // The time still counts for a little while when it has passed.
-  sql.see.run(queue, "key", key, Math.ceil(nextAt + rate.perMs), String(nextAt));
+  sql.see.run(queue, "key", key, Math.ceil(nextAt + rate.perMs), answer);
 }
 
-/** Returns when the key's rate allows the next job. */
-function readyAt({ sql, queue }: Tables, key: string): number {
-  return Number(sql.seen.get(queue, "key", key)?.answer ?? 0);
+/** Returns when the present rate allows the next job of a key. */
+function readyAt({ sql, queue, state }: Tables, key: string, now: number): number {
+  const { rate } = state.rules.perKey ?? {};
+  if (rate === undefined) return 0;
+  const answer = String(sql.seen.get(queue, "key", key)?.answer ?? 0);
+  // Version 4 stored only the first number.
+  const [nextAt = 0, claimedAt = now, intervalMs = Infinity] = answer.split(" ").map(Number);
+  const isLooser = rate.perMs / rate.jobs < intervalMs;
+  return isLooser ? Math.min(nextAt, nextOfKeyAt(rate, claimedAt, claimedAt)) : nextAt;
+}
+
+/** Brings forward the jobs that an earlier rate has delayed. Call it when the rules have changed. */
+export function applyNewRate(tables: Tables, now: number): void {
+  const { sql, queue } = tables;
+  for (const row of sql.paced.all(queue)) {
+    const at = Math.max(now, Math.ceil(readyAt(tables, String(row.key), now)));
+    if (at < Number(row.due_at)) sql.setDue.run(at, Number(row.seq));
+  }
 }
 
 /**
@@ -93,6 +109,6 @@ function placeOfNext(tables: Tables, key: string, now: number): Place | undefine
   const most = ordered ? 1 : running;
   if (most !== undefined && Number(sql.runningOfKey.get(queue, key)?.n) >= most) return undefined;
   if (rate === undefined) return READY;
-  const at = Math.ceil(readyAt(tables, key));
+  const at = Math.ceil(readyAt(tables, key, now));
   return at <= now ? READY : { state: "delayed", dueAt: at, turn: UP_NEXT };
 }

@@ -1,6 +1,9 @@
 import type { RenewResult } from "../../src/broker.ts";
 import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
+import { joinAppended, withAppended } from "./appends.ts";
+import { endCancelled } from "./cancel.ts";
 import type { SqlRow, SqlStatement } from "./driver.ts";
+import { seqsOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
 
 /** The number of forgotten leases that a claim deletes. More than it adds, so they cannot pile up. */
@@ -16,7 +19,10 @@ export interface LeaseRow {
   readonly n: number;
   readonly ended: boolean;
   readonly held: readonly number[] | undefined;
-  readonly hasCancelled: boolean;
+  /** The cancelled jobs that have no verdict yet. */
+  readonly stopping: readonly number[];
+  /** False if `eddy_appends` is empty. Settling then needs no extra statement. */
+  readonly mayHaveAppends: boolean;
 }
 
 /** Returns the row of a lease that was claimed or abandoned, if it is remembered. */
@@ -27,7 +33,8 @@ export function findLease({ sql, queue }: Tables, id: string): LeaseRow | undefi
     n: Number(row.n),
     ended: row.ended === 1,
     held: seqsOf(row.held),
-    hasCancelled: row.cancelled !== null,
+    stopping: seqsOf(row.stopping) ?? [],
+    mayHaveAppends: row.any_appended !== null,
   };
 }
 
@@ -62,6 +69,7 @@ export function abandonLease(tables: Tables, id: string, now: number): void {
   if (lease === undefined) {
     tables.sql.addLease.run(tables.queue, id, 1, now + REMEMBER_LEASE_MS, null);
   } else if (!lease.ended && lease.held !== undefined) {
+    letGo(tables, lease.held, lease.stopping, now);
     for (const seq of lease.held) tables.sql.release.run(seq);
     endLease(tables, lease.n, lease.held, now);
   }
@@ -78,10 +86,17 @@ export function takeBackRunOut(tables: Tables, now: number, most: number, mostBy
   for (const row of sql.runOut.all(queue, now, most)) {
     if (moved >= most || bytes >= mostBytes) return;
     const held = seqsOf(row.held) ?? [];
+    letGo(tables, held, seqsOf(row.stopping) ?? [], now);
     for (const seq of held) bytes += Number(sql.takeBack.get(seq)?.bytes ?? 0);
     endLease(tables, Number(row.n), held, now);
     moved += held.length;
   }
+}
+
+/** Call before a lease ends whose jobs have no verdicts. */
+function letGo(tables: Tables, held: readonly number[], stopping: readonly number[], now: number): void {
+  for (const seq of stopping) endCancelled(tables, seq, now);
+  for (const seq of held) joinAppended(tables.sql, seq);
 }
 
 export function forgetLeases({ sql, queue }: Tables, now: number): void {
@@ -90,7 +105,7 @@ export function forgetLeases({ sql, queue }: Tables, now: number): void {
 
 /** Returns the rows of some jobs, in the order of the list. */
 export function jobRows({ sql }: Tables, seqs: readonly number[]): SqlRow[] {
-  return rowsAt(sql.job, seqs);
+  return rowsAt(sql.job, seqs).map((row) => withAppended(sql, row));
 }
 
 /** Returns the rows of all held jobs, without their bodies. */
@@ -110,8 +125,4 @@ function rowsAt(statement: SqlStatement, seqs: readonly number[]): SqlRow[] {
     const row = statement.get(seq);
     return row === undefined ? [] : [row];
   });
-}
-
-function seqsOf(held: unknown): readonly number[] | undefined {
-  return typeof held === "string" ? (JSON.parse(held) as number[]) : undefined;
 }

@@ -5,7 +5,7 @@
  */
 import type { QueueRules } from "../../src/broker.ts";
 import { roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
-import { callAll } from "./keys.ts";
+import { applyNewRate, callAll } from "./keys.ts";
 import { UNTIL_RESUME } from "./state.ts";
 import type { Tables } from "./statements.ts";
 
@@ -19,6 +19,7 @@ export function setRules(tables: Tables, rules: QueueRules, now: number): void {
     sql.setRecent.run(JSON.stringify(underNewRate(rules.rate, state.recent, now)), queue);
   }
   tables.reread();
+  applyNewRate(tables, now);
   callAll(tables, now);
   tables.hasNews = true;
 }
@@ -34,7 +35,8 @@ export function roomOf({ sql, queue, state }: Tables, now: number): { room: numb
   const { running, rate } = state.rules;
   const byRate = rate === undefined ? { room: Infinity, nextAt: now } : roomFor(rate, state.recent, now);
   if (running === undefined) return byRate;
-  const held = Number(sql.held.get(queue)?.jobs);
+  const { jobs, stopping } = sql.held.get(queue) ?? {};
+  const held = Number(jobs) + Number(stopping);
   if (held < running) return { room: Math.min(byRate.room, running - held), nextAt: byRate.nextAt };
   return { room: 0, nextAt: Number(sql.nextEnd.get(queue)?.until ?? Infinity) };
 }

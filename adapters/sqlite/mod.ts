@@ -33,26 +33,23 @@
  *   if the id does not keep other jobs out.
  * - `key`, and its `turn`: 0 if the job is the next one of its key, 1 if it waits for others, 2 if it runs.
  *   NULL if it takes no part in that, for example because it is delayed.
- * - `saved`: the text that was last saved with the job.
+ * - `saved`: the text that was last saved with the job. While the job is held, `eddy_appends` may have more.
+ * - `retry_at`: the `due_at` of its last retry. A change of its key's rate does not shorten that delay.
+ *
+ * `eddy_history` has the `first` entry of each queue's history, and the `later` ones as JSON.
  *
  * `eddy_done` has the finished jobs that are kept, each until `until`. `place` counts them in the order in
  * which they finished, for each queue. A newer job replaces an older one with the same id, but the limit of
  * kept jobs counts both. Old rows are deleted a few at a time, when others are added.
  *
  * `eddy_leases` has a row for each claim. `until` is the lease's deadline, and `held` a JSON list of the
- * `seq`s under it. `cancelled` lists the ids of its cancelled jobs. An `ended` lease is remembered until
- * `until`, and `held` lists the deliveries that were lost.
+ * `seq`s under it. `stopping` lists its cancelled jobs that have no verdict yet, and `cancelled` their ids.
+ * An `ended` lease is remembered until `until`, and `held` lists the deliveries that were lost.
  *
  * `eddy_seen` has keys that are remembered until `until`. Their `kind` is `job` (the id of a job that has
  * ended), `request` (an enqueue, with one letter per job in `answer`), `group` (an unfinished group of jobs,
  * with the number of its acks in `answer`) or `key` (the key of jobs with a rate, with the time when the next
- * one may run in `answer`).
- *
- * ## Finding a job
- *
- * Ids that the caller chose have an index. So do the ids of held, dead and finished jobs. Other waiting jobs
- * are found by a scan of their queue, which takes one to two seconds for a million jobs. It does not block
- * the process for longer than a few milliseconds.
+ * one may run, the time of the last claim and the rate's interval in `answer`).
  *
  * ## Large bodies
  *
@@ -100,7 +97,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 import { assertKnownFields } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { checkFunction, checkOptions } from "../kit/checks.ts";
-import { ALL_BUT_WAITS } from "../kit/offers.ts";
+import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { Connection } from "./connection.ts";
 import type { SqlSource } from "./driver.ts";
 import { SqliteQueue } from "./queue.ts";
@@ -138,7 +135,7 @@ const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof SqliteBrokerOptions>(["
 /** A broker on a SQLite database. */
 export class SqliteBroker implements Broker {
   readonly name = "sqlite";
-  readonly capabilities: ReadonlySet<Capability> = ALL_BUT_WAITS;
+  readonly capabilities: ReadonlySet<Capability> = SQLITE_CAPABILITIES;
   /** Always 0, because the engine runs in this process. */
   readonly requests = 0;
   readonly #connection: Connection;

@@ -6,11 +6,13 @@
  *
  * @module
  */
+
 import type { MovedBatch, MovedJob } from "../../src/broker.ts";
 import { levelOf } from "../kit/levels.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS } from "../kit/remembered.ts";
 import type { SqlRow } from "./driver.ts";
+import { forgetSeen, seenRowsOf } from "./enqueue.ts";
 import { isTaken, UNTIL_STARTED } from "./ids.ts";
 import { rowsOf } from "./inspect.ts";
 import { callNext, placeOfNew } from "./keys.ts";
@@ -103,6 +105,11 @@ export function moveIn(tables: Tables, { id, jobs }: MovedBatch, now: number, wi
     );
     added += 1;
   }
+  forgetSeen(
+    sql,
+    now,
+    jobs.reduce((sum, job) => sum + seenRowsOf(job), 1),
+  );
   sql.see.run(queue, "batch", id, now + REMEMBER_BATCH_MS, String(added));
   tables.hasNews = true;
   return added;

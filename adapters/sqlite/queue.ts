@@ -12,6 +12,7 @@ import type {
   NewJob,
   PeekedJob,
   PeekOptions,
+  QueueOverview,
   QueueRules,
   QueueSettings,
   QueueSizes,
@@ -22,12 +23,14 @@ import type {
 } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { looseLimits } from "../kit/offers.ts";
+import { cancelJob } from "./cancel.ts";
 import { claimJobs } from "./claim.ts";
 import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
 import { clearDone, countDone } from "./done.ts";
 import { addFollowUp, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
-import { type Found, withJob } from "./find.ts";
+import { type Found, findJob } from "./find.ts";
+import { addToHistory, historyOf } from "./history.ts";
 import { peekJobs, shown, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
 import { pause, setRules } from "./limits.ts";
@@ -36,11 +39,13 @@ import { isSearch, searchJobs } from "./search.ts";
 import { type AddFollowUp, addsRows, needsRoom, settleAll, withoutKeep } from "./settle.ts";
 import { Slices } from "./slices.ts";
 import { type Statements, Tables } from "./statements.ts";
-import { belowLast, cancelJob, clearSlice, drawLine, redriveSlice, runJobNow } from "./tend.ts";
+import { belowLast, clearSlice, drawLine, redriveSlice, runJobNow } from "./tend.ts";
 import type { Watchers } from "./watcher.ts";
 
 /** The largest body, if the driver allows it. */
 export const MAX_BODY_BYTES = 16 * 1024 * 1024;
+
+const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead: 0, paused: false });
 
 const ALL_STATES: readonly JobState[] = ["ready", "delayed", "held", "dead", "done"];
 
@@ -145,6 +150,16 @@ export class SqliteQueue implements BrokerQueue {
     return this.#read("sizes", (tables, now) => sizesOf(tables, now));
   }
 
+  async overview(): Promise<QueueOverview> {
+    await this.#connection.open();
+    return this.#read("overview", ({ sql }, now) => {
+      const n = sql.queueNumber.get(this.name)?.n;
+      if (typeof n !== "number") return { sizes: NO_JOBS, history: [] };
+      const tables = new Tables(sql, n);
+      return { sizes: sizesOf(tables, now), history: historyOf(tables) };
+    });
+  }
+
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
     if (isSearch(state, options)) {
       return searchJobs((fn) => this.#read("peek", fn), state, limit, options);
@@ -186,8 +201,10 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
-    const show = (tables: Tables, found: Found) => shown(tables, found, true);
-    return withJob((fn) => this.#read("find", fn), id, new Set(states), show);
+    return this.#read("find", (tables, now) => {
+      const found = findJob(tables, id, states, now);
+      return found && shown(tables, found, true);
+    });
   }
 
   async cancel(id: string): Promise<JobState | undefined> {
@@ -233,6 +250,9 @@ export class SqliteQueue implements BrokerQueue {
     try {
       return await this.#exchangeOnce(verb, request, request.settle.some(addsRows));
     } catch (error) {
+      if (request.history !== undefined && this.#connection.isFull(error)) {
+        return this.#exchange(verb, { ...request, history: undefined });
+      }
       if (this.#connection.isBusy(error) || !request.settle.some(needsRoom)) throw error;
       // There may be no room. Then no finished jobs are kept, and the verdicts that make room come first.
       const settle = request.settle.map(withoutKeep);
@@ -247,12 +267,13 @@ export class SqliteQueue implements BrokerQueue {
       const settled = settleAll(tables, request.settle, now, this.#addFollowUp);
       const renewed = this.#renew(tables, request.renew, now);
       if (request.remember !== undefined) tables.sql.setMemo.run(request.remember, tables.queue);
-      return { settled, renewed, claimed: request.claim && this.#claim(tables, request.claim, now) };
+      const history = request.history && addToHistory(tables, request.history);
+      return { settled, renewed, history, claimed: request.claim && this.#claim(tables, request.claim, now) };
     };
-    const { settled, renewed, claimed } = await this.#write(verb, run, addsJobs);
+    const { settled, renewed, history, claimed } = await this.#write(verb, run, addsJobs);
     for (const queue of settled.news) this.#watchers.announce(queue);
     if (this.#isLimited && request.settle.length > 0) this.#announce();
-    return { settled: settled.results, renewed, claimed };
+    return { settled: settled.results, renewed, claimed, ...(history && { history }) };
   }
 
   readonly #addFollowUp: AddFollowUp = (tables, followUp, now) => {
@@ -271,7 +292,10 @@ export class SqliteQueue implements BrokerQueue {
     states: readonly JobState[],
     use: (tables: Tables, found: Found, now: number) => T,
   ): Promise<T | undefined> {
-    return withJob((fn) => this.#write(verb, fn), id, new Set(states), use);
+    return this.#write(verb, (tables, now) => {
+      const found = findJob(tables, id, states, now);
+      return found && use(tables, found, now);
+    });
   }
 
   #claim(tables: Tables, request: ClaimRequest, now: number): ClaimReply {

@@ -97,3 +97,8 @@ function headersOf(stored: unknown): Readonly<Record<string, string>> | undefine
     return undefined;
   }
 }
+
+/** Returns the `seq`s in a column of a lease. */
+export function seqsOf(held: unknown): readonly number[] | undefined {
+  return typeof held === "string" ? (JSON.parse(held) as number[]) : undefined;
+}

@@ -5,7 +5,7 @@
  */
 
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
-import type { Statements } from "./statements.ts";
+import { HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
 const SCHEMA_VERSION = 5;
@@ -19,6 +19,7 @@ CREATE TABLE IF NOT EXISTS eddy_meta (
 ) STRICT, WITHOUT ROWID;
 `;
 
+// The checks avoid IN. With more than two values, SQLite builds a temporary table for it in each write.
 const TABLES = `
 CREATE TABLE IF NOT EXISTS eddy_queues (
   n INTEGER PRIMARY KEY,
@@ -34,8 +35,9 @@ CREATE TABLE IF NOT EXISTS eddy_queues (
 CREATE TABLE IF NOT EXISTS eddy_jobs (
   seq INTEGER PRIMARY KEY,
   queue INTEGER NOT NULL,
-  state TEXT NOT NULL DEFAULT 'ready' CHECK (state IN ('ready', 'delayed', 'held', 'dead')),
-  level INTEGER NOT NULL DEFAULT 1 CHECK (level IN (0, 1, 2)),
+  state TEXT NOT NULL DEFAULT 'ready'
+    CHECK (state = 'ready' OR state = 'held' OR state = 'delayed' OR state = 'dead'),
+  level INTEGER NOT NULL DEFAULT 1 CHECK (level BETWEEN 0 AND 2),
   attempts INTEGER NOT NULL DEFAULT 0,
   suspect INTEGER NOT NULL DEFAULT 0,
   enqueued_at INTEGER NOT NULL DEFAULT (${NOW_MS}),
@@ -48,7 +50,8 @@ CREATE TABLE IF NOT EXISTS eddy_jobs (
   dedupe_ms INTEGER,
   saved TEXT,
   key TEXT,
-  turn INTEGER
+  turn INTEGER,
+  retry_at INTEGER
 ) STRICT;
 
 CREATE INDEX IF NOT EXISTS eddy_ready ON eddy_jobs (queue, level) WHERE state = 'ready';
@@ -57,6 +60,20 @@ CREATE INDEX IF NOT EXISTS eddy_dead ON eddy_jobs (queue) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_dead_ids ON eddy_jobs (queue, id) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_ids ON eddy_jobs (queue, id) WHERE dedupe_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS eddy_turns ON eddy_jobs (queue, turn, key) WHERE turn IS NOT NULL;
+CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, id) WHERE ${HAS_GENERATED_ID};
+
+CREATE TABLE IF NOT EXISTS eddy_appends (
+  seq INTEGER NOT NULL,
+  part INTEGER NOT NULL,
+  text TEXT NOT NULL,
+  PRIMARY KEY (seq, part)
+) STRICT, WITHOUT ROWID;
+
+CREATE TABLE IF NOT EXISTS eddy_history (
+  queue INTEGER PRIMARY KEY,
+  first TEXT NOT NULL,
+  later TEXT NOT NULL DEFAULT '[]'
+) STRICT;
 
 CREATE TABLE IF NOT EXISTS eddy_leases (
   n INTEGER PRIMARY KEY,
@@ -66,6 +83,7 @@ CREATE TABLE IF NOT EXISTS eddy_leases (
   until INTEGER NOT NULL,
   held TEXT,
   cancelled TEXT,
+  stopping TEXT,
   UNIQUE (queue, id)
 ) STRICT;
 
@@ -124,6 +142,14 @@ ALTER TABLE eddy_jobs ADD COLUMN key TEXT;
 ALTER TABLE eddy_jobs ADD COLUMN turn INTEGER;
 `;
 
+/** Upgrades to version 5. A delayed job that may have run keeps its time when its key's rate changes. */
+const TO_VERSION_5 = `
+ALTER TABLE eddy_leases ADD COLUMN stopping TEXT;
+ALTER TABLE eddy_jobs ADD COLUMN retry_at INTEGER;
+UPDATE eddy_jobs SET retry_at = due_at
+  WHERE turn IS NOT NULL AND state = 'delayed' AND (attempts > 0 OR coalesce(error, saved) IS NOT NULL);
+`;
+
 /**
  * Does what {@linkcode prepareSchema} does, at little cost if the tables are there. For a transaction that
  * others began.
@@ -158,6 +184,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version < 2) driver.exec(TO_VERSION_2);
     if (version < 3) driver.exec(TO_VERSION_3);
     if (version < 4) driver.exec(TO_VERSION_4);
+    if (version < 5) driver.exec(TO_VERSION_5);
     // Before version 3, this table did not exist.
     if (version === 3) driver.exec("ALTER TABLE eddy_done ADD COLUMN key TEXT");
     driver.exec(TABLES);

@@ -1,4 +1,6 @@
 import type { FollowUp, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
+import { append, joinAppended } from "./appends.ts";
+import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
 import { type KeptDone, keepDone, trimDone } from "./done.ts";
 import { holdsId, seqOf, startWindow } from "./ids.ts";
@@ -12,7 +14,8 @@ interface LeaseAtWork {
   readonly ended: boolean;
   /** While the lease is held: its deliveries. After its end: those that were lost, or undefined for all. */
   readonly held: Set<number> | undefined;
-  readonly hasCancelled: boolean;
+  stopping: readonly number[];
+  mayHaveAppends: boolean;
   touched: boolean;
 }
 
@@ -45,8 +48,23 @@ export function settleAll(
     if (lease === undefined) return "lost";
     const seq = seqOf(delivery);
     if (lease.ended) return lease.held === undefined || lease.held.has(seq) ? "lost" : "done";
+    if (verdict.kind !== "save" && lease.stopping.includes(seq)) {
+      lease.stopping = lease.stopping.filter((other) => other !== seq);
+      lease.touched = true;
+      setStopping(tables, lease.n, lease.stopping);
+      endCancelled(tables, seq, now);
+    }
     // The lease is held but the delivery is not, so it was settled before, or cancelled.
     if (lease.held === undefined || !lease.held.has(seq)) return "done";
+    if (verdict.kind === "save" && verdict.isAppended) {
+      append(sql, seq, verdict.saved);
+      lease.mayHaveAppends = true;
+      return "done";
+    }
+    if (lease.mayHaveAppends) {
+      if (verdict.kind === "ack" && verdict.keep === undefined) sql.forgetAppended.run(seq);
+      else joinAppended(sql, seq);
+    }
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
       return "done";
@@ -83,8 +101,8 @@ export function settleAll(
 
   for (const lease of leases.values()) {
     if (lease?.held === undefined || !lease.touched) continue;
-    // With cancelled jobs the lease goes on until its deadline, so that renewals can report them.
-    if (lease.held.size === 0 && !lease.hasCancelled) endLease(tables, lease.n, [], now);
+    // With cancelled jobs the lease goes on, so that renewals can report them.
+    if (lease.held.size === 0 && lease.stopping.length === 0) endLease(tables, lease.n, [], now);
     else keepHeld(tables, lease.n, [...lease.held]);
   }
   if (done !== undefined) trimDone(tables, done, now);
@@ -115,8 +133,10 @@ function move(
   const error = verdict.error ?? null;
   const free = verdict.kind === "retry" && verdict.isFree ? 1 : 0;
   if (verdict.kind === "dead") sql.bury.run(error, now, verdict.attempts ?? null, seq);
-  else if (verdict.delayMs > 0) sql.retryLater.run(free, error, dueTime(now, verdict.delayMs), seq);
-  else sql.retryNow.run(free, error, seq);
+  else if (verdict.delayMs > 0) {
+    const dueAt = dueTime(now, verdict.delayMs);
+    sql.retryLater.run(free, error, dueAt, dueAt, seq);
+  } else sql.retryNow.run(free, error, seq);
   return verdict.kind === "retry" && !(verdict.delayMs > 0);
 }
 

@@ -11,6 +11,10 @@ export const WAITS = 1;
  */
 export const RUNS = 2;
 
+/** The rows of the index `eddy_generated_ids`, and the block that each is in. See `find.ts`. */
+export const HAS_GENERATED_ID = "dedupe_ms IS NULL AND died_at IS NULL";
+export const ID_BLOCK = "CASE WHEN due_at IS NULL THEN seq >> 10 ELSE -1 END";
+
 /**
  * All statements of the adapter, prepared once per connection. Each uses one row's key, or names its index.
  * Otherwise SQLite may scan a table that an ANALYZE once found to be small.
@@ -45,6 +49,8 @@ export function prepareStatements(driver: SqlDriver) {
     prepare(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
     );
+  const count = (index: string, where: string) =>
+    `(SELECT count(*) FROM eddy_jobs INDEXED BY ${index} WHERE queue = n AND ${where})`;
 
   // A search reads an index from one place to another. This returns the place after some rows.
   const border = (index: string, where: string, place: string, order = place) =>
@@ -75,6 +81,10 @@ export function prepareStatements(driver: SqlDriver) {
     setMemo: prepare("UPDATE eddy_queues SET memo = ? WHERE n = ?"),
     setRules: prepare("UPDATE eddy_queues SET rules = ? WHERE n = ?"),
     setRecent: prepare("UPDATE eddy_queues SET recent = ? WHERE n = ?"),
+
+    history: prepare("SELECT first, later FROM eddy_history WHERE queue = ?"),
+    setFirstEntry: prepare("INSERT OR REPLACE INTO eddy_history (first, queue) VALUES (?, ?)"),
+    setLaterEntries: prepare("UPDATE eddy_history SET later = ? WHERE queue = ?"),
 
     schema: prepare("SELECT value FROM eddy_meta WHERE key = 'schema'"),
     // Changes nothing, but makes a transaction one that writes.
@@ -118,12 +128,21 @@ export function prepareStatements(driver: SqlDriver) {
     save: prepare("UPDATE eddy_jobs SET saved = ? WHERE seq = ?"),
     // A late copy of an older save changes nothing.
     saveNewer: prepare("UPDATE eddy_jobs SET saved = max(coalesce(saved, ''), ?) WHERE seq = ?"),
+    anyAppended: prepare("SELECT max(seq) AS seq FROM eddy_appends"),
+    appended: prepare("SELECT text FROM eddy_appends WHERE seq = ? ORDER BY part"),
+    lastAppended: prepare("SELECT part, text FROM eddy_appends WHERE seq = ? ORDER BY part DESC LIMIT 1"),
+    append: prepare(
+      `INSERT INTO eddy_appends (seq, part, text) VALUES (?, ?, ?)
+        ON CONFLICT (seq, part) DO UPDATE SET text = text || excluded.text`,
+    ),
+    saveAppended: prepare("UPDATE eddy_jobs SET saved = coalesce(saved, '') || ? WHERE seq = ?"),
+    forgetAppended: prepare("DELETE FROM eddy_appends WHERE seq = ?"),
     retryNow: prepare(
       `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ? WHERE seq = ?`,
     ),
     retryLater: prepare(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'delayed', turn = turn - ${RUNS}, suspect = 0,
-        attempts = attempts - ?, error = ?, due_at = ? WHERE seq = ?`,
+        attempts = attempts - ?, error = ?, due_at = ?, retry_at = ? WHERE seq = ?`,
     ),
     bury: prepare(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'dead', turn = NULL, error = ?, died_at = ?,
@@ -157,9 +176,15 @@ export function prepareStatements(driver: SqlDriver) {
     call: prepare(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = ?, due_at = ?, turn = ${UP_NEXT} WHERE seq = ?`,
     ),
+    paced: prepare(
+      `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
+        WHERE queue = ? AND turn = ${UP_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`,
+    ),
+    setDue: prepare("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
     endTurn: prepare("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
 
-    lease: prepare("SELECT n, ended, held, cancelled FROM eddy_leases WHERE queue = ? AND id = ?"),
+    lease: prepare(`SELECT n, ended, held, stopping, (SELECT max(seq) FROM eddy_appends) AS any_appended
+        FROM eddy_leases WHERE queue = ? AND id = ?`),
     addLease: prepare("INSERT INTO eddy_leases (queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?)"),
     setHeld: prepare("UPDATE eddy_leases SET held = ? WHERE n = ?"),
     endLease: prepare("UPDATE eddy_leases SET ended = 1, until = ?, held = ? WHERE n = ?"),
@@ -167,7 +192,8 @@ export function prepareStatements(driver: SqlDriver) {
       "UPDATE eddy_leases SET until = ? WHERE queue = ? AND id = ? AND ended = 0 RETURNING cancelled",
     ),
     runOut: prepare(
-      "SELECT n, held FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0 AND until <= ? ORDER BY until LIMIT ?",
+      `SELECT n, until, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends
+        WHERE queue = ? AND ended = 0 AND until <= ? ORDER BY until LIMIT ?`,
     ),
     nextEnd: prepare(
       "SELECT until FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0 ORDER BY until LIMIT 1",
@@ -176,17 +202,13 @@ export function prepareStatements(driver: SqlDriver) {
       "SELECT n FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 1 AND until <= ? LIMIT ?",
     ),
     forgetLease: prepare("DELETE FROM eddy_leases WHERE n = ?"),
-    heldJob: prepare(
-      `SELECT json_each.value AS seq, eddy_leases.n
-        FROM eddy_leases INDEXED BY eddy_lease_ends CROSS JOIN json_each(eddy_leases.held)
-        WHERE queue = ? AND ended = 0 AND (SELECT id FROM eddy_jobs WHERE seq = json_each.value) = ? LIMIT 1`,
-    ),
-    cancelHeld: prepare(
-      `UPDATE eddy_leases SET held = (SELECT json_group_array(value) FROM json_each(held) WHERE value <> ?),
-        cancelled = json_insert(coalesce(cancelled, '[]'), '$[#]', ?) WHERE n = ?`,
+    setStopping: prepare("UPDATE eddy_leases SET stopping = ?, cancelled = ? WHERE n = ?"),
+    // No index of ids has the row afterwards.
+    markCancelled: prepare(
+      "UPDATE eddy_jobs SET died_at = ?, dedupe_ms = NULL, body = '', saved = NULL WHERE seq = ?",
     ),
     heldLists: prepare(
-      "SELECT held FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
+      "SELECT n, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
     ),
 
     seen: prepare("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
@@ -207,29 +229,18 @@ export function prepareStatements(driver: SqlDriver) {
     deadWithId: prepare(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_dead_ids WHERE queue = ? AND id = ? AND state = 'dead' ORDER BY seq LIMIT 1",
     ),
-    scanDelayed: select(
-      "seq, due_at, id = ? AS matches",
-      "eddy_delayed",
-      "state = 'delayed' AND (due_at, seq) > (?, ?)",
-      "due_at, seq",
+    withChosenId: prepare(
+      "SELECT seq FROM eddy_jobs INDEXED BY eddy_ids WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL",
     ),
-    scanKey: select(
-      "seq, key, id = ? AS matches",
-      "eddy_turns",
-      `turn = ${WAITS} AND key = ? AND seq > ?`,
-      "seq",
-    ),
-    scanKeysAfter: select(
-      "seq, key, id = ? AS matches",
-      "eddy_turns",
-      `turn = ${WAITS} AND key > ?`,
-      "key, seq",
-    ),
-    scanReady: select(
-      "seq, id = ? AS matches",
-      "eddy_ready",
-      "level = ? AND state = 'ready' AND seq > ?",
-      "seq",
+    // Jumps from block to block.
+    withGeneratedId: prepare(
+      `WITH RECURSIVE blocks (n, block) AS (
+          SELECT ?, -1 UNION ALL SELECT n, (
+            SELECT min(${ID_BLOCK}) FROM eddy_jobs INDEXED BY eddy_generated_ids
+            WHERE queue = n AND ${ID_BLOCK} > block AND ${HAS_GENERATED_ID}
+          ) FROM blocks WHERE block IS NOT NULL
+        ) SELECT seq FROM blocks CROSS JOIN eddy_jobs INDEXED BY eddy_generated_ids
+        WHERE queue = n AND ${ID_BLOCK} = block AND id = ? AND ${HAS_GENERATED_ID}`,
     ),
 
     keepDone: prepare(
@@ -259,27 +270,21 @@ export function prepareStatements(driver: SqlDriver) {
     ),
     clearDone: prepare("DELETE FROM eddy_done WHERE n = ? RETURNING length(CAST(body AS BLOB)) AS bytes"),
 
-    sizes: prepare(
-      `SELECT
-        (SELECT count(*) FROM eddy_jobs INDEXED BY eddy_ready WHERE queue = q.n AND state = 'ready') AS ready,
-        (SELECT count(*) FROM eddy_jobs INDEXED BY eddy_delayed WHERE queue = q.n AND state = 'delayed') AS delayed,
-        (SELECT count(*) FROM eddy_jobs INDEXED BY eddy_delayed WHERE queue = q.n AND state = 'delayed' AND due_at <= ?) AS due,
-        (SELECT count(*) FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = q.n AND turn = ${WAITS}) AS waiting,
-        (SELECT total(json_array_length(held)) FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue IN (q.n, -q.n) AND ended = 0) AS held,
-        (SELECT count(*) FROM eddy_jobs INDEXED BY eddy_dead WHERE queue = q.n AND state = 'dead') AS dead,
-        coalesce(
-          (SELECT enqueued_at FROM eddy_jobs INDEXED BY eddy_ready WHERE queue = q.n AND state = 'ready'
-            ORDER BY level, seq LIMIT 1),
-          (SELECT enqueued_at FROM eddy_jobs INDEXED BY eddy_delayed WHERE queue = q.n AND state = 'delayed' AND due_at <= ?
-            ORDER BY due_at, seq LIMIT 1),
-          (SELECT enqueued_at FROM eddy_jobs WHERE seq = (
-            SELECT min(seq) FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = q.n AND turn = ${WAITS}))
-        ) AS oldest_at,
-        q.paused, q.rules
-      FROM eddy_queues q WHERE q.n = ?`,
+    counts: prepare(
+      `SELECT ${count("eddy_ready", "state = 'ready'")} AS ready,
+        ${count("eddy_delayed", "state = 'delayed'")} AS delayed,
+        ${count("eddy_turns", `turn = ${WAITS}`)} AS waiting,
+        ${count("eddy_dead", "state = 'dead'")} AS dead
+      FROM eddy_queues WHERE n = ?`,
     ),
+    countDue: prepare(
+      `SELECT count(*) AS jobs FROM eddy_jobs INDEXED BY eddy_delayed
+        WHERE queue = ? AND state = 'delayed' AND due_at <= ?`,
+    ),
+    nextReady: select("seq, level", "eddy_ready", "state = 'ready'", "level, seq"),
     held: prepare(
-      "SELECT total(json_array_length(held)) AS jobs FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
+      `SELECT total(json_array_length(held)) AS jobs, total(json_array_length(stopping)) AS stopping
+        FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0`,
     ),
     look: prepare(`SELECT ${LOOK} FROM eddy_jobs WHERE seq = ?`),
     body: prepare("SELECT body FROM eddy_jobs WHERE seq = ?"),

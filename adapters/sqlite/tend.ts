@@ -89,20 +89,6 @@ export function redriveSlice(
   return inSlice(found, { get: (seq) => callIfFirst(tables, sql.revive.get(seq), now) });
 }
 
-/** Deletes a job, unless it is done. A lease that held it remembers its id for renewals. */
-export function cancelJob(tables: Tables, { state, row }: Found, now: number): void {
-  if (state === "done") return;
-  const { sql, queue } = tables;
-  const seq = Number(row.seq);
-  const id = String(row.id);
-  if (state === "held") {
-    sql.cancelHeld.run(seq, id, Number(sql.heldJob.get(queue, id)?.n));
-    // Idle workers may claim again.
-    if (tables.state.rules.running !== undefined) tables.hasNews = true;
-  }
-  removeJob(tables, seq, now);
-}
-
 /** Makes a delayed job or a dead letter ready. Returns false for other jobs, which stay as they are. */
 export function runJobNow(tables: Tables, { state, row }: Found, now: number): boolean {
   if (state !== "delayed" && state !== "dead") return false;

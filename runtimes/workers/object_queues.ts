@@ -15,7 +15,7 @@ import { Outbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
-import type { BrokerQueue, QueueSettings, QueueSizes } from "../../src/broker.ts";
+import type { BrokerQueue, QueueOverview, QueueSettings, QueueSizes } from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
 import type { AlarmStorage } from "./types.ts";
 
@@ -61,6 +61,10 @@ export class ObjectQueues {
       const value = await (queue[verb] as (...args: unknown[]) => Promise<unknown>).apply(queue, [
         ...call.args,
       ]);
+      if (verb === "overview") {
+        const { sizes, ...rest } = value as QueueOverview;
+        return { ok: true, value: { ...rest, sizes: this.#withOutbox(call.queue, sizes) } };
+      }
       if (verb === "sizes") return { ok: true, value: this.#withOutbox(call.queue, value as QueueSizes) };
       return { ok: true, value: verb === "open" ? queue.memo : value };
     } catch (error) {

@@ -242,7 +242,7 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "sqlite-cancelled-job-is-reported",
     loses: "renewals report a cancelled job after the other jobs of its lease are done",
     file: "adapters/sqlite/settle.ts",
-    search: "if (lease.held.size === 0 && !lease.hasCancelled) endLease",
+    search: "if (lease.held.size === 0 && lease.stopping.length === 0) endLease",
     replace: "if (lease.held.size === 0) endLease",
     tests: ["tests/unit/sqlite_single_jobs.test.ts"],
   },

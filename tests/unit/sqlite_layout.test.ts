@@ -293,7 +293,7 @@ describe("the cost of a claim", () => {
     db.run("ANALYZE");
     for (const [name, sql] of statementTexts()) {
       const scans = planOf(sql).filter((detail) =>
-        /^SCAN (?!json_each|CONSTANT|eddy_queues|eddy_meta)/.test(detail),
+        /^SCAN (?!json_each|blocks|CONSTANT|eddy_queues|eddy_meta)/.test(detail),
       );
       expect({ name, scans }).toEqual({ name, scans: [] });
     }
@@ -354,6 +354,8 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
 
 /** Undoes the changes of the tables since version 3. */
 function toVersion3(): void {
+  db.run("DROP INDEX eddy_generated_ids; DROP TABLE eddy_appends; DROP TABLE eddy_history");
+  db.run("ALTER TABLE eddy_jobs DROP COLUMN retry_at; ALTER TABLE eddy_leases DROP COLUMN stopping");
   db.run("DROP INDEX eddy_turns");
   for (const column of ["rules", "recent"]) db.run(`ALTER TABLE eddy_queues DROP COLUMN ${column}`);
   for (const column of ["key", "turn"]) db.run(`ALTER TABLE eddy_jobs DROP COLUMN ${column}`);
@@ -404,7 +406,7 @@ describe("a file of an earlier version", () => {
 
     const upgraded = await scratch.queue(undefined, () => nowMs, { rules: { perKey: { ordered: true } } });
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "4" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "5" });
     expect(await jobs(upgraded)).toEqual(wanted);
     expect(wanted.map((some) => some.length)).toEqual([1, 1, 1, 1, 1]);
     expect(await take(upgraded)).toEqual([]);
@@ -424,7 +426,7 @@ describe("a file of an earlier version", () => {
     toVersion2();
     const upgraded = await scratch.queue(undefined, () => nowMs);
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "4" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "5" });
     expect(await counts(upgraded)).toEqual({ ready: 2, delayed: 1, held: 1, dead: 1, paused: false });
     expect((await put(upgraded, job("once", { dedupe: true })))[0]?.duplicate).toBe(true);
     const verdicts = [

@@ -2,7 +2,6 @@
 
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import type { SqlDriver } from "../../adapters/sqlite/mod.ts";
 import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, FollowUp, Settlement, Verdict, Watch } from "../../src/broker.ts";
 import { errorOf, Scratch } from "../support/sqlite_scratch.ts";
@@ -53,44 +52,33 @@ test("a job that uses none of it costs no further statement", async () => {
 });
 
 describe("a search for an id", () => {
-  const readBy = (run: { sql: string }) => run.sql.includes("AS matches");
-
-  test("reads the jobs of its queue in slices", async () => {
+  test("reads no other jobs, for generated, chosen and absent ids", async () => {
     fill(1, 30_000);
-    expect((await queue.find!("a30000"))?.state).toBe("ready");
-    const slices = tap.runs.filter(readBy).map(({ rows }) => rows.length);
-    expect(Math.max(...slices)).toBeLessThanOrEqual(10_000);
-    expect(slices.reduce((sum, rows) => sum + rows, 0)).toBe(30_000);
-  });
-
-  test("takes no more slices if each of them waits for other connections", async () => {
-    fill(1, 30_000);
-    const driver = tap.driver as SqlDriver;
-    const { transaction } = driver;
-    let transactions = 0;
-    driver.transaction = (fn, addsJobs) => {
-      transactions += 1;
-      if (transactions > 100) throw new Error("The slices became too small");
-      Bun.sleepSync(20);
-      return transaction.call(driver, fn, addsJobs) as ReturnType<typeof fn>;
-    };
-    expect((await queue.find!("a30000"))?.state).toBe("ready");
-  });
-
-  test("reads no waiting jobs if the id was chosen by the caller, or if only ended jobs count", async () => {
-    fill(1, 3000);
     await put(queue, job("own", { dedupe: true }));
-    expect(await queue.cancel!("own")).toBe("ready");
-    expect(await queue.find!("a3000", ["done", "dead", "held"])).toBeUndefined();
-    expect(tap.runs.filter(readBy).flatMap(({ rows }) => rows)).toEqual([]);
+    tap.runs.length = 0;
+    for (const id of ["a1", "a1023", "a1024", "a30000", "own"]) expect((await queue.find!(id))?.id).toBe(id);
+    expect(await queue.cancel!("absent")).toBeUndefined();
+    // The index entry, the row and the body of each.
+    expect(tap.runs.flatMap(({ rows }) => rows)).toHaveLength(15);
   });
 
-  test("goes on within jobs that are due at the same time", async () => {
+  test("finds one of many jobs that are due at the same time", async () => {
     fill(1, 3000);
     sql(`UPDATE eddy_jobs SET state = 'delayed', due_at = ${nowMs + 1000}`);
     expect(await queue.runNow!("a2500")).toBe("delayed");
     expect(ids(await take(queue))).toEqual(["a2500"]);
   });
+});
+
+test("expired ids and key rates do not pile up when each job has both", async () => {
+  const rules = { perKey: { rate: { jobs: 1, perMs: 1000 } } };
+  const limited = await scratch.queue(undefined, () => nowMs, { rules });
+  for (let round = 0; round < 5; round += 1) {
+    await put(limited, ...idsOf(`${round}.`, 100).map((id) => job(id, { dedupe: true, key: id })));
+    await settle(limited, await take(limited, 100), ACK);
+    nowMs += 3_600_000;
+  }
+  expect(sql("SELECT count(*) AS n FROM eddy_seen")).toEqual([{ n: 201 }]);
 });
 
 describe("watchers learn of a cancelled job", () => {
