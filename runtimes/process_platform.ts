@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 import process from "node:process";
 import type { Platform, PlatformLimits } from "../src/platform.ts";
 import { consoleLog } from "./console_log.ts";
@@ -13,6 +14,8 @@ import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
  * terminal signals every process of a command, and `npm run` forwards the signal as well.
  */
 const COPY_WITHIN_MS = 250;
+
+const asyncContext = new AsyncLocalStorage<unknown>();
 
 const STOP_SIGNALS = { SIGTERM: 15, SIGINT: 2 } as const;
 type StopSignal = keyof typeof STOP_SIGNALS;
@@ -54,6 +57,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       ...options.limits,
       connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
     }),
+    asyncContext,
     clockStopsDuringCpu: false,
   });
 }

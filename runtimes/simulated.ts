@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { CancelTimer, Platform, PlatformLimits } from "../src/platform.ts";
+import { asyncContext } from "./async_context.ts";
 
 /** Returns a generator of numbers in [0, 1). The algorithm is mulberry32. */
 export function seededRandom(seed: number): () => number {
@@ -48,6 +50,7 @@ function settle(): Promise<void> {
 
 export class SimulatedPlatform implements Platform {
   readonly name = "simulated";
+  readonly asyncContext: Platform["asyncContext"] = asyncContext;
   readonly limits: PlatformLimits;
   readonly clockStopsDuringCpu: boolean;
   readonly #random: () => number;

@@ -11,6 +11,7 @@
  *
  * @module
  */
+
 import { MemoryBroker } from "../adapters/memory.ts";
 import {
   defineWorker,
@@ -27,6 +28,7 @@ import {
   type WorkerDefinition,
 } from "../src/mod.ts";
 import { ScheduleEditor } from "../src/schedules/editor.ts";
+import { asyncContext } from "./async_context.ts";
 import { setTimer } from "./long_timer.ts";
 
 /** How one job ended. */
@@ -237,6 +239,7 @@ function testPlatform(skippedMs: () => number, wallStart = Date.now()): Platform
     keepAlive: () => {},
     onStop: () => () => {},
     limits: { wallMs: endless, cpuMs: endless, requests: endless, connections: endless },
+    asyncContext,
     clockStopsDuringCpu: false,
   };
 }

@@ -78,6 +78,7 @@ export {
   queue,
 } from "./define/queue.ts";
 export type { JobNote } from "./define/saved.ts";
+export type { StepResult } from "./define/step_result.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
 export { type BudgetOptions, type DrainDeps, type DrainEnd, type DrainReport, drain } from "./drain/drain.ts";

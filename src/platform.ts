@@ -37,6 +37,12 @@ export interface RequestMeter {
   isLimitError(error: unknown): boolean;
 }
 
+/** Holds a value that follows asynchronous calls. `AsyncLocalStorage` is one. */
+export interface AsyncContext {
+  run<T>(value: unknown, run: () => T): T;
+  getStore(): unknown;
+}
+
 export interface Platform {
   /** `"bun"`, `"deno"`, `"node"`, `"workers"` or `"simulated"`. */
   readonly name: string;
@@ -67,6 +73,8 @@ export interface Platform {
   readonly limits: PlatformLimits;
   /** Present if the platform itself limits the requests of an invocation. */
   readonly requestMeter?: RequestMeter | undefined;
+  /** Tells parallel and nested steps apart. Without it, a follow-up belongs to the step that started last. */
+  readonly asyncContext?: AsyncContext | undefined;
   /** True where the clock stands still while code computes and moves only at I/O (Workers in production). */
   readonly clockStopsDuringCpu: boolean;
 }

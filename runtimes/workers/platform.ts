@@ -7,6 +7,7 @@
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { setTimer } from "../long_timer.ts";
 import { consoleLog } from "./console_log.ts";
+import { envContext } from "./env_context.ts";
 import { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
 import { requestMeter } from "./request_meter.ts";
 import type { InvocationContext } from "./types.ts";
@@ -47,6 +48,7 @@ export function workersPlatform(options: WorkersPlatformOptions): Platform {
     log: consoleLog,
     limits: workersLimits(plan, trigger, options.limits),
     requestMeter,
+    asyncContext: envContext("step"),
     clockStopsDuringCpu: true,
   });
 }

@@ -1,29 +1,26 @@
 /**
  * Lets drains count the calls of the global `fetch` that their handlers make.
  *
- * Many invocations share an isolate, so a call has to be traced to its handler. `AsyncLocalStorage` needs a
- * compatibility flag for that. `withEnv` follows asynchronous calls in the same way and needs none, so the
- * interceptor travels as a hidden property of the imported `env`.
+ * Many invocations share an isolate, so a call has to be traced to its handler.
  *
  * @module
  */
-import * as cloudflare from "cloudflare:workers";
-import type { FetchInterceptor, RequestMeter } from "../../src/platform.ts";
 
-const INTERCEPTOR = Symbol("eddy.interceptor");
+import type { FetchInterceptor, RequestMeter } from "../../src/platform.ts";
+import { envContext } from "./env_context.ts";
+
 const LIMIT_MESSAGE = /Too many (subrequests|API requests by single worker)/i;
 /** SDKs wrap errors. Causes are followed to this depth. */
 const MOST_CAUSES = 5;
 
-/** Stand-ins for the module in tests may lack it. */
-const canIntercept: boolean = "withEnv" in cloudflare;
+const context = envContext("interceptor");
 
 function currentInterceptor(): FetchInterceptor | undefined {
-  return Reflect.get(cloudflare.env, INTERCEPTOR);
+  return context?.getStore() as FetchInterceptor | undefined;
 }
 
 // Done on import, because SDKs keep the `fetch` that they find when their client is created.
-if (canIntercept) {
+if (context !== undefined) {
   globalThis.fetch = new Proxy(globalThis.fetch, {
     apply(original, self, args: Parameters<typeof fetch>): Promise<Response> {
       const send = (...request: unknown[]): Promise<Response> => Reflect.apply(original, self, request);
@@ -34,12 +31,7 @@ if (canIntercept) {
 
 export const requestMeter: RequestMeter = {
   intercept<T>(interceptor: FetchInterceptor | undefined, run: () => T): T {
-    if (!canIntercept || currentInterceptor() === interceptor) return run();
-    const env = Object.defineProperty({ ...cloudflare.env }, INTERCEPTOR, {
-      value: interceptor,
-      configurable: true,
-    });
-    return cloudflare.withEnv(env, run) as T;
+    return context === undefined ? run() : context.run(interceptor, run);
   },
 
   isLimitError(error: unknown): boolean {

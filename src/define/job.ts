@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import type { GroupCounts, Priority } from "../broker.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
 import type { Log } from "./log.ts";
+import type { StepResult } from "./step_result.ts";
 
 export interface RetryOptions {
   /** The delay before the next attempt, in milliseconds. Default: the queue's `backoff`. */
@@ -77,19 +79,21 @@ export interface Job<Body = unknown> {
   pauseQueue(options: { readonly forMs: number }): Promise<void>;
   /**
    * Runs a part of the work once, and saves what it returns. When the job runs again, after a retry, a crash
-   * or the end of a drain, the saved result is returned instead. It has to be JSON. A step that throws is not
-   * saved.
+   * or the end of a drain, the saved result is returned instead. Repeated names are numbered. A step that
+   * throws runs again, unless the handler catches its error and goes on to another step. A result that cannot
+   * be saved makes the job a dead letter.
    *
    * @throws the reason of {@linkcode Job.signal} if the job must stop, so that no further step starts.
    * @throws {NotSupportedError} if the broker cannot save it.
    */
-  step<T>(name: string, run: () => T | Promise<T>): Promise<T>;
+  step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>>;
   /** Saves how far the job is, as any JSON value. It can be looked up while the job runs. */
   progress(value: unknown): void;
   /** Saves a line of text with the job. The last 20 can be looked up, also while the job runs. */
   note(text: string): void;
   /**
-   * Enqueues a job when this one is done. If this attempt fails, the new job never exists. Returns its id.
+   * Enqueues a job when this one is done. If this attempt fails, the new job never exists, unless a step
+   * enqueued it and was saved. Returns its id.
    *
    * @throws as `Producer.enqueue`, and `NotSupportedError` if the broker cannot do both in one step.
    */

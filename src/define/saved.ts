@@ -2,6 +2,9 @@
  * The work that a job saves while it runs: results of steps, progress, notes and its last error. Brokers
  * keep it as one text, and only Eddy reads it.
  *
+ * The text's first line is a {@linkcode Saved} as JSON. A running job appends a line for each change: its
+ * `steps` and `records` are added, and its other fields replace the earlier ones.
+ *
  * @module
  */
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
@@ -14,11 +17,43 @@ export interface JobNote {
   readonly text: string;
 }
 
+/** The error of a step. */
+export interface SavedError {
+  /** The names of its class and that class's ancestors. Unset if the step threw something else. */
+  readonly type?: string;
+  /** Its plain fields, or the thrown value. */
+  readonly value?: unknown;
+}
+
+/** How a step ended. */
+export interface StepRecord {
+  /** Grows with each step that ends. */
+  readonly order: number;
+  /** The key of the step whose function called this one. */
+  readonly outer?: string | undefined;
+  /** See `EncodedResult`. */
+  readonly isTagged?: true | undefined;
+  /** The jobs that it enqueued, each behind the `order` of the last step that had returned by then. */
+  readonly followUps?: readonly (readonly [number, SavedFollowUp])[] | undefined;
+  /** The ids that were generated for its caller's follow-ups since the step before. */
+  readonly ids?: readonly string[] | undefined;
+  readonly error?: SavedError | undefined;
+  /** The step that was called after the error was caught. Without it, a failed step runs again. */
+  readonly next?: string | undefined;
+  /** The earlier `next` of a caught step that had to run again. */
+  readonly formerNext?: string | undefined;
+  /** How many steps its caller had called when it last threw an error of its own. */
+  readonly threwAfter?: number | undefined;
+}
+
 export interface Saved {
   /** Grows with each change. */
   readonly version?: number;
   /** The results of finished steps. */
   readonly steps?: Readonly<Record<string, unknown>>;
+  readonly records?: Readonly<Record<string, StepRecord>>;
+  /** Repeated names of steps whose order cannot be replayed. */
+  readonly unordered?: readonly string[];
   readonly progress?: unknown;
   readonly notes?: readonly JobNote[];
   /** Why the last attempt failed. */
@@ -45,6 +80,21 @@ interface SavedFollowUp extends Omit<FollowUp, "job"> {
 /** Reads what is saved. Text that is damaged counts as none. */
 export function readSaved(text: string | undefined): Saved {
   if (text === undefined) return {};
+  const [first = {}, ...appended] = text.split("\n").map(readLine);
+  if (appended.length === 0) return first;
+  const lines = [first];
+  // A request may have arrived twice, or late. A newer line has all that the worker had not seen confirmed.
+  for (const line of appended) if ((line.version ?? 0) > (lines.at(-1)?.version ?? 0)) lines.push(line);
+  const fields: Saved = Object.assign({}, ...lines);
+  if (fields.records === undefined) return fields;
+  return {
+    ...fields,
+    steps: Object.fromEntries(lines.flatMap(({ steps = {} }) => Object.entries(steps))),
+    records: Object.fromEntries(lines.flatMap(({ records = {} }) => Object.entries(records))),
+  };
+}
+
+function readLine(text: string): Saved {
   try {
     const saved: unknown = JSON.parse(text);
     return typeof saved === "object" && saved !== null ? saved : {};
@@ -59,6 +109,18 @@ export function attemptOf({ attempt, saved }: Delivery): number {
   return Math.max(1, attempt - (readSaved(saved).freeAttempts ?? 0));
 }
 
+/** True if the step does not run again. */
+export function isFinal({ error, next }: StepRecord): boolean {
+  return error === undefined || next !== undefined;
+}
+
+/** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
+export function outlivesExpiry(text: string | undefined): boolean {
+  const { wasDead = false, steps = {}, records = {}, progress } = readSaved(text);
+  const hasStep = Object.keys(steps).length > 0 || Object.values(records).some(isFinal);
+  return wasDead || hasStep || progress !== undefined;
+}
+
 /** All versions have as many digits, so that they sort like numbers. */
 const FIRST_VERSION = 1_000_000;
 
@@ -71,7 +133,7 @@ export function changeSaved({ version = FIRST_VERSION, ...rest }: Saved, change:
 /** Returns the text without its note of an overrun, or undefined if it has none. */
 export function withoutOverrun(text: string | undefined): string | undefined {
   const saved = readSaved(text);
-  if (saved.overranAfterMs === undefined) return undefined;
+  if (!saved.overranAfterMs) return undefined;
   return JSON.stringify(changeSaved(saved, { overranAfterMs: undefined }));
 }
 

@@ -11,53 +11,26 @@ import type { Job, RetryOptions } from "../define/job.ts";
 import type { Log, LogLevel, LogSink } from "../define/log.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { attemptOf } from "../define/saved.ts";
+import type { StepResult } from "../define/step_result.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
-import { jobSize, mustSupport } from "../enqueue/new_jobs.ts";
-import { type JobTimeoutError, TooLargeError } from "../errors.ts";
+import { mustSupport } from "../enqueue/new_jobs.ts";
 import { tiesOf, withoutTies } from "../groups/headers.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
-import { assertKnownFields } from "../util/validate.ts";
+import { assertKnownFields, invalid } from "../util/validate.ts";
+import { type Enqueuer, FollowUps } from "./follow_ups.ts";
 import { type JobBudget, JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import type { Outcome } from "./outcome.ts";
+import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
+import { Steps } from "./steps/steps.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);
 
 /** Progress and notes wait at most this long for a request that they can travel with, in milliseconds. */
 const SAVE_WITHIN_MS = 1_000;
-/** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
-const MOST_FOLLOW_UPS = 1_000;
-const MOST_FOLLOW_UP_BYTES = 250_000;
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
-
-/** How a handler ended. */
-export type Outcome =
-  | { readonly kind: "returned"; readonly value?: unknown }
-  | { readonly kind: "threw"; readonly error: unknown }
-  /** The handler called `job.retry`. */
-  | {
-      readonly kind: "retry";
-      readonly delayMs: number | undefined;
-      readonly reason: string | undefined;
-      readonly isFree?: boolean;
-    }
-  /** The handler called `job.deadLetter`, or the body is invalid. */
-  | { readonly kind: "dead"; readonly reason: string }
-  /** The worker stopped, and the handler threw because of it or was never called. */
-  | { readonly kind: "interrupted" }
-  /**
-   * The handler ignored its aborted signal, and the worker no longer waits for it. `timeout` is set if
-   * `timeoutMs` was the reason, `delayMs` if the handler had asked for a retry.
-   */
-  | {
-      readonly kind: "ignored";
-      readonly delayMs: number | undefined;
-      readonly timeout: JobTimeoutError | undefined;
-      /** Replaces the usual text of the failure. */
-      readonly reason?: string;
-      readonly isFree?: boolean;
-    };
 
 /** Shared by all jobs of a queue. */
 export interface JobContext {
@@ -87,10 +60,11 @@ export class ActiveJob implements Job<unknown> {
   #controller: AbortController | undefined;
   #abortReason: Error | undefined;
   #decision: Outcome | undefined;
-  // The next three are only made for handlers that use them.
+  // The next four are only made for handlers that use them.
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
-  #followUps: readonly FollowUp[] = NO_FOLLOW_UPS;
+  #steps: Steps | undefined;
+  #followUps: FollowUps | undefined;
   #hasEnded = false;
   /** True if `job.fetch` was used. Its callers can expect a refusal, while those of `fetch` cannot. */
   #usesOwnFetch = false;
@@ -209,26 +183,31 @@ export class ActiveJob implements Job<unknown> {
     await this.#context.pause(forMs);
   }
 
-  async step<T>(name: string, run: () => T | Promise<T>): Promise<T> {
+  async step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>> {
     try {
-      return await this.#step(name, run);
+      return (await this.#step(String(name), run)) as StepResult<T>;
     } catch (error) {
       if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
       throw error;
     }
   }
 
-  async #step<T>(name: string, run: () => T | Promise<T>): Promise<T> {
+  #step(name: string, run: () => unknown): Promise<unknown> {
     this.#mustSupport("save", "job.step");
+    if (typeof run !== "function")
+      throw invalid("run", typeof run, `for step ${name}`, "expected a function");
     if (this.#abortReason !== undefined) throw this.#abortReason;
-    if (this.#hasEnded) throw this.#endedBefore("job.step");
-    const store = () => this.#save(0);
-    const runHere = async () => {
-      // Another worker may have the job, and have run this step.
-      if (this.#context.mayBeLost(this)) await this.work.assertHeld(store);
-      return this.spending?.step(run) ?? run();
-    };
-    return (await this.work.step(name, runHere, store)) as T;
+    this.#assertInTime("job.step");
+    this.#steps ??= new Steps({
+      platform: this.#context.platform,
+      work: this.work,
+      followUps: this.#allFollowUps,
+      log: this.log,
+      store: () => this.#save(0),
+      mayBeLost: () => this.#context.mayBeLost(this),
+      spend: (call) => this.spending?.step(call) ?? call(),
+    });
+    return this.#steps.step(name, run);
   }
 
   progress(value: unknown): void {
@@ -258,21 +237,45 @@ export class ActiveJob implements Job<unknown> {
     group: GroupOptions = {},
   ): Promise<readonly string[]> {
     this.#mustSupport("followUps", "job.enqueue");
-    const planned = await planFollowUps(this.#context, queue, jobs, group);
+    this.#assertInTime("job.enqueue");
+    const scope = this.#steps?.enqueuingScope;
+    const enqueuer = scope?.enqueuer ?? this.#allFollowUps.ofHandler;
+    const call = this.#enqueueMany(enqueuer, queue, jobs, group);
+    const ended = Promise.allSettled([call]);
+    enqueuer.calls.push(ended);
+    scope?.order.prolongTurn(ended);
+    return await call;
+  }
+
+  async #enqueueMany(
+    enqueuer: Enqueuer,
+    queue: QueueRef,
+    jobs: readonly unknown[],
+    group: GroupOptions,
+  ): Promise<readonly string[]> {
+    const target = { broker: this.#context.broker, platform: enqueuer };
+    const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
-    const followUps = [...this.#followUps, ...planned.followUps];
-    const bytes = followUps.reduce((sum, { job }) => sum + jobSize(job), 0);
-    if (followUps.length > MOST_FOLLOW_UPS || bytes > MOST_FOLLOW_UP_BYTES) {
-      throw new TooLargeError(
-        `Cannot enqueue from job ${this.id}: it would enqueue ${followUps.length} jobs with ${bytes} bytes, and ${MOST_FOLLOW_UPS} with ${MOST_FOLLOW_UP_BYTES} are allowed. Use a Producer for more`,
-      );
-    }
-    this.#followUps = followUps;
+    this.#allFollowUps.add(enqueuer, planned.followUps);
     this.hasContinuation ||=
-      this.#usesOwnFetch && this.#work === undefined && this.refusal !== undefined && name === this.queue;
+      this.#usesOwnFetch && this.#steps === undefined && this.refusal !== undefined && name === this.queue;
     return planned.ids;
+  }
+
+  get #allFollowUps(): FollowUps {
+    this.#followUps ??= new FollowUps(this.id, this.#context.platform, this.work);
+    return this.#followUps;
+  }
+
+  /** Undefined if the handler has called no step. */
+  get steps(): Steps | undefined {
+    return this.#steps;
+  }
+
+  nextSave(): PendingSave {
+    return this.work.nextSave(this.#context.broker.capabilities.has("append"));
   }
 
   /** The work that the handler saves with the job. */
@@ -296,7 +299,8 @@ export class ActiveJob implements Job<unknown> {
 
   /** The jobs that the handler enqueued. */
   get followUps(): readonly FollowUp[] {
-    return this.#followUps;
+    const isPlain = this.#followUps === undefined && this.#delivery.saved === undefined;
+    return isPlain ? NO_FOLLOW_UPS : this.#allFollowUps.all();
   }
 
   /** True if its work is stored while it runs. Otherwise its verdict takes the work along. */
@@ -311,7 +315,11 @@ export class ActiveJob implements Job<unknown> {
   /** Call when its handler has ended or is no longer waited for. It takes no more work after that. */
   end(): void {
     this.#hasEnded = true;
-    this.#work?.stop(this.#endedBefore("job.step"));
+    this.#steps?.stop(this.#endedBefore("job.step"));
+  }
+
+  #assertInTime(call: string): void {
+    if (this.#hasEnded || this.#steps?.isTooLate) throw this.#endedBefore(call);
   }
 
   #endedBefore(call: string): Error {
@@ -363,7 +371,7 @@ export class ActiveJob implements Job<unknown> {
   abort(reason: Error): void {
     if (this.#abortReason !== undefined) return;
     this.#abortReason = reason;
-    this.#work?.stop(reason);
+    this.#steps?.stop(reason);
     this.#controller?.abort(reason);
   }
 

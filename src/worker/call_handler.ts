@@ -9,7 +9,8 @@ import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
-import type { ActiveJob, Outcome } from "./active_job.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { Run } from "./records.ts";
 import { errorOf } from "./verdicts.ts";
@@ -63,12 +64,25 @@ function callWith(
       around === undefined
         ? handle(callback, jobs)
         : around(async () => handle(callback, jobs), jobs as readonly Job[] as [Job, ...Job[]]);
-    if (!isPromise(result)) return returned(result);
+    if (!isPromise(result)) return afterSteps(jobs, returned(result));
     // A thenable need not be a promise. It may throw, or call back twice.
-    return Promise.resolve(result).then(returned, threw);
+    return Promise.resolve(result).then(
+      (value) => afterSteps(jobs, returned(value)),
+      (error: unknown) => afterSteps(jobs, threw(error)),
+    );
   } catch (error) {
-    return threw(error);
+    return afterSteps(jobs, threw(error));
   }
+}
+
+/** Waits for steps that still run. They would otherwise run again in the next attempt. */
+function afterSteps(jobs: readonly ActiveJob[], ended: Outcome): Outcome | Promise<Outcome> {
+  if (!jobs.some(hasSteps)) return ended;
+  return Promise.all(jobs.map(({ steps, decision }) => steps?.finish(ended, decision))).then(() => ended);
+}
+
+function hasSteps({ steps }: ActiveJob): boolean {
+  return steps !== undefined;
 }
 
 function handle(callback: QueueHandler["callback"], jobs: readonly Job[]): unknown {
@@ -87,7 +101,8 @@ function threw(error: unknown): Outcome {
 export function outcomeOf(run: Run, index: number, ended: Outcome): Outcome {
   const fault = run.faults[index];
   if (fault !== undefined) return { kind: "dead", reason: fault.reason };
-  const { decision, abortReason } = run.jobs[index] as ActiveJob;
+  const { decision, abortReason, steps } = run.jobs[index] as ActiveJob;
+  if (steps?.outcome !== undefined) return steps.outcome;
   const threwForGood = ended.kind === "threw" && isPermanent(ended.error);
   if (decision?.kind === "retry") {
     // A PermanentError counts more than a retry that was asked for before. In a batch it is about the other

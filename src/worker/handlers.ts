@@ -8,7 +8,7 @@
 import type { Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
-import { attemptOf, readSaved } from "../define/saved.ts";
+import { attemptOf, outlivesExpiry } from "../define/saved.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
@@ -16,11 +16,12 @@ import { asExpired } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
-import { ActiveJob, type JobContext, type Outcome } from "./active_job.ts";
+import { ActiveJob, type JobContext } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import type { QueueEvent, QueueEvents } from "./events.ts";
 import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
+import type { Outcome } from "./outcome.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
@@ -103,7 +104,7 @@ export class HandlerRunner {
 
   readonly #hasExpired = ({ delivery }: HeldJob): boolean => {
     const expiresMs = delivery.headers[EXPIRES_HEADER];
-    if (expiresMs === undefined || readSaved(delivery.saved).wasDead === true) return false;
+    if (expiresMs === undefined || outlivesExpiry(delivery.saved)) return false;
     return this.#deps.platform.wallNow() - delivery.enqueuedAt > Number(expiresMs);
   };
 

@@ -4,8 +4,9 @@
  *
  * @module
  */
-import type { ActiveJob, Outcome } from "./active_job.ts";
+import type { ActiveJob } from "./active_job.ts";
 import { OutOfBudgetError, type Resource } from "./job_budget.ts";
+import type { Outcome } from "./outcome.ts";
 import type { Run } from "./records.ts";
 
 /** How the budget ended a run. */

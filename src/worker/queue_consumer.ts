@@ -202,8 +202,8 @@ export class QueueConsumer {
     if (!state.removeRequest(request)) return;
     const { verdicts, saves, renew, claim, sentAt } = request;
     const now = this.#deps.platform.now();
-    for (const [index, { job, text }] of saves.entries()) {
-      if (reply.settled[index] === "done") job.work.confirm(text);
+    for (const [index, { job, save }] of saves.entries()) {
+      if (reply.settled[index] === "done") job.work.confirm(save);
       else if (job.canSave) this.#leaseWasLost(job.leaseId);
     }
     if (verdicts.length + saves.length > 0 || claim !== undefined) this.#failures = 0;
@@ -566,8 +566,8 @@ async function sendRequest(
   }
 }
 
-function settlementOf({ job, text }: OutgoingSave): Settlement {
-  return { delivery: job.delivery, verdict: { kind: "save", saved: text } };
+function settlementOf({ job, save }: OutgoingSave): Settlement {
+  return { delivery: job.delivery, verdict: save.verdict };
 }
 
 function claimRequest(claim: NonNullable<Request["claim"]>, signal: AbortSignal | undefined): ClaimRequest {

@@ -11,6 +11,7 @@ import { attemptOf } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
+import type { PendingSave } from "./saved_text.ts";
 
 /** One claim's lease. */
 export interface Lease {
@@ -91,7 +92,7 @@ export interface OutgoingVerdict extends Settlement {
 /** A text that a running job saves, in flight. */
 export interface OutgoingSave {
   readonly job: ActiveJob;
-  readonly text: string;
+  readonly save: PendingSave;
   readonly size: number;
 }
 

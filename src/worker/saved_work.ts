@@ -4,11 +4,15 @@
  * @module
  */
 
-import { changeSaved, type JobNote, readSaved, type Saved } from "../define/saved.ts";
+import type { JobNote, Saved, StepRecord } from "../define/saved.ts";
+import type { EncodedResult } from "../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../errors.ts";
+import { type PendingSave, type SavedFields, SavedText } from "./saved_text.ts";
 
 /** The most characters that a job may save. */
 const MOST_SAVED = 250_000;
+/** The most characters of the records of its steps. */
+const MOST_RECORDS = 600_000;
 const MOST_NOTES = 20;
 const MOST_NOTE_LENGTH = 500;
 const MOST_STACK_LENGTH = 2_000;
@@ -16,20 +20,22 @@ const MOST_STACK_LENGTH = 2_000;
 const MOST_EARLIER_FAILURES = 10;
 const MOST_EARLIER_LENGTH = 200;
 
-/** A step that waits until the broker has its result. */
+type KeyedRecord = readonly [string, StepRecord];
+
+/** A step that waits until the broker has this version. */
 interface WaitingStep extends PromiseWithResolvers<void> {
-  /** The first text with the result. */
-  readonly text: string;
+  readonly version: number;
 }
 
 export class SavedWork {
   readonly #jobId: string;
-  #saved: Saved;
-  #text: string;
-  /** The text that the broker has. */
-  #known: string;
-  /** Steps that run now. */
-  readonly #running = new Map<string, Promise<unknown>>();
+  readonly #text: SavedText;
+  /** The steps of earlier attempts in their order, by outer step. */
+  readonly #earlier: ReadonlyMap<string | undefined, readonly KeyedRecord[]>;
+  readonly #wereUnordered: readonly string[];
+  /** The characters of each part. */
+  #lengths: Readonly<Record<"results" | "progress" | "notes" | "records", number>>;
+  #lastOrder: number;
   #waiting: WaitingStep[] = [];
   #stopped: Error | undefined;
 
@@ -38,22 +44,30 @@ export class SavedWork {
   /** True if a step has finished in this run. */
   hasNewStep = false;
 
-  constructor(jobId: string, text = "", freeIfKilled?: number) {
+  constructor(jobId: string, text?: string, freeIfKilled?: number) {
     this.#freeIfKilled = freeIfKilled;
     this.#jobId = jobId;
-    this.#text = text;
-    this.#known = text;
-    this.#saved = readSaved(text);
+    this.#text = new SavedText(text);
+    const { results, records, fields } = this.#text;
+    const earlier = [...records].sort(([, a], [, b]) => a.order - b.order);
+    this.#earlier = Map.groupBy(earlier, ([, { outer }]) => outer);
+    this.#lastOrder = earlier.at(-1)?.[1].order ?? 0;
+    this.#wereUnordered = fields.unordered ?? [];
+    this.#lengths = {
+      results: [...results].reduce((sum, [key, result]) => sum + key.length + lengthOf(result), 0),
+      records: earlier.reduce((sum, [key, record]) => sum + key.length + lengthOf(record), 0),
+      progress: lengthOf(fields.progress),
+      notes: lengthOf(fields.notes),
+    };
   }
 
-  /** All that is saved, as the broker keeps it. */
-  get text(): string {
-    return this.#text;
+  get #saved(): SavedFields {
+    return this.#text.fields;
   }
 
   /** The text to save, or undefined if the broker has it. */
   get unsaved(): string | undefined {
-    return this.#text === this.#known ? undefined : this.#text;
+    return this.#text.unsaved;
   }
 
   /** The job that follows when all jobs of this one's group are done. */
@@ -66,13 +80,16 @@ export class SavedWork {
     return this.#waiting.length > 0;
   }
 
-  /** Call when the broker has confirmed this text. */
-  confirm(text: string): void {
-    this.#known = text;
+  nextSave(canAppend: boolean): PendingSave {
+    return this.#text.nextSave(canAppend);
+  }
+
+  /** Call when the broker has confirmed this save. */
+  confirm(save: PendingSave): void {
+    this.#text.confirm(save);
     const waiting = this.#waiting;
-    // Newer texts sort after older ones, and have all that is in them.
-    this.#waiting = waiting.filter((step) => step.text > text);
-    for (const step of waiting) if (step.text <= text) step.resolve();
+    this.#waiting = waiting.filter(({ version }) => version > save.version);
+    for (const step of waiting) if (step.version <= save.version) step.resolve();
   }
 
   /** Call when the job must not go on. Its running steps throw. Their results are sent with the verdict. */
@@ -81,58 +98,105 @@ export class SavedWork {
     for (const step of this.#waiting.splice(0)) step.reject(reason);
   }
 
-  /**
-   * Returns the result of a step, and runs it only if there is none yet. A step that is called again while it
-   * runs is not started twice.
-   *
-   * @param store Has the broker store the result.
-   */
-  step(name: string, run: () => unknown, store: () => void): Promise<unknown> {
-    const running = this.#running.get(name);
-    if (running !== undefined) return running;
-    const { steps = {} } = this.#saved;
-    if (Object.hasOwn(steps, name)) return Promise.resolve(steps[name]);
-    const started = this.#run(name, run, store);
-    this.#running.set(name, started);
-    const forget = () => this.#running.delete(name);
-    started.then(forget, forget);
-    return started;
-  }
-
-  async #run(name: string, run: () => unknown, store: () => void): Promise<unknown> {
-    const result = asSaved(await run());
-    const steps = { ...this.#saved.steps, [name]: result };
-    const freeAttempts = this.#freeIfKilled ?? this.#saved.freeAttempts;
-    this.#change(
-      { steps, freeAttempts, longRuns: undefined, overranAfterMs: undefined },
-      `the result of step ${name}`,
-    );
-    this.hasNewStep = true;
-    await this.#untilStored(store);
-    return result;
-  }
-
   /** Resolves when the broker has stored something now. Rejects if another worker has the job. */
   async assertHeld(store: () => void): Promise<void> {
-    this.#change({}, "a check");
-    await this.#untilStored(store);
+    this.#add({});
+    await this.untilStored(store);
   }
 
-  async #untilStored(store: () => void): Promise<void> {
+  /** Resolves when the broker has all changes so far. */
+  async untilStored(store: () => void): Promise<void> {
     if (this.#stopped !== undefined) throw this.#stopped;
-    const step: WaitingStep = { text: this.#text, ...Promise.withResolvers() };
+    const step: WaitingStep = { version: this.#text.version, ...Promise.withResolvers() };
     this.#waiting.push(step);
     store();
     await step.promise;
   }
 
+  get records(): ReadonlyMap<string, StepRecord> {
+    return this.#text.records;
+  }
+
+  /** Returns the steps that an outer step, or the handler, called in earlier attempts. */
+  earlierSteps(outer: string | undefined): readonly KeyedRecord[] {
+    return this.#earlier.get(outer) ?? [];
+  }
+
+  get lastOrder(): number {
+    return this.#lastOrder;
+  }
+
+  hasResult(key: string): boolean {
+    return this.#text.results.has(key);
+  }
+
+  resultOf(key: string): EncodedResult {
+    const { results, records } = this.#text;
+    return { json: JSON.stringify(results.get(key)), isTagged: records.get(key)?.isTagged ?? false };
+  }
+
+  /** @throws {TooLargeError} if the job has no room for it. */
+  addStep(key: string, given: Omit<StepRecord, "order">, result?: EncodedResult): void {
+    const failed = this.records.get(key);
+    const record: StepRecord = {
+      order: this.#lastOrder + 1,
+      isTagged: result?.isTagged || undefined,
+      formerNext: failed?.formerNext,
+      threwAfter: failed?.threwAfter,
+      ...given,
+    };
+    this.#makeRoom(`the ${result ? "result" : "error"} of step ${key}`, {
+      results: this.#lengths.results + (result ? key.length + result.json.length : 0),
+      records: this.#lengths.records + lengthOf(record) + (failed ? -lengthOf(failed) : key.length),
+    });
+    this.#lastOrder = record.order;
+    this.#text.setRecord(key, record);
+    if (result === undefined) return;
+    this.#text.results.set(key, JSON.parse(result.json));
+    this.markProgress();
+  }
+
+  amendStep(key: string, change: Partial<StepRecord>): void {
+    this.#text.setRecord(key, { ...(this.records.get(key) as StepRecord), ...change });
+  }
+
+  /** Call when the job has done something that a later run does not repeat. */
+  markProgress(): void {
+    if (this.hasNewStep) return;
+    this.hasNewStep = true;
+    const { freeAttempts, longRuns, overranAfterMs } = this.#saved;
+    // An appended line cannot remove a field, so these become 0.
+    this.#add({
+      freeAttempts: this.#freeIfKilled ?? freeAttempts,
+      longRuns: longRuns && 0,
+      overranAfterMs: overranAfterMs && 0,
+    });
+  }
+
+  /** Notes that the order of these steps cannot be replayed. Returns false if that was known. */
+  addUnordered(path: string): boolean {
+    const { unordered = [] } = this.#saved;
+    if (unordered.includes(path)) return false;
+    this.#add({ unordered: [...unordered, path] });
+    return true;
+  }
+
+  /** True if an earlier attempt has noted that. */
+  wasUnordered(path: string): boolean {
+    return this.#wereUnordered.includes(path);
+  }
+
   setProgress(progress: unknown): void {
-    this.#change({ progress: asSaved(progress) }, "the progress");
+    const json = JSON.stringify(progress) ?? "null";
+    this.#makeRoom("the progress", { progress: json.length });
+    this.#add({ progress: JSON.parse(json) });
   }
 
   addNote(note: JobNote): void {
-    const notes = [...(this.#saved.notes ?? []), { ...note, text: note.text.slice(0, MOST_NOTE_LENGTH) }];
-    this.#change({ notes: notes.slice(-MOST_NOTES) }, "a note");
+    const cut = { ...note, text: note.text.slice(0, MOST_NOTE_LENGTH) };
+    const notes = [...(this.#saved.notes ?? []), cut].slice(-MOST_NOTES);
+    this.#makeRoom("a note", { notes: lengthOf(notes) });
+    this.#add({ notes });
   }
 
   /** Keeps the reason why an attempt failed. */
@@ -169,25 +233,27 @@ export class SavedWork {
   }
 
   /** Adds something short, however much is saved already. */
-  #add(change: Saved): void {
-    this.#saved = changeSaved(this.#saved, change);
-    this.#text = JSON.stringify(this.#saved);
+  #add(change: SavedFields): void {
+    this.#text.change(change);
   }
 
-  #change(change: Saved, what: string): void {
-    const saved = changeSaved(this.#saved, change);
-    const text = JSON.stringify(saved);
-    if (text.length > MOST_SAVED) {
+  #makeRoom(what: string, change: Readonly<Record<string, number>>): void {
+    const lengths = { ...this.#lengths, ...change };
+    const saved = lengths.results + lengths.progress + lengths.notes;
+    if (saved > MOST_SAVED) {
       throw new TooLargeError(
-        `Cannot save ${what} of job ${this.#jobId}: it would have ${text.length} characters saved, and ${MOST_SAVED} are allowed. Store the data elsewhere and save a reference to it`,
+        `Cannot save ${what} of job ${this.#jobId}: it would have ${saved} characters saved, and ${MOST_SAVED} are allowed. Store the data elsewhere and save a reference to it`,
       );
     }
-    this.#saved = saved;
-    this.#text = text;
+    if (lengths.records > MOST_RECORDS) {
+      throw new TooLargeError(
+        `Cannot save ${what} of job ${this.#jobId}: the names, errors and follow-ups of its steps would have ${lengths.records} characters, and ${MOST_RECORDS} are allowed. Split the work into several jobs`,
+      );
+    }
+    this.#lengths = lengths;
   }
 }
 
-/** Returns a value as JSON has it, so that it is the same now and when the job goes on elsewhere. */
-function asSaved(value: unknown): unknown {
-  return JSON.parse(JSON.stringify(value) ?? "null");
+function lengthOf(value: unknown): number {
+  return JSON.stringify(value)?.length ?? 0;
 }

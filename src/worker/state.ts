@@ -540,8 +540,8 @@ export class QueueState {
   takeSaves(beside: readonly OutgoingVerdict[]): readonly OutgoingSave[] {
     if (this.saves.size === 0 || this.isSaving) return NO_SAVES;
     const saves = [...this.saves.keys()].map((job): OutgoingSave => {
-      const { text } = job.work;
-      return { job, text, size: text.length };
+      const save = job.nextSave();
+      return { job, save, size: save.verdict.saved.length };
     });
     const verdictSize = beside.reduce((sum, { size }) => sum + size, 0);
     const taken = fittingRequest(saves, verdictSize);

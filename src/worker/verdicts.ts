@@ -12,7 +12,8 @@ import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { fullJitter, ignoreRejection } from "../util/async.ts";
-import type { ActiveJob, Outcome } from "./active_job.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { QueueState } from "./state.ts";
 

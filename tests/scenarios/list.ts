@@ -30,6 +30,34 @@ export const SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [1, 2, 3] },
   },
   {
+    name: "parallel steps keep their results, follow-ups and caught errors over a retry",
+    app: ({ record, echoUrl }) => {
+      const trips = queue("trips");
+      const tickets = queue<string>("tickets");
+      const handler = trips.handle(
+        async (job) => {
+          const decline = () => {
+            record("card");
+            throw new RangeError("declined");
+          };
+          await job.step("card", decline).catch((error) => record(error instanceof RangeError));
+          const book = (leg: string) =>
+            job.step("book", async () => {
+              const booked = await (await fetch(echoUrl, { method: "POST", body: leg })).text();
+              await job.enqueue(tickets, `${booked} ${job.attempt}`);
+              if (leg === "back" && job.attempt === 1) throw new Error("sold out");
+              return booked;
+            });
+          record(await Promise.all(["out", "back"].map(book)));
+        },
+        { backoff },
+      );
+      const queues = [handler, tickets.handle((job) => record(job.body))];
+      return { queues, start: (producer) => producer.enqueue(trips, null) };
+    },
+    expected: { recorded: ["card", true, true, ["out", "back"], "out 1", "back 2"] },
+  },
+  {
     name: "jobs that fail for good become dead letters, and others go on",
     app: ({ record }) => {
       const cards = queue<string>("cards");

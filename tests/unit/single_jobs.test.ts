@@ -85,13 +85,13 @@ describe("steps", () => {
     expect(calls).toEqual([0, 1, 2, 3, 3, 4]);
   });
 
-  test("that run at the same time under one name are one", async () => {
+  test("that run at the same time under one name both run", async () => {
     let calls = 0;
     await runOne(async (job) => {
       const both = await Promise.all([1, 2].map(() => job.step("a", () => (calls += 1))));
       expect(both).toEqual([1, 1]);
     });
-    expect(calls).toBe(1);
+    expect(calls).toBe(2);
   });
 
   test("go on in the next drain, and none starts twice", async () => {

@@ -195,7 +195,7 @@ describe("a step", () => {
     expect([calls, world.told("settled").length]).toEqual([2, 1]);
   });
 
-  test("called again waits until the result is stored, too", async () => {
+  test("called again waits until its own result is stored", async () => {
     const world = new World({ roundTripMs: 100 });
     await world.add(1);
     const times: number[] = [];
@@ -211,16 +211,16 @@ describe("a step", () => {
     });
     await world.untilEmpty();
     await world.platform.run(worker.stop());
-    expect(times).toEqual([100, 100]);
+    expect(times).toEqual([100, 200]);
   });
 
-  test("that outlives its handler fails, and saves nothing", async () => {
+  test("that outlives its handler by more than 30 seconds fails, and saves nothing", async () => {
     const world = new World();
     await world.add(1);
     let end: unknown;
     const worker = await world.start(
       async (job) => {
-        const slow = job.step("slow", () => world.platform.sleep(100));
+        const slow = job.step("slow", () => world.platform.sleep(31_000));
         slow.catch((error: unknown) => {
           end = error;
         });

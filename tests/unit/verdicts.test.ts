@@ -4,7 +4,7 @@ import { seededRandom } from "../../runtimes/simulated.ts";
 import type { Delivery } from "../../src/broker.ts";
 import { JobTimeoutError, PermanentError } from "../../src/errors.ts";
 import { brokerBackoffMs, fullJitter } from "../../src/util/async.ts";
-import type { Outcome } from "../../src/worker/active_job.ts";
+import type { Outcome } from "../../src/worker/outcome.ts";
 import { isLastChance } from "../../src/worker/records.ts";
 import { errorOf, verdictOf, verdictUnrun } from "../../src/worker/verdicts.ts";
 import { noStrayRejections } from "../support/world.ts";

@@ -1,0 +1,28 @@
+/**
+ * Values that follow asynchronous calls on Workers. `AsyncLocalStorage` needs a compatibility flag. `withEnv`
+ * works in the same way and needs none, so the values travel as a hidden property of the imported `env`.
+ *
+ * @module
+ */
+import * as cloudflare from "cloudflare:workers";
+import type { AsyncContext } from "../../src/platform.ts";
+
+const VALUES = Symbol("eddy.context");
+
+function currentValues(): Readonly<Record<string, unknown>> | undefined {
+  return Reflect.get(cloudflare.env, VALUES);
+}
+
+/** Returns undefined under a test's stand-in for the module that lacks `withEnv`. */
+export function envContext(name: string): AsyncContext | undefined {
+  if (!("withEnv" in cloudflare)) return undefined;
+  return {
+    getStore: () => currentValues()?.[name],
+    run<T>(value: unknown, run: () => T): T {
+      const values = currentValues();
+      if (values?.[name] === value) return run();
+      const hidden = { value: { ...values, [name]: value }, configurable: true };
+      return cloudflare.withEnv(Object.defineProperty({ ...cloudflare.env }, VALUES, hidden), run) as T;
+    },
+  };
+}

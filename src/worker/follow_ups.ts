@@ -1,0 +1,132 @@
+/**
+ * The jobs that a handler enqueues. They are added with its ack. Until then, those of a step are saved with
+ * the step, because its function does not run again.
+ *
+ * @module
+ */
+import type { FollowUp } from "../broker.ts";
+import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../define/saved.ts";
+import { jobSize } from "../enqueue/new_jobs.ts";
+import { TooLargeError } from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import type { SavedWork } from "./saved_work.ts";
+
+/** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
+const MOST_FOLLOW_UPS = 1_000;
+const MOST_FOLLOW_UP_BYTES = 250_000;
+
+/** A follow-up, and the `order` of the last step that had returned when it was enqueued. */
+type Placed = readonly [after: number, followUp: FollowUp];
+
+/** The follow-ups of the handler itself, or of one step's function. */
+export class Enqueuer {
+  readonly placed: Placed[] = [];
+  /** The calls of `job.enqueue`. They never reject. */
+  readonly calls: Promise<unknown>[] = [];
+  readonly #platform: Pick<Platform, "randomId">;
+  readonly #ids: string[];
+  #usedIds = 0;
+  #savedIds: number;
+
+  constructor(platform: Pick<Platform, "randomId">, savedIds: string[]) {
+    this.#platform = platform;
+    this.#ids = savedIds;
+    this.#savedIds = savedIds.length;
+  }
+
+  /** Returns the same ids as in earlier attempts, because a saved step may have stored them somewhere. */
+  readonly randomId = (): string => {
+    if (this.#usedIds === this.#ids.length) this.#ids.push(this.#platform.randomId());
+    return this.#ids[this.#usedIds++] as string;
+  };
+
+  /** Returns the ids that no step has saved yet. */
+  takeNewIds(): StepRecord["ids"] {
+    const ids = this.#ids.slice(this.#savedIds);
+    this.#savedIds = this.#ids.length;
+    return ids.length === 0 ? undefined : ids;
+  }
+
+  toSaved(): StepRecord["followUps"] {
+    if (this.placed.length === 0) return undefined;
+    return this.placed.map(([after, followUp]) => [after, toSavedFollowUp(followUp)]);
+  }
+}
+
+export class FollowUps {
+  /** Those that the handler enqueues outside of steps. */
+  readonly ofHandler: Enqueuer;
+  /** The highest `order` of the steps that have returned. */
+  lastStep = 0;
+  readonly #jobId: string;
+  readonly #platform: Pick<Platform, "randomId">;
+  readonly #work: SavedWork;
+  /** The highest `order` of earlier attempts. */
+  readonly #earlierSteps: number;
+  #count = 0;
+  #bytes = 0;
+
+  constructor(jobId: string, platform: Pick<Platform, "randomId">, work: SavedWork) {
+    this.#jobId = jobId;
+    this.#platform = platform;
+    this.#work = work;
+    this.#earlierSteps = work.lastOrder;
+    this.ofHandler = this.enqueuerOf(undefined);
+    for (const record of work.records.values()) this.#countSaved(record, 1);
+  }
+
+  /** Call when a step starts. Its follow-ups replace those of its failed run. */
+  enqueuerOf(key: string | undefined): Enqueuer {
+    const failed = key === undefined ? undefined : this.#work.records.get(key);
+    if (failed !== undefined) this.#countSaved(failed, -1);
+    return new Enqueuer(
+      this.#platform,
+      this.#work.earlierSteps(key).flatMap(([, { ids = [] }]) => ids),
+    );
+  }
+
+  #countSaved(record: StepRecord, sign: 1 | -1): void {
+    const followUps = placedIn(record).map(([, one]) => one);
+    this.#count += sign * followUps.length;
+    this.#bytes += sign * bytesOf(followUps);
+  }
+
+  /** @throws {TooLargeError} if the ack could not carry them. */
+  add(enqueuer: Enqueuer, followUps: readonly FollowUp[]): void {
+    const count = this.#count + followUps.length;
+    const bytes = this.#bytes + bytesOf(followUps);
+    if (count > MOST_FOLLOW_UPS || bytes > MOST_FOLLOW_UP_BYTES) {
+      throw new TooLargeError(
+        `Cannot enqueue from job ${this.#jobId}: it would enqueue ${count} jobs with ${bytes} bytes, and ${MOST_FOLLOW_UPS} with ${MOST_FOLLOW_UP_BYTES} are allowed. Use a Producer for more`,
+      );
+    }
+    this.#count = count;
+    this.#bytes = bytes;
+    for (const followUp of followUps) enqueuer.placed.push([this.lastStep, followUp]);
+  }
+
+  /** Returns those of all attempts, in the order of their calls. */
+  all(): FollowUp[] {
+    const records = [...this.#work.records.values()].filter(
+      // A step that failed an earlier attempt counts only if it was caught, here or within its outer step.
+      (one) => one.followUps && (isFinal(one) || one.order > this.#earlierSteps || this.#isFinal(one.outer)),
+    );
+    // An outer step starts before its inner steps, but ends after them.
+    records.sort((a, b) => (a.outer?.length ?? 0) - (b.outer?.length ?? 0) || a.order - b.order);
+    const placed = [...this.ofHandler.placed, ...records.flatMap(placedIn)];
+    return placed.sort(([a], [b]) => a - b).map(([, followUp]) => followUp);
+  }
+
+  #isFinal(key: string | undefined): boolean {
+    const record = key === undefined ? undefined : this.#work.records.get(key);
+    return record !== undefined && isFinal(record);
+  }
+}
+
+function placedIn({ followUps = [] }: StepRecord): Placed[] {
+  return followUps.map(([after, saved]) => [after, fromSavedFollowUp(saved)]);
+}
+
+function bytesOf(followUps: readonly FollowUp[]): number {
+  return followUps.reduce((sum, { job }) => sum + jobSize(job), 0);
+}

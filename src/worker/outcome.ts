@@ -1,0 +1,34 @@
+/**
+ * The ways in which a handler can end.
+ *
+ * @module
+ */
+import type { JobTimeoutError } from "../errors.ts";
+
+/** How a handler ended. */
+export type Outcome =
+  | { readonly kind: "returned"; readonly value?: unknown }
+  | { readonly kind: "threw"; readonly error: unknown }
+  /** The handler called `job.retry`. */
+  | {
+      readonly kind: "retry";
+      readonly delayMs: number | undefined;
+      readonly reason: string | undefined;
+      readonly isFree?: boolean;
+    }
+  /** The handler called `job.deadLetter`, or the body is invalid. */
+  | { readonly kind: "dead"; readonly reason: string }
+  /** The worker stopped, and the handler threw because of it or was never called. */
+  | { readonly kind: "interrupted" }
+  /**
+   * The handler ignored its aborted signal, and the worker no longer waits for it. `timeout` is set if
+   * `timeoutMs` was the reason, `delayMs` if the handler had asked for a retry.
+   */
+  | {
+      readonly kind: "ignored";
+      readonly delayMs: number | undefined;
+      readonly timeout: JobTimeoutError | undefined;
+      /** Replaces the usual text of the failure. */
+      readonly reason?: string;
+      readonly isFree?: boolean;
+    };

@@ -1,0 +1,99 @@
+/**
+ * Keeps track of what the broker has of a job's saved work, and writes the text that it lacks. `readSaved`
+ * reads that text.
+ *
+ * @module
+ */
+import type { Save } from "../broker.ts";
+import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
+
+/** Lines that replace fields may add this many characters, or double the text, before it is rewritten. */
+const MOST_REPLACED = 50_000;
+
+export type SavedFields = Omit<Saved, "steps" | "records">;
+
+export interface PendingSave {
+  readonly verdict: Save;
+  readonly version: number;
+  /** Its characters that are no steps. */
+  readonly fieldsLength: number;
+}
+
+export class SavedText {
+  fields: SavedFields;
+  readonly results: Map<string, unknown>;
+  readonly records: Map<string, StepRecord>;
+  /** The version of the last change of each field and step that the broker has not confirmed. */
+  readonly #changedFields = new Map<string, number>();
+  readonly #changedSteps = new Map<string, number>();
+  /** The characters of fields that may still be appended. */
+  #room: number;
+  /** True if the broker has all of it, as a single line. */
+  #isCompact: boolean;
+
+  constructor(text: string | undefined) {
+    const { steps = {}, records = {}, ...fields } = readSaved(text);
+    this.fields = fields;
+    this.results = new Map(Object.entries(steps));
+    this.records = new Map(Object.entries(records));
+    this.#isCompact = !text?.includes("\n");
+    this.#room = this.#isCompact && fields.version !== undefined ? MOST_REPLACED : 0;
+  }
+
+  get version(): number {
+    return this.fields.version ?? 0;
+  }
+
+  change(change: SavedFields): void {
+    this.fields = changeSaved(this.fields, change);
+    this.#isCompact = false;
+    for (const name of Object.keys(change)) this.#changedFields.set(name, this.version);
+  }
+
+  setRecord(key: string, record: StepRecord): void {
+    this.change({});
+    this.records.set(key, record);
+    this.#changedSteps.set(key, this.version);
+  }
+
+  /** The text for a verdict, or undefined if the broker has it. Earlier releases can read it too. */
+  get unsaved(): string | undefined {
+    return this.#isCompact ? undefined : write(this.fields, [...this.results], [...this.records]);
+  }
+
+  /** Returns a save with all changes that the broker has not confirmed. */
+  nextSave(canAppend: boolean): PendingSave {
+    const { version, results, records } = this;
+    if (!canAppend || this.#room <= 0) {
+      const saved = write(this.fields, [...results], [...records]);
+      return { verdict: { kind: "save", saved }, version, fieldsLength: 0 };
+    }
+    const fields = {
+      version,
+      ...Object.fromEntries(pick(new Map(Object.entries(this.fields)), this.#changedFields)),
+    };
+    const line = write(fields, pick(results, this.#changedSteps), pick(records, this.#changedSteps));
+    const fieldsLength = JSON.stringify(fields).length;
+    return { verdict: { kind: "save", saved: `\n${line}`, isAppended: true }, version, fieldsLength };
+  }
+
+  confirm({ verdict, version, fieldsLength }: PendingSave): void {
+    this.#room = verdict.isAppended
+      ? this.#room - fieldsLength
+      : Math.max(MOST_REPLACED, verdict.saved.length);
+    this.#isCompact = !verdict.isAppended && version === this.version;
+    for (const changed of [this.#changedFields, this.#changedSteps])
+      for (const [name, changedIn] of changed) if (changedIn <= version) changed.delete(name);
+  }
+}
+
+type Entries = readonly (readonly [string, unknown])[];
+
+function pick(from: ReadonlyMap<string, unknown>, names: ReadonlyMap<string, number>): Entries {
+  return [...names.keys()].filter((name) => from.has(name)).map((name) => [name, from.get(name)]);
+}
+
+function write(fields: SavedFields, results: Entries, records: Entries): string {
+  const objectOf = (entries: Entries) => (entries.length === 0 ? undefined : Object.fromEntries(entries));
+  return JSON.stringify({ ...fields, steps: objectOf(results), records: objectOf(records) });
+}

@@ -1,0 +1,88 @@
+/**
+ * Hands the results of steps to a handler one at a time, in the order in which they were saved.
+ *
+ * After each result the handler gets a turn, in which it runs until it waits again. So parallel branches call
+ * their next steps in the same order in every attempt, and the same step wins a race.
+ *
+ * @module
+ */
+import type { CancelTimer, Platform } from "../../platform.ts";
+
+/** A turn ends after this many microtasks without a call. A timer would cost a millisecond per step. */
+const QUIET_TICKS = 50;
+/** How long results wait for an earlier step that the handler may no longer call, in milliseconds. */
+const PATIENCE_MS = 1_000;
+
+export class ResultOrder {
+  readonly #platform: Pick<Platform, "setTimer">;
+  /** The keys of the steps, in order. Those before `#next` have been handed over. */
+  readonly #keys: string[];
+  #next = 0;
+  readonly #ready = new Map<string, PromiseWithResolvers<void>>();
+  #ticksLeft = 0;
+  readonly #holds: Promise<unknown>[] = [];
+  #isInTurn = false;
+  #cancelTimer: CancelTimer | undefined;
+  #isPatient = true;
+
+  /** @param saved the keys of the steps that earlier attempts have saved, in order. */
+  constructor(platform: Pick<Platform, "setTimer">, saved: readonly string[]) {
+    this.#platform = platform;
+    this.#keys = [...saved];
+  }
+
+  /** False if the handler has waited for something other than a step since its last call or result. */
+  get isInTurn(): boolean {
+    return this.#isInTurn;
+  }
+
+  /** Starts a turn or prolongs it, at least until a promise that never rejects has resolved. */
+  prolongTurn(until?: Promise<unknown>): void {
+    if (until !== undefined) this.#holds.push(until);
+    this.#ticksLeft = QUIET_TICKS;
+    if (!this.#isInTurn) void this.#takeTurns();
+  }
+
+  /** Gives a step that has just ended its place. */
+  add(key: string): void {
+    this.#keys.push(key);
+  }
+
+  /** Resolves when the step's result may be handed over. */
+  turnOf(key: string): Promise<void> {
+    const turn = Promise.withResolvers<void>();
+    this.#ready.set(key, turn);
+    if (!this.#isInTurn) void this.#takeTurns();
+    return turn.promise;
+  }
+
+  /** Stops waiting for steps that were not called. */
+  stopWaiting(): void {
+    this.#isPatient = false;
+    if (!this.#isInTurn) void this.#takeTurns();
+  }
+
+  async #takeTurns(): Promise<void> {
+    this.#isInTurn = true;
+    do {
+      for (; this.#ticksLeft > 0; this.#ticksLeft -= 1) await this.#holds.pop();
+    } while (this.#handOver());
+    this.#isInTurn = false;
+    if (this.#ready.size > 0)
+      this.#cancelTimer ??= this.#platform.setTimer(PATIENCE_MS, () => this.stopWaiting());
+  }
+
+  /** Returns false if no result can be handed over now. */
+  #handOver(): boolean {
+    const first = this.#keys[this.#next];
+    const key = this.#isPatient ? first : this.#keys.find((one) => this.#ready.has(one));
+    if (key === undefined || !this.#ready.has(key)) return false;
+    this.#ready.get(key)?.resolve();
+    this.#ready.delete(key);
+    this.#next += 1;
+    this.#ticksLeft = QUIET_TICKS;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    return true;
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Saves the error of a step, so that a later attempt can throw it again.
+ *
+ * @module
+ */
+import type { SavedError } from "../../define/saved.ts";
+import { cutErrorText } from "../../errors.ts";
+
+/** Deep enough for `error.response.data.code`. */
+const MOST_DEPTH = 3;
+/** The most characters of names and values that are saved of an error. */
+const MOST_LENGTH = 2_000;
+/** HTTP and database clients attach these to their errors. They hold credentials, or are large. */
+const LEFT_OUT =
+  /^(_.*|stack|config|options|request|req|client|socket|.*headers?)$|token|secret|password|auth|cookie/i;
+
+/** The prototypes of the errors that steps have thrown in this process. A class cannot be saved. */
+const prototypes = new Map<string, object>(
+  [Error, TypeError, RangeError, SyntaxError, ReferenceError, URIError, AggregateError, DOMException].map(
+    ({ prototype }) => [classOf(prototype), prototype],
+  ),
+);
+
+/** Returns the names of a class and its ancestors. Libraries often use the same name for their errors. */
+function classOf(prototype: object): string {
+  const { name } = prototype.constructor;
+  return prototype === Error.prototype ? name : `${name} ${classOf(Object.getPrototypeOf(prototype))}`;
+}
+
+/** Never throws. */
+export function saveError(thrown: unknown): SavedError {
+  try {
+    if (!(thrown instanceof Error)) return { value: plainCopy(thrown) };
+    const prototype: object = Object.getPrototypeOf(thrown);
+    const type = classOf(prototype);
+    prototypes.set(type, prototype);
+    return { type, value: plainCopy(thrown) };
+  } catch {
+    // Handlers can throw anything, also objects whose getters throw.
+    return { type: "Error", value: { message: "The step failed with an error that cannot be read" } };
+  }
+}
+
+/** Copies the fields level by level, so that a large nested object cannot crowd out a `status` beside it. */
+function plainCopy(thrown: unknown): unknown {
+  const top: Record<string, unknown> = {};
+  const pending = [{ from: { thrown } as object, to: top, depth: 0 }];
+  let length = 0;
+  for (const { from, to, depth } of pending) {
+    for (const name of fieldNames(from)) {
+      if (length > MOST_LENGTH) return top.thrown;
+      const value: unknown = Reflect.get(from, name);
+      if (typeof value === "string") to[name] = cutErrorText(value);
+      else if (value === null || typeof value === "number" || typeof value === "boolean") to[name] = value;
+      else if (typeof value === "object" && depth < MOST_DEPTH && !ArrayBuffer.isView(value)) {
+        const copy = Array.isArray(value) ? [] : {};
+        to[name] = copy;
+        pending.push({ from: value, to: copy, depth: depth + 1 });
+      } else continue;
+      length += name.length + JSON.stringify(to[name]).length;
+    }
+  }
+  return top.thrown;
+}
+
+function fieldNames(value: object): string[] {
+  // These are often inherited or not enumerable.
+  const usual = ["name", "message", "code", "status", "cause", "errors"];
+  return [...new Set([...usual, ...Object.keys(value)])].filter((name) => !LEFT_OUT.test(name));
+}
+
+/** True if {@linkcode restoreError} returns an instance of the error's own class. */
+export function hasKnownClass({ type }: SavedError): boolean {
+  return type === undefined || prototypes.has(type);
+}
+
+export function restoreError({ type, value }: SavedError): unknown {
+  const copy: unknown = structuredClone(value);
+  if (type === undefined) return copy;
+  const error = Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(copy));
+  return Object.setPrototypeOf(error, prototypes.get(type) ?? Error.prototype);
+}
+
+/** True if `thrown` is the error, has it as a cause or lists it. Never throws. */
+export function isCausedBy(thrown: unknown, error: unknown, depth = 0): boolean {
+  if (thrown === error) return true;
+  try {
+    if (!(thrown instanceof Error) || depth > MOST_DEPTH) return false;
+    const { cause, errors } = thrown as AggregateError;
+    const causes: unknown[] = [cause, ...(Array.isArray(errors) ? errors : [])];
+    return causes.some((one) => one !== undefined && isCausedBy(one, error, depth + 1));
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * The code that calls steps: a handler, or the function of an outer step. A saved step skips its function, so
+ * each scope numbers and orders its steps by itself.
+ *
+ * @module
+ */
+import { isFinal } from "../../define/saved.ts";
+import type { Platform } from "../../platform.ts";
+import type { Enqueuer } from "../follow_ups.ts";
+import type { SavedWork } from "../saved_work.ts";
+import { Failures } from "./failures.ts";
+import { ResultOrder } from "./result_order.ts";
+
+export class Scope {
+  /** The key of the outer step. Undefined for the handler. */
+  readonly key: string | undefined;
+  readonly enqueuer: Enqueuer;
+  readonly order: ResultOrder;
+  readonly failures: Failures;
+  /** The number of calls that have not returned, by name. */
+  readonly pending = new Map<string, number>();
+  /** The calls of `job.step` that have not returned. */
+  readonly calls = new Set<Promise<unknown>>();
+  /** True if the code has ended, so that branches that it left behind must start nothing new. */
+  isClosed = false;
+  readonly #counts = new Map<string, number>();
+
+  constructor(key: string | undefined, enqueuer: Enqueuer, work: SavedWork, platform: Platform) {
+    this.key = key;
+    this.enqueuer = enqueuer;
+    const final = work.earlierSteps(key).filter(([, record]) => isFinal(record));
+    this.order = new ResultOrder(
+      platform,
+      final.map(([one]) => one),
+    );
+    this.failures = new Failures(work);
+  }
+
+  /** Returns the key of a name's first step, such as `send` or `outer > send`. */
+  pathOf(name: string): string {
+    // A name may itself look like a path or a number.
+    const escaped = name.replace(/[>#]/g, (sign, at) => (name[at - 1] === " " ? sign + sign : sign));
+    return this.key === undefined ? escaped : `${this.key} > ${escaped}`;
+  }
+
+  /** Returns the key of the next step with this name: `send`, then `send #2`. */
+  nextKey(name: string): string {
+    const count = (this.#counts.get(name) ?? 0) + 1;
+    this.#counts.set(name, count);
+    return count === 1 ? this.pathOf(name) : `${this.pathOf(name)} #${count}`;
+  }
+}

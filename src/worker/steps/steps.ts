@@ -1,0 +1,241 @@
+/**
+ * Runs the steps of one attempt, and replays those that earlier attempts have saved.
+ *
+ * @module
+ */
+import type { Log } from "../../define/log.ts";
+import { isFinal, type StepRecord } from "../../define/saved.ts";
+import { decodeResult, encodeResult } from "../../define/step_result.ts";
+import { PermanentError, TooLargeError } from "../../errors.ts";
+import type { Platform } from "../../platform.ts";
+import type { FollowUps } from "../follow_ups.ts";
+import type { Outcome } from "../outcome.ts";
+import type { SavedWork } from "../saved_work.ts";
+import { restoreError, saveError } from "./saved_errors.ts";
+import { Scope } from "./scope.ts";
+
+/** How long a job waits for steps that its handler left behind, as in a race, in milliseconds. */
+const LEFT_BEHIND_MS = 30_000;
+const UNKNOWN_CLASS =
+  "A caught step runs again, because this process has not seen the class of its error. Compare error.name or error.code instead of using instanceof";
+
+export interface StepsDeps {
+  readonly platform: Platform;
+  readonly work: SavedWork;
+  readonly followUps: FollowUps;
+  readonly log: Log;
+  /** Has the broker store the saved work now. */
+  readonly store: () => void;
+  /** True if another worker may have the job, and have run its steps. */
+  readonly mayBeLost: () => boolean;
+  /** Calls a step's function within the drain's budget. */
+  readonly spend: (run: () => unknown) => unknown;
+}
+
+type Ended = { readonly value: unknown } | { readonly error: unknown };
+
+export class Steps {
+  readonly #deps: StepsDeps;
+  readonly #handler: Scope;
+  /** The scopes of the steps whose function runs. */
+  readonly #running = new Set<Scope>();
+  readonly #scopes = new WeakSet<Scope>();
+  readonly #calledKeys = new Set<string>();
+  /** True while the broker does not know that a failure was caught. */
+  #hasNewCatch = false;
+  /** Set if the attempt has to begin again. */
+  #restart: Error | undefined;
+  #stopped: Error | undefined;
+  #onStop: (() => void) | undefined;
+  /** Makes the job a dead letter, even if the handler catches it. */
+  #fatal: Error | undefined;
+
+  constructor(deps: StepsDeps) {
+    this.#deps = deps;
+    this.#handler = new Scope(undefined, deps.followUps.ofHandler, deps.work, deps.platform);
+  }
+
+  /** The scope of the calling code. */
+  get #scope(): Scope {
+    const scope = this.#deps.platform.asyncContext?.getStore() as Scope;
+    return this.#scopes.has(scope) ? scope : this.#handler;
+  }
+
+  /** The scope that a follow-up belongs to. Without an async context, that is the step that started last. */
+  get enqueuingScope(): Scope {
+    const scope = this.#deps.platform.asyncContext ? this.#scope : [...this.#running].at(-1);
+    return scope !== undefined && this.#running.has(scope) ? scope : this.#handler;
+  }
+
+  /** True if the caller is a branch that outlived its scope. Steps that still run may go on. */
+  get isTooLate(): boolean {
+    return this.enqueuingScope.isClosed || (this.#scope !== this.#handler && this.#scope.isClosed);
+  }
+
+  async step(name: string, run: () => unknown): Promise<unknown> {
+    if (this.#fatal || this.#restart) throw this.#fatal ?? this.#restart;
+    const scope = this.#scope;
+    const { pending } = scope;
+    this.#checkOrder(scope, name);
+    scope.order.prolongTurn();
+    pending.set(name, (pending.get(name) ?? 0) + 1);
+    const call = this.#call(scope, name, run);
+    scope.calls.add(call);
+    try {
+      return await call;
+    } finally {
+      scope.calls.delete(call);
+      pending.set(name, (pending.get(name) as number) - 1);
+    }
+  }
+
+  /** Parallel branches that wait for other things reach their steps in an order that no replay can repeat. */
+  #checkOrder(scope: Scope, name: string): void {
+    const { work, log } = this.#deps;
+    const path = scope.pathOf(name);
+    const why = () =>
+      `Parallel steps named "${name}" start in no fixed order, so a later attempt cannot tell them apart. Put an id into the name`;
+    if (work.wasUnordered(path)) throw this.#fail(new PermanentError(why()));
+    if (scope.pending.get(name) && !scope.order.isInTurn && work.addUnordered(path)) log.warn(why());
+  }
+
+  async #call(scope: Scope, name: string, run: () => unknown): Promise<unknown> {
+    const { work, followUps } = this.#deps;
+    const key = scope.nextKey(name);
+    const source = String(run);
+    this.#calledKeys.add(key);
+    if (scope.failures.called(key, source)) this.#hasNewCatch = true;
+    // Earlier releases saved results under their plain name, without a record.
+    if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
+      return decodeResult(work.resultOf(name));
+
+    const saved = work.records.get(key);
+    const isReplayed = saved !== undefined && isFinal(saved);
+    const ended = isReplayed ? this.#replay(key, saved) : await this.#run(scope, key, run);
+    await scope.order.turnOf(key);
+    if (this.#stopped !== undefined) throw this.#stopped;
+    followUps.lastStep = Math.max(followUps.lastStep, (work.records.get(key) as StepRecord).order);
+    if ("value" in ended) return ended.value;
+    scope.failures.add({ key, error: ended.error, source, isReplayed });
+    throw ended.error;
+  }
+
+  #replay(key: string, { error }: StepRecord): Ended {
+    return error ? { error: restoreError(error) } : { value: decodeResult(this.#deps.work.resultOf(key)) };
+  }
+
+  async #run(outer: Scope, key: string, run: () => unknown): Promise<Ended> {
+    const { platform, work, followUps, store, mayBeLost } = this.#deps;
+    if (this.#hasNewCatch || mayBeLost()) {
+      if (this.#hasNewCatch) work.markProgress();
+      await work.assertHeld(store);
+      this.#hasNewCatch = false;
+    }
+    const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
+    const ended = await this.#callFunction(scope, run);
+    // An interruption is no failure of the step.
+    if ("error" in ended && (this.#stopped || this.#fatal || this.#restart)) throw ended.error;
+    this.#record(outer, scope, ended);
+    outer.order.add(key);
+    // A failure waits only for the results before it. It is stored when it is caught.
+    if ("value" in ended || work.hasWaitingStep) await work.untilStored(store);
+    return "value" in ended ? { value: decodeResult(work.resultOf(key)) } : ended;
+  }
+
+  async #callFunction(scope: Scope, run: () => unknown): Promise<Ended> {
+    const { asyncContext } = this.#deps.platform;
+    this.#scopes.add(scope);
+    this.#running.add(scope);
+    try {
+      return { value: await this.#deps.spend(asyncContext ? () => asyncContext.run(scope, run) : run) };
+    } catch (error) {
+      scope.isClosed = true;
+      this.#threw(scope, error);
+      if (this.#stopped || scope.failures.explain(error)) await Promise.allSettled(scope.calls);
+      return { error };
+    } finally {
+      // The function may not have awaited `job.enqueue`.
+      for (const call of scope.enqueuer.calls) await call;
+      this.#running.delete(scope);
+      scope.order.stopWaiting();
+    }
+  }
+
+  #record(outer: Scope, scope: Scope, ended: Ended): void {
+    const { work } = this.#deps;
+    const key = scope.key as string;
+    const record = { outer: outer.key, followUps: scope.enqueuer.toSaved() };
+    try {
+      if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
+      else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
+    } catch (cause) {
+      // Another attempt would repeat the step's work, and fail in the same way.
+      if (cause instanceof TooLargeError) throw this.#fail(cause);
+      const why = "JSON cannot hold a BigInt, a cycle or very deep nesting. Return plain data";
+      throw this.#fail(new PermanentError(`Cannot save the result of step ${key}: ${why}`, { cause }));
+    }
+  }
+
+  #threw({ failures, order }: Scope, error: unknown): void {
+    if (this.#stopped === undefined && failures.threw(error, order.isInTurn))
+      this.#restart ??= new Error(UNKNOWN_CLASS);
+  }
+
+  #fail(error: Error): Error {
+    this.#fatal ??= error;
+    return this.#fatal;
+  }
+
+  /** Call when the job must not go on. */
+  stop(reason: Error): void {
+    this.#stopped ??= reason;
+    this.#deps.work.stop(reason);
+    for (const { order } of [this.#handler, ...this.#running]) order.stopWaiting();
+    this.#onStop?.();
+  }
+
+  /** Call when the handler has ended. Resolves when the steps that still run have ended too. */
+  async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
+    const { failures, order, calls } = this.#handler;
+    this.#handler.isClosed = true;
+    if (ended.kind === "threw") this.#threw(this.#handler, ended.error);
+    else if (decision?.kind === "retry" && !decision.isFree) this.#threw(this.#handler, decision);
+    else if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();
+    order.stopWaiting();
+    if (calls.size === 0) return;
+    const siblings = Promise.allSettled(calls);
+    // Without this error, the handler would have waited for them too.
+    const isAwaited =
+      ended.kind === "threw" && (this.#stopped || this.#fatal || failures.explain(ended.error));
+    await (isAwaited ? siblings : this.#waitBriefly(siblings));
+  }
+
+  async #waitBriefly(siblings: Promise<unknown>): Promise<void> {
+    if (this.#stopped !== undefined) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancel = this.#deps.platform.setTimer(LEFT_BEHIND_MS, resolve);
+    this.#onStop = resolve;
+    await Promise.race([siblings, promise]);
+    cancel();
+    for (const { key } of this.#running)
+      this.#deps.log.warn(`Step ${key} outlived its handler, and will not be saved. Await job.step`);
+  }
+
+  /** Ends the job if a caught step ran again and succeeded, although its fallback has run too. */
+  #checkFallbacks(): void {
+    const { work } = this.#deps;
+    for (const [key, { formerNext, error }] of work.records) {
+      if (formerNext === undefined || error !== undefined || !this.#calledKeys.has(key)) continue;
+      if (this.#calledKeys.has(formerNext) || !work.hasResult(formerNext)) continue;
+      work.amendStep(key, { formerNext: undefined });
+      const why = `Step ${key} succeeded after step ${formerNext} had run in its place. Check the effects of both, then redrive the job`;
+      this.#fail(new PermanentError(why));
+    }
+  }
+
+  /** Returns the outcome that replaces the handler's own, if there is one. */
+  get outcome(): Outcome | undefined {
+    if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal };
+    return this.#restart && { kind: "retry", delayMs: 0, reason: UNKNOWN_CLASS, isFree: true };
+  }
+}
