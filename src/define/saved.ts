@@ -31,6 +31,8 @@ export interface StepRecord {
   readonly order: number;
   /** The key of the step whose function called this one. */
   readonly outer?: string | undefined;
+  /** How many steps of its name were called together. Default 1. 0 if an interruption hid that. */
+  readonly namesakes?: number | undefined;
   /** See `EncodedResult`. */
   readonly isTagged?: true | undefined;
   /** The jobs that it enqueued, each behind the `order` of the last step that had returned by then. */

@@ -15,7 +15,7 @@ class Declined extends Error {
 /** The world outside of a generated handler. */
 export interface Outside {
   /** A place at which the handler may be interrupted. */
-  readonly point: () => Promise<void> | undefined;
+  readonly point: (canThrow: boolean) => Promise<void> | undefined;
   readonly sleep: (ms: number) => Promise<void>;
   readonly effect: (place: string) => void;
   readonly returned: (place: string) => void;
@@ -25,6 +25,7 @@ type Code = (job: Job, outside: Outside, place: string) => Promise<unknown>;
 
 export function generate(seed: number): Code {
   const random = seededRandom(seed);
+  const hasOwnNames = seed % 2 === 0;
   const below = (count: number) => Math.floor(random() * count);
   const someName = () =>
     ["send", "send", "load", "7", "send #2", "load > send", "__proto__"][below(7)] as string;
@@ -32,11 +33,12 @@ export function generate(seed: number): Code {
   function step(fails: boolean): Code {
     const [name, enqueues, salt] = [someName(), below(3) === 0, below(100)];
     return async (job, outside, place) => {
-      await outside.point();
-      const result = await job.step(name, async () => {
+      // A branch that throws here would shift the numbers of its siblings. Eddy refuses to replay that.
+      await outside.point(hasOwnNames || !place.includes("p"));
+      const result = await job.step(hasOwnNames ? place : name, async () => {
         await outside.sleep(Number(Bun.hash.crc32(`${salt}${place}`) % 40));
         if (enqueues) await job.enqueue(mails, `in ${place}`);
-        await outside.point();
+        await outside.point(true);
         outside.effect(place);
         if (fails) throw new Declined(place);
         return { list: [place, "rest"], total: 100, seen: new Set([place]) };
@@ -57,7 +59,8 @@ export function generate(seed: number): Code {
         for (const round of [1, 2, 3]) results.push(await b(job, outside, at + round));
         return results;
       },
-      (job, outside, at) => Promise.all([a, a, b].map((branch, index) => branch(job, outside, at + index))),
+      (job, outside, at) =>
+        Promise.all([a, a, b].map((branch, index) => branch(job, outside, `${at}p${index}`))),
       async (job, outside, at) => {
         try {
           return await failing(job, outside, `${at}t`);
@@ -66,7 +69,7 @@ export function generate(seed: number): Code {
           return [error.message, error.status, await a(job, outside, `${at}c`)];
         }
       },
-      (job, outside, at) => job.step(name, () => a(job, outside, `${at}n`)),
+      (job, outside, at) => job.step(hasOwnNames ? at : name, () => a(job, outside, `${at}n`)),
       async (job, outside, at) => {
         await job.enqueue(mails, `before ${at}`);
         return a(job, outside, `${at}e`);

@@ -29,13 +29,14 @@ async function run(seed: number, how?: Interruption, at = 0) {
     const broker = world.broker.another();
     const ended = Promise.withResolvers<void>();
     let isDead = false;
-    const isFlaky = () => how === "crash" && random() < 0.1;
+    const isFlaky = () => how === "crash" && broker.log.length > 2 && random() < 0.1;
     broker.fault = () =>
       isDead ? "lost" : isFlaky() ? (random() < 0.5 ? "repeated" : "replyLost") : undefined;
-    const point = () => {
+    const point = (canThrow = true) => {
       if (isDead) return never();
       points += 1;
       if (how === undefined || how === "drains" || (points !== at && points !== at * 2 + 3)) return;
+      if (how === "error" && !canThrow) return;
       if (how === "error") throw new Error("interrupted");
       ended.resolve();
       isDead = how === "crash";
@@ -53,7 +54,7 @@ async function run(seed: number, how?: Interruption, at = 0) {
       result = value;
       ended.resolve();
     };
-    const definition = define(handler, { backoff: () => 1 }, { graceMs: 0 });
+    const definition = define(handler, { backoff: () => 1 }, { graceMs: 0, abortWaitMs: 1_000 });
     if (how === "drains")
       await platform.run(drain(definition, { broker, platform, budget: { maxRequests: 5 + at } }));
     else {

@@ -127,6 +127,16 @@ describe("parallel steps", () => {
     expect(seen).toEqual([10, 10]);
   });
 
+  test("with one name are not mixed up when their list has changed", async () => {
+    const { seen, dead } = await run(async (job, seen) => {
+      const list = job.attempt === 1 ? ["a", "b", "c"] : ["b", "c"];
+      seen.push(await Promise.all(list.map((to) => job.step("send", () => to))));
+      failOnce(job);
+    });
+    expect(seen).toEqual([["a", "b", "c"]]);
+    expect(dead).toContain('Parallel steps named "send"');
+  });
+
   test("with one name and no fixed order are not mixed up", async () => {
     const { seen, dead } = await run(async (job, seen, sleep) => {
       const branch = async (n: number) => {

@@ -86,12 +86,12 @@ describe("steps", () => {
   });
 
   test("that run at the same time under one name both run", async () => {
+    let both: number[] = [];
     let calls = 0;
     await runOne(async (job) => {
-      const both = await Promise.all([1, 2].map(() => job.step("a", () => (calls += 1))));
-      expect(both).toEqual([1, 1]);
+      both = await Promise.all([1, 2].map(() => job.step("a", () => (calls += 1))));
     });
-    expect(calls).toBe(2);
+    expect(both).toEqual([1, 2]);
   });
 
   test("go on in the next drain, and none starts twice", async () => {

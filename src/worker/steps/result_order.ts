@@ -21,6 +21,7 @@ export class ResultOrder {
   readonly #ready = new Map<string, PromiseWithResolvers<void>>();
   #ticksLeft = 0;
   readonly #holds: Promise<unknown>[] = [];
+  readonly #counts = new Map<string, PromiseWithResolvers<number> & { count: number }>();
   #isInTurn = false;
   #cancelTimer: CancelTimer | undefined;
   #isPatient = true;
@@ -41,6 +42,14 @@ export class ResultOrder {
     if (until !== undefined) this.#holds.push(until);
     this.#ticksLeft = QUIET_TICKS;
     if (!this.#isInTurn) void this.#takeTurns();
+  }
+
+  /** Counts a call. Resolves at the end of the turn, with the number of its calls that had this name. */
+  countInTurn(name: string): Promise<number> {
+    const calls = this.#counts.get(name) ?? { count: 0, ...Promise.withResolvers<number>() };
+    calls.count += 1;
+    this.#counts.set(name, calls);
+    return calls.promise;
   }
 
   /** Gives a step that has just ended its place. */
@@ -66,6 +75,8 @@ export class ResultOrder {
     this.#isInTurn = true;
     do {
       for (; this.#ticksLeft > 0; this.#ticksLeft -= 1) await this.#holds.pop();
+      for (const { count, resolve } of this.#counts.values()) resolve(count);
+      this.#counts.clear();
     } while (this.#handOver());
     this.#isInTurn = false;
     if (this.#ready.size > 0)

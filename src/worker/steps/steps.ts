@@ -46,7 +46,7 @@ export class Steps {
   /** Set if the attempt has to begin again. */
   #restart: Error | undefined;
   #stopped: Error | undefined;
-  #onStop: (() => void) | undefined;
+  readonly #untilStopped = Promise.withResolvers<void>();
   /** Makes the job a dead letter, even if the handler catches it. */
   #fatal: Error | undefined;
 
@@ -93,10 +93,9 @@ export class Steps {
   #checkOrder(scope: Scope, name: string): void {
     const { work, log } = this.#deps;
     const path = scope.pathOf(name);
-    const why = () =>
-      `Parallel steps named "${name}" start in no fixed order, so a later attempt cannot tell them apart. Put an id into the name`;
-    if (work.wasUnordered(path)) throw this.#fail(new PermanentError(why()));
-    if (scope.pending.get(name) && !scope.order.isInTurn && work.addUnordered(path)) log.warn(why());
+    if (work.wasUnordered(path)) throw this.#fail(new PermanentError(ambiguous(name)));
+    if (scope.pending.get(name) && !scope.order.isInTurn && work.addUnordered(path))
+      log.warn(ambiguous(name));
   }
 
   async #call(scope: Scope, name: string, run: () => unknown): Promise<unknown> {
@@ -109,11 +108,15 @@ export class Steps {
     if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
       return decodeResult(work.resultOf(name));
 
+    const namesakes = scope.order.countInTurn(name);
     const saved = work.records.get(key);
     const isReplayed = saved !== undefined && isFinal(saved);
-    const ended = isReplayed ? this.#replay(key, saved) : await this.#run(scope, key, run);
-    await scope.order.turnOf(key);
+    const ended = isReplayed ? this.#replay(key, saved) : await this.#run(scope, key, run, namesakes);
+    const [together] = await Promise.all([namesakes, scope.order.turnOf(key)]);
     if (this.#stopped !== undefined) throw this.#stopped;
+    // The numbers have shifted if a list has changed, or if a branch had failed before its step.
+    if (isReplayed && saved.namesakes !== 0 && (saved.namesakes ?? 1) !== together)
+      throw this.#fail(new PermanentError(ambiguous(name)));
     followUps.lastStep = Math.max(followUps.lastStep, (work.records.get(key) as StepRecord).order);
     if ("value" in ended) return ended.value;
     scope.failures.add({ key, error: ended.error, source, isReplayed });
@@ -124,7 +127,7 @@ export class Steps {
     return error ? { error: restoreError(error) } : { value: decodeResult(this.#deps.work.resultOf(key)) };
   }
 
-  async #run(outer: Scope, key: string, run: () => unknown): Promise<Ended> {
+  async #run(outer: Scope, key: string, run: () => unknown, namesakes: Promise<number>): Promise<Ended> {
     const { platform, work, followUps, store, mayBeLost } = this.#deps;
     if (this.#hasNewCatch || mayBeLost()) {
       if (this.#hasNewCatch) work.markProgress();
@@ -133,9 +136,10 @@ export class Steps {
     }
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
     const ended = await this.#callFunction(scope, run);
+    const together = await namesakes;
     // An interruption is no failure of the step.
     if ("error" in ended && (this.#stopped || this.#fatal || this.#restart)) throw ended.error;
-    this.#record(outer, scope, ended);
+    this.#record(outer, scope, ended, this.#stopped ? 0 : together);
     outer.order.add(key);
     // A failure waits only for the results before it. It is stored when it is caught.
     if ("value" in ended || work.hasWaitingStep) await work.untilStored(store);
@@ -149,9 +153,7 @@ export class Steps {
     try {
       return { value: await this.#deps.spend(asyncContext ? () => asyncContext.run(scope, run) : run) };
     } catch (error) {
-      scope.isClosed = true;
-      this.#threw(scope, error);
-      if (this.#stopped || scope.failures.explain(error)) await Promise.allSettled(scope.calls);
+      await this.#close(scope, { error });
       return { error };
     } finally {
       // The function may not have awaited `job.enqueue`.
@@ -161,10 +163,11 @@ export class Steps {
     }
   }
 
-  #record(outer: Scope, scope: Scope, ended: Ended): void {
+  #record(outer: Scope, scope: Scope, ended: Ended, together: number): void {
     const { work } = this.#deps;
     const key = scope.key as string;
-    const record = { outer: outer.key, followUps: scope.enqueuer.toSaved() };
+    const namesakes = together === 1 ? undefined : together;
+    const record = { outer: outer.key, namesakes, followUps: scope.enqueuer.toSaved() };
     try {
       if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
       else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
@@ -191,34 +194,34 @@ export class Steps {
     this.#stopped ??= reason;
     this.#deps.work.stop(reason);
     for (const { order } of [this.#handler, ...this.#running]) order.stopWaiting();
-    this.#onStop?.();
+    this.#untilStopped.resolve();
   }
 
   /** Call when the handler has ended. Resolves when the steps that still run have ended too. */
   async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
-    const { failures, order, calls } = this.#handler;
-    this.#handler.isClosed = true;
-    if (ended.kind === "threw") this.#threw(this.#handler, ended.error);
-    else if (decision?.kind === "retry" && !decision.isFree) this.#threw(this.#handler, decision);
-    else if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();
-    order.stopWaiting();
-    if (calls.size === 0) return;
-    const siblings = Promise.allSettled(calls);
-    // Without this error, the handler would have waited for them too.
-    const isAwaited =
-      ended.kind === "threw" && (this.#stopped || this.#fatal || failures.explain(ended.error));
-    await (isAwaited ? siblings : this.#waitBriefly(siblings));
+    if (ended.kind === "threw") return await this.#close(this.#handler, ended);
+    if (decision?.kind === "retry" && !decision.isFree) this.#threw(this.#handler, decision);
+    if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();
+    await this.#close(this.#handler, { value: undefined });
   }
 
-  async #waitBriefly(siblings: Promise<unknown>): Promise<void> {
-    if (this.#stopped !== undefined) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#deps.platform.setTimer(LEFT_BEHIND_MS, resolve);
-    this.#onStop = resolve;
-    await Promise.race([siblings, promise]);
+  /** Lets a scope start nothing new, and waits for its steps. */
+  async #close(scope: Scope, ended: Ended): Promise<void> {
+    scope.isClosed = true;
+    if ("error" in ended) this.#threw(scope, ended.error);
+    scope.order.stopWaiting();
+    if (scope.calls.size === 0) return;
+    const siblings = Promise.allSettled(scope.calls);
+    // Without this error, the code would have waited for them too.
+    if ("error" in ended && (this.#stopped || this.#fatal || scope.failures.explain(ended.error))) {
+      await siblings;
+      return;
+    }
+    const timeout = Promise.withResolvers<void>();
+    const cancel = this.#deps.platform.setTimer(LEFT_BEHIND_MS, timeout.resolve);
+    await Promise.race([siblings, timeout.promise, this.#untilStopped.promise]);
     cancel();
-    for (const { key } of this.#running)
-      this.#deps.log.warn(`Step ${key} outlived its handler, and will not be saved. Await job.step`);
+    if (scope.calls.size > 0) this.#deps.log.warn("A step outlived the code that called it. Await job.step");
   }
 
   /** Ends the job if a caught step ran again and succeeded, although its fallback has run too. */
@@ -238,4 +241,8 @@ export class Steps {
     if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal };
     return this.#restart && { kind: "retry", delayMs: 0, reason: UNKNOWN_CLASS, isFree: true };
   }
+}
+
+function ambiguous(name: string): string {
+  return `Parallel steps named "${name}" differ in order or number between attempts, so their results could be mixed up. Put an id into the name`;
 }
