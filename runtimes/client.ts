@@ -4,8 +4,10 @@
  *
  * @module
  */
+
 import type { Enqueued, JobState } from "../src/broker.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enqueue_options.ts";
+import { whyNotJson } from "../src/define/json.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 
@@ -180,7 +182,7 @@ export function createClient(options: ClientOptions): Client {
       return enqueued as Enqueued;
     },
     async enqueueMany(queue, jobs) {
-      const body = JSON.stringify({ requestId: crypto.randomUUID(), jobs: jobs.map(withBase64) });
+      const body = batchOf(jobs.map(withBase64));
       const { jobs: enqueued = [] } = await call(`${pathOf(queue)}/batch`, {
         expects: "jobs",
         method: "POST",
@@ -262,6 +264,16 @@ function pathOf(queue: AnyQueue, id?: string): string {
 /** Returns undefined for a job that is not in the queue. */
 function absent(error: unknown): undefined {
   if ((error as ClientError).code !== "unknown-job") throw error;
+}
+
+/** Returns the request that enqueues these jobs. */
+function batchOf(jobs: readonly object[]): string {
+  const requestId = crypto.randomUUID();
+  try {
+    return JSON.stringify({ requestId, jobs });
+  } catch (error) {
+    throw new TypeError(`A body cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
+  }
 }
 
 /** JSON has no bytes. */

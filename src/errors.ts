@@ -21,6 +21,7 @@ const CODES = [
   "not-supported",
   "permanent",
   "queue-absent",
+  "result-lost",
   "result-timeout",
   "too-large",
   "unknown-job",
@@ -187,6 +188,21 @@ export class UnknownJobError extends Error {
       `Queue ${queue} has no job "${jobId}". It may have been cancelled, or is done and its handler lacks the option keepDone`,
     );
     this.jobId = jobId;
+  }
+}
+
+/** A job is done, but its result could not be kept: it is too large, or JSON cannot hold it. */
+export class ResultLostError extends Error {
+  override name = "ResultLostError";
+  readonly code = "result-lost";
+  readonly jobId: string;
+  /** A sentence that says why, without the job's id. */
+  readonly reason: string;
+
+  constructor(jobId: string, reason: string) {
+    super(`Job ${jobId} is done, but its result was not kept. ${reason}`);
+    this.jobId = jobId;
+    this.reason = reason;
   }
 }
 

@@ -101,6 +101,7 @@ export {
   NotSupportedError,
   PermanentError,
   QueueAbsentError,
+  ResultLostError,
   ResultTimeoutError,
   TooLargeError,
   UnknownJobError,

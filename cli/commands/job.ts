@@ -68,7 +68,7 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
     ["progress", ...json(progress)],
     ["steps", ...Object.entries(job.steps).map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
     ["notes", ...job.notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
-    ["result", ...json(result)],
+    ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
     ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
     ["failure", ...(failure === undefined ? [] : failureLines(failure, now))],
   ];

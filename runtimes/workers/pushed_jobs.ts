@@ -15,7 +15,7 @@ import type {
   SettleResult,
   Verdict,
 } from "../../src/broker.ts";
-import { encodeBody } from "../../src/define/body.ts";
+import { toJson } from "../../src/define/body.ts";
 import type { LogLevel, LogSink } from "../../src/define/log.ts";
 import type { WorkerQueue } from "../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../src/errors.ts";
@@ -199,7 +199,7 @@ function contentOf(body: unknown, isJson: boolean): Pick<Delivery, "body" | "bro
   if (body instanceof ArrayBuffer) return { body: new Uint8Array(body) };
   if (body instanceof Uint8Array || (typeof body === "string" && !isJson)) return { body };
   try {
-    return { body: encodeBody("json", body) };
+    return { body: toJson(body) };
   } catch (error) {
     return { body: "", broken: (error as TypeError).message };
   }

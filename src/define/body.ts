@@ -5,9 +5,11 @@
  *
  * @module
  */
+
 import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
+import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
 
 /** How a queue's bodies are read: as JSON values, as text, or as plain bytes. */
 export type Codec = "json" | "text" | "bytes";
@@ -61,19 +63,8 @@ export function joined<B extends ArrayBufferLike>(
  */
 export function encodeBody(codec: Codec, value: unknown): RawBody {
   switch (codec) {
-    case "json": {
-      let text: string | undefined;
-      try {
-        text = JSON.stringify(value);
-      } catch {
-        // The engine's message can quote keys of the value, and the message of a toJSON() anything.
-        throw new TypeError("The body cannot be written as JSON: it has a cycle or a BigInt. Use plain data");
-      }
-      if (text === undefined) {
-        throw new TypeError(`The body cannot be written as JSON: it is ${kind(value)}. Use plain data`);
-      }
-      return text;
-    }
+    case "json":
+      return withinDepth(toJson(value));
     case "text":
       if (typeof value !== "string") {
         throw new TypeError(
@@ -85,6 +76,28 @@ export function encodeBody(codec: Codec, value: unknown): RawBody {
       if (value instanceof Uint8Array) return value;
       throw new TypeError(`The body is ${kind(value)}, but the queue takes bytes. Give a Uint8Array`);
   }
+}
+
+/**
+ * Returns a body as JSON, without the limit on nesting that new jobs have.
+ *
+ * @throws {TypeError} when JSON cannot hold the value.
+ */
+export function toJson(value: unknown): string {
+  let why: string;
+  try {
+    const text = JSON.stringify(value);
+    if (text !== undefined) return text;
+    why = `it is ${kind(value)}`;
+  } catch (error) {
+    why = whyNotJson(error);
+  }
+  throw new TypeError(`The body cannot be written as JSON: ${why}. Use plain data`);
+}
+
+function withinDepth(json: string): string {
+  if (isTextTooDeep(json)) throw new TypeError(TOO_DEEP);
+  return json;
 }
 
 /**
@@ -195,9 +208,13 @@ export function readBody({ codec, schema }: BodyRules, body: RawBody): ReadBody 
   }
 }
 
-/** Returns why a stored body cannot be used in a queue, or nothing if it can. */
+/** Returns why an encoded body cannot be enqueued, or nothing if it can. */
 export async function faultOf(queue: BodyRules, body: RawBody): Promise<BodyFault | undefined> {
-  return (await readBody(queue, body)).fault;
+  try {
+    return (await readBody(queue, queue.codec === "json" ? withinDepth(toText(body)) : body)).fault;
+  } catch (error) {
+    return malformed(error);
+  }
 }
 
 /** Returns the fault of a body that a codec refused with this error. */

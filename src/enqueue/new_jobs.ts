@@ -23,8 +23,15 @@ import { invalid, isRecord, oneOf, options, validate, whole } from "../util/vali
 
 const HEADER_NAME_HELP = "a name of lower-case letters, digits, _ and -, which does not begin with eddy-";
 const HEADER_VALUE_HELP = "printable ASCII text of at most 4,000 characters";
+/** Headers within these limits fit into one AMQP frame. */
+const MOST_HEADERS = 1_000;
+const MOST_HEADERS_LENGTH = 64_000;
 const HEADERS = v.pipe(
   v.custom<Record<string, string>>(isRecord, "an object of names and texts"),
+  v.check(
+    areHeadersSmall,
+    `at most ${MOST_HEADERS} headers, with at most ${MOST_HEADERS_LENGTH} characters in all names and values`,
+  ),
   v.record(
     v.pipe(
       v.string(HEADER_NAME_HELP),
@@ -33,6 +40,14 @@ const HEADERS = v.pipe(
     v.pipe(v.string(HEADER_VALUE_HELP), v.check(isHeaderValue, HEADER_VALUE_HELP)),
   ),
 );
+
+function areHeadersSmall(headers: Record<string, string>): boolean {
+  const names = Object.keys(headers);
+  if (names.length > MOST_HEADERS) return false;
+  return (
+    names.reduce((sum, name) => sum + name.length + (headers[name]?.length ?? 0), 0) <= MOST_HEADERS_LENGTH
+  );
+}
 
 const ID_HELP = "1 to 200 printable ASCII characters, without spaces or |";
 /** The schema of an id, and of a key. */

@@ -224,6 +224,7 @@ export class Producer {
    * `keepDone`.
    *
    * @throws {JobFailedError} when the job became a dead letter.
+   * @throws {ResultLostError} when the job is done, but its result could not be kept.
    * @throws {UnknownJobError} when the job is not there: it was cancelled, or it is done and was not kept.
    * @throws {ResultTimeoutError} when it did not end in time.
    */

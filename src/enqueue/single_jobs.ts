@@ -7,20 +7,20 @@
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
+import { readResult } from "../define/result.ts";
 import { type JobNote, readSaved } from "../define/saved.ts";
 import {
-  BrokerError,
-  BrokerRefusedError,
   JobFailedError,
   type JobFailure,
   NotSupportedError,
-  ResultTimeoutError,
+  ResultLostError,
   UnknownJobError,
 } from "../errors.ts";
 import { type GroupTies, tiesOf, withoutTies } from "../groups/headers.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
+import { waitForEnd } from "./wait_for_end.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
 export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved">, GroupTies {
@@ -36,6 +36,8 @@ export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved"
   readonly steps: Readonly<Record<string, unknown>>;
   /** The value that its handler returned, if the queue keeps finished jobs. */
   readonly result?: unknown;
+  /** Why that value could not be kept. */
+  readonly resultLost?: string;
 }
 
 export interface ResultOptions {
@@ -49,16 +51,6 @@ const RESULT = options({
   timeoutMs: v.optional(milliseconds(1), 30_000),
   signal: v.optional(SIGNAL),
 });
-
-const ENDED: readonly JobState[] = ["done", "dead"];
-/** The first and the longest pause between two looks for a result, in milliseconds. */
-const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 1_000;
-/**
- * After so many polls without a result, the whole queue is searched for the job, to notice a wrong id. That
- * happens once, because it can take long in a queue without an index.
- */
-const POLLS_BEFORE_SEARCH = 10;
 
 /** Finds and changes single jobs. */
 export class SingleJobs {
@@ -95,44 +87,15 @@ export class SingleJobs {
   async result(queue: QueueName, id: string, given: ResultOptions): Promise<unknown> {
     const { timeoutMs, signal } = validate(RESULT, given, `for the result of job ${id}`);
     if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
-    const platform = this.#platform;
-    const giveUpAt = platform.now() + timeoutMs;
-    let cause: unknown;
-    let misses = 0;
-    let pauseMs = FIRST_PAUSE_MS;
-    for (let poll = 1; ; poll += 1) {
-      signal?.throwIfAborted();
-      const isSearch = misses > 0 || poll === POLLS_BEFORE_SEARCH;
-      const find = (states?: readonly JobState[]) => {
-        const finding = this.#call(queue, "find", (opened) => opened.find?.(id, states));
-        const leftMs = Math.max(1, giveUpAt - platform.now());
-        return withDeadline(platform, leftMs, this.#broker.name, "find", finding);
-      };
-      try {
-        let found = await find(isSearch ? undefined : ENDED);
-        // It may be an older job with this id. `find` prefers one that has not ended, then a dead letter.
-        if (found !== undefined && !isSearch) found = await find();
-        if (found?.state === "dead") {
-          const done = await find(["done"]);
-          if ((done?.doneAt ?? 0) > (found.diedAt ?? 0)) found = done;
-        }
-        if (found?.state === "done") return JSON.parse(found.result ?? "null");
-        if (found?.state === "dead") throw new JobFailedError(id, detailsOf(queue.name, found).failure);
-        misses = isSearch && found === undefined ? misses + 1 : 0;
-        // One search can miss a job that a worker moves meanwhile.
-        if (misses === 2) throw new UnknownJobError(queue.name, id);
-        cause = undefined;
-      } catch (error) {
-        if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
-        cause = error;
-      }
-      const leftMs = giveUpAt - platform.now();
-      if (leftMs <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });
-      await new Promise<void>((resolve) => {
-        platform.setTimer(Math.min(pauseMs, leftMs), resolve);
-      });
-      pauseMs = Math.min(pauseMs * 1.5, LONGEST_PAUSE_MS);
-    }
+    const job = await waitForEnd(
+      { broker: this.#broker, platform: this.#platform, id, timeoutMs, signal },
+      (states) => this.#call(queue, "find", (opened) => opened.find?.(id, states)),
+    );
+    if (job === undefined) throw new UnknownJobError(queue.name, id);
+    const { failure, result = null, resultLost } = detailsOf(queue.name, job);
+    if (job.state === "dead") throw new JobFailedError(id, failure);
+    if (resultLost !== undefined) throw new ResultLostError(id, resultLost);
+    return result;
   }
 
   async #call<T>(
@@ -143,7 +106,7 @@ export class SingleJobs {
     const queue = await this.#openQueue(definition);
     const reply = call(queue);
     if (reply === undefined) throw notSupported(this.#broker.name, verb);
-    // Finding a job in a long queue takes several requests.
+    // An adapter may need several requests.
     return withDeadline(this.#platform, this.#requestTimeoutMs * 4, this.#broker.name, verb, reply);
   }
 }
@@ -170,6 +133,6 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
     ...(progress === undefined ? {} : { progress }),
     ...(known === undefined ? {} : { failure: known }),
     ...(failures === undefined ? {} : { failures }),
-    ...(result === undefined ? {} : { result: JSON.parse(result) as unknown }),
+    ...(result === undefined ? {} : readResult(result)),
   };
 }

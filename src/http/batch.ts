@@ -4,10 +4,12 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { JOB_ID, type RawBody } from "../broker.ts";
 import { byteLength, encodeBody, malformed } from "../define/body.ts";
+import { isValueTooDeep, TOO_DEEP } from "../define/json.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import { InvalidBodyError, InvalidOptionError } from "../errors.ts";
@@ -75,6 +77,7 @@ export function batchRoute({
 
 function encoded({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
   try {
+    if (isValueTooDeep(body)) throw new TypeError(TOO_DEEP);
     return encodeBody(codec, body);
   } catch (error) {
     const { reason, issues } = malformed(error);

@@ -19,6 +19,7 @@ import {
   isEddyError,
   JobFailedError,
   NotSupportedError,
+  ResultLostError,
   ResultTimeoutError,
   TooLargeError,
   UnknownJobError,
@@ -100,6 +101,8 @@ function refusalOf(error: Error): Refusal | undefined {
       failure,
     });
   }
+  if (error instanceof ResultLostError)
+    return new Refusal(409, error.code, `The job is done. ${error.reason}`);
   if (error instanceof ResultTimeoutError) {
     const message =
       "The job has no result yet. Ask again, and check that its handler has the option keepDone";
@@ -170,6 +173,7 @@ const OWN_HEADERS = v.record(
     "printable ASCII text of at most 4,000 characters",
   ),
 );
+const ALL_HEADERS = options({ headers: JOB_OPTIONS.headers });
 
 /** Says how a job's options are given. */
 export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique and ${HEADER_PREFIX}NAME`;
@@ -194,7 +198,9 @@ export function jobOptionsOf(headers: Headers): EnqueueOptions {
     priority: given["eddy-priority"],
     key: given["eddy-key"],
     unique,
-    headers: Object.fromEntries(own.map(([name, value]) => [name.slice(HEADER_PREFIX.length), value])),
+    ...checked(ALL_HEADERS, {
+      headers: Object.fromEntries(own.map(([name, value]) => [name.slice(HEADER_PREFIX.length), value])),
+    }),
   };
 }
 

@@ -6,6 +6,7 @@
 
 import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
+import { writeResult } from "../define/result.ts";
 import { attemptOf, fromSavedFollowUp } from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
@@ -25,9 +26,6 @@ export interface VerdictContext {
   /** How long the job's lease still holds, in whole milliseconds. */
   readonly leaseLeftMs: number;
 }
-
-/** The longest result that is kept, in characters of JSON. */
-const MOST_RESULT_LENGTH = 250_000;
 
 export const ACK: Verdict = Object.freeze({ kind: "ack" });
 const RELEASE: Verdict = Object.freeze({ kind: "release" });
@@ -90,7 +88,7 @@ export function withWork(
   if (verdict.kind === "ack") {
     const { enqueue, member } = followUpsOf(job);
     if (enqueue.length === 0 && member === undefined && keepDone === undefined) return verdict;
-    const result = keepDone && outcome.kind === "returned" ? asJson(job, outcome.value) : undefined;
+    const result = keepDone && outcome.kind === "returned" ? writeResult(job, outcome.value) : undefined;
     return {
       kind: "ack",
       ...(enqueue.length === 0 ? {} : { enqueue }),
@@ -120,21 +118,6 @@ function followUpsOf(job: ActiveJob): { readonly enqueue: readonly FollowUp[]; r
   // See `FollowUp.group`.
   const group = job.delivery.saved === undefined ? undefined : job.work.group;
   return { enqueue: group === undefined ? followUps : [...followUps, fromSavedFollowUp(group)] };
-}
-
-/** Returns a handler's result as JSON. The job is done, so a result that cannot be kept is left out. */
-function asJson(job: ActiveJob, value: unknown): string | undefined {
-  let result: string | undefined;
-  try {
-    result = JSON.stringify(value);
-  } catch {
-    job.log.warn("The handler's result cannot be written as JSON, so it is not kept");
-  }
-  if (result === undefined || result.length <= MOST_RESULT_LENGTH) return result;
-  job.log.warn(
-    `The handler's result has ${result.length} characters, and ${MOST_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`,
-  );
-  return undefined;
 }
 
 /** Returns the error that a handler ended with, if it was an Error. */

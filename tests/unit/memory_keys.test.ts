@@ -40,7 +40,7 @@ test("a cancel removes one job from the line of its key, also if others have the
 test("workers hear of the room that a cancelled job leaves", async () => {
   const { queue } = await start({ running: 1 });
   await put(queue, "a", "b");
-  await take(queue);
+  const held = await take(queue);
   let news = 0;
   await queue.watch!(
     () => {
@@ -49,6 +49,7 @@ test("workers hear of the room that a cancelled job leaves", async () => {
     () => {},
   );
   await queue.cancel!("a");
+  await queue.settle([{ delivery: held[0]!, verdict: { kind: "release" } }]);
   await new Promise((resolve) => setTimeout(resolve, 0));
   expect(news).toBe(1);
   expect(ids(await take(queue))).toEqual(["b"]);

@@ -57,6 +57,29 @@ describe("Fifo", () => {
   });
 });
 
+test("a heap and a list delete any item, and keep the order of the others", () => {
+  const steps = fc.array(fc.option(fc.nat({ max: 30 })), { maxLength: 200, size: "max" });
+  fc.assert(
+    fc.property(steps, (items) => {
+      const heap = new Heap<number>((a, b) => a < b);
+      const fifo = new Fifo<number>();
+      const model = new Set<number>();
+      for (const given of items) {
+        const item = given ?? heap.peek() ?? 0;
+        const had = model.delete(item);
+        expect([heap.delete(item), fifo.delete(item)]).toEqual([had, had]);
+        if (!had) {
+          model.add(item);
+          heap.push(item);
+          fifo.push(item);
+        }
+        expect([fifo.peek(), fifo.first(99)]).toEqual([[...model][0], [...model]]);
+        expect(heap.peek() ?? Infinity).toBe(Math.min(...model));
+      }
+    }),
+  );
+});
+
 describe("Remembered", () => {
   test("keeps an entry at least as long as requested, and not forever", () => {
     const memory = new Remembered<number>(100);

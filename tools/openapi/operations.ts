@@ -155,7 +155,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Waits until the job is done, and returns its result",
     parameters: RESULT,
     responses: { 200: response.RESULT_OF_JOB },
-    errors: ["cut-off", "job-failed", "not-supported", "result-timeout"],
+    errors: ["cut-off", "job-failed", "not-supported", "result-lost", "result-timeout"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/cancel": {
     id: "cancelJob",

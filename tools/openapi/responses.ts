@@ -140,6 +140,7 @@ const JOB = shape<Omit<JobDetails, "body"> & ShownBody>({
   notes: v.array(shape<JobNote>({ at: time, text })),
   steps: described(v.record(v.string(), v.unknown()), "The results of finished steps, by name"),
   result: described(v.optional(v.unknown()), "The value that the handler returned"),
+  resultLost: described(v.optional(text), "Why that value could not be kept"),
   ...body,
 });
 

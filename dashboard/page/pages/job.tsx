@@ -133,7 +133,7 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
   if (state === "dead")
     past.push({ at: diedAt, kind: "dead", title: `Dead letter after ${counted(attempts, "attempt")}` });
   if (state === "done") {
-    const more = job.result === undefined ? undefined : <Hidden label="Result" value={job.result} />;
+    const more = job.result === undefined ? job.resultLost : <Hidden label="Result" value={job.result} />;
     past.push({
       at: doneAt,
       kind: "done",

@@ -1,0 +1,96 @@
+/**
+ * Polls a job until it has ended.
+ *
+ * @module
+ */
+import type { Broker, JobState, PeekedJob } from "../broker.ts";
+import { BrokerError, BrokerRefusedError, ResultTimeoutError } from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import { withDeadline } from "../util/async.ts";
+
+/** The first and the longest pause between two polls, in milliseconds. */
+const FIRST_PAUSE_MS = 20;
+const LONGEST_PAUSE_MS = 1_000;
+/** How long a job may take to appear, in milliseconds. Its enqueue may still be in flight. */
+const APPEARS_WITHIN_MS = 2_000;
+/** The share of an invocation's requests that one wait may use. */
+const SHARE_OF_REQUESTS = 0.8;
+
+type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
+
+interface Wait {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly id: string;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Returns the job when it is done or a dead letter. Returns undefined if it is gone.
+ *
+ * @throws {ResultTimeoutError} if it does not end in time.
+ */
+export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | undefined> {
+  const { broker, platform, id, timeoutMs, signal } = wait;
+  const startedAt = platform.now();
+  const leftMs = () => startedAt + timeoutMs - platform.now();
+  const requestsBefore = broker.requests;
+  let seen: PeekedJob | undefined;
+  let wasMissing = false;
+  let pauseMs = FIRST_PAUSE_MS;
+  for (let polls = 1; ; polls += 1) {
+    signal?.throwIfAborted();
+    let cause: BrokerError | undefined;
+    try {
+      const job = await withDeadline(
+        platform,
+        Math.max(1, leftMs()),
+        broker.name,
+        "find",
+        newest(find, seen),
+      );
+      if (job?.state === "done" || job?.state === "dead") return job;
+      seen = job ?? seen;
+      const isMissing = !job && (seen !== undefined || platform.now() - startedAt >= APPEARS_WITHIN_MS);
+      // One poll can miss a job that a worker moves meanwhile.
+      if (isMissing && wasMissing) return undefined;
+      wasMissing = isMissing;
+      if (isMissing) continue;
+    } catch (error) {
+      if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
+      cause = error;
+    }
+    if (leftMs() <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });
+    await sleep(platform, Math.min(pauseMs, leftMs()), signal);
+    // Where the platform limits requests, the remaining polls are spread over the remaining time.
+    const usesRequests = broker.requests > requestsBefore;
+    const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls - 1 : Infinity;
+    pauseMs = Math.min(pauseMs * 1.5, Math.max(LONGEST_PAUSE_MS, leftMs() / Math.max(1, pollsLeft)));
+  }
+}
+
+/** Returns the newest job with the id. Leaves out one that had ended before `seen` was enqueued. */
+async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
+  let job = await find();
+  // `find` prefers a job that has not ended, then a dead letter.
+  if (job?.state === "dead") {
+    const done = await find(["done"]);
+    if ((done?.doneAt ?? 0) > (job.diedAt ?? 0)) job = done;
+  }
+  if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
+  return (job.doneAt ?? job.diedAt ?? Infinity) <= seen.enqueuedAt ? undefined : job;
+}
+
+/** Resolves after this time, or when the signal is aborted. */
+function sleep(platform: Platform, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const end = () => {
+      cancel();
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = platform.setTimer(signal?.aborted ? 0 : ms, end);
+    signal?.addEventListener("abort", end);
+  });
+}

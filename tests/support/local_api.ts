@@ -1,0 +1,17 @@
+import { createClient } from "../../runtimes/client.ts";
+import { createApp } from "../../src/http/mod.ts";
+import { defineWorker, Producer, queue } from "../../src/mod.ts";
+import type { World } from "./world.ts";
+
+/** Returns a producer, the HTTP API and its client for a world's queue. They use no socket. */
+export function localApi(world: World) {
+  const deps = { broker: world.broker.engine, platform: world.platform };
+  const work = queue<unknown>("work");
+  const definition = defineWorker({ queues: [work.handle(() => {})] });
+  const app = createApp({ definition, ...deps, requireToken: false });
+  const client = createClient({
+    url: "http://localhost",
+    fetch: async (url, init) => app.request(url, init),
+  });
+  return { work, producer: new Producer(deps), app, client };
+}
