@@ -22,7 +22,7 @@ export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simul
  * Abilities that a harness need not list in `lacks`, so that one for an earlier release still passes. Their
  * cases check nothing on an adapter without them.
  */
-const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append", "history"]);
+const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append", "groups", "history"]);
 
 /** One promise of the contract, as a test. */
 export interface ConformanceCase {
@@ -104,6 +104,7 @@ const METHOD_OF = [
   ["exchange", "exchange"],
   ["abandon", "abandon"],
   ["sizes", "sizes"],
+  ["groups", "groups"],
   ["history", "overview"],
   ["wake", "watch"],
 ] as const;

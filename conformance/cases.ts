@@ -13,6 +13,7 @@ import { changedRateCases } from "./cases/changed_rates.ts";
 import { claimCases } from "./cases/claim.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
+import { groupCases } from "./cases/groups.ts";
 import { historyCases } from "./cases/history.ts";
 import { idCases } from "./cases/ids.ts";
 import { jobCases } from "./cases/jobs.ts";
@@ -42,6 +43,7 @@ export const cases: readonly ConformanceCase[] = [
   ...appendCases,
   ...cancelCases,
   ...changedRateCases,
+  ...groupCases,
   ...lifeCases,
   ...movingCases,
 ];

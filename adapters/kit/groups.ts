@@ -52,9 +52,15 @@ export interface GroupStorage {
   delete(group: GroupRecord): void;
   /** Adds a job. The engine also applies {@linkcode messagesOfNew}, as for any other job. */
   add(followUp: FollowUp): void;
-  /** Delivers a message to another queue later, once and in order. Left out if all queues are here. */
-  readonly forward?: ((message: GroupMessage) => void) | undefined;
+  /**
+   * Returns false for a message to the queue at hand. Delivers any other later, once and in order. Left out
+   * if all queues are in one database.
+   */
+  readonly forward?: ((message: GroupMessage) => boolean) | undefined;
 }
+
+/** A job in one of these states comes before a pending one with the same id. */
+export const UNFINISHED = ["held", "ready", "delayed"] as const;
 
 const NONE: readonly GroupMessage[] = [];
 
@@ -84,16 +90,16 @@ export function shownPending({ whenDone, createdAt }: StoredGroup): PeekedJob {
   return { ...job, state: "delayed", attempts: 0, enqueuedAt: createdAt };
 }
 
-/** Applies messages that arose in the queue `here`, and those that follow from them. Empties the list. */
-export function applyMessages(
-  storage: GroupStorage,
-  here: string,
-  messages: GroupMessage[],
-  now: number,
-): void {
+/** Returns a group as `groups` shows it. */
+export function storedGroupOf(record: GroupRecord): StoredGroup {
+  const { queue: _queue, hasCopy: _hasCopy, generations: _generations, ...group } = record;
+  return group;
+}
+
+/** Applies messages, and those that follow from them. Empties the list. */
+export function applyMessages(storage: GroupStorage, messages: GroupMessage[], now: number): void {
   for (const message of messages) {
-    if (storage.forward !== undefined && message.queue !== here) storage.forward(message);
-    else messages.push(...apply(storage, message, now));
+    if (!storage.forward?.(message)) messages.push(...apply(storage, message, now));
   }
   messages.length = 0;
 }

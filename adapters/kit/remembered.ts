@@ -4,8 +4,8 @@ export const REMEMBER_REQUEST_MS = 60_000;
 /** The least time for which an adapter remembers the id of an ended lease, in milliseconds. */
 export const REMEMBER_LEASE_MS = 60_000;
 
-/** The least time for which an adapter remembers an unfinished group of follow-ups, in milliseconds. */
-export const REMEMBER_GROUP_MS = 30 * 24 * 3_600_000;
+/** How long a counter of `FollowUp.group` lasts, in milliseconds. Ten years outlast its jobs. */
+export const REMEMBER_GROUP_MS = 3_650 * 24 * 3_600_000;
 
 /** The least time for which an adapter remembers a batch of moved jobs, in milliseconds. */
 export const REMEMBER_BATCH_MS = 30 * 24 * 3_600_000;

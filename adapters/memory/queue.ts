@@ -7,6 +7,8 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  GroupChange,
+  GroupQuery,
   JobState,
   NewJob,
   PeekedJob,
@@ -18,8 +20,10 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  StoredGroup,
   Watch,
 } from "../../src/broker.ts";
+import { type GroupRecord, messageForPending, shownPending, UNFINISHED } from "../kit/groups.ts";
 import { writeHistory } from "../kit/history.ts";
 import { looseLimits } from "../kit/offers.ts";
 import type { Instant, QueueStore } from "./store.ts";
@@ -132,15 +136,16 @@ export class MemoryQueue implements BrokerQueue {
   }
 
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
-    return this.#store.find(id, states, this.#connection.at());
+    const group = states.includes("delayed") ? this.#groupHolding(id) : undefined;
+    return group !== undefined ? shownPending(group) : this.#store.find(id, states, this.#connection.at());
   }
 
   async cancel(id: string): Promise<JobState | undefined> {
-    return this.#store.cancel(id, this.#connection.at().now);
+    return this.#changePending(id, "cancel") ?? this.#store.cancel(id, this.#connection.at().now);
   }
 
   async runNow(id: string): Promise<JobState | undefined> {
-    return this.#store.runNow(id, this.#connection.at().now);
+    return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
   }
 
   async pause(forMs = Infinity): Promise<void> {
@@ -149,6 +154,28 @@ export class MemoryQueue implements BrokerQueue {
 
   async resume(): Promise<void> {
     this.#store.resume();
+  }
+
+  async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
+    return this.#store.groups.list(query);
+  }
+
+  async changeGroup(change: GroupChange): Promise<boolean> {
+    const existed = this.#store.groups.list({ id: change.id }).length > 0;
+    this.#store.groups.apply([{ ...change, queue: this.name }]);
+    return existed;
+  }
+
+  #groupHolding(jobId: string): GroupRecord | undefined {
+    const group = this.#store.groups.holding(jobId);
+    return group && !this.#store.find(jobId, UNFINISHED, this.#connection.at()) ? group : undefined;
+  }
+
+  #changePending(jobId: string, verb: "cancel" | "runNow"): JobState | undefined {
+    const group = this.#groupHolding(jobId);
+    if (group === undefined) return undefined;
+    this.#store.groups.apply([messageForPending(group, verb)]);
+    return "delayed";
   }
 
   #claim(request: ClaimRequest, at: Instant): ClaimReply {

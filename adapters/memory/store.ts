@@ -15,12 +15,14 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
+import { messagesOfNew } from "../kit/groups.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
 import { searchFor } from "../kit/search.ts";
 import { DoneJobs } from "./done.ts";
 import { Fifo } from "./fifo.ts";
+import { MemoryGroups } from "./groups.ts";
 import { Heap } from "./heap.ts";
 import { HeldIds } from "./ids.ts";
 import { type Job, stateOf } from "./job.ts";
@@ -67,8 +69,9 @@ export class QueueStore {
   readonly #ids = new HeldIds();
   readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
-  /** How many jobs of each unfinished group are acked. */
-  readonly #groups = new Remembered<number>(REMEMBER_GROUP_MS);
+  readonly groups: MemoryGroups;
+  /** The counters of {@linkcode FollowUp.group}. */
+  readonly #acks = new Remembered<number>(REMEMBER_GROUP_MS);
   /** Returns another queue of the broker. */
   readonly #queue: (name: string) => QueueStore;
   readonly #listeners = new Set<() => void>();
@@ -83,8 +86,13 @@ export class QueueStore {
   readonly history: string[] = [];
   #memo: string | undefined;
 
-  constructor(queue: (name: string) => QueueStore) {
+  constructor(queue: (name: string) => QueueStore, at: () => Instant) {
     this.#queue = queue;
+    this.groups = new MemoryGroups({
+      groupsOf: (name) => queue(name).groups,
+      add: (followUp) => queue(followUp.queue).#follow(followUp, at()),
+      wallNow: () => at().wall,
+    });
   }
 
   enqueue(requestId: string, jobs: readonly NewJob[], at: Instant, windowMs: number): Enqueued[] {
@@ -217,6 +225,8 @@ export class QueueStore {
     const dead = states.includes("dead") ? this.#dead.take(this.#dead.size, () => true) : [];
     for (const job of dead) this.#ids.free(job, true, now);
     for (const job of [...cleared, ...dead]) this.#index.delete(job);
+    for (const job of cleared) this.groups.count(job, "cancelled");
+    for (const job of dead) this.groups.count(job, "discarded");
     return (states.includes("done") ? this.#done.clear(now) : 0) + cleared.length + dead.length;
   }
 
@@ -248,6 +258,7 @@ export class QueueStore {
         for (const listener of this.#cancelListeners) queueMicrotask(() => listener(id));
       } else this.#dead.delete(job);
     }
+    this.groups.count(job, state === "dead" ? "discarded" : "cancelled");
     return state;
   }
 
@@ -293,9 +304,9 @@ export class QueueStore {
   /** Adds the job of an ack. That of a group is added with the group's last ack. */
   #follow({ job, dedupeWindowMs, group }: FollowUp, at: Instant): void {
     if (group !== undefined) {
-      const acked = (this.#groups.get(group.id, at.now) ?? 0) + 1;
-      if (acked < group.size) return this.#groups.set(group.id, acked, at.now);
-      this.#groups.delete(group.id);
+      const acked = (this.#acks.get(group.id, at.now) ?? 0) + 1;
+      if (acked < group.size) return this.#acks.set(group.id, acked, at.now);
+      this.#acks.delete(group.id);
     }
     this.#addUnlessTaken(job, at, dedupeWindowMs);
   }
@@ -303,9 +314,10 @@ export class QueueStore {
   /** Returns false if the id is taken. */
   #addUnlessTaken(job: NewJob, at: Instant, windowMs: number): boolean {
     if (job.unique === "latest" && !this.#ids.isHeldUntilEnd(job.id)) this.#replace(job.id, at.now);
-    if (job.dedupe && this.#ids.isTaken(job.id, at.now)) return false;
-    this.#add(job, at, windowMs);
-    return true;
+    const isNew = !(job.dedupe && this.#ids.isTaken(job.id, at.now));
+    if (isNew) this.#add(job, at, windowMs);
+    this.groups.apply(messagesOfNew(job, isNew));
+    return isNew;
   }
 
   /**
@@ -335,6 +347,7 @@ export class QueueStore {
     job.suspect = false;
     this.#ids.hold(job);
     this.#append(job, now);
+    this.groups.count(job, "revived");
   }
 
   /** Returns the oldest job with this id in the first of the states that has one. */
@@ -543,6 +556,7 @@ export class QueueStore {
           this.#done.add(done, keep, now);
         }
         for (const followUp of enqueue) this.#queue(followUp.queue).#follow(followUp, at);
+        if (verdict.member !== undefined) this.groups.count(job, verdict.member);
         break;
       }
       case "release":
@@ -567,6 +581,7 @@ export class QueueStore {
         this.#endTurn(job, true, now);
         job.place = "dead";
         this.#dead.push(job);
+        this.groups.count(job, "dead");
         break;
     }
     return "done";

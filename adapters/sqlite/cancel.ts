@@ -11,6 +11,7 @@ import { removeJob } from "./tend.ts";
 
 /** Deletes a job, unless it is done. */
 export function cancelJob(tables: Tables, { state, row }: Found, now: number): void {
+  if (state !== "done") tables.sql.groups.countDeleted(row);
   if (state === "held") cancelHeld(tables, Number(row.seq), now);
   else if (state !== "done") removeJob(tables, Number(row.seq), now);
 }

@@ -27,6 +27,7 @@ export class Connection {
   readonly spentClaims = new Remembered<true>(REMEMBER_LEASE_MS);
   /** See {@linkcode SqlSource.forward}. */
   readonly forward: SqlSource["forward"];
+  readonly forwardToGroup: SqlSource["forwardToGroup"];
   readonly #source: SqlSource;
   #opened: Opened | undefined;
   #opening: Promise<void> | undefined;
@@ -35,6 +36,7 @@ export class Connection {
   constructor(source: SqlSource) {
     this.#source = source;
     this.forward = source.forward;
+    this.forwardToGroup = source.forwardToGroup;
   }
 
   get isClosed(): boolean {

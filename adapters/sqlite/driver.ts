@@ -7,6 +7,7 @@
  */
 
 import type { FollowUp } from "../../src/broker.ts";
+import type { GroupMessage } from "../kit/groups.ts";
 
 /** A value that can be bound to a parameter. */
 export type SqlValue = string | number | null | Uint8Array;
@@ -44,6 +45,8 @@ export interface SqlSource {
    * queues are in this database.
    */
   readonly forward?: (source: string, followUp: FollowUp, now: number) => void;
+  /** The same for a message to a group of another queue. */
+  readonly forwardToGroup?: (source: string, message: GroupMessage, now: number) => void;
   /**
    * Opens a connection. If another one is writing, waits for up to `busyTimeoutMs` or until the signal,
    * without blocking the process. Rejects with an error that `trouble` recognises, a {@linkcode SqlRefusal}

@@ -1,4 +1,5 @@
 import type { Enqueued, FollowUp, NewJob } from "../../src/broker.ts";
+import { messagesOfNew } from "../kit/groups.ts";
 import { levelOf } from "../kit/levels.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../kit/remembered.ts";
 import { dueTime } from "./clock.ts";
@@ -69,7 +70,9 @@ function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boo
   const { sql, queue } = tables;
   const { id, key, unique, delayMs } = job;
   if (unique === "latest") removeWaiting(tables, id, now);
-  if (job.dedupe && isTaken(tables, id, now)) return false;
+  const isNew = !(job.dedupe && isTaken(tables, id, now));
+  for (const message of messagesOfNew(job, isNew)) sql.groups.messages.push(message);
+  if (!isNew) return false;
   const isDelayed = delayMs > 0;
   const place = key === undefined || isDelayed ? undefined : placeOfNew(tables, key, now);
   sql.addJob.run(

@@ -1,6 +1,6 @@
 /**
  * Follow-up jobs on their way from one database to another. Durable Objects need this, because each queue has
- * a database of its own.
+ * a database of its own. Messages to groups travel the same way.
  *
  * The ack's transaction adds a row to `eddy_outbox`. The rows of a route, which leads from one queue to
  * another, have rising numbers. The receiver stores the last one in `eddy_cursors`, in the transaction that
@@ -10,9 +10,12 @@
  *
  * @module
  */
+
 import type { FollowUp } from "../../src/broker.ts";
-import type { SqlDriver } from "./driver.ts";
+import type { GroupMessage } from "../kit/groups.ts";
+import type { SqlDriver, SqlSource, SqlValue } from "./driver.ts";
 import { addOneJob } from "./enqueue.ts";
+import { updateGroups } from "./groups.ts";
 import { bodyOf, storedBody } from "./rows.ts";
 import { keepSpare, type Statements } from "./statements.ts";
 
@@ -50,11 +53,12 @@ export interface Route {
   readonly target: string;
 }
 
-export interface OutboxEntry extends Pick<FollowUp, "job" | "dedupeWindowMs"> {
+/** A follow-up, or a message to a group. */
+export type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | { readonly message: GroupMessage }) & {
   readonly seq: number;
   /** Milliseconds since the ack. */
   readonly waitedMs: number;
-}
+};
 
 /** The oldest follow-ups of a route. */
 export interface OutboxBatch extends Route {
@@ -72,16 +76,25 @@ export class Outbox {
 
   /** Stores a follow-up of a job of the queue `source`. Call within the transaction of its ack. */
   add(source: string, { queue: target, job, dedupeWindowMs }: FollowUp, now: number): void {
+    const { body, ...fields } = job;
+    this.#insert({ source, target }, now, [dedupeWindowMs, JSON.stringify(fields), storedBody(body)]);
+  }
+
+  /** Stores a message to a group of another queue. Call within the transaction that caused it. */
+  addMessage(source: string, message: GroupMessage, now: number): void {
+    this.#insert({ source, target: message.queue }, now, [0, JSON.stringify({ message }), ""]);
+  }
+
+  #insert({ source, target }: Route, now: number, content: readonly SqlValue[]): void {
     const driver = this.#driver;
     driver.exec(TABLES);
     const newest = driver.prepare(`SELECT max(seq) AS seq FROM eddy_outbox WHERE ${ON_ROUTE}`);
     const last = Number(newest.get(source, target)?.seq ?? this.#cursor(SELF, { source, target }));
     // The clock keeps the numbers rising after the database was deleted, or restored from a backup.
     const seq = Math.max(last + 1, now * 1_000);
-    const { body, ...fields } = job;
     driver
       .prepare("INSERT INTO eddy_outbox VALUES (?, ?, ?, ?, ?, ?, ?)")
-      .run(source, target, seq, now, dedupeWindowMs, JSON.stringify(fields), storedBody(body));
+      .run(source, target, seq, now, ...content);
   }
 
   /** Returns the routes on which follow-ups wait. */
@@ -125,11 +138,11 @@ export class Outbox {
       if (row === undefined) break;
       const body = bodyOf(row.body);
       characters += body.length + String(row.job).length;
+      const { message, ...fields } = JSON.parse(String(row.job));
       entries.push({
         seq: Number(row.seq),
         waitedMs: Math.max(0, now - Number(row.added_at)),
-        dedupeWindowMs: Number(row.dedupe_ms),
-        job: { ...JSON.parse(String(row.job)), body },
+        ...(message ? { message } : { dedupeWindowMs: Number(row.dedupe_ms), job: { ...fields, body } }),
       });
     }
     return entries;
@@ -145,16 +158,22 @@ export class Outbox {
   }
 
   /** Adds the jobs of another database's batch to their queue, except those that arrived before. */
-  receive(sql: Statements, batch: OutboxBatch, now: number): void {
+  receive(sql: Statements, batch: OutboxBatch, now: number, forward?: SqlSource["forwardToGroup"]): void {
     this.#driver.transaction(() => {
       this.#driver.exec(TABLES);
       const cursor = this.#cursor(batch.sender, batch);
       const entries = batch.entries.filter(({ seq }) => seq > cursor);
       if (entries.length === 0) return;
       keepSpare(sql);
-      for (const { job, waitedMs, dedupeWindowMs } of entries) {
-        const delayMs = Math.max(0, job.delayMs - waitedMs);
-        addOneJob(sql, batch.target, { ...job, delayMs }, now, dedupeWindowMs);
+      sql.groups.messages.length = 0;
+      for (const entry of entries) {
+        if ("message" in entry) sql.groups.messages.push(entry.message);
+        else {
+          const { job, waitedMs, dedupeWindowMs } = entry;
+          const delayMs = Math.max(0, job.delayMs - waitedMs);
+          addOneJob(sql, batch.target, { ...job, delayMs }, now, dedupeWindowMs);
+        }
+        updateGroups(sql, batch.target, forward, now);
       }
       this.#advance(batch.sender, batch);
     }, true);

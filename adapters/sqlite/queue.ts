@@ -7,6 +7,8 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  GroupChange,
+  GroupQuery,
   JobState,
   MovedBatch,
   NewJob,
@@ -19,9 +21,11 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  StoredGroup,
   Watch,
 } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
+import { messageForPending, shownPending } from "../kit/groups.ts";
 import { looseLimits } from "../kit/offers.ts";
 import { cancelJob } from "./cancel.ts";
 import { claimJobs } from "./claim.ts";
@@ -30,6 +34,7 @@ import type { Connection } from "./connection.ts";
 import { clearDone, countDone } from "./done.ts";
 import { addFollowUp, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
 import { type Found, findJob } from "./find.ts";
+import { changeGroup, groupHolding, listGroups, updateGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
 import { peekJobs, shown, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
@@ -202,12 +207,15 @@ export class SqliteQueue implements BrokerQueue {
 
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
     return this.#read("find", (tables, now) => {
+      const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
+      if (group) return shownPending(group);
       const found = findJob(tables, id, states, now);
       return found && shown(tables, found, true);
     });
   }
 
   async cancel(id: string): Promise<JobState | undefined> {
+    if (await this.#changePending("cancel", id)) return "delayed";
     const found = await this.#withJob("cancel", id, ALL_STATES, (tables, found, now) => {
       cancelJob(tables, found, now);
       return found;
@@ -217,6 +225,7 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async runNow(id: string): Promise<JobState | undefined> {
+    if (await this.#changePending("runNow", id)) return "delayed";
     const run = (states: readonly JobState[]) =>
       this.#withJob("runNow", id, states, (tables, { state, row }, now) => ({
         state,
@@ -227,6 +236,27 @@ export class SqliteQueue implements BrokerQueue {
     if (found?.state === "held") found = (await run(["delayed"])) ?? found;
     if (found?.isNews) this.#announce();
     return found?.state;
+  }
+
+  async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
+    return this.#read("groups", ({ sql }) => listGroups(sql, this.name, query));
+  }
+
+  async changeGroup(change: GroupChange): Promise<boolean> {
+    return this.#write("changeGroup", ({ sql }) => changeGroup(sql, this.name, change));
+  }
+
+  /** Cancels a group's pending job or runs it now. Returns false if there is none. */
+  #changePending(verb: "cancel" | "runNow", jobId: string): Promise<boolean> {
+    return this.#write(verb, (tables, now) => {
+      const group = groupHolding(tables, this.name, jobId, now);
+      if (group !== undefined) tables.sql.groups.messages.push(messageForPending(group, verb));
+      return group !== undefined;
+    });
+  }
+
+  #updateGroups(tables: Tables, now: number): void {
+    tables.groupNews.push(...updateGroups(tables.sql, this.name, this.#connection.forwardToGroup, now));
   }
 
   async pause(forMs?: number): Promise<void> {
@@ -265,6 +295,7 @@ export class SqliteQueue implements BrokerQueue {
   async #exchangeOnce(verb: string, request: ExchangeRequest, addsJobs: boolean): Promise<ExchangeReply> {
     const run = (tables: Tables, now: number) => {
       const settled = settleAll(tables, request.settle, now, this.#addFollowUp);
+      this.#updateGroups(tables, now);
       const renewed = this.#renew(tables, request.renew, now);
       if (request.remember !== undefined) tables.sql.setMemo.run(request.remember, tables.queue);
       const history = request.history && addToHistory(tables, request.history);
@@ -320,14 +351,21 @@ export class SqliteQueue implements BrokerQueue {
 
   async #write<T>(verb: string, fn: (tables: Tables, now: number) => T, addsJobs = false): Promise<T> {
     let hasNews = false;
+    let groupNews: readonly number[] = [];
     const run = (sql: Statements) => {
       const tables = new Tables(sql, this.#number);
-      const result = fn(tables, this.#now());
+      const now = this.#now();
+      // A transaction that was rolled back may have left some.
+      sql.groups.messages.length = 0;
+      const result = fn(tables, now);
+      this.#updateGroups(tables, now);
+      groupNews = tables.groupNews;
       hasNews = tables.hasNews;
       return result;
     };
     const result = await this.#connection.write(verb, run, addsJobs);
     if (hasNews) this.#announce();
+    for (const queue of groupNews) this.#watchers.announce(queue);
     return result;
   }
 

@@ -4,7 +4,9 @@
  * @module
  */
 
+import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
+import { GROUP_TABLES } from "./group_rows.ts";
 import { HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
@@ -188,6 +190,10 @@ export function prepareSchema(driver: SqlDriver): void {
     // Before version 3, this table did not exist.
     if (version === 3) driver.exec("ALTER TABLE eddy_done ADD COLUMN key TEXT");
     driver.exec(TABLES);
+    driver.exec(GROUP_TABLES);
+    // Earlier versions forgot the counter of a group after 30 days.
+    if (version < 5)
+      driver.exec(`UPDATE eddy_seen SET until = until + ${REMEMBER_GROUP_MS} WHERE kind = 'group'`);
     if (stored?.value === String(SCHEMA_VERSION)) return;
     driver
       .prepare("INSERT OR REPLACE INTO eddy_meta (key, value) VALUES ('schema', ?)")

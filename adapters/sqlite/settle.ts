@@ -74,6 +74,8 @@ export function settleAll(
     lease.touched = true;
     const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
     if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now);
+    if (verdict.kind === "dead") sql.groups.countAt(seq, "dead");
+    if (verdict.kind === "ack" && verdict.member !== undefined) sql.groups.countAt(seq, verdict.member);
     switch (verdict.kind) {
       case "ack": {
         const { keep, saved, enqueue = [] } = verdict;
@@ -142,7 +144,7 @@ function move(
 
 /** True if a verdict stores a finished job or new ones. */
 export function addsRows({ verdict }: Settlement): boolean {
-  return verdict.kind === "ack" && (verdict.keep !== undefined || verdict.enqueue !== undefined);
+  return verdict.kind === "ack" && (verdict.keep ?? verdict.enqueue ?? verdict.member) !== undefined;
 }
 
 /** True if a verdict stores something that may not fit into the database. */

@@ -1,4 +1,5 @@
 import type { SqlDriver, SqlRow } from "./driver.ts";
+import { GroupRows } from "./group_rows.ts";
 import { type QueueState, queueStateOf } from "./state.ts";
 
 /** The column `turn` of a job that is the next one of its key. It is ready, or delayed. */
@@ -62,6 +63,7 @@ export function prepareStatements(driver: SqlDriver) {
     select(LOOK, index, `${where} AND ${place} > ? AND ${place} <= ? AND ${matches(text)}`, order);
 
   return {
+    groups: new GroupRows(prepare),
     addQueue: prepare("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
     queueNumber: prepare("SELECT n FROM eddy_queues WHERE name = ?"),
     queueNames: prepare("SELECT name FROM eddy_queues ORDER BY name"),
@@ -312,7 +314,9 @@ export function prepareStatements(driver: SqlDriver) {
     moveLine: prepare(
       `UPDATE eddy_jobs INDEXED BY eddy_dead SET seq = ${NEXT_SEQ} WHERE queue = 0 AND state = 'dead' RETURNING seq`,
     ),
-    clear: prepare(`DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, ${BYTES}`),
+    clear: prepare(
+      `DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, state, headers, ${BYTES}`,
+    ),
     waitingUpTo: select("seq", "eddy_turns", `turn = ${WAITS} AND seq <= ?`, "key, seq"),
     readyUpTo: select("seq", "eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
     dueUpTo: select("seq", "eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
@@ -331,7 +335,7 @@ export function prepareStatements(driver: SqlDriver) {
     ),
     revive: prepare(
       `UPDATE eddy_jobs SET ${APPEND}, attempts = 0, suspect = 0, error = NULL, died_at = NULL
-        WHERE seq = ? RETURNING ${BYTES}, key, turn`,
+        WHERE seq = ? RETURNING ${BYTES}, key, turn, headers`,
     ),
   };
 }
@@ -350,6 +354,8 @@ export class Tables {
   readonly queue: number;
   /** True if a job became ready because it was its turn, so idle workers may claim it. */
   hasNews = false;
+  /** The queues that got the pending job of a group. */
+  readonly groupNews: number[] = [];
   #state: QueueState | undefined;
 
   /** @param row the queue's row, if it was read already. */

@@ -34,7 +34,7 @@ export function clearSlice(
   rows: number,
 ): number {
   const { sql, queue } = tables;
-  const remove = { get: (seq: number) => removeJob(tables, seq, startedAt) };
+  const remove = { get: (seq: number) => sql.groups.countDeleted(removeJob(tables, seq, startedAt)) };
   let cleared = 0;
   // Remove jobs that wait for their key first, then due ones, before they can move beyond the line.
   if (states.has("ready")) {
@@ -86,12 +86,15 @@ export function redriveSlice(
     ids === undefined
       ? sql.deadUpTo.all(queue, line, rows)
       : sql.deadNamed.all(queue, line, JSON.stringify(ids), rows);
-  return inSlice(found, { get: (seq) => callIfFirst(tables, sql.revive.get(seq), now) });
+  return inSlice(found, {
+    get: (seq) => callIfFirst(tables, sql.groups.count(sql.revive.get(seq), "revived"), now),
+  });
 }
 
 /** Makes a delayed job or a dead letter ready. Returns false for other jobs, which stay as they are. */
 export function runJobNow(tables: Tables, { state, row }: Found, now: number): boolean {
   if (state !== "delayed" && state !== "dead") return false;
+  if (state === "dead") tables.sql.groups.count(row, "revived");
   const { becomeReady, revive } = tables.sql;
   callIfFirst(tables, (state === "delayed" ? becomeReady : revive).get(Number(row.seq)), now);
   return true;

@@ -27,6 +27,8 @@ const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 export class ObjectQueues {
   readonly broker: SqliteBroker;
   readonly outbox: Outbox;
+  /** How many messages to groups were added to the outbox. */
+  groupMessages = 0;
   readonly #database: SqlSource;
   readonly #driver: SqlDriver;
   #sql: Statements | undefined;
@@ -41,6 +43,11 @@ export class ObjectQueues {
     this.#database = {
       ...durableObjectSqlite(storage),
       broker: OBJECT_BROKER,
+      forwardToGroup: (source, message, now) => {
+        this.outbox.addMessage(source, message, now);
+        this.groupMessages += 1;
+        onOutgoing();
+      },
       forward: (source, followUp, now) => {
         this.outbox.add(source, followUp, now);
         onOutgoing();
@@ -81,7 +88,7 @@ export class ObjectQueues {
   /** Adds the follow-ups that another object sent. Never throws. */
   receive(batch: OutboxBatch): ObjectAnswer {
     try {
-      this.outbox.receive(this.#statements(), batch, this.#wallNow());
+      this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database.forwardToGroup);
       return { ok: true, value: undefined };
     } catch (error) {
       return { ok: false, error: failureOf(brokerError("enqueue", this.#database, error), "enqueue") };

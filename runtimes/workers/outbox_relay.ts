@@ -14,6 +14,9 @@ import type { CancelTimer, Platform } from "../../src/platform.ts";
 /** The longest call of another object, in milliseconds. */
 export const SEND_TIMEOUT_MS = 5_000;
 
+/** The longest time that a caller waits for the outbox, in milliseconds. */
+const FLUSH_MS = 1_000;
+
 /** The pauses after a failed call, in milliseconds. */
 const RETRY_MS = { least: 250, overloaded: 10_000, most: 300_000 } as const;
 
@@ -50,6 +53,7 @@ export class OutboxRelay {
   readonly #options: OutboxRelayOptions;
   /** The routes with follow-ups. Undefined until the outbox was read. */
   #waiting: Map<string, WaitingRoute> | undefined;
+  readonly #calls = new Set<Promise<unknown>>();
   #callsInEvent = 0;
   #lastCallAt = 0;
   #isInAlarm = false;
@@ -80,6 +84,16 @@ export class OutboxRelay {
   eventBegan(): void {
     this.#callsInEvent = 0;
     this.#sendDue(false);
+  }
+
+  /** Resolves when the outbox's present entries were sent, or after {@linkcode FLUSH_MS}. Never rejects. */
+  async flushed(): Promise<void> {
+    if (this.#calls.size === 0) return;
+    const timeout = Promise.withResolvers<void>();
+    const cancel = this.#options.platform.setTimer(FLUSH_MS, timeout.resolve);
+    // An entry that was added during a call travels with the next one.
+    await Promise.race([timeout.promise, Promise.all(this.#calls).then(() => Promise.all(this.#calls))]);
+    cancel();
   }
 
   /** Runs the other work of an alarm. No further alarm goes off meanwhile, so a timer starts the retries. */
@@ -136,7 +150,10 @@ export class OutboxRelay {
     waiting.isSending = true;
     this.#callsInEvent += 1;
     this.#lastCallAt = now;
-    const pauseMs = await this.#sendBatch(waiting.route, now);
+    const call = this.#sendBatch(waiting.route, now);
+    this.#calls.add(call);
+    const pauseMs = await call;
+    this.#calls.delete(call);
     waiting.dueAt = this.#options.platform.wallNow() + pauseMs;
     waiting.isSending = false;
     this.#sendDue(true);

@@ -15,7 +15,6 @@
  *
  * @module
  */
-import type { FollowUp, NewJob } from "../broker.ts";
 
 /** The header of a member: `QUEUE|ID|GENERATION|TARGET`. See {@linkcode Membership}. */
 export const MEMBER_HEADER = "eddy-group";
@@ -65,9 +64,21 @@ export interface GroupPolicy {
   readonly onCancelled: "continue" | "cancel";
 }
 
-/** A follow-up as JSON. Bytes are written as a string with a character for each byte. */
-export interface PendingJob extends Omit<FollowUp, "job"> {
-  readonly job: Omit<NewJob, "body"> & { readonly text?: string; readonly bytes?: string };
+/** A `FollowUp` as JSON. Its body is in `text`, or in `bytes` with a character for each byte. */
+export interface PendingJob {
+  readonly queue: string;
+  readonly dedupeWindowMs: number;
+  readonly job: {
+    readonly id: string;
+    readonly text?: string;
+    readonly bytes?: string;
+    readonly headers: Readonly<Record<string, string>>;
+    readonly priority: "high" | "normal" | "low";
+    readonly delayMs: number;
+    readonly dedupe: boolean;
+    readonly unique?: "untilStarted" | "latest" | undefined;
+    readonly key?: string | undefined;
+  };
 }
 
 /** A group to store. It can be written as JSON. */

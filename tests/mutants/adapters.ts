@@ -89,8 +89,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "memory-dedupe",
     loses: "an id chosen by the caller keeps a second job out",
     file: "adapters/memory/store.ts",
-    search: "if (job.dedupe && this.#ids.isTaken(job.id, at.now)) return false;",
-    replace: "",
+    search: "job.dedupe && this.#ids.isTaken(job.id, at.now)",
+    replace: "false",
     tests: MEMORY,
   },
   {
@@ -186,8 +186,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "sqlite-dedupe",
     loses: "an id chosen by the caller keeps a second job out",
     file: "adapters/sqlite/enqueue.ts",
-    search: "if (job.dedupe && isTaken(tables, id, now)) return false;",
-    replace: "",
+    search: "job.dedupe && isTaken(tables, id, now)",
+    replace: "false",
     tests: SQLITE,
   },
   {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import type {
   ClaimReply,
   ClaimRequest,
@@ -17,6 +18,8 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
+import { MEMBER_HEADER } from "../../src/broker.ts";
+import { fromSavedFollowUp } from "../../src/define/saved.ts";
 import { checkLevels, checkOrder } from "./model_order.ts";
 import { RulesModel } from "./model_rules.ts";
 import { checkDelivery, checkNextDue, type JobView, type LeaseView } from "./model_views.ts";
@@ -50,6 +53,8 @@ export class QueueModel {
   #place = 0;
   /** How many jobs of each group are acked. The model of the last job's queue counts them. */
   readonly #groups = new Map<string, number>();
+  /** The last job of each stored group, by the header of its members. */
+  readonly #pending = new Map<string | undefined, FollowUp>();
   /** Jobs that were cancelled. They are not in `jobs`. */
   readonly cancelled: JobView[] = [];
   /** Jobs that still have to run. */
@@ -481,6 +486,7 @@ export class QueueModel {
       case "ack":
         this.#close(job, "acked", undefined, now);
         for (const one of verdict.enqueue ?? []) this.#models.get(one.queue)?.followed(one, now);
+        if (verdict.member !== undefined) this.#memberAcked(delivery.headers[MEMBER_HEADER], now);
         break;
       case "dead":
         this.#close(job, "dead", verdict.error, now);
@@ -507,8 +513,18 @@ export class QueueModel {
     if (!this.#isInUse(lease)) this.#end(lease, now);
   }
 
+  #memberAcked(membership: string | undefined, now: number): void {
+    const last = this.#pending.get(membership) as FollowUp;
+    this.#models.get(last.queue)?.followed(last, now);
+  }
+
   /** An ack brought a job. That of a group comes with the group's last ack. */
   followed({ job, group }: FollowUp, now: number): void {
+    if (job.opens !== undefined) {
+      const { id, counts, whenDone } = job.opens;
+      const last = { ...fromSavedFollowUp(whenDone), group: { id, size: counts.size } };
+      this.#pending.set(job.headers[MEMBER_HEADER], last);
+    }
     if (group !== undefined) {
       const acked = (this.#groups.get(group.id) ?? 0) + 1;
       this.#groups.set(group.id, acked);

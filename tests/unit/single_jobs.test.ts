@@ -350,7 +350,9 @@ describe("jobs that a handler enqueues", () => {
       } else if (job.body === 2 && job.attempt === 1) throw new Error("later");
     });
     const jobs = await world.peek("ready", "other");
-    expect(jobs.map(({ body, headers }) => [body, headers])).toEqual([['"all"', { trace: "1" }]]);
+    expect(jobs.map(({ body, headers }) => [body, headers])).toEqual([
+      ['"all"', { trace: "1", "eddy-after": expect.stringMatching(/^3,3,0,0,0\|work\|/) }],
+    ]);
   });
 });
 

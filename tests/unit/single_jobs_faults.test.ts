@@ -328,8 +328,8 @@ test("an empty group is done at once", async () => {
 });
 
 describe("requests stay small", () => {
-  test("although each job of a group carries the one that follows", async () => {
-    const world = new World();
+  test("although each job of a group carries the one that follows, on a broker without groups", async () => {
+    const world = new World({ lacks: ["groups"] });
     const producer = new Producer({ broker: world.broker, platform: world.platform });
     const parts = Array.from({ length: 100 }, (_, body) => ({ body }));
     const last = (length: number) => ({ whenDone: jobFor(other, "x".repeat(length)) });

@@ -266,7 +266,7 @@ test("more jobs can be listed than a call can have arguments", async () => {
 /** Returns the text of each statement of the adapter. */
 function statementTexts(): [name: string, sql: string][] {
   let last = "";
-  const statements = prepareStatements({
+  const { groups, ...statements } = prepareStatements({
     maxValueBytes: 1,
     exec: () => {},
     prepare(sql) {
@@ -277,7 +277,10 @@ function statementTexts(): [name: string, sql: string][] {
     close: () => {},
   });
   expect(last).not.toBe("");
-  return Object.entries(statements).map(([name, statement]) => [name, String(statement.all()[0]?.sql)]);
+  return [...Object.entries(statements), ...Object.entries(groups.statements)].map(([name, statement]) => [
+    name,
+    String(statement.all()[0]?.sql),
+  ]);
 }
 
 function planOf(sql: string): string[] {
