@@ -60,7 +60,8 @@ const passTime = () => passRedisTime({ command }, 2 * HOUR);
 
 function exchanging({ queue }: World, settlements: Settlement[] = [], renew: string[] = []) {
   const claim = { leaseId: leaseId(), max: 3, waitMs: 0 };
-  return () => queue.exchange({ settle: settlements, renew, claim, remember: "memo" });
+  return () =>
+    queue.exchange({ settle: settlements, renew, claim, remember: "memo", history: { add: "entry" } });
 }
 
 /** Claims two jobs, and settles as many as there are verdicts. */
@@ -126,6 +127,24 @@ const SCENARIOS: Record<string, Scenario> = {
     return exchanging(world);
   },
   "ack a lease": settling(ACK, ACK),
+  async "ack and claim on the fast path"({ queue }) {
+    const acks = (await take(queue, 2)).map((delivery) => ({ delivery, verdict: ACK }));
+    const claim = { leaseId: leaseId(), max: 3, waitMs: 0 };
+    return () => queue.exchange({ settle: acks, renew: [], claim });
+  },
+  "append and release": async (world) => {
+    const held = await take(world.queue, 1);
+    const verdicts = [{ kind: "save", saved: "step", isAppended: true }, RELEASE] as const;
+    return exchanging(
+      world,
+      verdicts.map((verdict) => ({ delivery: held[0]!, verdict })),
+    );
+  },
+  async "ack a cancelled job"(world) {
+    const send = await settling(ACK, ACK)(world);
+    await world.queue.cancel("a0");
+    return send;
+  },
   "ack a part of a lease": settling(ACK),
   retry: settling(RETRY, { kind: "retry", delayMs: HOUR }),
   "release and save": settling(RELEASE, { kind: "save", saved: "step" }),

@@ -3,14 +3,6 @@ import { lua } from "./lua.ts";
 
 /** The part of the exchange script that claims jobs. Read it from `claim`, at the end. */
 export const CLAIM = lua`
--- Returns the member of a sorted set at a rank, and its time. The time is math.huge if there is none.
-local function timed(key, rank)
-  local found = call('ZRANGE', key, rank, rank, 'WITHSCORES')
-  return found[1], tonumber(found[2]) or math.huge
-end
-
-local function ms_until(time) return time == math.huge and -1 or math.max(0, time - now) end
-
 -- Asks Redis in how many milliseconds more jobs may be ready. Returns -1 for never.
 local function in_sight()
   if state.paused == '1' then return -1 end
@@ -51,8 +43,8 @@ end
 
 -- Makes jobs ready that have arrived, expired or come due. Each move is limited; the next claim continues it.
 -- Returns next_time, when there is more to move; is_plain, as pick takes it; and the refusal of a move.
-local function gather(max, is_plain, exists)
-  local result, limit = {next_time = math.huge, is_plain = is_plain}, math.max(max, 100)
+local function gather(max, found)
+  local result, limit = {next_time = math.huge, is_plain = found.is_plain}, math.max(max, 100)
   local function expect(time) result.next_time = math.min(result.next_time, time) end
   -- A move may find its destination full. The claim goes on, because that makes room.
   local function move(work)
@@ -61,22 +53,16 @@ local function gather(max, is_plain, exists)
     result.refusal = result.refusal or refusal
     if refusal then expect(now) end
   end
-  if not is_plain then
+  if not found.is_plain then
     move(function()
       if move_inbox(limit, MOST_MOVED) then expect(now) end
       if move_source(max) then expect(now) end
     end)
   end
-  local function first_of(key)
-    if exists[key] then return timed(key, 0) end
-    return nil, math.huge
-  end
-  local lease, deadline = first_of(LEASES)
-  if deadline > now then expect(deadline)
-  else move(function() expect(take_back_expired(lease, limit)) end) end
-  local record, due = first_of(DELAYED)
-  if due > now then expect(due)
-  else move(function() expect(move_due(record, limit)) end) end
+  if found.deadline > now then expect(found.deadline)
+  else move(function() expect(take_back_expired(found.lease, limit)) end) end
+  if found.due > now then expect(found.due)
+  else move(function() expect(move_due(found.delayed, limit)) end) end
   return result
 end
 
@@ -107,17 +93,15 @@ end
 -- Returns the claimed records, and in how many milliseconds more jobs may be ready, or -1.
 local function claim(request)
   if state.rules and state.keys then open_up() end
-  local exists, has_rare =
-    existing({LEASES, DELAYED}, {lease_key(request.id), INBOX, RETURNED, ready(0), ready(2), SOURCE})
-  local is_plain = not has_rare
-  local repeated = not is_plain and claimed_before(request)
+  local found = surveyed or survey(request.id)
+  local repeated = not found.is_plain and claimed_before(request)
   if repeated then return repeated, in_sight() end
   if state.paused then
     store_lease(request, {})
     return {}, in_sight()
   end
 
-  local gathered = gather(request.max, is_plain, exists)
+  local gathered = gather(request.max, found)
   local records, is_full = pick(request, gathered.is_plain)
   -- The queue is not empty, and the worker should learn why it gets nothing.
   if #records == 0 and gathered.refusal then

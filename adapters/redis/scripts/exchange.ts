@@ -10,6 +10,7 @@ import { ARRIVALS } from "./arrivals.ts";
 import { INFO } from "./checks.ts";
 import { CLAIM } from "./claim.ts";
 import { ENDED } from "./ended.ts";
+import { FAST_PATH } from "./fast_path.ts";
 import { FOLLOW_UPS } from "./follow_ups.ts";
 import { HISTORY } from "./history.ts";
 import { ENDING_LEASES } from "./leases.ts";
@@ -42,11 +43,8 @@ export const EXCHANGE = script(
     CLAIM,
   ],
   lua`
-local deadline, memo = now + tonumber(arg()), arg()
 prepare()
-
-local settled = {}
-for i = 1, tonumber(arg()) do settled[i] = settle() end
+for i = #settled + 1, to_settle do settled[i] = settle() end
 
 -- A letter for each lease: h if it is held, l if it is lost.
 local renewed = ''
@@ -73,7 +71,7 @@ local records, next_due = {}, -1
 if request.max > 0 then records, next_due = claim(request) end
 
 conclude(#records, #records < request.max and next_due ~= 0)
-local cancelled = renewed ~= '' and state.cancelled or ''
-return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, write_history()}
+return exchange_reply(records, next_due, renewed, stats, memory, write_history())
 `,
+  FAST_PATH,
 );

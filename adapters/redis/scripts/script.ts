@@ -107,7 +107,6 @@ end
 `;
 
 const COMMON =
-  HEAD +
   WRITES +
   RECORDS +
   INDEXING +
@@ -125,7 +124,8 @@ const COMMON =
  *
  * @param libraries the functions that it needs beside the common ones. Each may use those before it.
  * @param main the code that returns the reply.
+ * @param fastPath code that may return the reply before any library is defined.
  */
-export function script(libraries: readonly string[], main: string): string {
-  return `${COMMON}${libraries.join("")}return run(function()${main}end)`;
+export function script(libraries: readonly string[], main: string, fastPath = ""): string {
+  return `${HEAD}${fastPath}${COMMON}${libraries.join("")}return run(function()${main}end)`;
 }

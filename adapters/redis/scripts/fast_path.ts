@@ -1,0 +1,102 @@
+/**
+ * The beginning of the exchange script. It acks whole leases and claims plain jobs by itself.
+ *
+ * Lua creates all functions of a script anew in each call, which takes longer than such an exchange. So this
+ * code runs before they are defined. When it meets anything else, such as a due job or a refused write, it
+ * stops, and the rest of the script goes on from there. Like that one, it stores before it deletes.
+ *
+ * @module
+ */
+
+import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
+import { FORMAT } from "../format.ts";
+import { lua } from "./lua.ts";
+
+/** The part that the rest of the script uses too. */
+const SHARED = lua`
+local deadline, memo, to_settle = now + arg(), arg(), tonumber(arg())
+-- The results of the leases so far, and the result of survey while it holds.
+local settled, surveyed = {}, nil
+
+-- Returns the member of a sorted set at a rank, and its time. The time is math.huge if there is none.
+local function timed(key, rank)
+  local found = call('ZRANGE', key, rank, rank, 'WITHSCORES')
+  return found[1], tonumber(found[2]) or math.huge
+end
+
+local function ms_until(time) return time == math.huge and -1 or math.max(0, time - now) end
+
+-- Returns the first lease and its deadline, the first delayed job and when it is due, and is_plain: true if
+-- the claim is new, and only the list of normal priority has ready jobs.
+local function survey(id)
+  local exists, has_rare =
+    existing({LEASES, DELAYED}, {lease_key(id), INBOX, RETURNED, ready(0), ready(2), SOURCE})
+  local found = {is_plain = not has_rare, deadline = math.huge, due = math.huge}
+  if exists[LEASES] then found.lease, found.deadline = timed(LEASES, 0) end
+  if exists[DELAYED] then found.delayed, found.due = timed(DELAYED, 0) end
+  return found
+end
+
+-- Returns the reply that exchange.ts describes.
+local function exchange_reply(records, next_due, renewed, stats, memory, history)
+  local cancelled = renewed ~= '' and state.cancelled or ''
+  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, history}
+end
+`;
+
+export const FAST_PATH = lua`${SHARED}
+if state.counted and state.format == '${FORMAT}' and not (state.keys or state.rules) then
+  -- True if the next lease was acked as a whole.
+  local function ack()
+    local id, size, names = unpack(ARGV, cursor + 1, cursor + 3)
+    local key = lease_key(id)
+    if size == '0' or names ~= '0' or call('LINDEX', key, '0') ~= size then return false end
+    call('SET', key, '', 'PX', '${REMEMBER_LEASE_MS}')
+    settled[#settled + 1] = 'D'
+    cursor = cursor + 3
+    -- An entry that stays behind is removed at its deadline.
+    try('ZREM', LEASES, id)
+    if state.appends then try('UNLINK', PREFIX .. 'appended:' .. id) end
+    return true
+  end
+
+  -- Returns the reply if the rest of the request is a claim of plain jobs.
+  local function claim()
+    local renewals, verify, wanted, id, most_bytes, _, history = unpack(ARGV, cursor + 1, cursor + 7)
+    if memo ~= '' or renewals ~= '0' or verify ~= '0' or wanted == '0' or history ~= '' then return end
+    if state.paused or state.normal_passed + state.low_passed > 0 then return end
+    if wanted * state.largest > tonumber(most_bytes) then return end
+    surveyed = survey(id)
+    local next_time = math.min(surveyed.deadline, surveyed.due)
+    if not surveyed.is_plain or next_time <= now then return end
+    surveyed = nil
+
+    local key, list = lease_key(id), ready('1')
+    local records = call('LRANGE', list, '0', wanted - 1)
+    for i = 1, #records do
+      -- Another program has written it.
+      if #records[i] > state.largest then return end
+    end
+    if #records == 0 then
+      try('SET', key, '*', 'PX', '${REMEMBER_LEASE_MS}')
+    else
+      call('RPUSH', key, #records, unpack(records))
+      if error_in(try('ZADD', LEASES, deadline, id)) or error_in(try('LPOP', list, #records)) then
+        call('UNLINK', key)
+        call('ZREM', LEASES, id)
+        return
+      end
+      next_time = #records < tonumber(wanted) and math.min(next_time, deadline) or math.huge
+    end
+    return exchange_reply(records, ms_until(next_time), '', '', '', 0)
+  end
+
+  local is_done, reply = pcall(function()
+    while #settled < to_settle do
+      if not ack() then return end
+    end
+    return claim()
+  end)
+  if is_done and reply then return reply end
+end
+`;
