@@ -99,8 +99,18 @@ export function isOutsideTransaction(client: PostgresClient): boolean {
  * made-up process id. Only `postgres` reveals the id that it was given.
  */
 export function isDirect(reply: Awaited<Reply>): boolean {
-  const { state, 0: row } = reply as { state?: { pid?: number }; 0?: { pid?: number } };
-  return state?.pid !== undefined && state.pid === row?.pid;
+  const { state, 0: row } = reply as { state?: { pid?: number }; 0?: object };
+  return state?.pid !== undefined && Object.values(row ?? {}).includes(state.pid);
+}
+
+/**
+ * Returns the first columns of a row under these names. A client may rename columns, as `postgres.pascal`
+ * does. Their order counts then.
+ */
+export function withNames<Row>(row: Row, names: readonly string[]): Row {
+  if (names.every((name) => name in Object(row))) return row;
+  const values = Object.values(row as object);
+  return Object.fromEntries(names.map((name, at) => [name, values[at]])) as Row;
 }
 
 /** Returns the client below Drizzle, or else the client itself. */

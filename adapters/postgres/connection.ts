@@ -1,5 +1,5 @@
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
-import { isDirect, type Params, type PostgresListen, type Query } from "./client.ts";
+import { isDirect, type Params, type PostgresListen, type Query, withNames } from "./client.ts";
 import { brokerError, sqlState } from "./errors.ts";
 import { Notifications, type Watcher } from "./notifications.ts";
 import { VERSION } from "./sql/constants.ts";
@@ -30,12 +30,14 @@ const IF_CURRENT = `where (select n from eddy.version) >= ${VERSION}`;
 /** The first statement also returns this column, for `isDirect`. */
 const PID = "pg_backend_pid() pid";
 
-const VACUUM =
-  "vacuum (skip_locked, index_cleanup on, truncate off) eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues";
+const VACUUM = `vacuum (skip_locked, index_cleanup on, truncate off)
+  eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues, eddy.inbox, eddy.appends, eddy.kept`;
 
 export interface ServerState {
   /** The oldest version whose workers can use the schema. */
   readonly version: number;
+  /** The schema's own version. Left out before version 4. */
+  readonly installed?: number;
   readonly fsync: string;
   readonly encoding: string;
 }
@@ -55,6 +57,8 @@ export interface ConnectionOptions {
 export class Connection {
   isClosed = false;
   requests = 0;
+  /** False if the schema is older than version 4, and could not be upgraded. */
+  canAppend = true;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -79,16 +83,28 @@ export class Connection {
     this.notifications = listen && new Notifications({ listen, channel: `${schema}_wake`, ping });
   }
 
+  /** True if statements are part of a caller's transaction. */
+  get isWithin(): boolean {
+    return this.#options.outer !== undefined;
+  }
+
   /**
    * Returns the one row of `from`, which is a function call or a subquery. Creates or upgrades the schema
    * first if that is needed.
    *
+   * @param columns the names of the row's first columns, in their order.
    * @throws {BrokerError}
    */
-  run<Row>(verb: string, timeoutMs: number, from: string, params: Params): Promise<Row> {
+  async run<Row>(
+    verb: string,
+    timeoutMs: number,
+    from: string,
+    params: Params,
+    columns: readonly string[] = ["reply"],
+  ): Promise<Row> {
     const { outer } = this.#options;
     const row = outer ? this.#runWithin<Row>(outer, from, params) : this.#runOrRepeat<Row>(from, params);
-    return this.#replyTo(verb, timeoutMs, row);
+    return withNames(await this.#replyTo(verb, timeoutMs, row), columns);
   }
 
   /** Sends a whole statement that changes existing tables. */
@@ -129,7 +145,8 @@ export class Connection {
   }
 
   /** @throws {BrokerRefusedError} if the schema needs a newer Eddy, or texts would be refused. */
-  checkServer({ version, fsync, encoding }: ServerState, isNeon: boolean): void {
+  checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
+    this.canAppend = installed !== undefined;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")
@@ -155,7 +172,9 @@ export class Connection {
     if (this.isHttp || this.#isTidying) return;
     this.#isTidying = true;
     const run = async () => {
-      const { free } = await this.#select<{ free: string }>("cast(eddy.tidy() as text) free");
+      const { free } = withNames(await this.#select<{ free: string }>("cast(eddy.tidy() as text) free"), [
+        "free",
+      ]);
       if (free === "true") await this.#query(VACUUM);
     };
     // The next one may succeed.
@@ -175,7 +194,7 @@ export class Connection {
   async #runWithin<Row>(outer: Connection, from: string, params: Params): Promise<Row> {
     if (!outer.#isReady) {
       // A statement that fails would end the transaction.
-      const { lasts } = await this.#select<{ lasts: string | null }>(LASTS);
+      const { lasts } = withNames(await this.#select<{ lasts: string | null }>(LASTS), ["lasts"]);
       if (lasts === null) await this.migrate();
       outer.#isReady = lasts === "true";
     }

@@ -15,7 +15,7 @@ const UNTIL_STARTED = -1;
 
 /** Returns a time in whole milliseconds that can be added to a Unix time. */
 export function wholeMs(ms: number): number {
-  return Math.min(Math.ceil(ms), Number.MAX_SAFE_INTEGER / 2);
+  return Math.min(Math.ceil(ms), 2 ** 52);
 }
 
 /** The bodies of one request. */

@@ -65,7 +65,13 @@ export class Opener {
     const sorted = requests.toSorted((a, b) => Number(a.name > b.name) - Number(a.name < b.name));
     const args = sorted.map(({ name, create = true, rules }) => ({ name, create, rules }));
     const timeoutMs = Math.min(...sorted.map((one) => one.requestTimeoutMs));
-    const row = await this.#connection.run<Row>("open", timeoutMs, OPEN, [JSON.stringify(args)]);
+    const row = await this.#connection.run<Row>(
+      "open",
+      timeoutMs,
+      OPEN,
+      [JSON.stringify(args)],
+      ["replies", "neon"],
+    );
     const replies: Opened[] = JSON.parse(row.replies);
     this.#connection.checkServer(replies[0] as Opened, Boolean(row.neon));
     return new Map(sorted.map((request, n) => [request, replies[n] as Opened]));

@@ -4,6 +4,7 @@ import type {
   ClaimReply,
   ClaimRequest,
   ClearedState,
+  Delivery,
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
@@ -60,6 +61,14 @@ interface Row {
   readonly bodies?: Uint8Array | null;
 }
 
+/** The columns of the functions that return more than `reply`. */
+const COLUMNS: Readonly<Record<string, readonly (keyof Row)[]>> = {
+  exchange: ["reply", "jobs", "bodies"],
+  peek: ["reply", "bodies"],
+  find: ["reply", "bodies"],
+  move_out: ["reply", "bodies"],
+};
+
 /** The reply of `exchange`. Parts that were not asked for are null. */
 interface Exchanged {
   /** For each group of acks, the places of those that were lost. */
@@ -91,6 +100,8 @@ export class PostgresQueue implements BrokerQueue {
   readonly #opener: Opener;
   /** Claims that returned nothing. Those without a reply are `"unknown"`. */
   readonly #claims = new Remembered<"spent" | "unknown">(REMEMBER_LEASE_MS);
+  /** The saved text of each delivery, if the schema cannot append. */
+  readonly #saved = new WeakMap<Delivery, string>();
   readonly watch?: NonNullable<BrokerQueue["watch"]>;
 
   constructor(name: string, settings: QueueSettings, connection: Connection, opener: Opener) {
@@ -116,6 +127,7 @@ export class PostgresQueue implements BrokerQueue {
     const bodies = new Bodies();
     const args = {
       request,
+      commitsNow: !this.#connection.isWithin || undefined,
       rememberMs: wholeMs(Math.max(dedupeWindowMs, REMEMBER_REQUEST_MS)),
       jobs: bodies.add(jobs, dedupeWindowMs),
     };
@@ -238,7 +250,7 @@ export class PostgresQueue implements BrokerQueue {
       const delivery = `${leaseId} ${token}`;
       if (!named.has(delivery) && addAck(acks, settlement, position)) continue;
       named.add(delivery);
-      others.push({ position, verdict: verdictOf(settlement, bodies) });
+      others.push({ position, verdict: verdictOf(this.#forSchema(settlement), bodies) });
     }
     const args = {
       acks: acks.length === 0 ? undefined : acks.map(({ leaseId, places }) => [leaseId, `{${places}}`]),
@@ -271,6 +283,16 @@ export class PostgresQueue implements BrokerQueue {
     if (deliveries.length === 0) this.#claims.set(claim.leaseId, "spent", performance.now());
     if (random * JOBS_PER_VACUUM < deliveries.length) this.#connection.tidy();
     return { ...done, claimed: { deliveries, nextDueMs: nextMs ?? undefined } };
+  }
+
+  /** Turns an append into a save of the whole text, if the schema cannot append. */
+  #forSchema(settlement: Settlement): Settlement {
+    const { delivery, verdict } = settlement;
+    if (this.#connection.canAppend || verdict.kind !== "save") return settlement;
+    const before = this.#saved.get(delivery) ?? delivery.saved ?? "";
+    const saved = verdict.isAppended ? before + verdict.saved : verdict.saved;
+    if (saved > before) this.#saved.set(delivery, saved);
+    return { delivery, verdict: { kind: "save", saved } };
   }
 
   #claimOf({ leaseId, max, maxBytes = MAX_CLAIM_BYTES }: ClaimRequest, isSpent: boolean): object {
@@ -308,7 +330,13 @@ export class PostgresQueue implements BrokerQueue {
   ): Promise<Reply<T>> {
     const call = `eddy.${name}($1::text, $2::text::jsonb${bodies ? ", $3::bytea" : ""})`;
     const params = [this.name, JSON.stringify(args), ...(bodies ? [bodies.bytes()] : [])];
-    const row = await this.#connection.run<Row>(verb, this.#settings.requestTimeoutMs, call, params);
+    const row = await this.#connection.run<Row>(
+      verb,
+      this.#settings.requestTimeoutMs,
+      call,
+      params,
+      COLUMNS[name],
+    );
     const [reply, jobs] = [row.reply, row.jobs].map((json) => JSON.parse(json ?? "null"));
     return { reply, jobs, bodies: row.bodies ?? null };
   }
@@ -353,6 +381,8 @@ function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
       };
     case "dead":
       return { ...common, attempts: verdict.attempts, error: storable(verdict.error) };
+    case "save":
+      return { ...common, append: verdict.isAppended || undefined };
     default:
       return common;
   }

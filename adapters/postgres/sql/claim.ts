@@ -1,6 +1,8 @@
 import { MOST_PASSED_OVER } from "../../kit/levels.ts";
 import { NEVER } from "./constants.ts";
-import { CALL_NEW } from "./turns.ts";
+import { FIRST_READY, OPEN_LEASES, readyAt } from "./floors.ts";
+import { HAS_NEW_KEYS } from "./inbox.ts";
+import { SAVED_TEXT } from "./saved.ts";
 
 /** The columns of a delivery. `jobs.ts` reads them. */
 const DELIVERED = `place id attempts enqueued_at level is_text size suspect headers key saved`;
@@ -9,12 +11,19 @@ const DELIVERED = `place id attempts enqueued_at level is_text size suspect head
  * Returns an expression for all rows of `j`, as one JSON array for each column. Postgres needs half the time
  * that it needs for an array for each row.
  */
-function columns(names: string): string {
-  const sources: Record<string, string> = { size: "octet_length(j.body)", state: "eddy.state_of(j, _now)" };
+function columns(names: string, saved = SAVED_TEXT): string {
+  const sources: Record<string, string> = {
+    size: "octet_length(j.body)",
+    state: "eddy.state_of(j, _now)",
+    saved,
+  };
   return `json_build_array(${names.split(" ").map((name) => `json_agg(${sources[name] ?? `j.${name}`})`)})`;
 }
 
 const JOBS = columns(DELIVERED);
+
+/** The same for jobs that were just claimed, and have no appends yet. */
+const NEW_JOBS = columns(DELIVERED, "j.saved");
 
 /** The same for people who look at jobs. */
 export const SHOWN_JOBS = columns(`${DELIVERED} state due_at ended_at error result`);
@@ -27,16 +36,13 @@ const SIZE = "octet_length(j.body) + coalesce(octet_length(j.saved), 0)";
 
 /** Claiming jobs. */
 export const CLAIM = `
--- Makes due jobs ready, behind all others. Those with a key join its line. Calls new jobs from there.
+-- Makes due jobs ready, behind all others. Those with a key join its line.
 create or replace function eddy.move_due(_queue eddy.queues, _now bigint) returns void language plpgsql as $$
 declare
   _place bigint;
   _keys text[];
   _key text;
 begin
-  if _queue.is_serial then
-    ${CALL_NEW}
-  end if;
   if not exists (select from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at <= _now)
   then return; end if;
   _place := nextval('eddy.places');
@@ -60,7 +66,7 @@ end $$;
 create or replace function eddy.take_back(_queue eddy.queues, _now bigint) returns void language plpgsql as $$
 declare _lease eddy.leases;
 begin
-  for _lease in select * from eddy.leases where queue = _queue.n and is_open and until <= _now
+  for _lease in select * from eddy.leases where ${OPEN_LEASES} and until <= _now
     order by until limit 1000 for update skip locked
   loop
     perform eddy.end_lease(_queue, _lease, _now, true);
@@ -70,17 +76,16 @@ end $$;
 -- Ends a lease, and makes its jobs ready. The attempt counts only if the lease has expired.
 create or replace function eddy.end_lease(_queue eddy.queues, _lease eddy.leases, _now bigint, _expired boolean)
 returns void language plpgsql as $$
-declare
-  _lost bigint[];
-  _ids text[];
+declare _lost bigint[];
 begin
+  if _lease.has_appends then perform eddy.join_appends(_lease, _lease.places); end if;
+  if _lease.cancelled is not null then perform eddy.end_cancelled(_queue, _lease, _lease.places, _now); end if;
   with back as (
     update eddy.jobs set state = 'ready', lease = null, turn = turn - 2, suspect = suspect or _expired,
       attempts = attempts - case when _expired then 0 else 1 end
-    where place = any (_lease.places) and lease = _lease.n returning place, id, dedupe_ms
+    where place = any (_lease.places) and lease = _lease.n returning place
   )
-  select array_agg(place), array_agg(id) filter (where dedupe_ms < 0) into _lost, _ids from back;
-  perform eddy.hold_id(_queue.n, id) from unnest(_ids) id;
+  select array_agg(place) into _lost from back;
   update eddy.leases set is_open = false, until = _now, lost = coalesce(_lost, '{}')
   where queue = _queue.n and id = _lease.id;
 end $$;
@@ -100,14 +105,13 @@ declare
 begin
   places := '{}';
   bytes := 0;
-  select array[0, normal_passed, low_passed] into _passed from eddy.queues where n = _queue.n for update;
+  select array[0, normal_passed, low_passed] into _passed from eddy.queues where n = _queue.n for no key update;
   select array_agg(place), array_agg(size),
     array[1, 1 + count(*) filter (where l = 0), 1 + count(*) filter (where l < 2)],
     array[count(*) filter (where l = 0), count(*) filter (where l < 2), count(*)]
   into _places, _sizes, _next, _ends
   from generate_series(0, 2) l cross join lateral (
-    select place, ${SIZE} as size from eddy.jobs j
-    where queue = _queue.n and state = 'ready' and level = l order by place limit _most for update skip locked
+    select place, ${SIZE} as size from ${readyAt("l")} limit _most for update skip locked
   ) ready;
   while cardinality(places) < _most loop
     _has := array[_next[1] <= _ends[1], _next[2] <= _ends[2], _next[3] <= _ends[3]];
@@ -133,7 +137,6 @@ returns bigint[] language plpgsql as $$
 declare
   _places bigint[] := '{}';
   _some record;
-  _ids text[];
   _keys text[];
   _key text;
   _is_more boolean := true;
@@ -146,12 +149,9 @@ begin
     _bytes := _bytes - _some.bytes;
     with held as (
       update eddy.jobs set state = 'held', lease = _lease, attempts = attempts + 1, turn = turn + 2
-      where place = any (_some.places) returning place, level, id, key, dedupe_ms
+      where place = any (_some.places) returning place, level, key
     )
-    select array_agg(id) filter (where dedupe_ms < 0),
-      array_agg(key order by level, place) filter (where key is not null)
-    into _ids, _keys from held;
-    if _ids is not null then perform eddy.free_id(_queue.n, id, 0) from unnest(_ids) id; end if;
+    select array_agg(key order by level, place) filter (where key is not null) into _keys from held;
     -- The next jobs of their keys are ready now, behind all others.
     _is_more := false;
     foreach _key in array coalesce(_keys, '{}') loop perform eddy.count_turn(_queue, _key, _now); end loop;
@@ -171,10 +171,11 @@ declare
   _room_at bigint;
 begin
   if _queue.paused_until = ${NEVER} then return null; end if;
-  if not exists (select from eddy.jobs where queue = _queue.n and state = 'ready') then
+  if not (exists (select from ${FIRST_READY}) or ${HAS_NEW_KEYS}) then
     _at := least(
       (select due_at from eddy.jobs where queue = _queue.n and state = 'delayed' order by due_at limit 1),
-      (select until from eddy.leases where queue = _queue.n and is_open order by until limit 1));
+      (select min(due_at) from eddy.inbox where queue = _queue.name),
+      (select min(until) from eddy.leases where ${OPEN_LEASES}));
   end if;
   if _at is null then return null; end if;
   if _queue.rules is not null then
@@ -193,7 +194,9 @@ declare
   _until bigint := _now + (_claim->>'leaseMs')::bigint;
   _lease eddy.leases;
   _level int;
-  _ids text[];
+  _has_levels boolean;
+  _has_expired boolean;
+  _has_due boolean;
   _found int;
   _next bigint;
 begin
@@ -203,18 +206,20 @@ begin
   if _lease.is_open then
     update eddy.leases set until = _until where queue = _queue.n and id = _id;
   elsif _lease.id is null and _queue.paused_until <= _now and _claim->'isSpent' is null then
-    if exists (select from eddy.leases where queue = _queue.n and is_open and until <= _now) then
-      perform eddy.take_back(_queue, _now);
+    select exists (select from eddy.leases where ${OPEN_LEASES} and until <= _now),
+      exists (select from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at <= _now)
+    into _has_expired, _has_due;
+    if _has_expired then perform eddy.take_back(_queue, _now); end if;
+    if _has_due then perform eddy.move_due(_queue, _now); end if;
+    if not _queue.is_serial then
+      -- From the end of the index, because the entries of finished jobs are at its start.
+      select level, exists (
+        select from eddy.jobs where queue = _queue.n and state = 'ready' and level < j.level
+      ) into _level, _has_levels
+      from eddy.jobs j where queue = _queue.n and state = 'ready' order by level desc, place desc limit 1;
     end if;
-    if _queue.is_serial
-      or exists (select from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at <= _now) then
-      perform eddy.move_due(_queue, _now);
-    end if;
-    select level into _level from eddy.jobs where queue = _queue.n and state = 'ready'
-    order by level desc, place desc limit 1;
     _lease.n := nextval('eddy.places');
-    if _queue.is_serial
-      or exists (select from eddy.jobs where queue = _queue.n and state = 'ready' and level < _level) then
+    if _queue.is_serial or _has_levels then
       _lease.places := eddy.take(_queue, _lease.n, _most, _bytes, _now);
     elsif _level is not null then
       if _queue.normal_passed + _queue.low_passed > 0 then
@@ -222,29 +227,26 @@ begin
       end if;
       -- The same in one statement, for jobs of one priority and without rules and keys.
       with ready as (
-        select place, ${SIZE} as size from eddy.jobs j where queue = _queue.n and state = 'ready' and level = _level
-        order by place limit _most for update skip locked
+        select place, ${SIZE} as size from ${readyAt("_level")} limit _most for update skip locked
       ), held as (
         update eddy.jobs set state = 'held', lease = _lease.n, attempts = attempts + 1 where place = any (array(
           select place from (select place, size, sum(size) over (order by place) as total from ready) r
           where total <= _bytes or total = size
         )) returning *
       )
-      select ${JOBS}, string_agg(body, ''), array_agg(place),
-        count(*),
-        array_agg(id) filter (where dedupe_ms < 0)
-      into jobs, bodies, _lease.places, _found, _ids from held j;
-      if _ids is not null then perform eddy.free_id(_queue.n, id, 0) from unnest(_ids) id; end if;
+      select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), count(*)
+      into jobs, bodies, _lease.places, _found from held j;
     end if;
     _lease.places := coalesce(_lease.places, '{}');
     if _lease.places <> '{}' or _claim->'isCopy' is not null then
       insert into eddy.leases (n, until, queue, is_open, id, places)
       values (_lease.n, _until, _queue.n, _lease.places <> '{}', _id, _lease.places);
     end if;
+    if _queue.is_serial then perform eddy.raise_floors(_queue, _lease.places, _now); end if;
   end if;
   if _found is null then
     select ${JOBS}, string_agg(body, ''), count(*) into jobs, bodies, _found
-    from eddy.jobs j where place = any (_lease.places) and lease = _lease.n;
+    from eddy.jobs j where place = any (_lease.places) and lease = _lease.n and state = 'held';
   end if;
   if _found < _most then
     _next := eddy.next_claim_at(_queue, _now);

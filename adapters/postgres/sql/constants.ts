@@ -17,4 +17,13 @@ export const NEVER = Number.MAX_SAFE_INTEGER;
  * Settings of the busiest functions. Postgres then plans each statement once per connection, and uses the
  * indexes. Otherwise it may plan for an empty table and read a full one.
  */
-export const PLANS = "set enable_seqscan = off set plan_cache_mode = force_generic_plan set jit = off";
+export const PLANS = `set enable_seqscan = off set enable_bitmapscan = off
+  set plan_cache_mode = force_generic_plan set jit = off`;
+
+/** Makes the commit wait for the disk, also where that is not the default. */
+export const COMMIT_DURABLY = `if current_setting('synchronous_commit') = 'off' then
+    perform set_config('synchronous_commit', 'on', true);
+  end if;`;
+
+/** The most expired rows of one table that a claim deletes. */
+export const MOST_SWEPT = 10_000;

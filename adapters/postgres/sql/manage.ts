@@ -1,8 +1,6 @@
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
-import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
 import { SHOWN_JOBS } from "./claim.ts";
-import { NEVER, OLDEST_COMPATIBLE } from "./constants.ts";
-import { CALL_NEW } from "./turns.ts";
+import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
 
 /** Opening, looking at and managing a queue. */
 export const MANAGE = `
@@ -16,24 +14,31 @@ begin
   if (_args->>'create')::boolean then _queue := eddy.queue_to_fill(_name);
   else select * into _queue from eddy.queues where name = _name; end if;
   if _queue.n is not null and coalesce(_queue.rules, '{}') <> _rules then
-    perform from eddy.queues where n = _queue.n for update;
-    ${CALL_NEW}
-    update eddy.queues set rules = nullif(_rules, '{}'), is_serial = _rules <> '{}'
+    perform from eddy.queues where n = _queue.n for no key update;
+    perform eddy.catch_up(_queue, _now);
+    update eddy.queues set rules = nullif(_rules, '{}'), floor = 0, is_serial = _rules <> '{}'
       or exists (select from eddy.jobs where queue = n and key is not null)
     where n = _queue.n returning * into _queue;
     -- What a longer period counted no longer does.
     update eddy.recent set until = least(until, _now + ceil((_rules->'rate'->>'perMs')::float * ${PERIOD_FACTOR}))
     where queue = _queue.n;
-    perform eddy.call_next(_queue, key, _now)
-    from (select distinct key from eddy.jobs where queue = _queue.n and turn = 1) k;
+    update eddy.jobs set due_at = least(due_at, greatest(_now, ceil(eddy.paced_until(_queue, key))))
+    where queue = _queue.n and state = 'delayed' and turn = 0 and is_paced;
+    -- The new rules may give keys another turn. Later requests call them, some at a time.
+    insert into eddy.new_in_line (queue, key, level, place)
+    select queue, key, min(level), min(place) from eddy.jobs where queue = _queue.n and turn = 1
+    group by queue, key;
+    perform eddy.catch_up(_queue, _now);
     perform eddy.announce(_queue);
   end if;
-  reply := json_build_object('version', ${OLDEST_COMPATIBLE}, 'isAbsent', _queue.n is null,
-    'memo', _queue.memo, 'fsync', current_setting('fsync'), 'encoding', current_setting('server_encoding'));
+  reply := json_build_object('version', ${OLDEST_COMPATIBLE}, 'installed', ${VERSION},
+    'isAbsent', _queue.n is null, 'memo', _queue.memo, 'fsync', current_setting('fsync'),
+    'encoding', current_setting('server_encoding'));
 end $$;
 
 -- Releases the jobs of leases. Remembers the ids of unknown leases, too, because their claims may be late.
-create or replace function eddy.abandon(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.abandon(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
@@ -77,7 +82,7 @@ begin
       'level, state = ''delayed'', due_at, place'),
     ('ready', 'turn = 1', 'place'),
     ('delayed', 'state = ''delayed'' and due_at > $3', 'due_at, place'),
-    ('held', 'place in (select unnest(places) from eddy.leases where queue = $1 and is_open) and lease is not null',
+    ('held', 'place in (select unnest(places) from eddy.leases where queue = $1 and is_open) and state = ''held''',
       'level, place'),
     ('dead', 'state = ''dead''', case when _newest then 'place desc' else 'place' end),
     ('done', 'state = ''done'' and due_at > $3', 'place desc')
@@ -90,9 +95,10 @@ begin
   end loop;
 end $$;
 
-create or replace function eddy.peek(_name text, _args jsonb, out reply text, out bodies bytea) language plpgsql as $$
+create or replace function eddy.peek(_name text, _args jsonb, out reply text, out bodies bytea)
+language plpgsql ${PLANS} as $$
 declare
-  _queue eddy.queues := eddy.queue(_name);
+  _queue eddy.queues := eddy.queue_to_read(_name);
   _now bigint := eddy.clock();
 begin
   select ${SHOWN_JOBS},
@@ -101,9 +107,10 @@ begin
     (_args->>'newestFirst')::boolean, _now) j;
 end $$;
 
-create or replace function eddy.sizes(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.sizes(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
-  _queue eddy.queues := eddy.queue(_name);
+  _queue eddy.queues := eddy.queue_to_read(_name);
   _now bigint := eddy.clock();
   _due bigint;
   _waiting bigint;
@@ -113,7 +120,7 @@ begin
   reply := json_strip_nulls(json_build_object(
     'ready', _due + _waiting + (select count(*) from eddy.jobs where queue = _queue.n and state = 'ready'),
     'delayed', (select count(*) from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at > _now),
-    'held', eddy.held(_queue)
+    'held', eddy.held(_queue, false)
       + coalesce((select cardinality(places) from eddy.leases where queue = -_queue.n), 0),
     'dead', (select count(*) from eddy.jobs where queue = _queue.n and state = 'dead'),
     'paused', _queue.paused_until > _now,
@@ -129,17 +136,12 @@ begin
   ));
 end $$;
 
--- Returns the first job with this id in one of the states. Ids chosen by callers, and those of finished jobs,
--- have an index. Otherwise this reads all jobs.
+-- Returns the first job with this id in one of the states.
 create or replace function eddy.find_job(_queue eddy.queues, _id text, _states text[], _now bigint)
 returns eddy.jobs language plpgsql as $$
 declare _job eddy.jobs;
 begin
-  select * into _job from eddy.jobs j where queue = _queue.n and id = _id
-    and (dedupe_ms is not null or state = 'done') and eddy.state_of(j, _now) = any (_states)
-  order by array_position(_states, eddy.state_of(j, _now)), place limit 1;
-  if found or _states = '{done}' then return _job; end if;
-  select * into _job from eddy.jobs j where queue = _queue.n and id = _id and eddy.state_of(j, _now) = any (_states)
+  select * into _job from eddy.with_id(_queue.n, _id) j where eddy.state_of(j, _now) = any (_states)
   order by array_position(_states, eddy.state_of(j, _now)), place limit 1;
   return _job;
 end $$;
@@ -151,22 +153,27 @@ declare _job eddy.jobs;
 begin
   loop
     _job := eddy.find_job(_queue, _id, _states, _now);
-    perform from eddy.jobs where place = _job.place and state = _job.state for update;
+    -- The lease comes first, as for a verdict.
+    perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for update;
+    perform from eddy.jobs
+    where place = _job.place and state = _job.state and lease is not distinct from _job.lease for update;
     if found or _job.id is null then return _job; end if;
   end loop;
 end $$;
 
-create or replace function eddy.find(_name text, _args jsonb, out reply text, out bodies bytea) language plpgsql as $$
+create or replace function eddy.find(_name text, _args jsonb, out reply text, out bodies bytea)
+language plpgsql ${PLANS} as $$
 declare
   _now bigint := eddy.clock();
   _states text[] := array(select jsonb_array_elements_text(_args->'states'));
 begin
   select ${SHOWN_JOBS}, string_agg(body, '') into reply, bodies
-  from eddy.find_job(eddy.queue(_name), _args->>'id', _states, _now) j where id is not null;
+  from eddy.find_job(eddy.queue_to_read(_name), _args->>'id', _states, _now) j where id is not null;
 end $$;
 
 -- Deletes a job, unless it is done. Returns its state.
-create or replace function eddy.cancel(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.cancel(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
@@ -177,10 +184,12 @@ begin
   if _job.state = 'held' then
     update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
     perform eddy.announce(_queue, _job.id);
-    -- Idle workers may claim again.
-    if _queue.rules is not null then perform eddy.announce(_queue); end if;
+    -- The row keeps its turn until the handler has ended.
+    update eddy.jobs set state = 'cancelled', dedupe_ms = null, headers = null, saved = null, body = ''
+    where place = _job.place;
+    delete from eddy.appends where place = _job.place;
+  else delete from eddy.jobs where place = _job.place;
   end if;
-  delete from eddy.jobs where place = _job.place;
   perform eddy.deleted(_queue, _job, _now);
 end $$;
 
@@ -191,18 +200,18 @@ declare
   _place bigint := nextval('eddy.places');
   _keys text[] := array(select distinct key from eddy.jobs where place = any (_places) and key is not null);
 begin
-  perform eddy.hold_id(_queue.n, id) from eddy.jobs
-  where place = any (_places) and state = 'dead' and dedupe_ms is not null;
+  perform eddy.retake_id(j) from eddy.jobs j where place = any (_places) and state = 'dead' and dedupe_ms >= 0;
   update eddy.jobs j set place = _place + n - 1, suspect = suspect and state = 'delayed', error = null,
     attempts = case when state = 'dead' then 0 else attempts end, ended_at = null, due_at = null,
     state = case when key is null or turn = 0 then 'ready' else 'line' end,
     turn = case when key is not null then coalesce(turn, 1) end
-  from unnest(_places) with ordinality p (place, n) where j.place = p.place;
+  from unnest(_places) with ordinality p (place, n) where j.place = p.place and j.place = any (_places);
   perform eddy.call_next(_queue, key, _now) from unnest(_keys) key;
   perform eddy.announce(_queue);
 end $$;
 
-create or replace function eddy.run_now(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.run_now(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
@@ -218,7 +227,8 @@ create or replace function eddy.line(_name text, _args jsonb, out reply text) la
 $$;
 
 -- Makes some of the dead letters ready that died before a line. Returns how many.
-create or replace function eddy.redrive(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.redrive(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _places bigint[] := array(
@@ -232,14 +242,15 @@ begin
 end $$;
 
 -- Deletes some jobs of a state that were there before a line. Returns how many.
-create or replace function eddy.clear(_name text, _args jsonb, out reply text) language plpgsql as $$
+create or replace function eddy.clear(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := _args->>'now';
   _job eddy.jobs;
   _deleted int := 0;
 begin
-  if _args->>'state' = 'done' then perform eddy.tidy(); end if;
+  if _args->>'state' = 'done' then perform eddy.trim_kept(_queue.n, null, _now); end if;
   for _job in execute format('delete from eddy.jobs where place in (select place from eddy.jobs
     where queue = $1 and place < $2 and %s limit $4 for update skip locked) returning *',
     case _args->>'state' when 'due' then 'state = ''delayed'' and due_at <= $3'
@@ -249,6 +260,10 @@ begin
     _deleted := _deleted + 1;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;
+  if _args->>'state' = 'done' then
+    perform eddy.count_kept(-_deleted);
+    perform eddy.trim_kept(_queue.n, null, _now);
+  end if;
   reply := _deleted;
 end $$;
 
@@ -263,12 +278,4 @@ begin
   where name = _name returning * into _queue;
   if _ms = 0 then perform eddy.announce(_queue); end if;
 end $$;
-
--- Deletes what was remembered for long enough. Returns false while another worker runs a vacuum.
-create or replace function eddy.tidy() returns boolean language sql as $$
-  delete from eddy.seen where until <= eddy.clock();
-  delete from eddy.leases where not is_open and until <= eddy.clock() - ${REMEMBER_LEASE_MS};
-  delete from eddy.jobs where state = 'done' and due_at <= eddy.clock();
-  select not exists (select from pg_stat_progress_vacuum where datname = current_database());
-$$;
 `;

@@ -1,5 +1,6 @@
 import { MOVED_JOBS } from "./claim.ts";
-import { NEVER } from "./constants.ts";
+import { NEVER, PLANS } from "./constants.ts";
+import { ADDING_LOCK } from "./floors.ts";
 
 const SIZE = "octet_length(j.body) + octet_length(concat(j.headers, j.saved))";
 
@@ -13,8 +14,6 @@ create or replace function eddy.put_aside(_queue eddy.queues, _state text, _most
 returns bigint[] language plpgsql as $$
 declare
   _places bigint[];
-  _held int := case when _state = 'dead' then 0 else 1 end;
-  _id text;
 begin
   _places := array(
     select place from (
@@ -27,18 +26,15 @@ begin
     select j.place from unnest(_places) with ordinality p (place, n) join eddy.jobs j on j.place = p.place
     where j.state <> 'held' order by n for update of j skip locked
   );
-  -- Frees their ids, like eddy.deleted, but faster. In the order of their ids, so that an enqueue does not wait for this.
-  for _id in select id from eddy.jobs where place = any (_places) and dedupe_ms is not null order by id loop
-    update eddy.seen set n = n - _held, until = case when n > _held then until else 0 end
-    where queue = _queue.n and kind = 'job' and id = _id;
-  end loop;
+  -- In the order of their ids, so that an enqueue does not wait for this.
+  perform eddy.forget_id(j) from eddy.jobs j where place = any (_places) and dedupe_ms >= 0 order by id;
   update eddy.jobs set queue = -queue where place = any (_places);
   return _places;
 end $$;
 
 -- Returns the batch of jobs that are on their way. Deletes it if it has arrived, and makes the next one.
 create or replace function eddy.move_out(_name text, _args jsonb, out reply text, out bodies bytea)
-language plpgsql as $$
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
@@ -79,11 +75,11 @@ end $$;
 
 -- Adds the jobs of a batch, unless it was added before. Returns how many.
 create or replace function eddy.move_in(_name text, _args jsonb, _bodies bytea, out reply text)
-language plpgsql as $$
+language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue_to_fill(_name);
   _now bigint := eddy.clock();
-  _place bigint := nextval('eddy.places');
+  _place bigint;
   _taken int[] := '{}';
   _added int;
   _job record;
@@ -97,12 +93,12 @@ begin
   -- In the order of their ids, so that an enqueue and this do not wait for each other.
   for _job in
     select * from jsonb_to_recordset(_args->'jobs') j (at int, id text, dedupe bigint, died bigint)
-    where dedupe is not null and died is null order by id, at
+    where dedupe >= 0 and died is null order by id, at
   loop
-    if _job.dedupe < 0 then perform eddy.hold_id(_queue.n, _job.id);
-    elsif not eddy.take_id(_queue, _job.id, false, _now) then _taken := _taken || _job.at;
-    end if;
+    if not eddy.take_id(_queue.n, _job.id, _now) then _taken := _taken || _job.at; end if;
   end loop;
+  perform pg_advisory_xact_lock_shared(${ADDING_LOCK});
+  _place := nextval('eddy.places');
   insert into eddy.jobs (place, queue, state, due_at, turn, enqueued_at, level, is_text, id, key, headers, saved,
     dedupe_ms, attempts, error, ended_at, body)
   select _place + at, _queue.n,
@@ -114,9 +110,8 @@ begin
   where at <> all (_taken);
   get diagnostics _added = row_count;
   update eddy.seen set n = _added where queue = _queue.n and kind = 'batch' and id = _args->>'id';
-  insert into eddy.new_in_line
-  select distinct queue, key from eddy.jobs where place between _place and _place + 1023 and turn = 1;
-  if found then update eddy.queues set is_serial = true where n = _queue.n and not is_serial; end if;
+  insert into eddy.new_in_line (queue, key, level, place) select queue, key, min(level), min(place)
+  from eddy.jobs where place between _place and _place + 1023 and key is not null group by queue, key;
   perform eddy.announce(_queue);
   reply := _added;
 end $$;

@@ -1,14 +1,30 @@
-import { PLANS } from "./constants.ts";
+import { COMMIT_DURABLY, PLANS } from "./constants.ts";
+import { expiredIn } from "./kept.ts";
+import { SWEEP_MS } from "./tidy.ts";
 
 /** Verdicts, renewals, and the exchange that does everything in one request. */
 export const SETTLE = `
--- Closes a lease without jobs, unless a renewal has to report cancelled ones.
-create or replace function eddy.close_lease(_lease eddy.leases, _now bigint) returns void
+-- Closes a lease if it has no jobs left.
+create or replace function eddy.close_lease(_queue int, _id text, _now bigint) returns void
 language plpgsql as $$
 begin
-  if _lease.cancelled is not null
-    or exists (select from eddy.jobs where place = any (_lease.places) and lease = _lease.n) then return; end if;
-  update eddy.leases set is_open = false, until = _now where queue = _lease.queue and id = _lease.id and is_open;
+  update eddy.leases l set is_open = false, until = _now where queue = _queue and id = _id and is_open
+    and (select true from eddy.jobs where place = any (l.places) and lease = l.n limit 1) is null;
+end $$;
+
+-- Deletes the cancelled jobs among these, whose handlers have ended. Their keys' next jobs may run now.
+create or replace function eddy.end_cancelled(_queue eddy.queues, _lease eddy.leases, _places bigint[],
+  _now bigint) returns void language plpgsql as $$
+declare _job record;
+begin
+  for _job in delete from eddy.jobs where place = any (_places) and lease = _lease.n and state = 'cancelled'
+    returning id, key
+  loop
+    update eddy.leases set cancelled = nullif(cancelled[:array_position(cancelled, _job.id) - 1]
+      || cancelled[array_position(cancelled, _job.id) + 1:], '{}')
+    where queue = _queue.n and id = _lease.id;
+    if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
+  end loop;
 end $$;
 
 -- Acks deliveries of one lease. Returns the places of those that were lost.
@@ -22,6 +38,11 @@ declare
 begin
   select * into _lease from eddy.leases where queue = _queue.n and id = _id for update;
   if not found then return _places; end if;
+  if _lease.cancelled is not null then perform eddy.end_cancelled(_queue, _lease, _places, _now); end if;
+  if _lease.has_appends then
+    delete from eddy.appends
+    where place = any (array(select place from eddy.jobs where place = any (_places) and lease = _lease.n));
+  end if;
   with acked as (delete from eddy.jobs where place = any (_places) and lease = _lease.n returning *)
   select count(*), array_agg(acked) filter (where dedupe_ms >= 0 or key is not null) into _acked, _special
   from acked;
@@ -30,7 +51,7 @@ begin
     update eddy.leases set is_open = false, until = _now where queue = _queue.n and id = _id;
     return '{}';
   end if;
-  perform eddy.close_lease(_lease, _now);
+  perform eddy.close_lease(_queue.n, _id, _now);
   if _acked = cardinality(_places) then return '{}'; end if;
   return array(select p from unnest(_places) p where p = any (_lease.lost) or p <> all (_lease.places));
 end $$;
@@ -59,32 +80,31 @@ begin
   select * into _lease from eddy.leases where queue = _queue.n and id = _verdict->>'lease' for update;
   if _lease.id is null or _place <> all (_lease.places) or _place = any (_lease.lost) then return false; end if;
   if _kind = 'save' then
-    update eddy.jobs set saved = greatest(saved collate "C", _verdict->>'saved')
-    where place = _place and lease = _lease.n;
+    perform eddy.save(_lease, _place, _verdict->>'saved', _verdict->'append' is not null);
     return true;
   end if;
-  update eddy.jobs set lease = null, saved = coalesce(_verdict->>'saved', saved), error = _verdict->>'error'
-  where place = _place and lease = _lease.n returning * into _job;
+  if _lease.cancelled is not null then perform eddy.end_cancelled(_queue, _lease, array[_place], _now); end if;
+  if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
+  if _kind = 'ack' then select * into _job from eddy.jobs where place = _place and lease = _lease.n;
+  else
+    update eddy.jobs set lease = null, saved = coalesce(_verdict->>'saved', saved), error = _verdict->>'error'
+    where place = _place and lease = _lease.n returning * into _job;
+  end if;
   if not found then return true; end if;
   if _kind = 'ack' then
     if _keep is null then delete from eddy.jobs where place = _place;
-    else
-      delete from eddy.jobs where queue = _queue.n and id = _job.id and state = 'done';
-      update eddy.jobs set place = nextval('eddy.places'), state = 'done', turn = null, ended_at = _now,
-        due_at = _now + (_keep->>'forMs')::bigint, result = _keep->>'result'
-      where place = _place;
+    else perform eddy.keep(_lease, jsonb_build_array(_verdict), _now);
     end if;
   elsif _kind = 'dead' then
     update eddy.jobs set place = nextval('eddy.places'), state = 'dead', turn = null, ended_at = _now,
       attempts = coalesce((_verdict->>'attempts')::int, attempts)
     where place = _place;
   else
-    if _job.dedupe_ms < 0 then perform eddy.hold_id(_queue.n, _job.id); end if;
     if _kind = 'release' then
       update eddy.jobs set state = 'ready', attempts = attempts - 1, turn = turn - 2 where place = _place;
     else
       -- With the rule "ordered", the job keeps its turn.
-      update eddy.jobs set place = nextval('eddy.places'), suspect = false,
+      update eddy.jobs set place = nextval('eddy.places'), suspect = false, is_paced = null,
         attempts = attempts - (_verdict->>'free')::int,
         turn = case when _ordered then turn - 2 when _delay = 0 and key is not null then 1 end,
         state = case when _delay > 0 then 'delayed' when key is null or _ordered then 'ready' else 'line' end,
@@ -99,24 +119,24 @@ begin
   for _next in select value from jsonb_array_elements(_verdict->'enqueue') loop
     perform eddy.follow(_next, _bodies, _now);
   end loop;
-  perform eddy.close_lease(_lease, _now);
   return true;
 end $$;
 
 -- Adds the job of an ack. That of a group is added with the group's last ack.
 create or replace function eddy.follow(_next jsonb, _bodies bytea, _now bigint) returns void language plpgsql as $$
 declare
-  _queue eddy.queues := eddy.queue_to_fill(_next->>'queue');
+  _queue eddy.queues;
   _acked int;
 begin
   if _next->>'group' is not null then
+    _queue := eddy.queue_to_fill(_next->>'queue');
     insert into eddy.seen as s (queue, kind, id, until, n)
     values (_queue.n, 'group', _next->>'group', _now + (_next->>'rememberMs')::bigint, 1)
     on conflict (queue, kind, id) do update set until = excluded.until, n = s.n + 1 returning n into _acked;
     if _acked < (_next->>'size')::int then return; end if;
     delete from eddy.seen where queue = _queue.n and kind = 'group' and id = _next->>'group';
   end if;
-  perform eddy.add(_queue, _next->'jobs', _bodies, _now);
+  perform eddy.add_or_park(_next->>'queue', _next->'jobs'->0, _bodies, _now);
 end $$;
 
 create or replace function eddy.renew(_queue eddy.queues, _id text, _until bigint) returns json language plpgsql as $$
@@ -132,30 +152,48 @@ end $$;
 create or replace function eddy.exchange(_name text, _request jsonb, _sent bytea, out reply text, out jobs text, out bodies bytea)
 language plpgsql ${PLANS} as $$
 declare
-  _queue eddy.queues := eddy.queue(_name);
-  _now bigint := eddy.clock();
+  _verdicts jsonb := _request->'settle';
+  _queue eddy.queues;
+  _now bigint;
   _lost json;
   _settled json;
   _renewed json;
   _next bigint;
-  _most int;
+  _most bigint;
+  _leases text[];
+  _is_durable boolean;
+  _only_saves boolean;
 begin
-  -- If the server crashes, the last claims and verdicts may be lost. Their jobs then run again.
-  perform set_config('synchronous_commit', 'off', true);
+  if _verdicts is not null then
+    select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'), bool_and(v->>'kind' = 'save'),
+      bool_or(v->'enqueue' is not null or v->'saved' is not null and v->>'kind' <> 'ack')
+    into _most, _leases, _only_saves, _is_durable from jsonb_array_elements(_verdicts) v;
+  end if;
+  -- Steps and follow-ups survive a crash of the server. If other verdicts are lost, their jobs run again.
+  if _is_durable then ${COMMIT_DURABLY}
+  else perform set_config('synchronous_commit', 'off', true);
+  end if;
+  -- Saves do not hold the queue's lock while they wait for the disk.
+  if _only_saves and _request - '{settle,leaseMs}'::text[] = '{}' and cardinality(_leases) = 1 then
+    select * into strict _queue from eddy.queues where name = _name;
+  else _queue := eddy.queue(_name);
+  end if;
+  _now := eddy.clock();
   if _request->'acks' is not null then
     select json_agg(eddy.ack(_queue, a->>0, (a->>1)::bigint[], _now)) into _lost
     from jsonb_array_elements(_request->'acks') a;
   end if;
-  if _request->'settle' is not null then
-    select json_agg(eddy.settle(_queue, s, _sent, _now)) into _settled from jsonb_array_elements(_request->'settle') s;
-    select min((s->'keep'->>'most')::int) into _most from jsonb_array_elements(_request->'settle') s;
-  end if;
-  -- Once for the whole request, because this reads past all jobs that stay.
-  if _most is not null then
-    delete from eddy.jobs where queue = _queue.n and state = 'done' and place <= (
-      select place from eddy.jobs where queue = _queue.n and state = 'done'
-      order by place desc offset _most limit 1
-    );
+  if _verdicts is not null then
+    if _most is not null and eddy.keep_all(_queue, _verdicts, _now) then
+      _settled := to_json(array_fill(true, array[jsonb_array_length(_verdicts)]));
+    else
+      select json_agg(eddy.settle(_queue, v, _sent, _now)) into _settled from jsonb_array_elements(_verdicts) v;
+    end if;
+    if not _only_saves then
+      perform eddy.close_lease(_queue.n, id, _now) from unnest(_leases) id;
+      -- Follow-ups may have keys, or replace jobs.
+      if _is_durable then _queue := eddy.catch_up(_queue, _now); end if;
+    end if;
   end if;
   if _queue.rules->'running' is not null and coalesce(_lost, _settled) is not null then
     perform eddy.announce(_queue);
@@ -167,6 +205,13 @@ begin
   if _request->'memo' is not null then update eddy.queues set memo = _request->>'memo' where n = _queue.n; end if;
   if _request->'claim' is not null then
     select c.jobs, c.bodies, c.next_ms into jobs, bodies, _next from eddy.claim(_queue, _request->'claim', _now) c;
+  end if;
+  if _most is not null then perform eddy.trim_kept(_queue.n, _most, _now);
+  elsif _request->'claim' is not null and bodies is null then
+    perform eddy.trim_kept(_queue.n, null, _now) from (select from ${expiredIn("_queue.n")} limit 1) expired;
+  end if;
+  if _request->'claim' is not null and abs(_now - _queue.swept_at) >= ${SWEEP_MS} then
+    perform eddy.sweep(_queue, _now);
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
     'random', random());

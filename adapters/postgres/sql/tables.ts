@@ -88,3 +88,79 @@ create type eddy.new_job as (
   saved text, is_text boolean, start int, size int
 );
 `;
+
+/** The changes of version 4. For logical replication, a table needs a primary key or a replica identity. */
+export const TABLES_4 = `
+alter table eddy.recent replica identity full;
+
+alter table eddy.queues add floor bigint not null default 0, add swept_at bigint not null default 0;
+
+alter table eddy.jobs add first_place bigint, add is_paced boolean;
+drop index eddy.jobs_ids;
+create index jobs_ids on eddy.jobs (id text_pattern_ops);
+create index jobs_expiry on eddy.jobs (queue, due_at) where state = 'done';
+
+alter table eddy.leases add has_appends boolean not null default false;
+drop index eddy.lease_ends;
+create index leases_open on eddy.leases (queue, n, until) where is_open;
+
+alter table eddy.seen add claimed_at bigint, add interval_ms double precision;
+
+alter table eddy.new_in_line replica identity full,
+  add level smallint not null default 1, add place bigint not null default 0;
+drop index eddy.new_in_line_queue;
+create index new_in_line_order on eddy.new_in_line (queue, level, place);
+
+create table eddy.inbox (
+  n bigint not null,
+  due_at bigint not null default 0,
+  parked_at bigint,
+  queue text not null,
+  replaces text,
+  job jsonb,
+  body bytea,
+  primary key (queue, due_at, n)
+);
+
+create table eddy.appends (
+  place bigint not null,
+  n bigint not null,
+  part text not null,
+  primary key (place, n)
+);
+
+create table eddy.kept (
+  jobs bigint not null,
+  queue int primary key
+);
+
+create table eddy.key_floors (
+  n bigint not null,
+  in_line bigint not null,
+  in_turn bigint not null,
+  until bigint not null,
+  queue int not null,
+  key text not null,
+  primary key (queue, key, n)
+);
+
+create index key_floor_ends on eddy.key_floors (until);
+`;
+
+/** Converts the rows of versions 1 to 3, and drops the functions that version 4 no longer has. */
+export const UPGRADE_TO_4 = `
+insert into eddy.kept (queue, jobs) select queue, count(*) from eddy.jobs where state = 'done' group by queue;
+
+-- Jobs with "unique" are no longer counted.
+update eddy.seen s set n = s.n - u.jobs, until = case when s.n > u.jobs then until else 0 end from (
+  select queue, id, count(*) as jobs from eddy.jobs
+  where dedupe_ms < 0 and state in ('ready', 'delayed', 'line') group by queue, id
+) u where (s.queue, s.kind, s.id) = (u.queue, 'job', u.id);
+
+update eddy.seen set claimed_at = eddy.clock(), interval_ms = 'infinity' where kind = 'pace';
+update eddy.jobs j set is_paced = true from eddy.seen s
+where j.turn = 0 and j.state = 'delayed' and (s.queue, s.kind, s.id) = (j.queue, 'pace', j.key)
+  and j.due_at = ceil(s.n);
+
+drop function eddy.hold_id, eddy.take_id, eddy.close_lease, eddy.held, eddy.room;
+`;

@@ -1,17 +1,8 @@
 import { KEY_SLACK, PERIOD_FACTOR } from "../../kit/rate.ts";
+import { KEY_FLOORS, OPEN_LEASES, placesOfKey } from "./floors.ts";
 
-/**
- * Calls the jobs that were enqueued with a key since `_queue` was last locked. Doing this first gives them
- * the turns that they would have had if their enqueue had locked the queue.
- */
-export const CALL_NEW = `declare _new_key text;
-    begin
-      for _new_key in with called as (delete from eddy.new_in_line where queue = _queue.n returning key)
-        select distinct key from called
-      loop
-        perform eddy.call_next(_queue, _new_key, eddy.clock(), true);
-      end loop;
-    end;`;
+/** The time between two jobs of a key under `_rate`, in milliseconds. */
+const INTERVAL = `(_rate->>'perMs')::float * ${PERIOD_FACTOR} / (_rate->>'jobs')::float`;
 
 /**
  * Jobs of the same key take turns, and queues have rules. The column `turn` is 0 for the next job of a key, 1
@@ -24,23 +15,38 @@ create or replace function eddy.call_next(_queue eddy.queues, _key text, _now bi
 returns boolean language plpgsql as $$
 declare
   _rules jsonb := _queue.rules->'perKey';
-  _most int := case when (_rules->>'ordered')::boolean then 1 else (_rules->>'running')::int end;
+  _most bigint := case when (_rules->>'ordered')::boolean then 1 else (_rules->>'running')::bigint end;
+  _floors record;
   _next bigint;
   _at bigint;
 begin
-  if exists (select from eddy.jobs where queue = _queue.n and turn = 0 and key = _key) then return false; end if;
-  select place into _next from eddy.jobs where queue = _queue.n and turn = 1 and key = _key
-  order by place limit 1;
-  if not found or _most <= (select count(*) from eddy.jobs where queue = _queue.n and turn = 2 and key = _key)
+  ${KEY_FLOORS} into _floors;
+  _next := (${placesOfKey(1, "_floors.in_line")} limit 1);
+  if _next is null then return false; end if;
+  if (${placesOfKey(0, "_floors.in_turn")} limit 1) is not null
+    or _most is not null and (${placesOfKey(2, "_floors.in_turn")} offset _most - 1 limit 1) is not null
   then return false; end if;
   if _rules->'rate' is not null then
-    select ceil(n) into _at from eddy.seen where queue = _queue.n and kind = 'pace' and id = _key and n > _now;
+    _at := nullif(greatest(ceil(eddy.paced_until(_queue, _key)), _now), _now);
   end if;
-  update eddy.jobs set place = case when _is_new then place else nextval('eddy.places') end, turn = 0, due_at = _at,
-    state = case when _at is null then 'ready' else 'delayed' end
+  update eddy.jobs set turn = 0, due_at = _at, is_paced = _at is not null,
+    state = case when _at is null then 'ready' else 'delayed' end,
+    place = case when _is_new and place >= greatest(_queue.floor, _floors.in_turn) then place
+      else nextval('eddy.places') end
   where place = _next;
   perform eddy.announce(_queue);
   return true;
+end $$;
+
+-- Returns when the present rate allows the next job of a key, or null.
+create or replace function eddy.paced_until(_queue eddy.queues, _key text) returns double precision
+language plpgsql as $$
+declare
+  _rate jsonb := _queue.rules->'perKey'->'rate';
+  _interval double precision := ${INTERVAL};
+begin
+  return (select case when _interval < interval_ms then least(n, claimed_at + _interval) else n end
+    from eddy.seen where queue = _queue.n and kind = 'pace' and id = _key and _rate is not null);
 end $$;
 
 -- Call when a job of a key was claimed, so that it counts for the key's rate.
@@ -49,29 +55,34 @@ language plpgsql as $$
 declare
   _rate jsonb := _queue.rules->'perKey'->'rate';
   _ms double precision := (_rate->>'perMs')::double precision;
+  _next double precision;
 begin
   if _rate is null then return; end if;
-  insert into eddy.seen as s (queue, kind, id, until, n)
-  values (_queue.n, 'pace', _key, 0, _now - _ms * ${KEY_SLACK})
-  on conflict (queue, kind, id) do update set n = greatest(s.n, excluded.n);
-  update eddy.seen set n = n + _ms * ${PERIOD_FACTOR} / (_rate->>'jobs')::int, until = ceil(n + 3 * _ms)
-  where queue = _queue.n and kind = 'pace' and id = _key;
+  _next := greatest(eddy.paced_until(_queue, _key), _now - _ms * ${KEY_SLACK}) + ${INTERVAL};
+  insert into eddy.seen (queue, kind, id, until, n, claimed_at, interval_ms)
+  values (_queue.n, 'pace', _key, ceil(_next + 2 * _ms), _next, _now, ${INTERVAL})
+  on conflict (queue, kind, id) do update
+  set until = excluded.until, n = excluded.n, claimed_at = _now, interval_ms = excluded.interval_ms;
 end $$;
 
--- Counts the jobs that leases hold.
-create or replace function eddy.held(_queue eddy.queues) returns int language sql as $$
-  select count(*)::int from eddy.leases l cross join unnest(l.places) p join eddy.jobs j on j.place = p and j.lease = l.n
-  where l.queue = _queue.n and l.is_open
-$$;
+-- Counts the jobs that leases hold. The handlers of cancelled ones may still run.
+create or replace function eddy.held(_queue eddy.queues, _with_cancelled boolean) returns int
+language plpgsql as $$
+begin
+  return (select coalesce(sum((
+    select count(*) from eddy.jobs
+    where place = any (l.places) and lease = l.n and (state = 'held' or _with_cancelled)
+  )), 0) from eddy.leases l where ${OPEN_LEASES});
+end $$;
 
 -- Returns how many more jobs the queue's rules allow and, if none, when to try again.
-create or replace function eddy.room(_queue eddy.queues, _now bigint, out room int, out next_at bigint)
+create or replace function eddy.room(_queue eddy.queues, _now bigint, out room bigint, out next_at bigint)
 language plpgsql as $$
 declare
-  _jobs int := (_queue.rules->'rate'->>'jobs')::int;
-  _running int := _queue.rules->>'running';
+  _jobs bigint := _queue.rules->'rate'->>'jobs';
+  _running bigint := _queue.rules->>'running';
 begin
-  if _running is not null then _running := _running - eddy.held(_queue); end if;
+  if _running is not null then _running := _running - eddy.held(_queue, true); end if;
   room := coalesce(_jobs, 1000000) - coalesce(
     (select sum(jobs) from eddy.recent where queue = _queue.n and until > _now and _jobs is not null), 0);
   if room <= 0 then
@@ -81,7 +92,7 @@ begin
     ) r where later < _jobs;
   end if;
   if _running <= 0 then
-    select min(until) into next_at from eddy.leases where queue = _queue.n and is_open;
+    select min(until) into next_at from eddy.leases where ${OPEN_LEASES};
   end if;
   room := greatest(0, least(room, _running));
 end $$;

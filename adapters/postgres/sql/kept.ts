@@ -1,0 +1,99 @@
+import { MOST_SWEPT } from "./constants.ts";
+
+/** By how much this transaction has changed the number of kept jobs, and not yet stored it. */
+const CHANGE = "coalesce(nullif(current_setting('eddy.kept_change', true), ''), '0')::bigint";
+
+/** Returns the end of a query for a queue's kept jobs whose time is over. */
+export function expiredIn(queue: string): string {
+  return `eddy.jobs where queue = ${queue} and state = 'done' and due_at <= _now order by due_at`;
+}
+
+/**
+ * Finished jobs that are kept. The table `kept` counts them, so trimming reads only the jobs that it deletes.
+ * A request locks that count last, and other requests run beside it until then.
+ */
+export const KEPT = `
+-- Notes that kept jobs were added or deleted. Call eddy.trim_kept before the transaction ends.
+create or replace function eddy.count_kept(_change bigint) returns void language plpgsql as $$
+begin
+  perform set_config('eddy.kept_change', (${CHANGE} + _change)::text, true);
+end $$;
+
+-- Applies up to 1,024 acks of one lease that keep their jobs. Returns the jobs' new places.
+create or replace function eddy.keep(_lease eddy.leases, _acks jsonb, _now bigint) returns bigint[]
+language plpgsql as $$
+declare
+  _held bigint[] := array(select (a->>'place')::bigint from jsonb_array_elements(_acks) a);
+  _first bigint := nextval('eddy.places');
+  _places bigint[];
+  _ids text[];
+  _older bigint[];
+  _replaced int := 0;
+begin
+  with done as (
+    update eddy.jobs j set state = 'done', lease = null, turn = null, error = null, ended_at = _now,
+      (place, due_at, result, saved) = (
+        select _first + at, _now + (_acks->at->'keep'->>'forMs')::bigint, _acks->at->'keep'->>'result',
+          coalesce(_acks->at->>'saved', j.saved)
+        from (select array_position(_held, j.place) - 1 as at offset 0) a)
+    where place = any (_held) and lease = _lease.n and state = 'held' returning place, id
+  )
+  select coalesce(array_agg(place), '{}'), array_agg(id) into _places, _ids from done;
+  _older := array(select o.place from unnest(_places, _ids) d (place, id), eddy.with_id(_lease.queue, d.id) o
+    where o.state = 'done' and o.place < d.place);
+  if _older <> '{}' then
+    delete from eddy.jobs
+    where place = any (array(select place from eddy.jobs where place = any (_older) for update skip locked));
+    get diagnostics _replaced = row_count;
+  end if;
+  perform eddy.count_kept(cardinality(_places) - _replaced);
+  return _places;
+end $$;
+
+-- Applies verdicts lease by lease, if they all just keep their jobs. Returns false if any is left to do.
+create or replace function eddy.keep_all(_queue eddy.queues, _verdicts jsonb, _now bigint) returns boolean
+language plpgsql as $$
+declare
+  _left int := jsonb_array_length(_verdicts);
+  _group record;
+  _lease eddy.leases;
+  _places bigint[];
+begin
+  if exists (select from jsonb_array_elements(_verdicts) v
+    where v->'keep' is null or v - '{lease,place,kind,keep,saved}'::text[] <> '{}') then return false; end if;
+  for _group in select v->>'lease' as id, jsonb_agg(v order by n) as acks
+    from jsonb_array_elements(_verdicts) with ordinality a (v, n) group by 1 order by min(n)
+  loop
+    select * into _lease from eddy.leases where queue = _queue.n and id = _group.id for update;
+    exit when _lease.has_appends or jsonb_array_length(_group.acks) > 1024;
+    _places := eddy.keep(_lease, _group.acks, _now);
+    perform eddy.ended(_queue, j, _now) from eddy.jobs j
+    where place = any (_places) and (dedupe_ms >= 0 or key is not null);
+    _left := _left - cardinality(_places);
+  end loop;
+  return _left = 0;
+end $$;
+
+-- Deletes kept jobs whose time is over, then the oldest beyond _most, which may be null. Stores the count.
+create or replace function eddy.trim_kept(_queue int, _most bigint, _now bigint) returns void
+language plpgsql as $$
+declare
+  _count bigint;
+  _deleted int;
+begin
+  delete from eddy.jobs where place = any (array(
+    select place from ${expiredIn("_queue")} limit ${MOST_SWEPT} for update skip locked));
+  get diagnostics _deleted = row_count;
+  insert into eddy.kept as k (queue, jobs) values (_queue, ${CHANGE} - _deleted)
+  on conflict (queue) do update set jobs = k.jobs + excluded.jobs returning jobs into _count;
+  perform set_config('eddy.kept_change', '0', true);
+  if _count > _most then
+    -- Only the index jobs_ended has this order.
+    delete from eddy.jobs where place = any (array(
+      select place from eddy.jobs where queue = _queue and state in ('dead', 'done') and state >= 'done'
+      order by state, place limit least(_count - _most, ${MOST_SWEPT}) for update skip locked));
+    get diagnostics _deleted = row_count;
+    update eddy.kept set jobs = jobs - _deleted where queue = _queue;
+  end if;
+end $$;
+`;

@@ -1,0 +1,42 @@
+/** The whole saved text of the job `j`. */
+export const SAVED_TEXT =
+  "case when j.state = 'held' then eddy.saved_text(j.place, j.saved) else j.saved end";
+
+/**
+ * Texts that handlers save. Each append is a row of `appends`, because an update would write the whole text
+ * again. Those rows exist only while the job is held.
+ */
+export const SAVED = `
+create or replace function eddy.saved_text(_place bigint, _start text) returns text
+language plpgsql stable as $$
+begin
+  return (select coalesce(coalesce(_start, '') || string_agg(part, '' order by n), _start)
+    from eddy.appends where place = _place);
+end $$;
+
+create or replace function eddy.save(_lease eddy.leases, _place bigint, _text text, _is_appended boolean)
+returns void language plpgsql as $$
+begin
+  if _is_appended then
+    insert into eddy.appends (place, n, part) select place, nextval('eddy.places'), _text
+    from eddy.jobs where place = _place and lease = _lease.n and state = 'held';
+    if not _lease.has_appends then
+      update eddy.leases set has_appends = true where queue = _lease.queue and id = _lease.id;
+    end if;
+  else
+    if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
+    update eddy.jobs set saved = greatest(saved collate "C", _text) where place = _place and lease = _lease.n;
+  end if;
+end $$;
+
+-- Moves the appends into the jobs' own rows. Call it before jobs leave their lease.
+create or replace function eddy.join_appends(_lease eddy.leases, _places bigint[]) returns void
+language plpgsql as $$
+begin
+  with joined as (
+    update eddy.jobs set saved = eddy.saved_text(place, saved)
+    where place = any (_places) and lease = _lease.n returning place
+  )
+  delete from eddy.appends where place = any (array(select place from joined));
+end $$;
+`;
