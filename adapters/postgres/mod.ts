@@ -64,8 +64,9 @@ export interface PostgresBrokerOptions {
 const WHAT = "the Postgres broker";
 const EXAMPLE = '{ client: postgres("postgres://…") }';
 
+const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append"]);
 /** Without notifications. */
-const QUIET: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS].filter((one) => one !== "wake"));
+const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
 
 /**
  * Keeps jobs in a Postgres database.
@@ -99,7 +100,7 @@ export class PostgresBroker implements Broker {
     checkFunction(WHAT, "onWarning", onWarning, "{ onWarning: (text) => console.warn(text) }");
     const query = queryOf(client);
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
-    this.capabilities = listen === undefined ? QUIET : ALL_BUT_WAITS;
+    this.capabilities = listen === undefined ? QUIET : CAPABILITIES;
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
     this.#connection = connection ?? new Connection({ query, isHttp, listen, schema, onWarning });

@@ -10,8 +10,10 @@ import { type PostgresServer, startPostgres } from "../support/postgres_server.t
 import { releasesOf, unpack } from "./stored/releases.ts";
 
 const SETTINGS = { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
-/** The first commit has version 1 too, but with other functions than its release. */
-const COMMITS = ["48064678", ...releasesOf("postgres").map(([commit]) => commit)];
+/** Version 1 with other functions than its release, versions 2 and 3, and the releases. */
+const COMMITS = [
+  ...new Set(["48064678", "a4a20fb4", "778cd2f7", ...releasesOf("postgres").map(([commit]) => commit)]),
+];
 
 const DEFINITIONS = `with relations as (select * from pg_class where relnamespace = 'eddy'::regnamespace)
   select concat_ws(' ', pg_get_functiondef(oid), proacl)
