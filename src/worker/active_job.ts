@@ -58,6 +58,7 @@ export class ActiveJob implements Job<unknown> {
   readonly deadline: number;
   #body: unknown;
   #controller: AbortController | undefined;
+  #fetchController: AbortController | undefined;
   #abortReason: Error | undefined;
   #decision: Outcome | undefined;
   // The next four are only made for handlers that use them.
@@ -144,11 +145,23 @@ export class ActiveJob implements Job<unknown> {
 
   async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
     const own = init?.signal ?? (input instanceof Request ? input.signal : undefined);
-    const signal = own ? AbortSignal.any([own, this.signal]) : this.signal;
+    this.#fetchController ??= new AbortController();
+    const ofJob = this.#abortReason === undefined ? this.#fetchController.signal : this.signal;
+    const signal = own ? AbortSignal.any([own, ofJob]) : ofJob;
     const send: Platform["fetch"] = (...request) => this.#context.platform.fetch(...request);
     this.#usesOwnFetch = true;
     const withSignal = { ...init, signal };
-    return this.spending?.request(send, input, withSignal) ?? send(input, withSignal);
+    try {
+      return await (this.spending?.request(send, input, withSignal) ?? send(input, withSignal));
+    } catch (error) {
+      this.callFailed();
+      throw error;
+    }
+  }
+
+  /** Some SDKs return their errors. If an abort caused one, the step's result must not be saved. */
+  callFailed(): void {
+    if (this.#abortReason !== undefined) this.#steps?.spoilResult();
   }
 
   retry(options: RetryOptions = {}): void {
@@ -188,6 +201,7 @@ export class ActiveJob implements Job<unknown> {
       return (await this.#step(String(name), run)) as StepResult<T>;
     } catch (error) {
       if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
+      this.#steps?.stepThrew();
       throw error;
     }
   }
@@ -338,7 +352,7 @@ export class ActiveJob implements Job<unknown> {
   /** Charges the job's requests and steps to the budget. Undefined in a long-lived worker. */
   get spending(): JobSpending | undefined {
     const { budget, platform } = this.#context;
-    this.#spending ??= budget && new JobSpending(budget, platform, (reason) => this.abort(reason));
+    this.#spending ??= budget && new JobSpending(budget, platform, this);
     return this.#spending;
   }
 
@@ -369,10 +383,14 @@ export class ActiveJob implements Job<unknown> {
 
   /** Aborts the handler's signal. Only the first reason counts. */
   abort(reason: Error): void {
-    if (this.#abortReason !== undefined) return;
-    this.#abortReason = reason;
-    this.#steps?.stop(reason);
-    this.#controller?.abort(reason);
+    if (this.#abortReason === undefined) {
+      this.#abortReason = reason;
+      this.#steps?.stop(reason);
+      this.#controller?.abort(reason);
+    }
+    // Requests in flight have been counted. Aborting them would only make their steps run again.
+    const lacksRequests = reason instanceof OutOfBudgetError && reason.resource === "requests";
+    if (!lacksRequests || this.#steps === undefined) this.#fetchController?.abort(reason);
   }
 
   /** Decodes and validates the body. Returns what is wrong with it, as a promise if the schema is async. */

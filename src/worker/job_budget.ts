@@ -43,6 +43,12 @@ export function outsideHandlers<T>({ requestMeter }: Platform, run: () => T): T 
   return requestMeter === undefined ? run() : requestMeter.intercept(undefined, run);
 }
 
+interface SpendingJob {
+  abort(reason: Error): void;
+  /** Call in the async context of a request that has failed. */
+  callFailed(): void;
+}
+
 /** Charges the requests and steps of one job to the budget, and aborts the job when the budget is used up. */
 export class JobSpending {
   /** The number of requests that the handler made. */
@@ -51,16 +57,16 @@ export class JobSpending {
   refusal: OutOfBudgetError | undefined;
   readonly #budget: JobBudget;
   readonly #platform: Platform;
-  readonly #abort: (reason: Error) => void;
+  readonly #job: SpendingJob;
   #hadResponse = false;
   #runningSteps = 0;
   /** The most that a step of this run has cost. */
   #largestStep: StepCost | undefined;
 
-  constructor(budget: JobBudget, platform: Platform, abort: (reason: Error) => void) {
+  constructor(budget: JobBudget, platform: Platform, job: SpendingJob) {
     this.#budget = budget;
     this.#platform = platform;
-    this.#abort = abort;
+    this.#job = job;
   }
 
   /** @throws {OutOfBudgetError} if no request is left. */
@@ -77,7 +83,12 @@ export class JobSpending {
     const request: Parameters<typeof send> = connections.isFull ? [new Request(input, init)] : [input, init];
     // Parallel steps that have begun go first. Otherwise the budget could end before any has finished.
     const isUrgent = this.#runningSteps > 1 && this.#hadResponse;
-    return await connections.run(() => this.#send(() => send(...request)), signal, isUrgent);
+    try {
+      return await connections.run(() => this.#send(() => send(...request)), signal, isUrgent);
+    } catch (error) {
+      this.#job.callFailed();
+      throw error;
+    }
   };
 
   async #send(send: () => Promise<Response>): Promise<Response> {
@@ -113,8 +124,6 @@ export class JobSpending {
     this.#runningSteps += 1;
     try {
       const result = await run();
-      // Some SDKs return their errors. Such a result must not be saved.
-      if (this.refusal?.resource === "requests") throw this.refusal;
       this.#largestStep = {
         ms: Math.max(this.#largestStep?.ms ?? 0, this.#platform.now() - startedAt),
         requests: Math.max(this.#largestStep?.requests ?? 0, this.requests - requestsBefore),
@@ -127,7 +136,7 @@ export class JobSpending {
 
   #refuse(resource: Resource): OutOfBudgetError {
     this.refusal ??= new OutOfBudgetError(resource);
-    this.#abort(this.refusal);
+    this.#job.abort(this.refusal);
     return this.refusal;
   }
 }

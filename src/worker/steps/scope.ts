@@ -23,6 +23,8 @@ export class Scope {
   readonly calls = new Set<Promise<unknown>>();
   /** True if the code has ended, so that branches that it left behind must start nothing new. */
   isClosed = false;
+  /** True if the code has seen an interruption as an error, and may have caught it. */
+  isSpoiled = false;
   readonly #counts = new Map<string, number>();
 
   constructor(key: string | undefined, enqueuer: Enqueuer, work: SavedWork, platform: Platform) {

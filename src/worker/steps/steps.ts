@@ -73,7 +73,7 @@ export class Steps {
   }
 
   async step(name: string, run: () => unknown): Promise<unknown> {
-    if (this.#fatal || this.#restart) throw this.#fatal ?? this.#restart;
+    if (this.#interruption) throw this.#interruption;
     const scope = this.#scope;
     const { pending } = scope;
     this.#checkOrder(scope, name);
@@ -137,8 +137,9 @@ export class Steps {
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
     const ended = await this.#callFunction(scope, run);
     const together = await namesakes;
-    // An interruption is no failure of the step.
-    if ("error" in ended && (this.#stopped || this.#fatal || this.#restart)) throw ended.error;
+    // An interruption is neither a failure nor a result of the step.
+    if ("error" in ended && this.#interruption) throw ended.error;
+    if (scope.isSpoiled) throw this.#interruption;
     this.#record(outer, scope, ended, this.#stopped ? 0 : together);
     outer.order.add(key);
     // A failure waits only for the results before it. It is stored when it is caught.
@@ -189,6 +190,23 @@ export class Steps {
     return this.#fatal;
   }
 
+  get #interruption(): Error | undefined {
+    return this.#fatal ?? this.#restart ?? this.#stopped;
+  }
+
+  /** Keeps the calling step from being saved. If the caller is no step, any step may depend on it. */
+  spoilResult(): void {
+    const scope = this.#scope;
+    for (const one of this.#running.has(scope) ? [scope] : this.#running) one.isSpoiled = true;
+  }
+
+  /** Call in the async context of a `job.step` that has thrown. */
+  stepThrew(): void {
+    if (this.#interruption === undefined) return;
+    if (this.#deps.platform.asyncContext === undefined) this.spoilResult();
+    else this.#scope.isSpoiled = true;
+  }
+
   /** Call when the job must not go on. */
   stop(reason: Error): void {
     this.#stopped ??= reason;
@@ -213,7 +231,7 @@ export class Steps {
     if (scope.calls.size === 0) return;
     const siblings = Promise.allSettled(scope.calls);
     // Without this error, the code would have waited for them too.
-    if ("error" in ended && (this.#stopped || this.#fatal || scope.failures.explain(ended.error))) {
+    if ("error" in ended && (this.#interruption || scope.failures.explain(ended.error))) {
       await siblings;
       return;
     }
