@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Bench } from "../support/bench.ts";
 import { cold } from "./cold.ts";
 import { core } from "./core.ts";
@@ -10,6 +11,7 @@ import { cost } from "./cost.ts";
 import { depth } from "./depth.ts";
 import { endurance } from "./endurance.ts";
 import { fleet } from "./fleet.ts";
+import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { latency } from "./latency.ts";
 import { link } from "./link.ts";
@@ -31,6 +33,7 @@ export const BENCHES: readonly Bench[] = [
   latency,
   idle,
   depth,
+  growth,
   fleet,
   core,
   cold,

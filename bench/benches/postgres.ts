@@ -4,30 +4,19 @@
  *
  * @module
  */
+
 import type { HandlerOptions } from "../../src/mod.ts";
-import { type PostgresServer, startPostgres } from "../../tests/support/postgres_server.ts";
+import { startPostgres } from "../../tests/support/postgres_server.ts";
 import type { PostgresPeerParams } from "../children/postgres_peer.ts";
 import type { Bench } from "../support/bench.ts";
 import { runChild } from "../support/child.ts";
 import { type Contender, compare, MANY_SLOTS, ONE_SLOT, type Pair, WAITING } from "../support/compare.ts";
 import { eddyOn, NO_PREFETCH } from "../support/eddy_contender.ts";
 import { peer } from "../support/peers.ts";
-
-/** Eddy always claims and acks with `off`. The other queues follow the database. */
-type SynchronousCommit = "on" | "off";
+import { newDatabase, type SynchronousCommit } from "../support/servers.ts";
 
 /** The most jobs per slot that Eddy claims by default. */
 const BATCH = 16;
-
-/** Creates an empty database, so that no run inherits dead rows. Returns its URL. */
-async function newDatabase(server: PostgresServer, commit: SynchronousCommit): Promise<string> {
-  const name = `bench_${crypto.randomUUID().slice(0, 8)}`;
-  const sql = server.client(1);
-  await sql.unsafe(`create database ${name}`);
-  await sql.unsafe(`alter database ${name} set synchronous_commit = ${commit}`);
-  await sql.end();
-  return new URL(name, server.url).href;
-}
 
 export const postgres: Bench = {
   name: "postgres",

@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { PostgresServer } from "../../tests/support/postgres_server.ts";
 import { type RedisServer, startRedis } from "../../tests/support/redis_server.ts";
 import { Child } from "./child.ts";
 
@@ -54,4 +56,17 @@ export class Scratch {
   remove(): void {
     rmSync(this.folder, { recursive: true, force: true });
   }
+}
+
+/** Eddy always claims and acks with `off`. The other queues follow the database. */
+export type SynchronousCommit = "on" | "off";
+
+/** Creates an empty database, so that no run inherits dead rows. Returns its URL. */
+export async function newDatabase(server: PostgresServer, commit: SynchronousCommit): Promise<string> {
+  const name = `bench_${crypto.randomUUID().slice(0, 8)}`;
+  const sql = server.client(1);
+  await sql.unsafe(`create database ${name}`);
+  await sql.unsafe(`alter database ${name} set synchronous_commit = ${commit}`);
+  await sql.end();
+  return new URL(name, server.url).href;
 }

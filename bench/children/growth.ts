@@ -1,0 +1,70 @@
+/**
+ * Times one kind of work in a new queue, from its first enqueue to its last ack.
+ *
+ * @module
+ */
+import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { defineWorker, drain, type HandlerOptions, type Job, Producer, queue } from "../../src/mod.ts";
+import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
+import { type BrokerSpec, openBroker } from "../support/brokers.ts";
+import { params, tell } from "../support/contender.ts";
+
+export interface GrowthParams {
+  readonly broker: BrokerSpec;
+  readonly work: "steps" | "keys" | "schedules" | "kept results";
+  readonly count: number;
+  readonly warmUp: number;
+}
+
+const RESULT = "x".repeat(200);
+const DAY_MS = 86_400_000;
+
+const given = params<GrowthParams>();
+const platform = bunPlatform();
+const broker = await openBroker(given.broker, platform);
+const producer = new Producer({ broker, platform });
+
+async function run(count: number): Promise<void> {
+  const jobs = queue<number>(`growth-${crypto.randomUUID()}`);
+  const numbers = Array.from({ length: count }, (_, n) => n);
+  const runAll = async (expected: number, handler: (job: Job) => unknown, options: HandlerOptions = {}) => {
+    const worker = defineWorker({
+      queues: [jobs.handle(handler, { concurrency: 16, ...options })],
+      ...(given.work === "schedules" && { schedules: schedules() }),
+    });
+    const { acked } = await drain(worker, { broker, platform, budget: { maxWaitMs: 0 } });
+    if (acked !== expected) throw new Error(`${acked} of ${expected} jobs ran`);
+  };
+  switch (given.work) {
+    case "steps":
+      await producer.enqueue(jobs, 0);
+      return runAll(1, async (job) => {
+        for (const n of numbers) await job.step(`part ${n}`, () => RESULT);
+      });
+    case "keys":
+      await producer.enqueueMany(
+        jobs,
+        numbers.map((n) => ({ body: n, key: `key-${n}` })),
+      );
+      return runAll(count, () => {}, { limits: { perKey: { ordered: true } } });
+    case "schedules": {
+      // They were set a day ago, so each is due once.
+      const editor = new Schedules({ broker, platform: { ...platform, wallNow: () => Date.now() - DAY_MS } });
+      for (const n of numbers) await editor.set(every(`daily-${n}`, "24h", jobs, n));
+      await editor.list(jobs);
+      return runAll(count, () => {});
+    }
+    case "kept results":
+      await producer.enqueueMany(
+        jobs,
+        numbers.map((body) => ({ body })),
+      );
+      return runAll(count, () => RESULT, { keepDone: { most: count } });
+  }
+}
+
+await run(given.warmUp);
+const startedAt = performance.now();
+await run(given.count);
+tell({ ms: performance.now() - startedAt });
+await broker.close();
