@@ -127,7 +127,7 @@ export class Connection {
 
   /** Runs a statement that is too rare to prepare for every connection. Call it within `write`. */
   exec(statement: string): void {
-    this.#opened?.driver.exec(statement);
+    this.#opened?.driver.prepare(statement).run();
   }
 
   /** Returns a number that changes when another connection commits, or undefined if there can be none. */

@@ -64,6 +64,8 @@ export interface SqlDriver {
   /** Runs one or more statements without parameters or results. */
   exec(sql: string): void;
   prepare(sql: string): SqlStatement;
+  /** Replaces statements of the adapter by name. Only for Eddy's own drivers: the names may change. */
+  readonly replacements?: Readonly<Record<string, SqlStatement>>;
   /**
    * Runs `fn` as one write transaction, and rolls back if it throws. With `addsJobs` it reports a full disk
    * earlier, so that there is room left to run the jobs that are there.

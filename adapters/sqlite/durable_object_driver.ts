@@ -7,7 +7,9 @@
  * @module
  */
 
-import type { SqlDriver, SqlRow, SqlSource, SqlStatement, SqlTrouble, SqlValue } from "./driver.ts";
+import { type Buffered, withBuffer } from "./buffer/mod.ts";
+import { statementOf } from "./buffer/part.ts";
+import type { SqlDriver, SqlSource, SqlStatement, SqlTrouble, SqlValue } from "./driver.ts";
 
 /** The part of `ctx.storage` that is used. The object's class must be listed in `new_sqlite_classes`. */
 export interface ObjectStorage {
@@ -31,6 +33,8 @@ const commits = new WeakMap<ObjectStorage, number>();
 
 /** The drivers of each storage that listen for the transactions of the others. */
 const listeners = new WeakMap<ObjectStorage, Map<SqlDriver, () => void>>();
+
+const buffers = new WeakMap<ObjectStorage, Buffered>();
 
 /** The storages that a broker uses. */
 const used = new WeakSet<ObjectStorage>();
@@ -57,29 +61,38 @@ export function objectDriver(storage: ObjectStorage): SqlDriver {
 
 class ObjectDriver implements SqlDriver {
   readonly maxValueBytes = MAX_VALUE_BYTES;
+  readonly replacements: Buffered["replacements"];
   readonly #storage: ObjectStorage;
+  readonly #buffer: Buffered;
 
   constructor(storage: ObjectStorage) {
     this.#storage = storage;
+    this.#buffer = bufferOf(storage);
+    this.replacements = this.#buffer.replacements;
   }
 
+  /** Bypasses the buffer, so it is only for changes of the schema. */
   exec(sql: string): void {
     this.#storage.sql.exec(sql).toArray();
   }
 
-  /** The storage caches prepared statements by their text. */
   prepare(sql: string): SqlStatement {
-    return new ObjectStatement(this.#storage, sql);
+    return this.#buffer.prepare(sql);
   }
 
   transaction<T>(fn: () => T): T {
-    const result = this.#storage.transactionSync(fn);
+    const result = this.#buffer.transaction(fn);
     commits.set(this.#storage, (commits.get(this.#storage) ?? 0) + 1);
     for (const [driver, listener] of listeners.get(this.#storage) ?? []) {
       // Not at once, because this may be a part of the caller's transaction, which can still roll back.
       if (driver !== this) queueMicrotask(listener);
     }
     return result;
+  }
+
+  /** Lets the statements share one read of the buffer. */
+  snapshot<T>(fn: () => T): T {
+    return this.#buffer.transaction(fn);
   }
 
   onOtherCommit(listener: () => void): () => void {
@@ -95,29 +108,16 @@ class ObjectDriver implements SqlDriver {
   close(): void {}
 }
 
-class ObjectStatement implements SqlStatement {
-  readonly #storage: ObjectStorage;
-  readonly #text: string;
-
-  constructor(storage: ObjectStorage, text: string) {
-    this.#storage = storage;
-    this.#text = text;
-  }
-
-  run(...params: SqlValue[]): number {
-    const { sql } = this.#storage;
-    sql.exec(this.#text, ...params).toArray();
-    // The cursor's own count of written rows includes those of indexes.
-    return Number(sql.exec("SELECT changes() AS n").toArray()[0]?.n ?? 0);
-  }
-
-  get(...params: SqlValue[]): SqlRow | undefined {
-    return this.all(...params)[0];
-  }
-
-  all(...params: SqlValue[]): readonly SqlRow[] {
-    return this.#storage.sql.exec(this.#text, ...params).toArray();
-  }
+function bufferOf(storage: ObjectStorage): Buffered {
+  const buffer =
+    buffers.get(storage) ??
+    withBuffer({
+      // The storage caches prepared statements by their text.
+      prepare: (text) => statementOf((...params) => storage.sql.exec(text, ...params).toArray()),
+      transaction: (fn) => storage.transactionSync(fn),
+    });
+  buffers.set(storage, buffer);
+  return buffer;
 }
 
 const TROUBLES: readonly (readonly [string, SqlTrouble])[] = [

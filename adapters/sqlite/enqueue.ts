@@ -47,8 +47,9 @@ export function enqueueJobs(
     if (!duplicate) added += seenRowsOf(job);
     return { id: job.id, duplicate };
   });
-  // One letter per job: `d` for a duplicate.
-  const answer = answers.map((one) => (one.duplicate ? "d" : "a")).join("");
+  // One letter per job, up to the last duplicate: `d` for a duplicate.
+  const letters = answers.map((one) => (one.duplicate ? "d" : "a")).join("");
+  const answer = letters.slice(0, letters.lastIndexOf("d") + 1);
   sql.see.run(queue, "request", requestId, now + Math.max(windowMs, REMEMBER_REQUEST_MS), answer);
   forgetSeen(sql, now, added + FORGET_PER_ENQUEUE);
   return { answers, isNews };

@@ -47,9 +47,11 @@
  * An `ended` lease is remembered until `until`, and `held` lists the deliveries that were lost.
  *
  * `eddy_seen` has keys that are remembered until `until`. Their `kind` is `job` (the id of a job that has
- * ended), `request` (an enqueue, with one letter per job in `answer`), `group` (an unfinished group of jobs,
+ * ended), `request` (an enqueue, with its duplicates in `answer`), `group` (an unfinished group of jobs,
  * with the number of its acks in `answer`) or `key` (the key of jobs with a rate, with the time when the next
  * one may run, the time of the last claim and the rate's interval in `answer`).
+ *
+ * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *
  * ## Large bodies
  *

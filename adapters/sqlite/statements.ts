@@ -22,8 +22,10 @@ export const ID_BLOCK = "CASE WHEN due_at IS NULL THEN seq >> 10 ELSE -1 END";
  *
  * A job that goes to the end of a level gets the next `seq`. A released job keeps its own. So `seq` alone is
  * the order within a state and level.
+ *
+ * Durable Objects replace the most frequent statements. See `buffer/mod.ts` before you change one.
  */
-export function prepareStatements(driver: SqlDriver) {
+export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replacements">) {
   // Bun's SQLite (3.54) prepares many statements again whenever a bare parameter gets a new value, because
   // that might change the plan. It takes 5 µs. The plus prevents it, and has no other effect.
   const prepare = (sql: string) => driver.prepare(sql.replaceAll("?", "+?"));
@@ -62,7 +64,7 @@ export function prepareStatements(driver: SqlDriver) {
   const search = (index: string, where: string, place: string, order: string, text = ID_AND_KEY) =>
     select(LOOK, index, `${where} AND ${place} > ? AND ${place} <= ? AND ${matches(text)}`, order);
 
-  return {
+  const statements = {
     groups: new GroupRows(prepare),
     addQueue: prepare("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
     queueNumber: prepare("SELECT n FROM eddy_queues WHERE name = ?"),
@@ -338,6 +340,7 @@ export function prepareStatements(driver: SqlDriver) {
         WHERE seq = ? RETURNING ${BYTES}, key, turn, headers`,
     ),
   };
+  return { ...statements, ...driver.replacements };
 }
 
 export type Statements = ReturnType<typeof prepareStatements>;

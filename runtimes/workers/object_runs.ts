@@ -4,7 +4,7 @@
  * An enqueue or the alarm starts a run, which drains the queues that are due. Only one run is in flight at a
  * time. The alarm is always set:
  * - to now when a call starts a run, so that the run continues in an event of its own,
- * - a little ahead during a run, so that the runtime wakes an object that was ended in the middle,
+ * - a little ahead when it starts a run, so that the runtime wakes an object that was ended in the middle,
  * - to the next due time after a run, if there is one.
  *
  * @module
@@ -67,7 +67,9 @@ export class ObjectRuns {
   alarmed(): Promise<void> {
     const { alarm, wallNow } = this.#options;
     alarm.fired();
-    alarm.set(wallNow() + BACKSTOP_MS);
+    // The runtime repeats an alarm whose object was ended, though only six times. So an alarm that joins a
+    // run saves this write, and leaves it to its repeat.
+    if (this.#running === undefined) alarm.set(wallNow() + BACKSTOP_MS);
     return this.#begin();
   }
 

@@ -80,6 +80,9 @@ describe("a queue's object", () => {
     expect(sets).toEqual([world.now]);
     await runs.alarmed();
     expect(world.drained).toEqual([["a"]]);
+    expect(sets).toEqual([world.now]);
+    world.due.set("a", 0);
+    await runs.alarmed();
     expect(sets).toEqual([world.now, world.now + 1_000, null]);
   });
 

@@ -1,4 +1,6 @@
 import { Database } from "bun:sqlite";
+import type { SqlSource } from "../../../adapters/sqlite/driver.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 
 /** Returns the SQL of an object's storage on Bun, for tests that need a simulated clock. */
@@ -10,4 +12,17 @@ export function objectStorage(): AlarmStorage {
     return { toArray: () => rows as Record<string, unknown>[] };
   };
   return { sql: { exec }, transactionSync: (fn) => db.transaction(fn)() } as AlarmStorage;
+}
+
+/** Returns an object's database whose buffer is parsed anew in each transaction, as after an eviction. */
+export function reloadingDatabase(): SqlSource {
+  const { sql, transactionSync } = objectStorage();
+  let reads = 0;
+  const exec: typeof sql.exec = (query, ...bindings) => {
+    const rows = sql.exec(query, ...bindings).toArray();
+    // Spaces make the text differ from the last one, which the buffer has kept.
+    if (rows[0]?.contents) rows[0].contents += " ".repeat(1 + (reads++ % 2));
+    return { toArray: () => rows };
+  };
+  return durableObjectSqlite({ sql: { exec }, transactionSync });
 }

@@ -1,0 +1,200 @@
+/**
+ * Buffers ready and held jobs without a key, while they are few and small.
+ *
+ * @module
+ */
+import { fromBase64, toBase64 } from "../../kit/base64.ts";
+import type { SqlRow, SqlValue } from "../driver.ts";
+import type { Statements } from "../statements.ts";
+import type { JobCounts } from "./counts.ts";
+import type { BufferPart, Rows, StatementName } from "./part.ts";
+import type { BufferRow } from "./row.ts";
+
+/** The columns of `eddy_jobs` that are not NULL for such a job. */
+export type BufferedJob = {
+  seq: number;
+  queue: number;
+  state: string;
+  level: number;
+  attempts: number;
+  enqueued_at: number;
+  id: string;
+  headers: string;
+  body: string;
+  isBase64: boolean;
+  dedupe_ms: number | null;
+  saved: string | null;
+};
+
+/** The parameters of the statement `addJob`. */
+type NewRow = [
+  queue: number,
+  state: string,
+  level: number,
+  enqueuedAt: number,
+  dueAt: number | null,
+  id: string,
+  headers: string,
+  body: string | Uint8Array,
+  dedupeMs: number | null,
+  saved: string | null,
+  key: string | null,
+  turn: number | null,
+];
+
+/** The columns that `eddy_jobs` and `eddy_done` share. */
+const SHARED = "level, attempts, enqueued_at, id, headers, saved, body";
+const SHARED_VALUES = "?, ?, ?, ?, ?, ?, ?";
+
+const MOST_JOBS = 128;
+const MOST_CHARACTERS = 64_000;
+/** Leaves `seq`s free for jobs that the application inserts with SQL of its own. */
+const SEQ_GAP = 100_000;
+
+export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCounts): BufferPart {
+  const insert = counts.prepare(
+    `INSERT INTO eddy_jobs (seq, state, dedupe_ms, queue, ${SHARED}) VALUES (?, ?, ?, ?, ${SHARED_VALUES})`,
+  );
+  const keep = counts.prepare(
+    `INSERT OR REPLACE INTO eddy_done (queue, until, done_at, result, ${SHARED}, place)
+      VALUES (?, ?, ?, ?, ${SHARED_VALUES},
+        (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = ?))
+      RETURNING place`,
+  );
+  const jobs = () => row.read().jobs;
+  const jobAt = (seq: unknown) => jobs().find((job) => job.seq === seq);
+  const ready = (queue: number, level?: number) =>
+    jobs().filter(
+      (job) => job.queue === queue && job.state === "ready" && job.level === (level ?? job.level),
+    );
+  const withId = (queue: number, id: string) => jobs().filter((job) => job.queue === queue && job.id === id);
+  const hasRoom = (characters: number) =>
+    jobs().reduce((sum, job) => sum + lengthOf(job), characters) <= MOST_CHARACTERS;
+
+  function spill(): void {
+    if (jobs().length === 0) return;
+    for (const job of row.edit().jobs.splice(0))
+      insert.run(job.seq, job.state, job.dedupe_ms, job.queue, ...valuesOf(job));
+  }
+
+  function addJob(...params: NewRow): void {
+    const [queue, state, level, enqueued_at, , id, headers, body, dedupe_ms, saved, key] = params;
+    // Behind a backlog a job would stay for long, and be written again with each transaction.
+    const isShortLived = counts.of(queue).ready === 0 && state === "ready" && key === null;
+    if (isShortLived && jobs().length < MOST_JOBS && hasRoom(lengthOf({ body, headers, saved }))) {
+      const seq = (jobs().at(-1)?.seq ?? Number(table.lastSeq.get()?.seq) + SEQ_GAP) + 1;
+      const isBase64 = typeof body !== "string";
+      const columns = { seq, queue, state, level, attempts: 0, enqueued_at, id, headers, dedupe_ms, saved };
+      row.edit().jobs.push({ ...columns, body: isBase64 ? toBase64(body) : body, isBase64 });
+    } else {
+      spill();
+      table.addJob.run(...params);
+    }
+  }
+
+  function save(job: BufferedJob, saved: string): void {
+    row.update(job, { saved });
+    if (!hasRoom(0)) spill();
+  }
+
+  /** Returns a statement whose last parameter is a `seq`. It calls `use` if that job is in the buffer. */
+  function bySeq<Params extends SqlValue[]>(
+    name: StatementName,
+    use: (job: BufferedJob, ...params: Params) => Rows,
+  ) {
+    return (...params: Params): Rows => {
+      const job = jobAt(params.at(-1));
+      return job === undefined ? table[name].all(...params) : use(job, ...params);
+    };
+  }
+
+  /** Returns the first rows of a list that begins in the table. */
+  const firstOf = (stored: readonly SqlRow[], buffered: BufferedJob[], most: number) => [
+    ...stored,
+    ...buffered.slice(0, most - stored.length).map(rowOf),
+  ];
+  const firstReady = (name: StatementName) => (queue: number, level: number, most: number) =>
+    firstOf(table[name].all(queue, level, most), ready(queue, level), most);
+
+  const statements: BufferPart["statements"] = {
+    addJob,
+    firstReady: firstReady("firstReady"),
+    peekReady: firstReady("peekReady"),
+    readyOf(queue: number, level: number, after: number, most: number) {
+      const later = ready(queue, level).filter(({ seq }) => seq > after);
+      return firstOf(table.readyOf.all(queue, level, after, most), later, most);
+    },
+    anyReady: (queue: number) => ready(queue)[0] ?? table.anyReady.get(queue),
+    nextReady: (queue: number, most: number) =>
+      [...table.nextReady.all(queue, most), ...ready(queue)]
+        .sort((a, b) => Number(a.level) - Number(b.level))
+        .slice(0, most),
+    counts: (queue: number) => ({ ...counts.of(queue), ready: counts.of(queue).ready + ready(queue).length }),
+    hold(queue: number, level: number, last: number) {
+      const taken = ready(queue, level).filter(({ seq }) => seq <= last);
+      for (const job of taken) row.update(job, { state: "held", attempts: job.attempts + 1 });
+      return [...table.hold.all(queue, level, last), ...taken.map(rowOf)];
+    },
+
+    job: bySeq("job", rowOf),
+    look: bySeq("look", rowOf),
+    body: bySeq("body", rowOf),
+    heldId: bySeq("heldId", rowOf),
+    remove: bySeq("remove", (job) => row.edit().jobs.splice(jobs().indexOf(job), 1)),
+    release: bySeq("release", (job) => row.update(job, { state: "ready", attempts: job.attempts - 1 })),
+    save: bySeq("save", save),
+    saveNewer: bySeq("saveNewer", (job, saved: string) => {
+      if (saved >= (job.saved ?? "")) save(job, saved);
+    }),
+    append(seq: number, part: number, text: string) {
+      const job = jobAt(seq);
+      if (job !== undefined && hasRoom(text.length)) return save(job, (job.saved ?? "") + text);
+      // A job with rows in `eddy_appends` has to be in the table, or later texts would overtake them.
+      if (job !== undefined) spill();
+      table.append.run(seq, part, text);
+    },
+    keepDone: bySeq("keepDone", (job, until: number, now: number, saved: string | null, result: SqlValue) =>
+      keep.get(job.queue, until, now, result, ...valuesOf({ ...job, saved: saved ?? job.saved }), job.queue),
+    ),
+
+    withChosenId: (queue: number, id: string) => [
+      ...table.withChosenId.all(queue, id),
+      ...withId(queue, id).filter((job) => job.dedupe_ms !== null),
+    ],
+    withGeneratedId: (queue: number, id: string) => [
+      ...table.withGeneratedId.all(queue, id),
+      ...withId(queue, id).filter((job) => job.dedupe_ms === null),
+    ],
+    holdersOfId: (queue: number, id: string) => [
+      ...table.holdersOfId.all(queue, id),
+      ...withId(queue, id)
+        .filter(({ dedupe_ms, state }) => dedupe_ms !== null && (dedupe_ms >= 0 || state === "ready"))
+        .map(({ seq, dedupe_ms }) => ({ seq, lasts: Number(dedupe_ms) >= 0 ? 1 : 0 })),
+    ],
+  };
+  // No buffered job would be in these indexes.
+  return { statements, spill, concerns: /\beddy_jobs\b(?! INDEXED BY eddy_(delayed|dead|dead_ids|turns)\b)/ };
+}
+
+function lengthOf(job: { body: string | Uint8Array; headers: string; saved: string | null }): number {
+  return job.body.length + job.headers.length + (job.saved?.length ?? 0);
+}
+
+function bodyOf({ body, isBase64 }: BufferedJob): string | Uint8Array {
+  return isBase64 ? fromBase64(body) : body;
+}
+
+/** Returns a job with every column that a statement may select. */
+function rowOf(job: BufferedJob): SqlRow {
+  const body = bodyOf(job);
+  return { ...job, body, bytes: bytesIn(body) + bytesIn(job.saved ?? "") };
+}
+
+function bytesIn(value: string | Uint8Array): number {
+  return (typeof value === "string" ? new TextEncoder().encode(value) : value).length;
+}
+
+/** Returns the values of the shared columns. */
+function valuesOf(job: BufferedJob): SqlValue[] {
+  return [job.level, job.attempts, job.enqueued_at, job.id, job.headers, job.saved, bodyOf(job)];
+}

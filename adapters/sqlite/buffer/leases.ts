@@ -1,0 +1,88 @@
+/**
+ * Buffers the newest leases, unless they have cancelled jobs. Their jobs may be in the table.
+ *
+ * @module
+ */
+import type { SqlDriver, SqlRow } from "../driver.ts";
+import { seqsOf } from "../rows.ts";
+import type { Statements } from "../statements.ts";
+import type { BufferPart } from "./part.ts";
+import type { BufferRow } from "./row.ts";
+
+/** A row of `eddy_leases`. */
+export type BufferedLease = {
+  n: number;
+  queue: number;
+  id: string;
+  ended: number;
+  until: number;
+  held: string | null;
+};
+
+const MOST_LEASES = 96;
+
+const byDeadline = (a: SqlRow, b: SqlRow): number => Number(a.until) - Number(b.until);
+
+export function bufferedLeases(
+  row: BufferRow,
+  table: Statements,
+  driver: Pick<SqlDriver, "prepare">,
+): BufferPart {
+  const last = driver.prepare("SELECT max(n) AS n FROM eddy_leases");
+  const insert = driver.prepare(
+    "INSERT INTO eddy_leases (n, queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?, ?)",
+  );
+  const leases = () => row.read().leases;
+  const live = (queue: number) => leases().filter((lease) => lease.queue === queue && lease.ended === 0);
+
+  /** Moves the oldest leases to the table. */
+  function spill(count = leases().length): void {
+    if (count <= 0) return;
+    for (const { n, queue, id, ended, until, held } of row.edit().leases.splice(0, count)) {
+      insert.run(n, queue, id, ended, until, held);
+    }
+  }
+
+  /** Returns undefined if the lease is not in the buffer. */
+  function update(n: number, fields: Partial<BufferedLease>): BufferedLease | undefined {
+    const found = leases().find((lease) => lease.n === n);
+    return found && row.update(found, fields);
+  }
+
+  const statements: BufferPart["statements"] = {
+    addLease(queue: number, id: string, ended: number, until: number, held: string | null) {
+      const n = Number((leases().at(-1) ?? last.get())?.n) + 1;
+      row.edit().leases.push({ n, queue, id, ended, until, held });
+      spill(leases().length - MOST_LEASES);
+    },
+    lease(queue: number, id: string) {
+      const found = leases().find((lease) => lease.queue === queue && lease.id === id);
+      return found ? { ...found, any_appended: table.anyAppended.get()?.seq } : table.lease.get(queue, id);
+    },
+    setHeld: (held: string, n: number) => update(n, { held }) ?? table.setHeld.run(held, n),
+    endLease: (until: number, held: string, n: number) =>
+      update(n, { ended: 1, until, held }) ?? table.endLease.run(until, held, n),
+    extendLease(until: number, queue: number, id: string) {
+      const found = live(queue).find((lease) => lease.id === id);
+      return found ? row.update(found, { until }) : table.extendLease.get(until, queue, id);
+    },
+    runOut: (queue: number, now: number, most: number) =>
+      [...table.runOut.all(queue, now, most), ...live(queue).filter(({ until }) => until <= now)]
+        .sort(byDeadline)
+        .slice(0, most),
+    nextEnd: (queue: number) => [...table.nextEnd.all(queue), ...live(queue)].sort(byDeadline)[0],
+    heldLists: (queue: number) => [...table.heldLists.all(queue), ...live(queue)],
+    held(queue: number) {
+      const stored = table.held.get(queue);
+      const buffered = live(queue).flatMap(({ held }) => seqsOf(held) ?? []);
+      return { ...stored, jobs: Number(stored?.jobs) + buffered.length };
+    },
+    // Drops the buffer's old leases at once, so the caller forgets only those of the table.
+    oldLeases(queue: number, now: number, most: number) {
+      row.edit().leases = leases().filter(({ ended, until }) => ended === 0 || until > now);
+      return table.oldLeases.all(queue, now, most);
+    },
+    forgetLease: (n: number) => table.forgetLease.run(n),
+  };
+  return { statements, spill, concerns: /\beddy_leases\b/ };
+}

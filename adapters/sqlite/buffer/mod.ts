@@ -1,0 +1,54 @@
+/**
+ * A buffer in front of the tables of a Durable Object.
+ *
+ * Cloudflare bills each row and index entry that is written, whatever its size. So short-lived rows share one
+ * row, as JSON: new jobs, leases and recent ids. It is stored in the same transaction as the tables.
+ *
+ * The adapter does not know of the buffer. The statements that a successful job needs have versions here that
+ * look in both places. Any other statement first spills the rows that it could concern into their table. So a
+ * new statement is correct without a change here. If you change a statement, change its version here too.
+ *
+ * @module
+ */
+import type { SqlDriver, SqlStatement } from "../driver.ts";
+import { prepareStatements } from "../statements.ts";
+import { JobCounts } from "./counts.ts";
+import { bufferedJobs } from "./jobs.ts";
+import { bufferedLeases } from "./leases.ts";
+import { statementOf } from "./part.ts";
+import { bufferedQueues } from "./queues.ts";
+import { BufferRow } from "./row.ts";
+import { bufferedSeen } from "./seen.ts";
+
+export type Buffered = Required<Pick<SqlDriver, "prepare" | "transaction" | "replacements">>;
+
+/** Puts a buffer in front of a database. All connections to it have to share the result. Does no I/O. */
+export function withBuffer(driver: Pick<SqlDriver, "prepare" | "transaction">): Buffered {
+  const row = new BufferRow(driver);
+  const counts = new JobCounts(row, driver);
+  const table = prepareStatements(counts);
+  const parts = [
+    bufferedJobs(row, table, counts),
+    bufferedLeases(row, table, driver),
+    bufferedSeen(row, table),
+    bufferedQueues(row, table),
+  ];
+  const replacements: Record<string, SqlStatement> = {};
+  for (const [name, run] of parts.flatMap(({ statements }) => Object.entries(statements))) {
+    replacements[name] = statementOf((...params) => row.within(() => run(...(params as never[]))));
+  }
+  return {
+    replacements,
+    transaction: (fn) => row.transaction(fn),
+    prepare(text) {
+      const statement = counts.prepare(text);
+      const concerned = parts.filter(({ concerns }) => concerns.test(text));
+      return statementOf((...params) =>
+        row.within(() => {
+          for (const part of concerned) part.spill();
+          return statement.all(...params);
+        }),
+      );
+    },
+  };
+}

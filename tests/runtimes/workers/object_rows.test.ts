@@ -1,0 +1,40 @@
+/** Pins the rows that a queue's object writes and reads, as workerd counts them. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { resolve } from "node:path";
+import type { QueueSizes } from "../../../src/mod.ts";
+import { Workerd } from "../../support/workerd.ts";
+
+let workerd: Workerd;
+beforeAll(async () => {
+  const entry = resolve(import.meta.dir, "object_rows_worker.ts");
+  workerd = await Workerd.start({ entry, objects: { QUEUES: "Counted" } });
+});
+afterAll(() => workerd?.stop());
+
+const rowsOf = (object: string, count: number, delayMs = 0) =>
+  workerd.json<{ written: number; read: number; sizes?: QueueSizes }>("/", {
+    method: "POST",
+    body: JSON.stringify({ object, count, delayMs }),
+  });
+
+test("a job writes four rows: its enqueue, the alarm, its claim and its ack", async () => {
+  await rowsOf("single", 1);
+  for (let n = 0; n < 5; n += 1) expect((await rowsOf("single", 1)).written).toBe(4);
+});
+
+test("a batch of 16 writes at most 1.2 rows for each job", async () => {
+  await rowsOf("batch", 16);
+  expect((await rowsOf("batch", 16)).written / 16).toBeLessThanOrEqual(1.2);
+});
+
+test("neither a job nor a dashboard reads the 2,000 delayed jobs beside it", async () => {
+  await rowsOf("delayed", 1);
+  await rowsOf("delayed", 2_000, 86_400_000);
+  const poll = await rowsOf("delayed", 0);
+  expect(poll).toMatchObject({ written: 0, sizes: { ready: 0, delayed: 2_000 } });
+  expect(poll.read).toBeLessThanOrEqual(30);
+  const job = await rowsOf("delayed", 1);
+  expect(job.read).toBeLessThanOrEqual(60);
+  // The alarm goes back to the delayed jobs afterwards.
+  expect(job.written).toBe(5);
+});

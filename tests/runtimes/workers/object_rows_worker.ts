@@ -1,0 +1,69 @@
+/** Counts what Cloudflare bills for an object with default options: rows, and changes of the alarm. */
+import {
+  DurableObjectBroker,
+  type ObjectContext,
+  type ObjectNamespace,
+  queueObject,
+  workersPlatform,
+} from "../../../runtimes/workers/mod.ts";
+import { defineWorker, Producer, queue } from "../../../src/mod.ts";
+
+const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
+const jobs = queue("jobs");
+const cursors: { rowsRead: number; rowsWritten: number }[] = [];
+let counted = { ran: 0, alarmsSet: 0 };
+let isInAlarm = false;
+
+/** Lasts until the alarm has joined the run, which is the most expensive order. */
+async function handle() {
+  while (!isInAlarm) await sleep(2);
+  counted.ran += 1;
+}
+
+export class Counted extends queueObject({ definition: defineWorker({ queues: [jobs.handle(handle)] }) }) {
+  constructor(ctx: ObjectContext, env: unknown) {
+    const { storage } = ctx;
+    const exec = storage.sql.exec.bind(storage.sql);
+    const setAlarm = storage.setAlarm.bind(storage);
+    storage.sql.exec = (...args) => {
+      const cursor = exec(...args);
+      cursors.push(cursor as never);
+      return cursor;
+    };
+    storage.setAlarm = (at) => {
+      counted.alarmsSet += 1;
+      return setAlarm(at);
+    };
+    super(ctx, env);
+  }
+
+  override async alarm() {
+    isInAlarm = true;
+    await super.alarm();
+    isInAlarm = false;
+  }
+}
+
+export default {
+  /** Enqueues `count` jobs and waits for those that are due. With 0, it polls as a dashboard does. */
+  async fetch(request: Request, env: { QUEUES: ObjectNamespace }) {
+    const { object, count, delayMs } = (await request.json()) as {
+      object: string;
+      count: number;
+      delayMs: number;
+    };
+    const broker = new DurableObjectBroker({ namespace: env.QUEUES, objectName: () => object });
+    cursors.length = 0;
+    counted = { ran: 0, alarmsSet: 0 };
+    const settings = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
+    const overview = count === 0 ? await broker.queue("jobs", settings).overview!() : undefined;
+    const producer = new Producer({ broker, platform: workersPlatform({}) });
+    await producer.enqueueMany(jobs, Array(count).fill({ body: {}, delayMs }));
+    while (delayMs === 0 && (counted.ran < count || isInAlarm)) await sleep(2);
+    return Response.json({
+      sizes: overview?.sizes,
+      written: cursors.reduce((sum, { rowsWritten }) => sum + rowsWritten, counted.alarmsSet),
+      read: cursors.reduce((sum, { rowsRead }) => sum + rowsRead, 0),
+    });
+  },
+};

@@ -1,0 +1,99 @@
+/** Tests the buffer of a Durable Object at its limits, and with rollbacks and evictions. */
+import { beforeEach, expect, test } from "bun:test";
+import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver.ts";
+import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
+import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import type { AlarmStorage } from "../../runtimes/workers/types.ts";
+import type { BrokerQueue } from "../../src/broker.ts";
+import { queue as declare } from "../../src/mod.ts";
+import { objectStorage } from "../runtimes/workers/object_storage.ts";
+
+let storage: AlarmStorage;
+let queue: BrokerQueue;
+let nowMs: number;
+
+/** Opens the queue with nothing in memory. */
+async function restart() {
+  storage = { ...storage, setAlarm: async () => {} };
+  const broker = new SqliteBroker({ database: durableObjectSqlite(storage), wallNow: () => nowMs });
+  queue = broker.queue("jobs", { leaseMs: 1000, requestTimeoutMs: 60_000, dedupeWindowMs: 600_000 });
+  await queue.open();
+}
+
+const value = (sql: string) => Object.values(storage.sql.exec(sql).toArray()[0] ?? {})[0];
+const bufferLength = () => value("SELECT length(contents) FROM eddy_buffer");
+
+beforeEach(async () => {
+  nowMs = 1_700_000_000_000;
+  storage = objectStorage();
+  await restart();
+});
+
+test("a buffered job survives an eviction with its request, lease, attempt and saved text", async () => {
+  const sent = job("a", { body: new Uint8Array([0, 255]) });
+  await queue.enqueue("request", [sent]);
+  await restart();
+  await queue.enqueue("request", [sent]);
+  await settle(queue, await take(queue), { kind: "save", saved: "1", isAppended: true });
+  await restart();
+  expect(await take(queue)).toEqual([]);
+  expect(value("SELECT count(*) FROM eddy_jobs")).toBe(0);
+  nowMs += 1000;
+  expect(await take(queue)).toMatchObject([{ body: sent.body, attempt: 2, suspect: true, saved: "1" }]);
+});
+
+test.each([0, 5000])(
+  "the application's rollback undoes an enqueue with a delay of %d ms",
+  async (delayMs) => {
+    await put(queue, "kept");
+    const fail = () => {
+      enqueueSync(storage, declare("jobs"), {}, { delayMs });
+      throw new Error("Sold out");
+    };
+    expect(() => storage.transactionSync(fail)).toThrow("Sold out");
+    expect(await queue.sizes!()).toMatchObject({ ready: 1, delayed: 0 });
+    expect(ids(await drain(queue))).toEqual(["kept"]);
+  },
+);
+
+test("an enqueue that does not fit leaves nothing, and the accepted jobs run", async () => {
+  await put(queue, "kept");
+  value(`PRAGMA max_page_count = ${value("PRAGMA page_count")}`);
+  await expect(put(queue, job("large", { body: "x".repeat(50_000) }))).rejects.toThrow();
+  expect(ids(await drain(queue))).toEqual(["kept"]);
+});
+
+test("requests and leases that overflow are remembered, and the buffer stays small", async () => {
+  const all = idsOf("a", 700);
+  const deliveries = [];
+  for (const id of all) {
+    await queue.enqueue(id, [job(id)]);
+    deliveries.push(...(await take(queue)));
+  }
+  expect(bufferLength()).toBeLessThan(64_000);
+  for (const id of all) await queue.enqueue(id, [job(id)]);
+  expect(await queue.sizes!()).toMatchObject({ ready: 0, held: 700 });
+  expect(new Set(await settle(queue, deliveries, ACK))).toEqual(new Set(["done"]));
+  nowMs += 600_000;
+  await put(queue, "last");
+  expect(ids(await drain(queue))).toEqual(["last"]);
+  expect(bufferLength()).toBeLessThan(500);
+});
+
+test("appended texts keep their order when their job outgrows the buffer", async () => {
+  await put(queue, "a");
+  const held = await take(queue);
+  const texts = ["1", "2".repeat(70_000), "3"];
+  for (const saved of texts) await settle(queue, held, { kind: "save", saved, isAppended: true });
+  await settle(queue, held, { kind: "release" });
+  expect((await take(queue))[0]?.saved).toBe(texts.join(""));
+  expect(value("SELECT count(*) FROM eddy_appends")).toBe(0);
+});
+
+test("a job that the application inserts runs beside buffered ones", async () => {
+  await put(queue, "buffered");
+  value("INSERT INTO eddy_jobs (queue, id, body) VALUES (1, 'inserted', '')");
+  await put(queue, job("later", { delayMs: 5000 }));
+  expect(ids(await drain(queue))).toEqual(["inserted", "buffered"]);
+  expect(await queue.sizes!()).toMatchObject({ ready: 0, delayed: 1, held: 0 });
+});
