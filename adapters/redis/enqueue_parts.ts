@@ -3,7 +3,10 @@
  *
  * @module
  */
-import type { NewJob } from "../../src/broker.ts";
+
+import type { NewGroup, NewJob } from "../../src/broker.ts";
+import { fromSavedFollowUp } from "../../src/define/saved.ts";
+import { writeCounts } from "../../src/groups/headers.ts";
 import { newRecord } from "./record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
@@ -24,6 +27,15 @@ export function jobArgs(job: NewJob): [string, string] {
   return [`${Math.ceil(job.delayMs)}${unique}${job.key === undefined ? "" : "="}`, newRecord(job)];
 }
 
+/** Returns a group as `open_group` in `scripts/groups.ts` takes it. */
+export function groupText(group: NewGroup): string {
+  const { id, counts, moving, onDead, onCancelled, outer } = group;
+  const { queue, job, dedupeWindowMs } = fromSavedFollowUp(group.whenDone);
+  const [when, record] = jobArgs(job);
+  const head = [onDead, onCancelled, queue, dedupeWindowMs, when, job.id, outer].join("|");
+  return [id, writeCounts(counts), moving, head, JSON.stringify(group), record].join("\n");
+}
+
 /** True if an exchange with these arguments is too large. */
 export function exceedsRequest(args: readonly string[], maxRequestBytes: number): boolean {
   const maxBytes = Math.max(maxRequestBytes - EXCHANGE_OVERHEAD_BYTES, OVERHEAD_BYTES);
@@ -42,6 +54,11 @@ export function splitIntoParts(jobs: readonly NewJob[], maxRequestBytes: number)
   const args: string[] = [];
   let characters = 0;
   for (const job of jobs) {
+    if (job.opens !== undefined) {
+      const group = groupText(job.opens);
+      args.push("open", group);
+      characters += group.length + 40;
+    }
     const [when, record] = jobArgs(job);
     args.push(when, record);
     characters += record.length + 40;

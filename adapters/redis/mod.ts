@@ -20,7 +20,8 @@
  * - `dead` (hash), `dead:order` and `dead:ids` (sorted sets): dead letters, their order, and an index by job
  *   id.
  * - `done:ID` (string, expires) and `done` (sorted set): finished jobs that were kept, and their order.
- * - `group:ID` (string, expires): how many jobs of an unfinished group are acked.
+ * - `members:ID` (hash), `groups` and `pending` (sorted sets): groups. See `scripts/groups.ts`.
+ * - `group:ID` (string, expires): the counter of `FollowUp.group`.
  * - `id:ID` and `request:ID` (strings): known job ids and enqueues, against duplicates. If the id is only
  *   taken while its job waits, `id:ID` is a list with the job.
  * - `lines` (hash), `waiting` and `paces` (sorted sets): the jobs that wait for another one of their key,
@@ -91,7 +92,7 @@ export type { RedisSource, RedisSources } from "./sources.ts";
  */
 export class RedisBroker implements Broker {
   readonly name = "redis";
-  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "history"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
   readonly #connection: Connection;
 
   /**

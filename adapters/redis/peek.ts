@@ -14,10 +14,13 @@ export function readPeeked(state: JobState, found: readonly string[]): PeekedJob
         .sort((a, b) => LEVELS[a.priority] - LEVELS[b.priority] || a.place - b.place)
         .map((record) => ({ ...peekedJob(state, record), attempts: record.attempts + 1 }));
     case "delayed": {
-      // Each record is followed by its due time.
+      // Each record is followed by its due time. The pending job of a group has none.
       const jobs: PeekedJob[] = [];
       for (let at = 0; at + 1 < found.length; at += 2) {
-        jobs.push({ ...peekedJob(state, readRecord(found[at] as string)), dueAt: Number(found[at + 1]) });
+        jobs.push({
+          ...peekedJob(state, readRecord(found[at] as string)),
+          ...(found[at + 1] !== "" && { dueAt: Number(found[at + 1]) }),
+        });
       }
       return jobs;
     }

@@ -8,6 +8,8 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  GroupChange,
+  GroupQuery,
   JobState,
   MovedBatch,
   NewJob,
@@ -20,6 +22,7 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  StoredGroup,
   Watch,
 } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
@@ -38,6 +41,7 @@ import {
 } from "./data_loss.ts";
 import { exceedsRequest, splitIntoParts } from "./enqueue_parts.ts";
 import { missingRights, RequestFailure } from "./errors.ts";
+import { changeGroup, listGroups } from "./groups.ts";
 import { movedArgs, readBatch } from "./moving.ts";
 import type { ResolvedRedisOptions } from "./options.ts";
 import { readPeeked } from "./peek.ts";
@@ -282,6 +286,14 @@ export class RedisQueue implements BrokerQueue {
     if (state === "held") return (await this.#search("runNow", id, ["delayed"])).state ?? state;
     if (state === "dead") await this.redrive({ ids: [id], limit: 1 });
     return state;
+  }
+
+  groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
+    return listGroups((script, args) => this.#run("groups", script, args), query);
+  }
+
+  changeGroup(change: GroupChange): Promise<boolean> {
+    return changeGroup((script, args) => this.#run("changeGroup", script, args), change);
   }
 
   async pause(forMs?: number): Promise<void> {

@@ -7,7 +7,7 @@ import type { JobState } from "../../src/broker.ts";
 import { BUILD_INDEX, SEARCH } from "./scripts/mod.ts";
 
 /** Runs a script on the queue. */
-type Run = (script: string, args: string[]) => Promise<unknown[]>;
+export type Run = (script: string, args: string[]) => Promise<unknown[]>;
 
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;

@@ -3,8 +3,17 @@
  *
  * @module
  */
-import type { Settlement, SettleResult, Verdict } from "../../src/broker.ts";
-import { jobArgs } from "./enqueue_parts.ts";
+
+import {
+  type Delivery,
+  type FollowUp,
+  MEMBER_HEADER,
+  type Settlement,
+  type SettleResult,
+  type Verdict,
+} from "../../src/broker.ts";
+import { readMembership } from "../../src/groups/headers.ts";
+import { groupText, jobArgs } from "./enqueue_parts.ts";
 
 /** Ends the token of a job that holds its id. When such a job is acked, the script needs its id. */
 export const HOLDS_ID = "i";
@@ -100,13 +109,13 @@ function acksWholeLease(members: readonly Settlement[]): boolean {
 }
 
 function isPlainAck(verdict: Settlement["verdict"]): boolean {
-  return verdict.kind === "ack" && verdict.keep === undefined && verdict.enqueue === undefined;
+  return verdict.kind === "ack" && (verdict.keep ?? verdict.enqueue ?? verdict.member) === undefined;
 }
 
 /** Returns a verdict as the script's arguments, which `scripts/settle.ts` describes. */
 function verdictArgs(settlement: Settlement): string[] {
   const { verdict, delivery } = settlement;
-  const args = argsOf(verdict, delivery.id);
+  const args = argsOf(verdict, delivery);
   // An acked job that is not kept needs no text.
   const isSaved = verdict.saved !== undefined && (verdict.kind !== "ack" || verdict.keep !== undefined);
   args[0] = `${slotOf(settlement)}${args[0]}${isSaved ? "+" : ""}`;
@@ -115,10 +124,10 @@ function verdictArgs(settlement: Settlement): string[] {
 }
 
 /** Returns the arguments without the slot and without the saved text. */
-function argsOf(verdict: Settlement["verdict"], jobId: string): string[] {
+function argsOf(verdict: Settlement["verdict"], delivery: Delivery): string[] {
   switch (verdict.kind) {
     case "ack":
-      return ackArgs(verdict);
+      return ackArgs(verdict, delivery);
     case "save":
       return [verdict.isAppended ? "p" : "s"];
     case "release":
@@ -126,20 +135,29 @@ function argsOf(verdict: Settlement["verdict"], jobId: string): string[] {
     case "retry":
       return [`${verdict.isFree ? "f" : "r"}${wholeMs(verdict.delayMs)}`];
     case "dead":
-      return [`d${verdict.attempts ?? ""}`, JSON.stringify(verdict.error), jobId];
+      return [`d${verdict.attempts ?? ""}`, JSON.stringify(verdict.error), delivery.id];
   }
 }
 
-function ackArgs({ keep, enqueue = [] }: Extract<Verdict, { kind: "ack" }>): string[] {
-  const args = [`${keep === undefined ? "a" : "k"}${enqueue.length || ""}`];
+function ackArgs(
+  { keep, enqueue = [], member }: Extract<Verdict, { kind: "ack" }>,
+  { headers }: Delivery,
+): string[] {
+  const followUps = enqueue.flatMap(followUpArgs);
+  const membership = headers[MEMBER_HEADER];
+  if (member !== undefined && membership !== undefined)
+    followUps.push([readMembership(membership).target, "", String(member), "member", membership]);
+  const args = [`${keep === undefined ? "a" : "k"}${followUps.length || ""}`];
   if (keep !== undefined) {
     const result = keep.result === undefined ? "" : JSON.stringify(keep.result);
     args.push(wholeMs(Math.max(1, keep.forMs)), String(keep.most), result);
   }
-  for (const { queue, job, dedupeWindowMs, group } of enqueue) {
-    args.push(queue, String(dedupeWindowMs), group ? `${group.size}|${group.id}` : "", ...jobArgs(job));
-  }
-  return args;
+  return args.concat(followUps.flat());
+}
+
+function followUpArgs({ queue, job, dedupeWindowMs, group }: FollowUp): string[][] {
+  const args = [queue, String(dedupeWindowMs), group ? `${group.size}|${group.id}` : "", ...jobArgs(job)];
+  return job.opens === undefined ? [args] : [[queue, "", "", "open", groupText(job.opens)], args];
 }
 
 /** Redis takes no fractions of a millisecond. */

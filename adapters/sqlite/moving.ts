@@ -83,7 +83,10 @@ export function moveIn(tables: Tables, { id, jobs }: MovedBatch, now: number, wi
   for (const job of jobs) {
     const { key, dueAt = 0, diedAt } = job;
     const isDead = diedAt !== undefined;
-    if (job.dedupe && job.unique === undefined && !isDead && isTaken(tables, job.id, now)) continue;
+    if (job.dedupe && job.unique === undefined && !isDead && isTaken(tables, job.id, now)) {
+      sql.groups.count({ headers: storedHeaders(job.headers) }, "done");
+      continue;
+    }
     const isDelayed = !isDead && dueAt > now;
     const place = key === undefined || isDead || isDelayed ? undefined : placeOfNew(tables, key, now);
     sql.addMoved.run(

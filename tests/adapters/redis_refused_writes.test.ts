@@ -2,9 +2,12 @@
  * Refuses each write of each script in turn, on a real Redis. Then the queue is run until it is empty, and
  * compared with a run in which nothing was refused: every job has run, and no key, id or limit is stuck.
  */
+
 import { describe, expect, test } from "bun:test";
+import { group } from "../../conformance/group_steps.ts";
 import { ACK, DEAD, job, leaseId, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
+import { MEMBER_HEADER } from "../../src/port/groups.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 import { type Refusal, upstashForFile } from "../support/upstash_model.ts";
@@ -12,6 +15,7 @@ import { type Refusal, upstashForFile } from "../support/upstash_model.ts";
 const redis = redisForFile();
 const upstash = upstashForFile(redis);
 
+const MEMBER_ACK = { kind: "ack", member: "done" } as const;
 const HOUR = 3_600_000;
 const SETTINGS = { ...LONG, dedupeWindowMs: 0 };
 const RATE = { jobs: 100, perMs: 60_000 };
@@ -98,6 +102,14 @@ function managing(send: (world: World) => Promise<unknown>): Scenario {
   };
 }
 
+function ackingMembers(count: number): Scenario {
+  return async (world) => {
+    await world.queue.clear(["ready"]);
+    await put(world.queue, ...group(world.queue, "g", 2, { target: "other" }));
+    return settling(...Array(count).fill(MEMBER_ACK))(world);
+  };
+}
+
 async function arrivals() {
   await command("RPUSH", "eddy:{main}:inbox", "i1", "i2");
   await command("LPUSH", "source", "s1", "s2");
@@ -157,6 +169,11 @@ const SCENARIOS: Record<string, Scenario> = {
     const delivery = (await take(world.queue)).find(({ id }) => id === "a2")!;
     return exchanging(world, [{ delivery, verdict: ackOf(world, "a2") }]);
   },
+  async "enqueue a stored group"({ queue }) {
+    return () => queue.enqueue("request", group(queue, "g", 2, { target: "other" }));
+  },
+  "count a member of a stored group": ackingMembers(1),
+  "complete a stored group": ackingMembers(2),
   async abandon({ queue }) {
     await take(queue, 2, "lease");
     return () => queue.abandon(["lease", "unknown"]);
@@ -209,7 +226,14 @@ async function runAll(world: World, hasFollowUps: boolean): Promise<string[]> {
       const deliveries = await take(queue);
       ran.push(...deliveries.map(({ body }) => String(body).trim()));
       await queue.settle(
-        deliveries.map((delivery) => ({ delivery, verdict: hasFollowUps ? ackOf(world, delivery.id) : ACK })),
+        deliveries.map((delivery) => ({
+          delivery,
+          verdict: hasFollowUps
+            ? ackOf(world, delivery.id)
+            : MEMBER_HEADER in delivery.headers
+              ? MEMBER_ACK
+              : ACK,
+        })),
       );
     }
     // Nothing may hold the next jobs back.

@@ -1,6 +1,7 @@
 import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { ADD } from "./add.ts";
 import { INFO, PERMISSIONS } from "./checks.ts";
+import { GROUPS } from "./groups.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
 
@@ -34,14 +35,14 @@ return {'ok'}
  *
  * Arguments: generation; what to check (any of the words `eviction` and `persistence`); the name for
  * `check_permissions`; the generation to set if there is none; request id; dedupe window in milliseconds;
- * number of stored parts. Then the jobs, as `add` takes them.
+ * number of stored parts. Then the jobs, as `add` takes them. A group to store is `open` and its text.
  *
  * Reply: `ok`, the generation, and a digit for each job (1 for a duplicate), or `''` if there is no
  * duplicate. After a check also the section `persistence` of INFO. If the check failed: `unsafe`, the section
  * `memory` of INFO, and the denied commands.
  */
 export const ENQUEUE = script(
-  [INFO, PERMISSIONS, ADD],
+  [INFO, PERMISSIONS, ADD, GROUPS],
   lua`
 local checks, check_name, founding, request, window, parts =
   arg(), arg(), arg(), arg(), arg(), tonumber(arg())
@@ -71,6 +72,12 @@ if not answer then
   for item in arg do jobs[#jobs + 1] = item end
 
   prepare()
+  for i = #jobs - 1, 1, -2 do
+    if jobs[i] == 'open' then
+      table.remove(jobs, i)
+      open_group(state, table.remove(jobs, i))
+    end
+  end
   local digits = add(state, jobs, window)
   if state.lines then open_up() end
   answer = contains(digits, '1') and digits or ''

@@ -12,6 +12,7 @@ import { CLAIM } from "./claim.ts";
 import { ENDED } from "./ended.ts";
 import { FAST_PATH } from "./fast_path.ts";
 import { FOLLOW_UPS } from "./follow_ups.ts";
+import { GROUPS } from "./groups.ts";
 import { HISTORY } from "./history.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { exposing, lua } from "./lua.ts";
@@ -37,8 +38,8 @@ export const EXCHANGE = script(
     ARRIVALS,
     ENDED,
     ADD,
-    FOLLOW_UPS,
-    exposing(["settle"], SAVES + SETTLE),
+    GROUPS,
+    exposing(["settle"], FOLLOW_UPS + SAVES + SETTLE),
     exposing(["pick"], PICK),
     CLAIM,
   ],
@@ -69,6 +70,8 @@ local request = {
 }
 local records, next_due = {}, -1
 if request.max > 0 then records, next_due = claim(request) end
+-- The claim may have buried a member.
+update_groups()
 
 conclude(#records, #records < request.max and next_due ~= 0)
 return exchange_reply(records, next_due, renewed, stats, memory, write_history())

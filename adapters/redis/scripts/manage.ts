@@ -3,9 +3,12 @@
  *
  * @module
  */
+
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
+import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
+import { GROUPS } from "./groups.ts";
 import { MOST_MOVED_BYTES } from "./head.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { lua } from "./lua.ts";
@@ -42,11 +45,11 @@ return {'ok'}
 /**
  * Arguments: generation; the states. Reply: `ok`, how many jobs were removed, and `1` if some are left.
  *
- * Lists are removed as a whole, unless the queue has keys, or ids that callers chose. Then each job is read,
- * to free its id and to end its turn.
+ * Lists are removed as a whole, unless the queue has keys, groups, or ids that callers chose. Then each job
+ * is read, to free its id and to end its turn.
  */
 export const CLEAR = script(
-  [ENDED, SWEEP],
+  [ENDED, SWEEP, ADD, GROUPS],
   lua`
 local wanted, removed = {}, 0
 for name in arg do wanted[name] = true end
@@ -57,18 +60,30 @@ while wanted.done and has_room(sweep) and call('EXISTS', DONE) == 1 do
   removed = removed + drop_done(1000)
   sweep.jobs = sweep.jobs - 1000
 end
-if state.window or state.keys then
+if state.window or state.keys or state.grouped then
   if wanted.ready then
     sweep_waiting(sweep)
     sweep_ready(sweep)
   end
   if wanted.delayed then sweep_delayed(sweep) end
   if wanted.dead then sweep_dead(sweep) end
+  for i = 1, #sweep.taken, 2 do
+    note_member(sweep.taken[i + 1], contains(sweep.taken[i], '|') and 'discarded' or 'cancelled')
+  end
+  update_groups()
   commit()
   removed = removed + #sweep.taken / 2
 end
 
 local is_complete = has_room(sweep)
+if is_complete and state.grouped then
+  -- The sweep took all stored jobs. Those that are there now follow groups that it completed.
+  for _, key in ipairs(wanted.ready and {INBOX, SOURCE} or {}) do
+    removed = removed + call('LLEN', key)
+    call('UNLINK', key)
+  end
+  wanted = {dead = wanted.dead}
+end
 if is_complete and indexed_keys[DELAYED] and (wanted.ready or wanted.delayed) then
   call('UNLINK', DELAYED .. ':ids', RETURNED .. ':ids')
 end
@@ -96,7 +111,7 @@ return {'ok', removed, is_complete and 0 or 1}
  * Reply: `ok`, how many, and `1` if it stopped early because of their size.
  */
 export const REDRIVE = script(
-  [ARRIVALS, ENDED],
+  [ARRIVALS, ENDED, ADD, GROUPS],
   lua`
 local limit = tonumber(arg())
 local candidates, is_named = {}, {}
@@ -119,11 +134,13 @@ while #fields < wanted and bytes < ${MOST_REDRIVEN_BYTES} do
     revived[#revived + 1] = record_of(number, at, 0, '0', level, rest)
     bytes = bytes + #record
     retake_id(held_id(record))
+    note_member(record, 'revived')
   end
 end
 append(revived)
 remove_dead(fields, stored)
 state.news = #revived > 0
+update_groups()
 conclude()
 return {'ok', #revived, #fields < wanted and 1 or 0}
 `,

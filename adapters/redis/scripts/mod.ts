@@ -9,6 +9,7 @@
 export { BUILD_INDEX } from "./build_index.ts";
 export { ENQUEUE, STAGE } from "./enqueue.ts";
 export { EXCHANGE } from "./exchange.ts";
+export { CHANGE_GROUP, LIST_GROUPS } from "./groups.ts";
 export { PEEK } from "./inspect.ts";
 export { ABANDON, CLEAR, PAUSE, REDRIVE } from "./manage.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";

@@ -7,10 +7,12 @@
  *
  * @module
  */
+
 import { REMEMBER_BATCH_MS } from "../../kit/remembered.ts";
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
+import { GROUPS } from "./groups.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
@@ -57,7 +59,7 @@ return {'ok', sweep.taken}
  * need, or `0`; then the jobs, as in the list. Reply: `ok`, and how many were added.
  */
 export const MOVE_IN = script(
-  [ARRIVALS, ENDED, ADD],
+  [ARRIVALS, ENDED, ADD, GROUPS],
   lua`
 local key, window, marked = PREFIX .. 'batch:' .. arg(), arg(), arg()
 local before = call('GET', key)
@@ -72,7 +74,9 @@ for time in arg do
   local is_dead, id = contains(time, '|'), held_id(record)
   -- A dead letter needs the window too, after a redrive.
   if id and state.window ~= window then set_field(state, 'window', window) end
-  if is_dead or not id or take_id(state, id, window) then
+  local is_new = is_dead or not id or take_id(state, id, window)
+  note_new(state, record, is_new)
+  if is_new then
     added = added + 1
     measure(state, #record)
     if is_dead then
@@ -90,6 +94,7 @@ end
 append(renumber(state, due))
 set_for('${REMEMBER_BATCH_MS}', key, added)
 state.news = true
+update_groups()
 conclude()
 return {'ok', added}
 `,

@@ -63,6 +63,7 @@ end
 local function bury_oversized(record, most_bytes)
   local _, _, attempts = read(record)
   leave(state, record, 'ready')
+  note_member(record, 'dead')
   bury(record, nil, '"The job has ' .. #record .. ' bytes, more than a request brings (' ..
     whole(most_bytes) .. '); raise maxRequestBytes to have it"', attempts)
 end

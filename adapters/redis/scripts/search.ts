@@ -1,6 +1,8 @@
 import { CANCELLED } from "../watch.ts";
+import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
+import { GROUPS } from "./groups.ts";
 import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
 import { lua } from "./lua.ts";
 import { APPENDED } from "./saves.ts";
@@ -33,13 +35,20 @@ const MOST_SEEN_BYTES = 1_500_000;
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */
 export const SEARCH = script(
-  [APPENDED, ARRIVALS, LOOKUP, ENDED],
+  [APPENDED, ARRIVALS, LOOKUP, ENDED, ADD, GROUPS],
   lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
 local function wants(where) return contains(states, where) end
 local function found(where, record, due) return {'ok', 0, 0, where, deed == 'find' and record or '', due} end
 if deed ~= 'find' then prepare() end
+
+local function conclude_cancel(record, is_dead)
+  free_id(record, is_dead)
+  note_member(record, is_dead and 'discarded' or 'cancelled')
+  update_groups()
+  conclude()
+end
 
 local function cancel_held(lease, slot, record)
   local key = lease_key(lease)
@@ -48,8 +57,7 @@ local function cancel_held(lease, slot, record)
   local _, job_key = marks(record)
   on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. ' ' .. lease .. '|' .. id,
     'stopping', (state.stopping or '') .. ' ' .. lease .. '|' .. slot .. '|' .. (job_key or '')})
-  free_id(record)
-  conclude()
+  conclude_cancel(record)
   call('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)
 end
 for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
@@ -68,8 +76,7 @@ local function ended()
     if letter and deed == 'cancel' then
       local _, record = split_letter(letter)
       remove_dead({field}, {record})
-      free_id(record, true)
-      conclude()
+      conclude_cancel(record, true)
     end
     if letter then return found('dead', letter) end
   end
@@ -78,7 +85,8 @@ local function ended()
 end
 -- If no unfinished job holds the id, an ended one saves the search.
 local holders = try('GET', id_key(state, id))
-local known = not error_in(holders) and (tonumber(holders) or 0) < 1 and ended()
+local group = wants('delayed') and group_holding(id)
+local known = not group and not error_in(holders) and (tonumber(holders) or 0) < 1 and ended()
 if known then return known end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, and the field.
@@ -125,8 +133,7 @@ for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
         on_commit(command == 'LRANGE' and {'LREM', key, -1, record} or {'ZREM', key, record})
         leave(state, record, key == DELAYED and 'delayed' or 'ready')
       end
-      free_id(record)
-      conclude()
+      conclude_cancel(record)
     elseif deed == 'runNow' and where == 'delayed' then
       undelay({record})
       state.news = true
@@ -137,6 +144,14 @@ for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
   if not is_read and skip >= most_read then return {'ok', -1, 0} end
   if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen / 100))} end
   skip = 0
+end
+if group then
+  local pending = call('HMGET', group.key, 'at', 'record')
+  if deed ~= 'find' then
+    change_group(group, deed)
+    conclude()
+  end
+  return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
 end
 return ended() or {'ok', 0, 0}
 `,

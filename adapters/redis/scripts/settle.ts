@@ -82,6 +82,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   end
   leave(state, record, 'held')
   local death = verdict.death or {why = why_unreachable(verdict.follow_ups)}
+  if death.why then note_member(record, 'dead') end
   if death.why then return bury(record, death.id, death.why, death.attempts) end
   end_id(held_id(record))
   if verdict.keep then finished[#finished + 1] = {record = record, keep = verdict.keep} end

@@ -1,0 +1,34 @@
+/**
+ * Sends the requests that list and change groups.
+ *
+ * @module
+ */
+import type { GroupChange, GroupQuery, StoredGroup } from "../../src/broker.ts";
+import { readCounts, writeCounts } from "../../src/groups/headers.ts";
+import { groupText } from "./enqueue_parts.ts";
+import { MOST_MOVED_BYTES } from "./scripts/head.ts";
+import { CHANGE_GROUP, LIST_GROUPS } from "./scripts/mod.ts";
+import type { Run } from "./search.ts";
+
+export async function listGroups(run: Run, query: GroupQuery): Promise<StoredGroup[]> {
+  const [min, max, limit] =
+    "id" in query ? [`[${query.id}`, `[${query.id}`, 1] : [`(${query.after}`, "+", query.limit];
+  const [, found, more] = await run(LIST_GROUPS, [min, max, String(limit), String(MOST_MOVED_BYTES)]);
+  const groups = (found as [string, string, string, string][]).map(
+    ([json, counts, moving, at]): StoredGroup => ({
+      ...JSON.parse(json),
+      counts: readCounts(counts),
+      moving: moving || undefined,
+      createdAt: Number(at),
+    }),
+  );
+  const last = groups.at(-1);
+  if (more !== 1 || last === undefined) return groups;
+  return [...groups, ...(await listGroups(run, { after: last.id, limit: limit - groups.length }))];
+}
+
+export async function changeGroup(run: Run, change: GroupChange): Promise<boolean> {
+  const counts = change.kind === "arrive" ? writeCounts(change.counts) : "";
+  const text = change.kind === "open" ? groupText(change.group) : counts;
+  return (await run(CHANGE_GROUP, [change.kind, change.id, text]))[1] === 1;
+}
