@@ -46,14 +46,16 @@ async function failure(act: Promise<unknown>): Promise<BrokerError> {
   return error as BrokerError;
 }
 
-/** All commands that the scripts need. They can do without INFO, and the other words are no commands. */
+/** All commands that the scripts need. They can do without INFO and LTRIM. The rest are no commands. */
 const COMMANDS = [
   ...new Set(
     Object.values(SCRIPTS)
       .join("")
       .match(/(?<=')[A-Z]{3,}(?=')/g),
   ),
-].filter((word) => !["INFO", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(word));
+].filter(
+  (word) => !["INFO", "LTRIM", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(word),
+);
 
 test("a user with exactly the needed permissions can do everything", async () => {
   const needed = [...COMMANDS, "INFO", "EVALSHA", "EVAL", "SELECT", "SUBSCRIBE"];

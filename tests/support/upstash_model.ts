@@ -25,7 +25,7 @@ local rule, writes = cjson.decode(table.remove(ARGV)), {count = 0}
 local redis, string, unpack = (function(redis, string, unpack)
   local READS = ' TIME INFO EXISTS GET HGET HMGET HLEN HKEYS LLEN LINDEX LRANGE ZCARD ZCOUNT ZSCORE' ..
     ' ZMSCORE ZRANGE ZRANGEBYSCORE ZRANGEBYLEX '
-  local STORE_NOTHING = ' DEL UNLINK HDEL LPOP RPOP LREM ZREM ZREMRANGEBYRANK ZREMRANGEBYSCORE PUBLISH '
+  local STORE_NOTHING = ' DEL UNLINK HDEL LPOP RPOP LREM LTRIM ZREM ZREMRANGEBYRANK ZREMRANGEBYSCORE PUBLISH '
   local function refusal(command, key)
     if string.find(READS, ' ' .. command .. ' ', 1, true) then return end
     local stores = not string.find(STORE_NOTHING, ' ' .. command .. ' ', 1, true)

@@ -81,7 +81,9 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
       try('SET', key, '*', 'PX', '${REMEMBER_LEASE_MS}')
     else
       call('RPUSH', key, #records, unpack(records))
-      if error_in(try('ZADD', LEASES, deadline, id)) or error_in(try('LPOP', list, #records)) then
+      -- LTRIM is faster, because it returns no jobs. A token need not allow it.
+      if error_in(try('ZADD', LEASES, deadline, id)) or
+        error_in(try('LTRIM', list, #records, '-1')) and error_in(try('LPOP', list, #records)) then
         call('UNLINK', key)
         call('ZREM', LEASES, id)
         return
