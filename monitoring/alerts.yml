@@ -3,7 +3,7 @@ groups:
   - name: eddy
     rules:
       - alert: EddyNoMetrics
-        expr: absent(eddy_claims_total)
+        expr: absent(eddy_claims_total or eddy_queue_acked_total)
         for: 5m
         labels:
           severity: critical
@@ -48,6 +48,16 @@ groups:
         annotations:
           summary: "{{ $labels.queue }} is {{ $value | humanizeDuration }} behind"
           description: The workers are too few or too slow, or the queue is paused or limited.
+
+      # With a cron that runs less often than every 5 minutes, raise the threshold to its interval.
+      - alert: EddyNotDrained
+        expr: max by (job, queue) (eddy_queue_undrained_seconds) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nothing has drained {{ $labels.queue }} for {{ $value | humanizeDuration }}"
+          description: Jobs are waiting. Check that the queue's worker or cron trigger runs.
 
       - alert: EddyManyFailures
         expr: >-

@@ -13,6 +13,7 @@ import type {
   NewJob,
   PeekedJob,
   PeekOptions,
+  QueueOverview,
   QueueSettings,
   QueueSizes,
   RenewResult,
@@ -77,6 +78,7 @@ interface Exchanged {
   readonly settled: readonly boolean[] | null;
   readonly renewed: readonly RenewResult[] | null;
   readonly nextMs: number | null;
+  readonly history: readonly string[] | null;
   /** From 0 to 1. */
   readonly random: number;
 }
@@ -159,6 +161,10 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<QueueSizes>("sizes")).reply;
   }
 
+  async overview(): Promise<QueueOverview> {
+    return (await this.#call<QueueOverview>("overview")).reply;
+  }
+
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
     const { search = "", newestFirst = false, withBodies = true } = options;
     // No job contains this character, and Postgres refuses it.
@@ -238,7 +244,10 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<number>("moveIn", args, { name: "move_in", bodies })).reply;
   }
 
-  async #exchange(verb: string, { settle, renew, claim, remember }: ExchangeRequest): Promise<ExchangeReply> {
+  async #exchange(
+    verb: string,
+    { settle, renew, claim, remember, history }: ExchangeRequest,
+  ): Promise<ExchangeReply> {
     const isSpent = claim !== undefined && this.#claims.get(claim.leaseId, performance.now()) === "spent";
     const acks: Acks[] = [];
     const others: { readonly position: number; readonly verdict: object }[] = [];
@@ -258,6 +267,7 @@ export class PostgresQueue implements BrokerQueue {
       renew: renew.length === 0 ? undefined : renew,
       leaseMs: this.#settings.leaseMs,
       memo: remember,
+      history,
       claim: claim && this.#claimOf(claim, isSpent),
     };
     const {
@@ -277,7 +287,11 @@ export class PostgresQueue implements BrokerQueue {
       }
     }
     for (const [n, { position }] of others.entries()) if (!settled?.[n]) results[position] = "lost";
-    const done = { settled: results, renewed: renewed ?? [] };
+    const done = {
+      settled: results,
+      renewed: renewed ?? [],
+      ...(reply.history && { history: reply.history }),
+    };
     if (claim === undefined) return done;
     const deliveries = readDeliveries(jobs, received, claim.leaseId);
     if (deliveries.length === 0) this.#claims.set(claim.leaseId, "spent", performance.now());

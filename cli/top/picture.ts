@@ -58,15 +58,23 @@ const SIZES: readonly Column[] = [
 ];
 
 const WORK: readonly Column[] = [
-  { head: "done/s", rank: 9, width: 6, cell: ({ worker }) => rate(worker?.donePerSecond) },
+  { head: "done/s", rank: 9, width: 6, cell: (queue) => slowRate(workPerSecond(queue, "done")) },
   {
     head: "failed/s",
     rank: 10,
     width: 8,
-    cell: ({ worker }) => rate(worker?.failedPerSecond),
-    alarm: ({ worker }) => (worker?.failedPerSecond ?? 0) > 0,
+    cell: (queue) => slowRate(workPerSecond(queue, "failed")),
+    alarm: (queue) => (workPerSecond(queue, "failed") ?? 0) > 0,
   },
-  { head: "job time", rank: 11, width: 8, cell: ({ worker }) => time(worker?.jobMs) },
+  {
+    head: "job time",
+    rank: 11,
+    width: 8,
+    cell: ({ activity, worker }) => time(activity?.runMs ?? worker?.jobMs),
+  },
+];
+
+const CLAIMS: readonly Column[] = [
   { head: "jobs/claim", rank: 12, width: 10, cell: ({ worker }) => rate(worker?.jobsPerClaim) },
   { head: "claims/job", rank: 15, width: 10, cell: ({ worker }) => rate(worker?.claimsPerJob) },
 ];
@@ -78,8 +86,21 @@ const NOTES: Column = {
   width: 0,
   cutTo: "paused, ends in 5m".length,
   isText: true,
-  cell: ({ sizes }) => (sizes === null ? "not created yet" : notesOf(sizes).join("; ")),
+  cell: ({ sizes, activity }) => {
+    if (sizes === null) return "not created yet";
+    const warning =
+      activity?.undrainedMs === undefined ? [] : [`not drained for ${age(activity.undrainedMs)}`];
+    return [...warning, ...notesOf(sizes)].join("; ");
+  },
+  alarm: ({ activity }) => activity?.undrainedMs !== undefined,
 };
+
+/** Returns a rate of all workers. The worker that was asked shows a rise sooner than the store does. */
+function workPerSecond({ worker, activity }: TopQueue, name: "done" | "failed"): number | undefined {
+  const own = worker?.[`${name}PerSecond`];
+  if (activity === undefined) return own;
+  return Math.max(own ?? 0, activity[`${name}PerMinute`] / 60);
+}
 
 /** Returns the lines of a picture. They fit into the room, if there is one. */
 export function picture(view: View, style: Io["style"], room = UNLIMITED): readonly string[] {
@@ -100,7 +121,9 @@ const BETWEEN = "  ";
 
 function table(queues: readonly TopQueue[], style: Io["style"], width: number): readonly string[] {
   const hasWorker = queues.some(({ worker }) => worker !== undefined);
-  const all = [QUEUE, ...SIZES, ...(hasWorker ? WORK : []), NOTES].map((column) => {
+  const hasWork = hasWorker || queues.some(({ activity }) => activity !== undefined);
+  const work = [...(hasWork ? WORK : []), ...(hasWorker ? CLAIMS : [])];
+  const all = [QUEUE, ...SIZES, ...work, NOTES].map((column) => {
     const cells = queues.map((queue) => printable(column.cell(queue) ?? ""));
     const widest = Math.max(column.width, column.head.length, ...cells.map((cell) => cell.length));
     // A long name must not push the numbers out.
@@ -156,6 +179,11 @@ function rate(value: number | undefined): string | undefined {
   if (value === undefined) return undefined;
   const rounded = Number(value.toFixed(Math.abs(value) < 10 ? 1 : 0));
   return (rounded === 0 ? 0 : rounded).toLocaleString("en");
+}
+
+/** The same, but a few jobs per minute do not show as 0. */
+function slowRate(value: number | undefined): string | undefined {
+  return value && value < 0.05 ? value.toFixed(2) : rate(value);
 }
 
 /** Returns an age in whole units. Milliseconds would change all the time. */

@@ -1,12 +1,14 @@
 /**
- * Reads the sizes of queues, and the counters of a worker, for `top`.
+ * Reads the sizes and the history of queues, and the counters of a worker, for `top`.
  *
  * @module
  */
-import type { Broker, BrokerQueue, QueueSizes } from "../../src/broker.ts";
+
+import type { Broker, BrokerQueue } from "../../src/broker.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
+import { activityOf, type QueueReading, readQueue } from "../../src/history/activity.ts";
 import type { QueueReport } from "../../src/http/queues.ts";
 import type { Platform } from "../../src/platform.ts";
 import { didYouMean } from "../../src/util/validate.ts";
@@ -29,7 +31,7 @@ export interface AtBroker {
   /** The queues to show. If there are none, all are shown. */
   readonly named: readonly QueueDefinition[];
   readonly io: Pick<Io, "err">;
-  readonly platform: Pick<Platform, "now">;
+  readonly platform: Pick<Platform, "now" | "wallNow">;
 }
 
 /** Returns a function that asks the broker. */
@@ -38,15 +40,16 @@ export function readBroker({ broker, worker, named, io, platform }: AtBroker): R
   let queues = named;
   let listedAt: number | undefined;
 
-  const sizesOf = async (definition: QueueDefinition): Promise<QueueSizes | null> => {
+  const read = async (definition: QueueDefinition): Promise<QueueReading> => {
     try {
       const known = opened.get(definition.name);
       const queue = known ?? (await openQueue(broker, definition, worker, false));
       opened.set(definition.name, queue);
-      return await offered(broker, queue, "counting jobs", queue.sizes)();
+      const count = offered(broker, queue, "counting jobs", queue.sizes);
+      return worker?.history === false ? { sizes: await count() } : await readQueue(broker, queue);
     } catch (error) {
       // A queue of the worker may be unused so far.
-      if (error instanceof QueueAbsentError) return null;
+      if (error instanceof QueueAbsentError) return { sizes: null };
       throw error;
     }
   };
@@ -59,7 +62,15 @@ export function readBroker({ broker, worker, named, io, platform }: AtBroker): R
       listedAt = now;
     }
     return await Promise.all(
-      queues.map(async (one) => ({ queue: one.name, sizes: await sizesOf(one), stats: null })),
+      queues.map(async (one) => {
+        const reading = await read(one);
+        return {
+          queue: one.name,
+          sizes: reading.sizes,
+          stats: null,
+          ...activityOf(reading, platform.wallNow()),
+        };
+      }),
     );
   };
 }

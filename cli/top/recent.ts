@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { QueueSizes } from "../../src/broker.ts";
+import type { QueueActivity } from "../../src/history/activity.ts";
 import type { QueueReport } from "../../src/http/queues.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 
@@ -27,6 +29,8 @@ export interface TopQueue {
   readonly perSecond?: Readonly<Record<(typeof STATES)[number], number>>;
   /** The work of the worker that was asked. */
   readonly worker?: Work;
+  /** The work of all workers, from the history in the store. */
+  readonly activity?: QueueActivity;
 }
 
 /** A worker's work of late. A field is left out if there was nothing to measure. */
@@ -82,7 +86,7 @@ function isRestarted(now: Reading, before: Reading | undefined): boolean {
 }
 
 function compared(
-  { queue, sizes, stats }: QueueReport,
+  { queue, sizes, stats, activity }: QueueReport,
   before: QueueReport | undefined,
   seconds: number,
   wallNow: number,
@@ -105,6 +109,7 @@ function compared(
           },
         }
       : {}),
+    ...(activity && { activity }),
     ...(stats === null ? {} : { worker: workOf(stats, earlier?.stats ?? undefined, seconds) }),
   };
 }

@@ -3,16 +3,21 @@
  *
  * @module
  */
+
 import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../src/broker.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
+import type { QueueActivity } from "../../src/history/activity.ts";
+import { joinDrains, type PastDrain } from "../../src/history/drains.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
+import { afterPause } from "./attention.ts";
 
 /** One queue of `GET /v1/queues`. */
 export interface Queue {
   readonly queue: string;
   readonly sizes: (QueueSizes & { readonly oldestAt?: number }) | null;
   readonly stats: QueueStats | null;
+  readonly activity?: QueueActivity;
 }
 
 /** The minutes of one queue in {@linkcode History}. */
@@ -40,7 +45,7 @@ export interface History {
   readonly stepMs: number;
   readonly requests: readonly number[];
   readonly queues: readonly QueueHistory[];
-  readonly drains: readonly { readonly at: number; readonly report: DrainReport }[];
+  readonly drains: readonly PastDrain[];
 }
 
 export type { DrainReport, QueueRules };
@@ -124,6 +129,7 @@ type Read<T> = (path: string, signal: AbortSignal) => Promise<T>;
 
 interface QueuePage {
   readonly queues: readonly Queue[];
+  readonly history?: History | undefined;
   readonly cursor?: number;
 }
 
@@ -131,15 +137,36 @@ function get<T>(path: string, signal: AbortSignal): Promise<T> {
   return call<T>("GET", path, undefined, signal);
 }
 
-/** Returns the queues of all pages of `v1/queues`. */
-export async function allQueues(path: string, signal: AbortSignal): Promise<QueuePage> {
-  let page = await get<QueuePage>(path, signal);
-  const queues = [...page.queues];
-  while (page.cursor !== undefined) {
-    page = await get<QueuePage>(`${path}?cursor=${page.cursor}`, signal);
-    queues.push(...page.queues);
-  }
-  return { queues };
+/** Returns the queues of all pages of `v1/queues`, with their history if `minutes` is given. */
+async function allQueues(path: string, minutes: number | undefined, signal: AbortSignal): Promise<QueuePage> {
+  const pages: QueuePage[] = [];
+  for (let cursor: number | undefined = 0; cursor !== undefined; cursor = pages.at(-1)?.cursor)
+    pages.push(await get(`${path}?cursor=${cursor}${minutes ? `&minutes=${minutes}` : ""}`, signal));
+  const histories = pages.flatMap(({ history }) => history ?? []);
+  return {
+    queues: pages.flatMap(({ queues }) => queues),
+    history: histories[0] && {
+      ...histories[0],
+      queues: histories.flatMap(({ queues }) => queues),
+      drains: joinDrains(histories.flatMap(({ drains }) => drains)),
+    },
+  };
+}
+
+/** The history makes a response large, so only one poll in this time asks for it. In milliseconds. */
+const HISTORY_EVERY_MS = 15_000;
+
+/** Returns a function that reads all queues, with these last minutes of their history. */
+export function queuesWithHistory(minutes: number): Read<QueuePage> {
+  let history: History | undefined;
+  let dueAt = 0;
+  return async (path, signal) => {
+    const isDue = performance.now() >= dueAt;
+    const page = await allQueues(path, isDue ? minutes : undefined, signal);
+    if (isDue) dueAt = performance.now() + HISTORY_EVERY_MS;
+    history = page.history ?? history;
+    return { queues: page.queues, history };
+  };
 }
 
 /** Returns the path of a queue, or of something in it. */
@@ -175,9 +202,9 @@ export interface Polled<T> {
 }
 
 /**
- * Polls a path while the page is visible, and returns the last reply. Without a path it does nothing.
+ * Polls a path while somebody uses the page, and returns the last reply. Without a path it does nothing.
  *
- * @param everyMs the pause between two requests. `Infinity` for a single one.
+ * @param everyMs the shortest pause between two requests. `Infinity` for a single one.
  */
 export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Read<T> = get): Polled<T> {
   const [state, setState] = useState<Polled<T> & { readonly path?: string }>({});
@@ -200,10 +227,7 @@ export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Re
         if ((error as ApiError).status === 401) return;
       }
       if (signal.aborted || everyMs === Infinity) return;
-      const timer = setTimeout(() => {
-        if (isLive && !document.hidden) next();
-      }, everyMs);
-      signal.addEventListener("abort", () => clearTimeout(timer));
+      afterPause(everyMs, () => isLive && next(), signal);
     };
     void load();
     changes.addEventListener("change", next, { signal });

@@ -53,20 +53,32 @@ function lastMinuteOf(own: QueueHistory | undefined): Rates | undefined {
   return done === undefined ? undefined : { done, failed: (retried ?? 0) + (dead ?? 0) };
 }
 
+/** Returns the rates of all workers. The worker beside the app shows a rise sooner than the store does. */
+function withAllWorkers(own: Rates | undefined, { activity }: Queue): Rates | undefined {
+  if (activity === undefined) return own;
+  return {
+    done: Math.max(own?.done ?? 0, activity.donePerMinute),
+    failed: Math.max(own?.failed ?? 0, activity.failedPerMinute),
+  };
+}
+
 /** A queue with its figures. */
 export interface BoardQueue extends Queue {
   readonly rates: Rates | undefined;
   readonly history: QueueHistory | undefined;
   /** How long the jobs of the last minute waited, on average, in milliseconds. */
   readonly waitedMs: number | undefined;
+  /** The average time of a job, in milliseconds. */
+  readonly jobMs: number | undefined;
   /** For how long the job that runs next has waited, in milliseconds. */
   readonly oldestMs: number | undefined;
 }
 
 export interface Board {
   readonly queues: readonly BoardQueue[];
-  /** Undefined without a worker beside the app. */
+  /** Undefined if the store keeps none, and no worker runs beside the app. */
   readonly history: History | undefined;
+  readonly drains: History["drains"];
 }
 
 /** Joins what is known of the queues. */
@@ -78,12 +90,14 @@ export function boardOf(
 ): Board {
   return {
     history: history?.queues.length === 0 ? undefined : history,
+    drains: history?.drains ?? [],
     queues: queues.map((one) => {
       const own = history?.queues.find(({ queue }) => queue === one.queue);
       const oldestAt = one.sizes?.oldestAt;
       return {
         ...one,
-        rates: ratesOf(samples, one.queue) ?? lastMinuteOf(own),
+        rates: withAllWorkers(ratesOf(samples, one.queue) ?? lastMinuteOf(own), one),
+        jobMs: one.activity?.runMs ?? one.stats?.averageMs,
         history: own,
         waitedMs: own?.waitMs.at(-1) ?? own?.waitMs.at(-2) ?? undefined,
         oldestMs: oldestAt === undefined ? undefined : Math.max(0, now - oldestAt),
@@ -153,10 +167,12 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
 
 /** Returns the queues that a person should look at, the most urgent first. */
 export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
-  const concerns = queues.flatMap(({ queue, sizes, history, oldestMs = 0 }) => {
+  const concerns = queues.flatMap(({ queue, sizes, activity, history, oldestMs = 0 }) => {
     const { dead = 0, ready = 0, paused = false } = sizes ?? {};
     const reasons: string[] = [];
     if (paused) reasons.push(ready === 0 ? "paused" : `paused, ${waiting(ready, "job")}`);
+    else if (activity?.undrainedMs !== undefined)
+      reasons.push(`not drained for ${duration(activity.undrainedMs)}, ${waiting(ready, "job")}`);
     else if (oldestMs > LATE_MS) reasons.push(`${duration(oldestMs)} behind`);
     const failing = failingOf(history);
     if (failing !== undefined) reasons.push(failing);

@@ -3,10 +3,12 @@
  *
  * @module
  */
+
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Access, useIsReader } from "./access.ts";
-import { allQueues, type History, hasToken, setLive, setToken, usePolled } from "./api.ts";
+import { hasToken, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
+import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
 import { ApiPage } from "./pages/api.tsx";
 import { DrainsPage } from "./pages/drains.tsx";
@@ -23,27 +25,22 @@ import { go, linkTo, type Route, useRoute } from "./route.ts";
 import { isDark, switchTheme } from "./theme.ts";
 
 const QUEUES_POLL_MS = 2_000;
-const HISTORY_POLL_MS = 15_000;
 const ACCESS_POLL_MS = 60_000;
 
 function App(): JSX.Element | null {
   const access = usePolled<{ access: "full" | "read" }>("v1/access", ACCESS_POLL_MS);
   // Without a token, the first response says whether one is needed.
   const isKnown = hasToken() || access.data !== undefined;
-  const { data, error } = usePolled(isKnown ? "v1/queues" : undefined, QUEUES_POLL_MS, allQueues);
   const [minutes, setMinutes] = useState(60);
-  const { data: history } = usePolled<History>(
-    isKnown ? `v1/history?minutes=${minutes}` : undefined,
-    HISTORY_POLL_MS,
-  );
+  const read = useMemo(() => queuesWithHistory(minutes), [minutes]);
+  const { data, error } = usePolled(isKnown ? "v1/queues" : undefined, QUEUES_POLL_MS, read);
   const samples = useRef<readonly Sample[]>([]);
-  // A new history is no new sample.
   useMemo(() => {
     if (data !== undefined) samples.current = addSample(samples.current, data.queues, Date.now());
   }, [data]);
   const board = useMemo(
-    () => (data === undefined ? undefined : boardOf(data.queues, samples.current, history, Date.now())),
-    [data, history],
+    () => (data === undefined ? undefined : boardOf(data.queues, samples.current, data.history, Date.now())),
+    [data],
   );
 
   const problem = access.error ?? error;
@@ -72,6 +69,7 @@ interface FrameProps {
 
 function Frame({ board, problem, range }: FrameProps) {
   const route = useRoute();
+  const isAsleep = useIsAsleep();
   const [section = ""] = route.path;
   const main = useRef<HTMLElement>(null);
   const place = route.path.join("/");
@@ -111,6 +109,11 @@ function Frame({ board, problem, range }: FrameProps) {
         <Switches />
       </header>
       <main ref={main} id="main" tabIndex={-1}>
+        {isAsleep && (
+          <p class="problem" role="status">
+            Updates have stopped, because nobody is using this page. Move the pointer or press a key to go on.
+          </p>
+        )}
         {problem !== undefined && (
           <p class="problem" role="alert">
             {problem}
@@ -133,7 +136,7 @@ function Page({ board, route: { path, search }, range }: PageProps) {
   const names = board.queues.map(({ queue }) => queue);
   if (section === undefined) return <QueuesPage board={board} range={range} />;
   if (section === "schedules") return <SchedulesPage queues={names} />;
-  if (section === "drains") return <DrainsPage history={board.history} />;
+  if (section === "drains") return <DrainsPage drains={board.drains} />;
   if (section === "api") return <ApiPage queue={names[0]} />;
   if (section === "find") return <FindPage queues={board.queues} text={search} />;
   const queue = section === "queues" ? board.queues.find((one) => one.queue === name) : undefined;
@@ -219,7 +222,7 @@ function Switches() {
         class="live"
         aria-pressed={isLive}
         onClick={toggleLive}
-        title="New figures every 2 seconds"
+        title="New figures every 2 seconds while you use the page"
       >
         <i /> Live
       </button>

@@ -119,6 +119,11 @@ export interface WorkerOptions {
    */
   readonly maxHeldBytes?: number;
   /**
+   * Whether workers and drains write their counts per minute to the store, for the dashboard, `top` and the
+   * metrics. Default true, where the store keeps a history.
+   */
+  readonly history?: boolean;
+  /**
    * Receives log lines: those of handlers (`job.log`), and one for each failure. By default they are printed.
    * For silence pass `() => {}`.
    */

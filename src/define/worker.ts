@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { callable, having, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
+import { callable, flag, having, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import type { LogSink } from "./log.ts";
 import { type Around, type ResolvedOptions, resolveOptions, type WorkerOptions } from "./options.ts";
 import { type HandlerParts, type QueueHandler, queueHandler } from "./queue.ts";
@@ -24,6 +24,7 @@ export interface WorkerDefinition {
   readonly abortWaitMs: number;
   readonly settleWaitMs: number;
   readonly maxHeldBytes: number;
+  readonly history?: boolean | undefined;
   readonly log: WorkerOptions["log"];
   readonly around: WorkerOptions["around"];
   readonly schedules: WorkerOptions["schedules"];
@@ -42,6 +43,7 @@ const WORKER = options({
   abortWaitMs: v.optional(milliseconds(0), 2_000),
   settleWaitMs: v.optional(milliseconds(0), 5_000),
   maxHeldBytes: v.optional(whole(1, undefined, "a whole number of bytes"), 16_000_000),
+  history: v.optional(flag),
   log: v.optional(callable<LogSink>()),
   around: v.optional(callable<Around>()),
   schedules: v.optional(having<WorkerSchedules>("start", "what schedules(…) of eddy/schedules returns")),

@@ -10,6 +10,7 @@ import type { Broker } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
 import { WorkerStoppedError } from "../errors.ts";
+import { recordEnd } from "../history/drain_end.ts";
 import type { Platform } from "../platform.ts";
 import {
   callable,
@@ -160,6 +161,7 @@ export async function hostedDrain(
     schedules: definition.schedules,
     queues,
     maxHeldBytes: definition.maxHeldBytes,
+    history: definition.history !== false,
     refused: (error) => {
       failure ??= error;
     },
@@ -219,13 +221,10 @@ export async function hostedDrain(
   if (failure !== undefined) throw failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;
-  const reportDeps = { ...loopDeps, countsLeft, idle };
-  if (isOutOfTime || signal?.aborted) return buildReport(loop, reportDeps, isOutOfTime ? "time" : "signal");
-  return buildReport(
-    loop,
-    reportDeps,
-    loop.state.queues.length + idle.count < queues.length ? "requests" : undefined,
-  );
+  const unopened = loop.state.queues.length + idle.count < queues.length ? "requests" : undefined;
+  const cause = isOutOfTime ? "time" : signal?.aborted ? "signal" : unopened;
+  const report = await buildReport(loop, { ...loopDeps, countsLeft, idle }, cause);
+  return await recordEnd(loop.recorders, report, budget, platform);
 }
 
 /**

@@ -138,7 +138,7 @@ export function createApp(options: AppOptions): Hono {
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));
-  app.route("/v1", queueRoutes({ registry, platform, worker, history }));
+  app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));
   app.route("/v1", eventRoute({ registry, platform, worker }));
   app.route("/v1", drainRoute({ registry, definition, broker, platform, log, stopping, lock, drains }));

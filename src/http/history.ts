@@ -3,10 +3,13 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker, QueueSizes } from "../broker.ts";
-import type { DrainReport } from "../drain/drain.ts";
+import { BrokerError } from "../errors.ts";
+import type { PastDrain } from "../history/drains.ts";
+import { MOST_DRAINS, MOST_MINUTES, MINUTE_MS as STEP_MS, type StoredHistory } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
 import type { EddyEvent, QueueStats } from "../worker/events.ts";
@@ -14,11 +17,11 @@ import type { RunningWorker } from "../worker/worker.ts";
 import { Histogram, SECONDS } from "./histogram.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
+import { readWithinLimit } from "./request_limit.ts";
+import { type HistorySources, reportHistory } from "./stored_history.ts";
 
-const STEP_MS = 60_000;
-/** Six hours take about 40 kB for each queue. */
-const MOST_MINUTES = 360;
-const MOST_DRAINS = 20;
+export type { PastDrain };
+
 /** The bounds for jobs per claim. Most claims ask for up to 16 for each free slot. */
 const CLAIM_SIZES = [0, 1, 4, 16, 64, 256, 1_000];
 
@@ -50,13 +53,6 @@ export type QueueColumns = { readonly queue: string } & {
   readonly [Name in keyof QueueMinute]: readonly QueueMinute[Name][];
 };
 
-/** A drain that ran through this app. */
-export interface PastDrain {
-  /** When it ended, in Unix milliseconds. */
-  readonly at: number;
-  readonly report: DrainReport;
-}
-
 /** The answer of `GET /v1/history`. All columns have the same length. */
 export interface HistoryReport {
   /** When the first minute began, in Unix milliseconds. The last one still goes on. */
@@ -67,7 +63,7 @@ export interface HistoryReport {
   readonly queues: readonly QueueColumns[];
 }
 
-/** The last drains. */
+/** The last drains that ran through this app. */
 export class PastDrains {
   readonly #drains: PastDrain[] = [];
 
@@ -269,24 +265,34 @@ function columnsOf(rows: readonly QueueMinute[]): Omit<QueueColumns, "queue"> {
 export const HISTORY = options({
   queue: v.optional(v.string("a queue's name")),
   minutes: v.optional(wholeText(1, MOST_MINUTES), "60"),
+  cursor: v.optional(wholeText(0), "0"),
 });
 
-export interface HistoryRouteOptions {
+export interface HistoryRouteOptions extends HistorySources {
   readonly registry: QueueRegistry;
-  readonly platform: Platform;
-  /** Undefined if no worker runs beside the app. */
-  readonly history: WorkerHistory | undefined;
-  readonly drains: PastDrains;
 }
 
-/** Returns the route that shows what the worker did, and the last drains. */
-export function historyRoute({ registry, platform, history, drains }: HistoryRouteOptions): Hono {
+/** Returns the route that shows what the workers did, and the last drains. */
+export function historyRoute(sources: HistoryRouteOptions): Hono {
+  const { registry, platform, history } = sources;
+  const read = async (name: string): Promise<[string, StoredHistory]> => [
+    name,
+    (await registry.read(name)).stored as StoredHistory,
+  ];
   const routes = new Hono();
-  routes.get("/history", (c) => {
-    const { queue, minutes } = parametersOf(c, HISTORY);
-    if (queue !== undefined) registry.define(queue);
-    const nothing: HistoryReport = { from: platform.wallNow(), stepMs: STEP_MS, requests: [], queues: [] };
-    return c.json({ ...(history?.report(minutes, queue) ?? nothing), drains: drains.all });
+  routes.get("/history", async (c) => {
+    const { queue, minutes, cursor } = parametersOf(c, HISTORY);
+    const asked = queue === undefined ? registry.names.slice(cursor) : [queue];
+    const names = asked.filter((name) => registry.hasHistory(name));
+    try {
+      const stored = new Map(await readWithinLimit(platform, names, read));
+      const next = stored.size < names.length ? cursor + stored.size : undefined;
+      return c.json({ ...reportHistory(sources, stored, minutes, queue), cursor: next });
+    } catch (error) {
+      // The worker's own minutes need no broker.
+      if (history === undefined || !(error instanceof BrokerError)) throw error;
+      return c.json(reportHistory(sources, new Map(), minutes, queue));
+    }
   });
   refuseOtherMethods(routes, "/history", READ);
   return routes;

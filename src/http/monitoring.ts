@@ -3,15 +3,17 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { Broker, QueueSizes } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
+import { COUNTS, type Counts, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import type { Histogram } from "./histogram.ts";
 import type { QueueHistograms, WorkerHistory } from "./history.ts";
-import { reportQueues } from "./queues.ts";
+import { type QueueReports, reportQueues } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { Refusal } from "./request.ts";
 
@@ -46,10 +48,12 @@ function selectShard(shard: string): (index: number) => boolean {
 export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise<string> {
   const { broker, platform, worker, history } = options;
   const sizes = new Map<string, QueueSizes>();
+  let ofAllWorkers: readonly string[] = [];
   let isBrokerUp = true;
   let omitted: number | undefined;
   try {
     const reports = await reportQueues(options, selectShard(shard));
+    ofAllWorkers = historyMetrics(reports);
     if (reports.omitted > 0) omitted = reports.omitted;
     for (const report of reports.queues) {
       if (report.sizes !== null) sizes.set(report.queue, report.sizes);
@@ -62,6 +66,7 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
     ...workerMetrics(worker?.stats() ?? []),
     ...histogramMetrics(history?.histograms ?? []),
     ...queueMetrics([...sizes], broker.capabilities.has("keys"), platform.wallNow()),
+    ...ofAllWorkers,
     ...metric(
       "eddy_omitted_queues",
       "gauge",
@@ -200,6 +205,39 @@ function queueMetrics(
       "gauge",
       "1 if the queue is paused",
       all.map(([queue, { paused }]) => [{ queue }, paused ? 1 : 0]),
+    ),
+  ];
+}
+
+const STORED_COUNTERS: readonly (readonly [name: string, help: string, value: (totals: Counts) => number])[] =
+  [
+    ["acked", "Jobs done", ({ done }) => done],
+    ["retried", "Jobs returned for another attempt", ({ retried }) => retried],
+    ["dead", "Jobs that became dead letters", ({ dead }) => dead],
+    ["lost", "Deliveries whose result was never confirmed", ({ lost }) => lost],
+    ["runs", "Attempts that ended", ({ runs }) => runs],
+    ["run_seconds", "Time that attempts took", ({ runMs }) => runMs / 1_000],
+  ];
+
+/** Returns the metrics from the histories in the store. Every instance reports the same values. */
+function historyMetrics({ queues, stored }: QueueReports): readonly string[] {
+  const all = [...stored].map(([queue, { totals }]) => ({ queue, totals: named(COUNTS, totals) }));
+  return [
+    ...STORED_COUNTERS.flatMap(([name, help, value]) =>
+      metric(
+        `eddy_queue_${name}_total`,
+        "counter",
+        `${help}, over all workers`,
+        all.map(({ queue, totals }) => [{ queue }, value(totals)]),
+      ),
+    ),
+    ...metric(
+      "eddy_queue_undrained_seconds",
+      "gauge",
+      "Time that jobs have waited while nothing drained the queue, 0 below five minutes",
+      queues
+        .filter(({ queue }) => stored.has(queue))
+        .map(({ queue, activity }) => [{ queue }, seconds(activity?.undrainedMs ?? 0)]),
     ),
   ];
 }

@@ -3,9 +3,11 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, isQueueName, type QueueSizes } from "../broker.ts";
+
+import { type Broker, type BrokerQueue, isQueueName } from "../broker.ts";
 import { defaultSettings, queue } from "../define/queue.ts";
 import { isScratchName } from "../diagnostics.ts";
+import { type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
 
 /** How often the broker is asked, in milliseconds. Some brokers search all of their keys for the list. */
@@ -17,10 +19,8 @@ const LIST_TIMEOUT_MS = 10_000;
 /** The most queues that are found, because each needs a request for its sizes. */
 const MOST = 100;
 
-export interface OtherQueue {
+export interface OtherQueue extends QueueReading {
   readonly queue: BrokerQueue;
-  /** `null` if the broker cannot count jobs. */
-  readonly sizes: QueueSizes | null;
 }
 
 /** Finds these queues, and remembers them for a minute. */
@@ -65,7 +65,7 @@ export class OtherQueues {
       others.slice(0, MOST).map(async (name) => {
         const opened = this.#broker.queue(name, { ...defaultSettings(queue(name)), create: false });
         await opened.open();
-        return { queue: opened, sizes: (await opened.sizes?.()) ?? null };
+        return { queue: opened, ...(await readQueue(this.#broker, opened)) };
       }),
     );
   }

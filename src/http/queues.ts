@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { BrokerQueue, JobState, PeekedJob, QueueSizes, RawBody } from "../broker.ts";
@@ -10,6 +11,8 @@ import { toText } from "../define/body.ts";
 import { LIMITS } from "../define/options.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
+import { activityOf, type QueueActivity, type QueueReading } from "../history/activity.ts";
+import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import type { QueueStats } from "../worker/events.ts";
@@ -28,8 +31,12 @@ import {
   refuseOtherMethods,
 } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
+import { type HistorySources, reportHistory } from "./stored_history.ts";
 
-export const LIST = options({ cursor: v.optional(wholeText(0), "0") });
+export const LIST = options({
+  cursor: v.optional(wholeText(0), "0"),
+  minutes: v.optional(wholeText(1, MOST_MINUTES)),
+});
 /** The parameter that adds bodies to the response. */
 export const BODIES = v.optional(oneOf(["true", "false"]), "false");
 export const PEEK = options({
@@ -74,10 +81,14 @@ export interface QueueReport {
   readonly sizes: QueueSizes | null;
   /** `null` if no worker runs beside the app. */
   readonly stats: QueueStats | null;
+  /** The work of all workers. Left out if the store has no history of the queue, and no warning. */
+  readonly activity?: QueueActivity;
 }
 
 export interface QueueReports {
   readonly queues: readonly QueueReport[];
+  /** The histories in the store, by queue. */
+  readonly stored: ReadonlyMap<string, StoredHistory>;
   /** The number of selected queues, at the end of the list, for which the invocation had no request left. */
   readonly omitted: number;
 }
@@ -94,32 +105,37 @@ export async function reportQueues(
   const stats = worker?.stats() ?? [];
   const { names } = registry;
   const selected = names.filter((_, index) => isSelected(index));
-  const declared = readWithinLimit(platform, selected, async (name) => {
-    const queue = await registry.open(name);
-    const sizes = (await queue.sizes?.()) ?? null;
-    if (sizes !== null) history?.sized(name, sizes);
-    return {
-      queue: name,
-      sizes,
-      stats: stats.find((one) => one.queue === name) ?? null,
-    };
-  });
-  const [own, others] = await Promise.all([declared, registry.others()]);
+  const declared = readWithinLimit(platform, selected, async (name) => ({
+    name,
+    ...(await registry.read(name)),
+  }));
+  const [readings, others] = await Promise.all([declared, registry.others()]);
+  const stored = new Map<string, StoredHistory>();
+  const reportOf = (queue: string, reading: QueueReading): QueueReport => {
+    const { sizes } = reading;
+    if (sizes !== null) history?.sized(queue, sizes);
+    const report = { queue, sizes, stats: stats.find((one) => one.queue === queue) ?? null };
+    if (reading.stored === undefined || !registry.showsHistory) return report;
+    stored.set(queue, reading.stored);
+    return { ...report, ...activityOf(reading, platform.wallNow()) };
+  };
+  const own = readings.map((one) => reportOf(one.name, one));
   const known = others
     .filter((_, index) => isSelected(names.length + index))
-    .map(({ queue, sizes }) => ({ queue: queue.name, declared: false, sizes, stats: null }) as const);
-  return { queues: [...own, ...known], omitted: selected.length - own.length };
+    .map((one): QueueReport => ({ ...reportOf(one.queue.name, one), declared: false }));
+  return { queues: [...own, ...known], stored, omitted: selected.length - own.length };
 }
 
 /** Returns the routes for queues and their jobs. */
-export function queueRoutes(routeOptions: QueueRouteOptions): Hono {
+export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): Hono {
   const { registry, platform } = routeOptions;
   const routes = new Hono();
 
   routes.get("/queues", async (c) => {
-    const { cursor } = parametersOf(c, LIST);
-    const { queues, omitted } = await reportQueues(routeOptions, (index) => index >= cursor);
-    return c.json({ queues, ...(omitted > 0 && { cursor: cursor + queues.length }) });
+    const { cursor, minutes } = parametersOf(c, LIST);
+    const { queues, stored, omitted } = await reportQueues(routeOptions, (index) => index >= cursor);
+    const history = minutes && reportHistory(routeOptions, stored, minutes);
+    return c.json({ queues, history, ...(omitted > 0 && { cursor: cursor + queues.length }) });
   });
   refuseOtherMethods(routes, "/queues", READ);
 

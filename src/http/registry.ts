@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import { type Broker, type BrokerQueue, isQueueName, type QueueRules } from "../broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
+import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
 import { type OtherQueue, OtherQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
@@ -19,6 +21,8 @@ export class QueueRegistry {
   readonly broker: Broker;
   readonly #opened = new Map<string, Promise<BrokerQueue>>();
   readonly #others: OtherQueues | undefined;
+  /** True if the app ends with its request, as on Cloudflare Workers. */
+  readonly #isShortLived: boolean;
 
   constructor(
     definition: WorkerDefinition | undefined,
@@ -27,6 +31,7 @@ export class QueueRegistry {
   ) {
     this.#definition = definition;
     this.broker = broker;
+    this.#isShortLived = Number.isFinite(platform.limits.requests);
     this.#others = definition && new OtherQueues(broker, platform, this.names);
   }
 
@@ -99,16 +104,39 @@ export class QueueRegistry {
     return this.#opened.has(name);
   }
 
+  /** False if the worker has turned the history off. Older entries in the store are ignored then. */
+  get showsHistory(): boolean {
+    return this.#definition?.history !== false;
+  }
+
+  /** True if the store has a history of this queue to show. Refuses unknown names with 404. */
+  hasHistory(name: string): boolean {
+    const queue = this.#unopened(this.define(name));
+    return this.showsHistory && hasHistory(this.broker, queue);
+  }
+
+  /** Returns the sizes and the history of a queue that takes jobs. */
+  async read(name: string): Promise<QueueReading> {
+    // A short-lived app would pay for opening the queue with every poll.
+    const unopened = this.#isShortLived && this.#unopened(this.define(name));
+    const queue = unopened && hasHistory(this.broker, unopened) ? unopened : await this.open(name);
+    return await readQueue(this.broker, queue);
+  }
+
   /** Gives a queue other rules, as a worker does when it opens the queue. Refuses unknown names with 404. */
   async setRules(name: string, rules: QueueRules): Promise<void> {
     await this.#open(await this.find(name), rules);
   }
 
   async #open(definition: QueueDefinition, rules?: QueueRules): Promise<BrokerQueue> {
-    const known = this.#definition?.queues.find((one) => one.handler.queue === definition);
-    const settings = defaultSettings(definition, known?.options.settings);
-    const opened = this.broker.queue(definition.name, { ...settings, rules });
+    const opened = this.#unopened(definition, rules);
     await opened.open();
     return opened;
+  }
+
+  #unopened(definition: QueueDefinition, rules?: QueueRules): BrokerQueue {
+    const known = this.#definition?.queues.find((one) => one.handler.queue === definition);
+    const settings = defaultSettings(definition, known?.options.settings);
+    return this.broker.queue(definition.name, { ...settings, rules });
   }
 }

@@ -202,11 +202,14 @@ export interface QueueStats extends QueueCounters {
   readonly roundTripMs: number | undefined;
 }
 
-const COUNTED = { ack: "acked", retry: "retried", dead: "dead", release: "released" } as const;
+/** The counter of each verdict. */
+export const COUNTED = { ack: "acked", retry: "retried", dead: "dead", release: "released" } as const;
 
 /** Counts the events of one queue and passes them on. */
 export class QueueEvents {
   readonly queue: string;
+  /** How many jobs had their first start and how many ended, and the sums of their times. */
+  readonly times = { waits: 0, waitMs: 0, runs: 0, runMs: 0 };
   readonly #events: Events;
   readonly #counters: { -readonly [Name in keyof QueueCounters]: number } = {
     claims: 0,
@@ -258,6 +261,15 @@ export class QueueEvents {
         counters.brokerErrors += 1;
         return;
       case "started":
+        counters.started += 1;
+        if (event.waitedMs === undefined) return;
+        this.times.waits += 1;
+        this.times.waitMs += event.waitedMs;
+        return;
+      case "finished":
+        this.times.runs += 1;
+        this.times.runMs += event.ranMs;
+        return;
       case "lost":
       case "cancelled":
       case "expired":

@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import type { Broker, BrokerQueue } from "../broker.ts";
 import type { Job } from "../define/job.ts";
 import type { LogSink } from "../define/log.ts";
@@ -11,6 +12,8 @@ import { type Around, assertBrokerCan } from "../define/options.ts";
 import type { TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import type { BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
+import { hasHistory } from "../history/activity.ts";
+import { HistoryRecorder } from "../history/recorder.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
 import { settledWithin, withDeadline } from "../util/async.ts";
 import { addRunner, type JobRunner } from "../util/running_jobs.ts";
@@ -43,6 +46,8 @@ export interface WorkerLoopDeps {
   readonly queues: readonly WorkerQueue[];
   /** The most bytes of bodies that the worker holds. Its queues share them equally. */
   readonly maxHeldBytes: number;
+  /** True to write the history of the queues, if the broker keeps one. */
+  readonly history: boolean;
   /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
   /** True to have the broker report new work, if it can. */
@@ -67,6 +72,9 @@ export interface StopTimes {
 export class WorkerLoop implements JobRunner {
   readonly state: WorkerState;
   readonly brokerQueues: BrokerQueue[] = [];
+  readonly recorders: HistoryRecorder[] = [];
+  /** Identifies this loop in the histories. */
+  #writer: string | undefined;
   readonly #deps: WorkerLoopDeps;
   readonly #platform: Platform;
   readonly #consumers: QueueConsumer[] = [];
@@ -313,6 +321,9 @@ export class WorkerLoop implements JobRunner {
     this.#stopTimer();
     this.#cancelYield?.();
     await Promise.all([...this.#consumers, ...this.#watches].map((one) => one.close()));
+    // A drain sends its last notes when it has its report.
+    if (this.state.isDrain) return;
+    await Promise.all(this.recorders.filter(({ isBehind }) => isBehind).map((one) => one.flush(null)));
   }
 
   // --- setting up the queues ---
@@ -358,6 +369,7 @@ export class WorkerLoop implements JobRunner {
       save: (job, withinMs) => consumer.save(job, withinMs),
       mayBeLost: (job) => consumer.mayBeLost(job),
     };
+    const queueEvents = new QueueEvents(queue.name, events);
     const consumer = new QueueConsumer({
       platform,
       broker: broker.name,
@@ -367,11 +379,21 @@ export class WorkerLoop implements JobRunner {
       around: deps.around,
       takeSchedule,
       context,
-      events: new QueueEvents(queue.name, events),
+      events: queueEvents,
+      recorder: this.#recorderOf(queue, state, queueEvents),
       changed: this.#pass,
       refused,
     });
     return consumer;
+  }
+
+  #recorderOf(queue: BrokerQueue, state: QueueState, events: QueueEvents): HistoryRecorder | undefined {
+    const { broker, platform, history } = this.#deps;
+    if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
+    this.#writer ??= platform.randomId().slice(-10);
+    const recorder = new HistoryRecorder({ platform, queue, state, events, writer: this.#writer });
+    this.recorders.push(recorder);
+    return recorder;
   }
 
   #watchOf({ broker, platform }: WorkerLoopDeps, consumer: QueueConsumer, queue: BrokerQueue): WorkWatch {

@@ -10,6 +10,7 @@ import type {
   ClaimReply,
   ClaimRequest,
   ExchangeReply,
+  HistoryWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -19,6 +20,7 @@ import { withoutOverrun } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { BrokerError, BrokerRefusedError, JobCancelledError, LeaseLostError } from "../errors.ts";
 import { readMembership } from "../groups/headers.ts";
+import type { HistoryRecorder } from "../history/recorder.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -39,6 +41,8 @@ export interface QueueConsumerDeps extends HandlerRunnerDeps {
   /** The broker's name. */
   readonly broker: string;
   readonly queue: BrokerQueue;
+  /** Undefined if no history is kept. */
+  readonly recorder: HistoryRecorder | undefined;
   /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
 }
@@ -191,8 +195,14 @@ export class QueueConsumer {
     if (claim?.isWaiting) this.#endClaimWait ??= new AbortController();
     const signal = claim?.isWaiting ? this.#endClaimWait?.signal : undefined;
     const memo = verdicts.length > 0 ? state.worker.budget?.memo(state) : undefined;
-    sendRequest(queue, broker, verb, request, signal, memo).then(
-      (reply) => this.#answered(request, reply),
+    // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
+    const canRide = this.#failures === 0 && abandon === undefined;
+    const history = canRide ? this.#deps.recorder?.sendWith(request, now) : undefined;
+    sendRequest(queue, broker, history ? "exchange" : verb, request, signal, memo, history?.write).then(
+      (reply) => {
+        history?.confirm(reply.history);
+        this.#answered(request, reply);
+      },
       (error: unknown) => this.#failed(request, asError(error)),
     );
   }
@@ -531,6 +541,7 @@ async function sendRequest(
   request: Request,
   signal: AbortSignal | undefined,
   memo: string | undefined,
+  history: HistoryWrite | undefined,
 ): Promise<ExchangeReply> {
   const { saves, verdicts } = request;
   const settle = saves.length === 0 ? verdicts : [...saves.map(settlementOf), ...verdicts];
@@ -552,6 +563,7 @@ async function sendRequest(
           renew,
           claim,
           remember: memo,
+          history,
         });
       case "claim":
         return { settled: [], renewed: [], claimed: await queue.claim(claim as ClaimRequest) };

@@ -45,6 +45,11 @@ export type BudgetEnd = Resource | "jobs";
 
 /** Bounds a drain. A worker has none. */
 export interface Budget extends JobBudget {
+  /** The requests and the time that the drain has used so far. */
+  readonly requests: number;
+  readonly elapsedMs: number;
+  /** True if the broker is reached by requests. */
+  readonly isRemote: boolean;
   /** How long opening the queues may take. */
   readonly openWithinMs: number;
   /** Returns how many of the `wanted` jobs a claim may ask for now, or what is used up. */

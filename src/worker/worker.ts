@@ -80,6 +80,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     schedules: definition.schedules,
     queues: definition.queues,
     maxHeldBytes: definition.maxHeldBytes,
+    history: definition.history !== false,
     watches: true,
     refused: (error) => {
       refusal ??= error;

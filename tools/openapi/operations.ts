@@ -105,7 +105,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "GET /v1/history": {
     id: "getHistory",
     tag: "Worker",
-    summary: "Returns what the worker beside the API did, by minute",
+    summary: "Returns what the workers did, by minute, and the last drains",
     parameters: HISTORY,
     responses: { 200: response.HISTORY },
     errors: ["unknown-queue"],

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { Enqueued, KeyRules, PeekedJob, QueueRules, QueueSizes, Rate } from "../../src/broker.ts";
 import type { JobNote } from "../../src/define/saved.ts";
@@ -12,6 +13,7 @@ import type { DrainReport } from "../../src/drain/drain.ts";
 import type { AcceptedLine, RejectedLine } from "../../src/enqueue/ndjson.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
+import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
 import type { QueueReport, Redriven } from "../../src/http/queues.ts";
@@ -88,6 +90,17 @@ const STATS = shape<QueueStats>({
   roundTripMs: v.optional(described(ms, "The average duration of a claim, in milliseconds")),
 });
 
+const ACTIVITY = shape<QueueActivity>({
+  lastAt: described(v.nullable(time), "When a worker or a drain last had a job"),
+  donePerMinute: described(
+    count,
+    "The count of the last whole minute, or of the current one if it is higher",
+  ),
+  failedPerMinute: count,
+  runMs: described(v.nullable(ms), "The average time of a job in these two minutes"),
+  undrainedMs: v.optional(described(ms, "For how long jobs have waited while nothing drained the queue")),
+});
+
 const QUEUE = shape<QueueReport>({
   queue: text,
   declared: v.optional(
@@ -95,6 +108,7 @@ const QUEUE = shape<QueueReport>({
   ),
   sizes: described(v.nullable(SIZES), "Null if the broker cannot count jobs"),
   stats: described(v.nullable(STATS), "The counters of the worker beside the API. Null if there is none"),
+  activity: v.optional(described(ACTIVITY, "The work of all workers, from the history in the store")),
 });
 
 interface ShownBody {
@@ -266,12 +280,15 @@ const COLUMNS = shape<QueueColumns>({
   delayed: someCounts,
   deadLetters: someCounts,
 });
-export const HISTORY = shape<HistoryReport & { readonly drains: readonly PastDrain[] }>({
+export const HISTORY = shape<
+  HistoryReport & { readonly drains: readonly PastDrain[]; readonly cursor?: number }
+>({
   from: described(time, "When the first minute began, in Unix milliseconds"),
   stepMs: ms,
   requests: described(counts, "Requests to the broker"),
   queues: v.array(COLUMNS),
-  drains: v.array(shape<PastDrain>({ at: time, report: DRAINED })),
+  drains: v.array(shape<PastDrain>({ id: v.optional(text), at: time, report: DRAINED })),
+  cursor: v.optional(described(count, "Present if more queues follow. Send it with the next request")),
 });
 export const DOCTOR_REPORT = shape<DoctorReport>({
   broker: text,
@@ -287,6 +304,7 @@ export const DOCTOR_REPORT = shape<DoctorReport>({
 });
 export const QUEUES = v.object({
   queues: v.array(QUEUE),
+  history: v.optional(described(HISTORY, "The history of these queues, with `minutes`")),
   cursor: v.optional(described(count, "Present if more queues follow. Send it with the next request")),
 });
 export const JOBS = v.object({ queue: text, state: STATE, jobs: v.array(LISTED_JOB) });

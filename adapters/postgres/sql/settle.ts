@@ -214,6 +214,8 @@ begin
     perform eddy.sweep(_queue, _now);
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
-    'random', random());
+    'random', random(),
+    'history', case when _request->'history' is not null
+      then eddy.write_history(_queue.n, _request->'history') end);
 end $$;
 `;

@@ -17,8 +17,8 @@ const REASONS: Record<DrainReport["stopped"], string> = {
   jobs: "It ran as many jobs as it may",
 };
 
-export function DrainsPage({ history }: { readonly history: History | undefined }): JSX.Element {
-  const drains = [...(history?.drains ?? [])].sort((a, b) => b.at - a.at);
+export function DrainsPage(props: Pick<History, "drains">): JSX.Element {
+  const drains = [...props.drains].sort((a, b) => b.at - a.at);
   const longestMs = Math.max(1, ...drains.map(({ report }) => report.ms));
   return (
     <>
@@ -26,10 +26,10 @@ export function DrainsPage({ history }: { readonly history: History | undefined 
       <p class="intro">
         A drain is a short run that ends before its time or its requests are used up, with every job settled.
       </p>
-      {drains.length === 0 && <p class="empty">No drain ran through this app since it started.</p>}
+      {drains.length === 0 && <p class="empty">No drain has been recorded yet.</p>}
       <ol class="drains">
-        {drains.map(({ at, report }) => (
-          <Drain key={at} at={at} longestMs={longestMs} {...report} />
+        {drains.map(({ id, at, report }) => (
+          <Drain key={id ?? at} at={at} longestMs={longestMs} {...report} />
         ))}
       </ol>
     </>

@@ -170,20 +170,26 @@ function FoundActions({ queue, state, search }: FoundActionsProps) {
 type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
 
 function Overview({ board: { history }, queue, range }: OverviewProps) {
-  const { queue: name, stats, rates, sizes, oldestMs, waitedMs, history: own } = queue;
+  const { queue: name, stats, rates, sizes, activity, oldestMs, waitedMs, jobMs, history: own } = queue;
   const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000 };
   return (
     <>
-      {stats === null ? (
+      {activity?.undrainedMs !== undefined && (
+        <p class="problem">
+          Nothing has drained this queue for {duration(activity.undrainedMs)}. Check that its worker or its
+          cron trigger runs.
+        </p>
+      )}
+      {stats === null && own === undefined ? (
         <p class="empty">No worker runs beside this page, so there are no times and rates.</p>
       ) : (
         <Totals
           figures={[
             ["Done per minute", rates && average(rates.done)],
             ["Failed per minute", rates && average(rates.failed)],
-            ["Running", count(stats.running)],
+            ["Running", stats === null ? undefined : count(stats.running)],
             ["Waited", waitedMs === undefined ? undefined : duration(waitedMs)],
-            ["Job time", stats.averageMs === undefined ? undefined : duration(stats.averageMs)],
+            ["Job time", jobMs === undefined ? undefined : duration(jobMs)],
           ]}
         />
       )}
@@ -239,24 +245,28 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
               },
             ]}
           />
-          <Chart
-            {...time}
-            title="In this worker"
-            format={average}
-            series={[
-              { label: "held", color: "--ready", kind: "area", values: own.held },
-              { label: "running", color: "--held", kind: "line", values: own.running },
-            ]}
-          />
-          <Chart
-            {...time}
-            title="In the queue"
-            format={average}
-            series={[
-              { label: "ready", color: "--ready", kind: "area", values: own.ready },
-              { label: "delayed", color: "--delayed", kind: "line", values: own.delayed },
-            ]}
-          />
+          {stats !== null && (
+            <>
+              <Chart
+                {...time}
+                title="In this worker"
+                format={average}
+                series={[
+                  { label: "held", color: "--ready", kind: "area", values: own.held },
+                  { label: "running", color: "--held", kind: "line", values: own.running },
+                ]}
+              />
+              <Chart
+                {...time}
+                title="In the queue"
+                format={average}
+                series={[
+                  { label: "ready", color: "--ready", kind: "area", values: own.ready },
+                  { label: "delayed", color: "--delayed", kind: "line", values: own.delayed },
+                ]}
+              />
+            </>
+          )}
         </section>
       )}
       {stats !== null && <ClaimPicture {...stats} />}

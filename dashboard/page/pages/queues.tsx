@@ -108,23 +108,25 @@ interface Column {
   readonly isWide?: boolean;
   /** True if only a worker beside the app knows it, false if it is only shown without one. */
   readonly isOfWorker?: boolean;
+  /** True if it needs such a worker, or a history in the store. */
+  readonly isOfHistory?: true;
   readonly kind?: "dead";
   value(queue: BoardQueue): number | undefined;
   shown(value: number): string;
 }
 
 const COLUMNS: readonly Column[] = [
-  { label: "Done/min", isOfWorker: true, value: ({ rates }) => rates?.done, shown: average },
+  { label: "Done/min", isOfHistory: true, value: ({ rates }) => rates?.done, shown: average },
   {
     label: "Failed/min",
-    isOfWorker: true,
+    isOfHistory: true,
     isWide: true,
     kind: "dead",
     value: ({ rates }) => rates?.failed,
     shown: average,
   },
   { label: "Ready", value: ({ sizes }) => sizes?.ready, shown: count },
-  { label: "Waited", isOfWorker: true, isWide: true, value: ({ waitedMs }) => waitedMs, shown: duration },
+  { label: "Waited", isOfHistory: true, isWide: true, value: ({ waitedMs }) => waitedMs, shown: duration },
   { label: "Oldest", isWide: true, value: ({ oldestMs }) => oldestMs, shown: duration },
   { label: "Running", isOfWorker: true, isWide: true, value: ({ stats }) => stats?.running, shown: count },
   { label: "With workers", isOfWorker: false, isWide: true, value: ({ sizes }) => sizes?.held, shown: count },
@@ -132,9 +134,9 @@ const COLUMNS: readonly Column[] = [
   { label: "Dead", kind: "dead", value: ({ sizes }) => sizes?.dead, shown: count },
   {
     label: "Job time",
-    isOfWorker: true,
+    isOfHistory: true,
     isWide: true,
-    value: ({ stats }) => stats?.averageMs,
+    value: ({ jobMs }) => jobMs,
     shown: duration,
   },
 ];
@@ -148,7 +150,10 @@ function QueueTable({ queues }: { readonly queues: readonly BoardQueue[] }) {
   const shown = queues.filter(({ queue }) => queue.toLowerCase().includes(filter.trim().toLowerCase()));
   if (sortedBy !== undefined) shown.sort((a, b) => (sortedBy.value(b) ?? -1) - (sortedBy.value(a) ?? -1));
   const hasWorker = queues.some(({ stats }) => stats !== null);
-  const columns = COLUMNS.filter(({ isOfWorker = hasWorker }) => isOfWorker === hasWorker);
+  const hasHistory = hasWorker || queues.some(({ history }) => history !== undefined);
+  const columns = COLUMNS.filter(({ isOfWorker = hasWorker, isOfHistory }) =>
+    isOfHistory ? hasHistory : isOfWorker === hasWorker,
+  );
   return (
     <section>
       <header class="bar">

@@ -1,0 +1,74 @@
+/**
+ * Reads a queue's sizes and history, and sums up what all of its workers are doing.
+ *
+ * @module
+ */
+import type { Broker, BrokerQueue, QueueSizes } from "../broker.ts";
+import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
+
+/** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
+const UNDRAINED_MS = 5 * MINUTE_MS;
+
+export interface QueueReading {
+  /** `null` if the broker cannot count jobs. */
+  readonly sizes: QueueSizes | null;
+  /** Undefined if the broker keeps no history. */
+  readonly stored?: StoredHistory | undefined;
+}
+
+/** The work of all workers and drains of a queue. */
+export interface QueueActivity {
+  /** When one of them last had a job, in Unix milliseconds. `null` if none has. */
+  readonly lastAt: number | null;
+  /** The count of the last whole minute, or of the current one if that is higher already. */
+  readonly donePerMinute: number;
+  /** The same for retries and dead letters. */
+  readonly failedPerMinute: number;
+  /** The average time of a job in these two minutes. `null` if none ended. */
+  readonly runMs: number | null;
+  /** For how long jobs have waited while nothing drained the queue. Left out below five minutes. */
+  readonly undrainedMs?: number;
+}
+
+/** True if the queue keeps a history. A wrapper may copy the capabilities of a broker, but not the method. */
+export function hasHistory({ capabilities }: Broker, queue: BrokerQueue): boolean {
+  return capabilities.has("history") && capabilities.has("exchange") && queue.overview !== undefined;
+}
+
+/** Reads a queue with one request. */
+export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
+  const overview = hasHistory(broker, queue) ? await queue.overview?.() : undefined;
+  if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
+  return { sizes: overview.sizes, stored: readEntries(overview.history) };
+}
+
+/** Returns the field `activity` of a queue's report. It is left out while there is nothing to report. */
+export function activityOf({ sizes, stored }: QueueReading, wallNow: number): { activity?: QueueActivity } {
+  if (sizes === null || stored === undefined) return {};
+  const undrainedMs = undrainedFor(sizes, stored.lastAt, wallNow);
+  if (stored.writers.size === 0 && undrainedMs === undefined) return {};
+  const current = named(COUNTS, stored.minutes.get(minuteAt(wallNow)));
+  const last = named(COUNTS, stored.minutes.get(minuteAt(wallNow) - 1));
+  return {
+    activity: {
+      lastAt: stored.lastAt || null,
+      donePerMinute: Math.max(last.done, current.done),
+      failedPerMinute: Math.max(last.retried + last.dead, current.retried + current.dead),
+      runMs: averageOf(last.runMs + current.runMs, last.runs + current.runs),
+      ...(undrainedMs !== undefined && { undrainedMs }),
+    },
+  };
+}
+
+/** Returns an average with two decimals, or null if there is nothing to divide by. */
+export function averageOf(sum: number, count: number): number | null {
+  return count === 0 ? null : Math.round((sum / count) * 100) / 100;
+}
+
+function undrainedFor(sizes: QueueSizes, lastAt: number, wallNow: number): number | undefined {
+  const { ready, held, waiting = 0, paused, oldestAt, rules } = sizes;
+  // Held jobs prove nothing, because their worker may have crashed. Without any, keys wait for a due time.
+  if (paused || oldestAt === undefined || (ready === waiting && held === 0)) return undefined;
+  const ms = Math.round(wallNow - Math.max(oldestAt, lastAt));
+  return ms >= UNDRAINED_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
+}
