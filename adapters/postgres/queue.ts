@@ -20,6 +20,7 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
+import { BrokerRefusedError } from "../../src/errors.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import {
   REMEMBER_BATCH_MS,
@@ -162,7 +163,14 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async overview(): Promise<QueueOverview> {
-    return (await this.#call<QueueOverview>("overview")).reply;
+    try {
+      return (await this.#call<QueueOverview>("overview")).reply;
+    } catch (error) {
+      if (!(error instanceof BrokerRefusedError)) throw error;
+      // An older schema, which this user may not upgrade, has no history.
+      await this.open();
+      return { sizes: await this.sizes(), history: [] };
+    }
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

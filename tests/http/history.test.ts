@@ -125,7 +125,8 @@ test("without a worker it has the last 20 drains", async () => {
   await post(app, "/v1/queues/notes/jobs", "hush");
   await post(app, "/v1/drain", '{"queues":["notes"]}');
   const { drains, queues, requests } = await historyOf(app);
-  expect([queues, requests]).toEqual([[], []]);
+  const done = queues.find((one) => one.queue === "notes")?.done;
+  expect([done?.reduce((sum, count) => sum + count), requests.length]).toEqual([2, 60]);
   expect(drains.map(({ report }) => report.acked)).toEqual([...Array(19).fill(0), 1]);
   expect(drains[19]?.at).toBeWithin(Date.now() - MINUTE, Date.now() + 1);
 });

@@ -146,6 +146,7 @@ describe("the alerts", () => {
       from: 3,
     },
     EddyOldJobs: { series: { [`eddy_queue_oldest_seconds${WORKER}`]: "600+60x30" }, from: 6 },
+    EddyNotDrained: { series: { [`eddy_queue_undrained_seconds${WORKER}`]: "0 300+60x29" }, from: 6 },
     EddyManyFailures: {
       series: {
         [`eddy_started_total${WORKER}`]: "0+10x30",

@@ -84,6 +84,8 @@ export interface FaultyOptions {
   /** The round trip in milliseconds, half of it each way. Default 0. */
   readonly roundTripMs?: number;
   readonly lacks?: readonly Capability[];
+  /** True to keep a history. An overview is logged as `sizes`. */
+  readonly history?: boolean;
   /** True if the broker holds claims open. Then it has no `exchange` and no `wake`. Default false. */
   readonly waits?: boolean;
   readonly limits?: Partial<BrokerLimits>;
@@ -133,6 +135,7 @@ export class FaultyBroker implements Broker {
       options.engine ?? new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
     const has = new Set(this.engine.capabilities);
     for (const one of waits ? ([...lacks, "exchange", "wake"] as const) : lacks) has.delete(one);
+    if (!options.history) has.delete("history");
     if (waits) has.add("waits");
     this.capabilities = has;
   }
@@ -232,6 +235,7 @@ class FaultyQueue implements BrokerQueue {
   readonly abandon?: NonNullable<BrokerQueue["abandon"]>;
   readonly watch?: NonNullable<BrokerQueue["watch"]>;
   readonly sizes?: NonNullable<BrokerQueue["sizes"]>;
+  readonly overview?: NonNullable<BrokerQueue["overview"]>;
   readonly pause?: NonNullable<BrokerQueue["pause"]>;
 
   constructor(broker: FaultyBroker, platform: Platform, inner: BrokerQueue) {
@@ -245,6 +249,8 @@ class FaultyQueue implements BrokerQueue {
     if (capabilities.has("abandon")) this.abandon = (leaseIds) => this.#abandon(leaseIds);
     if (capabilities.has("wake")) this.watch = (...calls) => this.#watch(...calls);
     if (capabilities.has("sizes")) this.sizes = () => this.#sizes();
+    if (capabilities.has("history"))
+      this.overview = () => broker.send({ verb: "sizes", queue: this.name }, () => inner.overview!());
     if (capabilities.has("limits"))
       this.pause = (forMs) =>
         broker.send({ verb: "pause", queue: this.name }, async () => inner.pause?.(forMs));

@@ -14,6 +14,8 @@ export interface TemplateOptions {
   redis?: { url: string; token: string };
   /** Adds a consumer object to it. */
   consumer?: boolean;
+  /** Adds the dashboard. */
+  dashboard?: boolean;
   queues?: number;
   options?: HandlerOptions;
   /** The API responds to a call when this has resolved. */
@@ -27,7 +29,19 @@ function withConsumer(source: string) {
   return `${worker}export class Consumer extends consumerObject({ definition: worker, ${/broker: .*/.exec(source)} }) {}`;
 }
 
-export async function startTemplate({ redis, consumer, queues = 1, options = {}, onCall }: TemplateOptions) {
+function withDashboard(source: string) {
+  const path = JSON.stringify(join(ROOT, "dashboard/mod.ts"));
+  return `import { dashboard } from ${path};\n${source.replace("token: (env)", "dashboard, $&")}`;
+}
+
+export async function startTemplate({
+  redis,
+  consumer,
+  dashboard,
+  queues = 1,
+  options = {},
+  onCall,
+}: TemplateOptions) {
   const calls: string[] = [];
   const api = Bun.serve({
     hostname: "127.0.0.1",
@@ -49,7 +63,7 @@ export async function startTemplate({ redis, consumer, queues = 1, options = {},
   )
     .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts")))
     .replace('"./worker.ts"', JSON.stringify(join(import.meta.dir, "free_plan_worker.ts")));
-  writeFileSync(entry, consumer ? withConsumer(source) : source);
+  writeFileSync(entry, consumer ? withConsumer(source) : dashboard ? withDashboard(source) : source);
   const workerd = await Workerd.start({
     entry,
     folder,
