@@ -8,6 +8,7 @@
  *   key), `dead` or `done`. Jobs run in the order of `place`.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
  * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and unfinished groups.
+ * - `history`: one row for each queue, with the entries of its history.
  * - `recent`: the deliveries that count for a queue's rate.
  * - `new_in_line`: keys whose new jobs the next claim has to call.
  * - `version`: the version of all this. `sql/migration.ts` upgrades it.
@@ -64,7 +65,7 @@ export interface PostgresBrokerOptions {
 const WHAT = "the Postgres broker";
 const EXAMPLE = '{ client: postgres("postgres://…") }';
 
-const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append"]);
+const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "history"]);
 /** Without notifications. */
 const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
 

@@ -1,7 +1,11 @@
 import { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../../src/broker.ts";
-import { NEVER } from "./constants.ts";
 
-/** A queue's history is one row of `seen`. In `queues`, every call would read it. */
+/** A table of its own, because every call reads a queue's row in `queues`. */
+export const HISTORY_TABLE = `
+create table eddy.history (queue int primary key, entries text[] not null);
+`;
+
+/** Writing and reading a queue's history. */
 export const HISTORY = `
 -- Returns the entries if a summary is due. Call it last, so that the row's lock is short and cannot deadlock.
 create or replace function eddy.write_history(_queue int, _write jsonb) returns text[] language plpgsql as $$
@@ -9,11 +13,10 @@ declare
   _replace jsonb := _write->'replace';
   _entries text[];
 begin
-  insert into eddy.seen as s (queue, kind, id, until, entries)
-  values (_queue, 'history', '', ${NEVER}, array[_write->>'add'])
-  on conflict (queue, kind, id) do update set entries = (
-    case when starts_with(s.entries[1], _replace->>'ifStartsWith')
-      then (_replace->>'by') || s.entries[(_replace->>'count')::int + 1:] else s.entries end
+  insert into eddy.history as h values (_queue, array[_write->>'add'])
+  on conflict (queue) do update set entries = (
+    case when starts_with(h.entries[1], _replace->>'ifStartsWith')
+      then (_replace->>'by') || h.entries[(_replace->>'count')::int + 1:] else h.entries end
     || excluded.entries
   )[:${MAX_HISTORY_ENTRIES}]
   returning entries into _entries;
@@ -28,6 +31,6 @@ begin
     return;
   end if;
   reply := json_build_object('sizes', eddy.sizes(_name, _args)::json, 'history', coalesce(
-    (select entries from eddy.seen where queue = _queue and kind = 'history' and id = ''), '{}'));
+    (select entries from eddy.history where queue = _queue), '{}'));
 end $$;
 `;

@@ -2,6 +2,7 @@ import { CLAIM } from "./claim.ts";
 import { VERSION } from "./constants.ts";
 import { ENQUEUE } from "./enqueue.ts";
 import { FLOORS } from "./floors.ts";
+import { HISTORY, HISTORY_TABLE } from "./history.ts";
 import { IDS } from "./ids.ts";
 import { INBOX } from "./inbox.ts";
 import { KEPT } from "./kept.ts";
@@ -14,7 +15,7 @@ import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
 
 /** All tables that version 4 adds or changes. */
-const STEP_4 = [TABLES_4].join("");
+const STEP_4 = [TABLES_4, HISTORY_TABLE].join("");
 
 /**
  * Locks the tables. Workers queue up behind a waiting lock, so while a long transaction is in the way, this
@@ -108,6 +109,7 @@ begin
     ${TIDY}
     ${MANAGE}
     ${MOVING}
+    ${HISTORY}
     update eddy.version set n = ${VERSION};
   end if;
 end $eddy$`;
