@@ -137,7 +137,7 @@ export function readPeeked(columns: unknown, bodies: Uint8Array | null): PeekedJ
       state: state as JobState,
       attempts,
       body,
-      ...(state === "delayed" && { dueAt: dueAt ?? 0 }),
+      ...(state === "delayed" && dueAt !== null && { dueAt }),
       ...(state === "dead" && { error: error ?? "", diedAt: endedAt ?? 0 }),
       ...(state === "done" && { doneAt: endedAt ?? 0, ...(result !== null && { result }) }),
     };

@@ -65,7 +65,7 @@ export interface PostgresBrokerOptions {
 const WHAT = "the Postgres broker";
 const EXAMPLE = '{ client: postgres("postgres://…") }';
 
-const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "history"]);
+const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
 /** Without notifications. */
 const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
 
@@ -79,7 +79,7 @@ const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) =>
  */
 export class PostgresBroker implements Broker {
   readonly name = "postgres";
-  readonly capabilities: ReadonlySet<Capability>;
+  readonly #capabilities: ReadonlySet<Capability>;
   readonly #connection: Connection;
   readonly #opener: Opener;
   readonly #options: PostgresBrokerOptions;
@@ -101,11 +101,16 @@ export class PostgresBroker implements Broker {
     checkFunction(WHAT, "onWarning", onWarning, "{ onWarning: (text) => console.warn(text) }");
     const query = queryOf(client);
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
-    this.capabilities = listen === undefined ? QUIET : CAPABILITIES;
+    this.#capabilities = listen === undefined ? QUIET : CAPABILITIES;
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
     this.#connection = connection ?? new Connection({ query, isHttp, listen, schema, onWarning });
     this.#opener = new Opener(this.#connection);
+  }
+
+  get capabilities(): ReadonlySet<Capability> {
+    if (this.#connection.storesGroups !== false) return this.#capabilities;
+    return new Set([...this.#capabilities].filter((one) => one !== "groups"));
   }
 
   get requests(): number {

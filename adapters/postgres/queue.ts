@@ -8,6 +8,8 @@ import type {
   Enqueued,
   ExchangeReply,
   ExchangeRequest,
+  GroupChange,
+  GroupQuery,
   JobState,
   MovedBatch,
   NewJob,
@@ -19,8 +21,10 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  StoredGroup,
 } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
+import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import {
   REMEMBER_BATCH_MS,
@@ -31,6 +35,7 @@ import {
 } from "../kit/remembered.ts";
 import { lowerCase } from "../kit/search.ts";
 import type { Connection } from "./connection.ts";
+import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
 
@@ -128,8 +133,11 @@ export class PostgresQueue implements BrokerQueue {
   async enqueue(request: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
     const { dedupeWindowMs } = this.#settings;
     const bodies = new Bodies();
+    const groups = jobs.flatMap(({ opens }) => (opens === undefined ? [] : groupRow(opens, bodies)));
+    if (groups.length > 0) await this.#assertStoresGroups("enqueue");
     const args = {
       request,
+      groups: groups.length > 0 ? groups : undefined,
       commitsNow: !this.#connection.isWithin || undefined,
       rememberMs: wholeMs(Math.max(dedupeWindowMs, REMEMBER_REQUEST_MS)),
       jobs: bodies.add(jobs, dedupeWindowMs),
@@ -214,6 +222,26 @@ export class PostgresQueue implements BrokerQueue {
     for (const state of [...ready, ...states.filter((one) => one !== "ready")])
       cleared += await this.#slices("clear", { state, ...line }, Infinity);
     return cleared;
+  }
+
+  async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
+    if (!this.#connection.storesGroups) return [];
+    return (await this.#call<GroupFields[]>("groups", query, { name: "list_groups" })).reply.map(readGroup);
+  }
+
+  async changeGroup(change: GroupChange): Promise<boolean> {
+    await this.#assertStoresGroups("changeGroup");
+    const bodies = new Bodies();
+    const args = change.kind === "open" ? { ...change, group: groupRow(change.group, bodies) } : change;
+    return (await this.#call<boolean>("changeGroup", args, { name: "change_group", bodies })).reply;
+  }
+
+  /** An older schema would ignore a group. Opening the queue finds out its version. */
+  async #assertStoresGroups(verb: string): Promise<void> {
+    if (this.#connection.storesGroups === undefined) await this.open();
+    if (this.#connection.storesGroups) return;
+    const text = "Cannot store a group: the Postgres schema is too old. Run Eddy once as the schema's owner";
+    throw new BrokerRefusedError("postgres", verb, text);
   }
 
   async pause(forMs: number = Number.MAX_SAFE_INTEGER): Promise<void> {
@@ -367,6 +395,7 @@ export class PostgresQueue implements BrokerQueue {
 /** Adds a plain ack to those of its lease. Returns false for any other settlement. */
 function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
   if (verdict.kind !== "ack" || verdict.keep !== undefined || verdict.enqueue !== undefined) return false;
+  if (verdict.member !== undefined && verdict.member !== "done") return false;
   const { leaseId, token } = delivery;
   let group = acks.at(-1);
   if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
@@ -388,9 +417,12 @@ function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
       return {
         ...common,
         keep: verdict.keep && { ...verdict.keep, forMs: wholeMs(verdict.keep.forMs) },
+        // The database counts any other ack of a member as done.
+        member: verdict.member === "done" ? undefined : verdict.member,
         enqueue: verdict.enqueue?.map(({ queue, job, dedupeWindowMs, group }) => ({
           queue,
           jobs: bodies.add([job], dedupeWindowMs),
+          opens: job.opens && groupRow(job.opens, bodies),
           ...(group && { group: group.id, size: group.size, rememberMs: REMEMBER_GROUP_MS }),
         })),
       };

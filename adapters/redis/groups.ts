@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import type { GroupChange, GroupQuery, StoredGroup } from "../../src/broker.ts";
-import { readCounts, writeCounts } from "../../src/groups/headers.ts";
+import { writeCounts } from "../../src/groups/headers.ts";
+import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { groupText } from "./enqueue_parts.ts";
 import { MOST_MOVED_BYTES } from "./scripts/head.ts";
 import { CHANGE_GROUP, LIST_GROUPS } from "./scripts/mod.ts";
@@ -14,14 +16,7 @@ export async function listGroups(run: Run, query: GroupQuery): Promise<StoredGro
   const [min, max, limit] =
     "id" in query ? [`[${query.id}`, `[${query.id}`, 1] : [`(${query.after}`, "+", query.limit];
   const [, found, more] = await run(LIST_GROUPS, [min, max, String(limit), String(MOST_MOVED_BYTES)]);
-  const groups = (found as [string, string, string, string][]).map(
-    ([json, counts, moving, at]): StoredGroup => ({
-      ...JSON.parse(json),
-      counts: readCounts(counts),
-      moving: moving || undefined,
-      createdAt: Number(at),
-    }),
-  );
+  const groups = (found as GroupFields[]).map(readGroup);
   const last = groups.at(-1);
   if (more !== 1 || last === undefined) return groups;
   return [...groups, ...(await listGroups(run, { after: last.id, limit: limit - groups.length }))];

@@ -141,6 +141,9 @@ export class Producer {
       return id === undefined ? enqueued : enqueued.map((one) => ({ ...one, group: id }));
     } catch (error) {
       const arrived = error instanceof EnqueueError ? error.accepted + error.uncertain : 0;
+      // The broker has just learned that its engine only counts acks.
+      if (id !== undefined && arrived === 0 && !this.#broker.capabilities.has("groups"))
+        return this.enqueueMany(queue, jobs, group);
       // A group that lacks members never completes. If this fails too, `groups` still lists it.
       if (id !== undefined && arrived > 0 && arrived < planned.jobs.length)
         await this.cancelGroup(queue, id).catch(() => false);

@@ -49,6 +49,7 @@ begin
     end if;
     _last := _job;
   end loop;
+  if _taken <> '{}' then perform eddy.count_duplicates(_jobs, _taken, _now); end if;
   perform pg_advisory_xact_lock_shared(${ADDING_LOCK});
   _place := nextval('eddy.places');
   insert into eddy.jobs (place, queue, state, due_at, turn, enqueued_at, level, is_text, id, key, headers, saved,
@@ -93,6 +94,9 @@ begin
   insert into eddy.seen as s (queue, kind, id, until) values (_queue.n, 'request', _request, _now + (_args->>'rememberMs')::bigint)
   on conflict (queue, kind, id) do update set until = excluded.until, duplicates = null where s.until <= _now;
   if found then
+    if _args ? 'groups' then
+      perform eddy.open_group(_name, g, _bodies, _now) from jsonb_array_elements(_args->'groups') g;
+    end if;
     _taken := eddy.add(_queue, _args->'jobs', _bodies, _now);
     if _taken <> '{}' then
       update eddy.seen set duplicates = _taken where queue = _queue.n and kind = 'request' and id = _request;

@@ -1,4 +1,5 @@
 import { MOST_SWEPT } from "./constants.ts";
+import { IS_MEMBER } from "./groups.ts";
 
 /** By how much this transaction has changed the number of kept jobs, and not yet stored it. */
 const CHANGE = "coalesce(nullif(current_setting('eddy.kept_change', true), ''), '0')::bigint";
@@ -67,8 +68,8 @@ begin
     select * into _lease from eddy.leases where queue = _queue.n and id = _group.id for update;
     exit when _lease.has_appends or jsonb_array_length(_group.acks) > 1024;
     _places := eddy.keep(_lease, _group.acks, _now);
-    perform eddy.ended(_queue, j, _now) from eddy.jobs j
-    where place = any (_places) and (dedupe_ms >= 0 or key is not null);
+    perform eddy.ended(_queue, j, _now, 'done') from eddy.jobs j
+    where place = any (_places) and (dedupe_ms >= 0 or key is not null or ${IS_MEMBER});
     _left := _left - cardinality(_places);
   end loop;
   return _left = 0;

@@ -168,7 +168,8 @@ declare
   _states text[] := array(select jsonb_array_elements_text(_args->'states'));
 begin
   select ${SHOWN_JOBS}, string_agg(body, '') into reply, bodies
-  from eddy.find_job(eddy.queue_to_read(_name), _args->>'id', _states, _now) j where id is not null;
+  from eddy.find_job_or_pending(eddy.queue_to_read(_name), _args->>'id', _states, _now) j
+  where id is not null;
 end $$;
 
 -- Deletes a job, unless it is done. Returns its state.
@@ -177,8 +178,11 @@ language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
-  _job eddy.jobs := eddy.lock_job(_queue, _args->>'id', '{ready,delayed,held,dead,done}', _now);
+  _job eddy.jobs;
 begin
+  reply := '"delayed"';
+  if eddy.change_pending(_queue, _args->>'id', true, _now) then return; end if;
+  _job := eddy.lock_job(_queue, _args->>'id', '{ready,delayed,held,dead,done}', _now);
   reply := to_json(eddy.state_of(_job, _now));
   if _job.id is null or _job.state = 'done' then return; end if;
   if _job.state = 'held' then
@@ -191,6 +195,8 @@ begin
   else delete from eddy.jobs where place = _job.place;
   end if;
   perform eddy.deleted(_queue, _job, _now);
+  perform eddy.note_deleted(_job);
+  perform eddy.update_groups(_now);
 end $$;
 
 -- Makes delayed jobs and dead letters ready, behind all others.
@@ -200,6 +206,8 @@ declare
   _place bigint := nextval('eddy.places');
   _keys text[] := array(select distinct key from eddy.jobs where place = any (_places) and key is not null);
 begin
+  perform eddy.note_member(headers, 'revived') from eddy.jobs
+  where place = any (_places) and state = 'dead' and headers is not null;
   perform eddy.retake_id(j) from eddy.jobs j where place = any (_places) and state = 'dead' and dedupe_ms >= 0;
   update eddy.jobs j set place = _place + n - 1, suspect = suspect and state = 'delayed', error = null,
     attempts = case when state = 'dead' then 0 else attempts end, ended_at = null, due_at = null,
@@ -207,6 +215,7 @@ begin
     turn = case when key is not null then coalesce(turn, 1) end
   from unnest(_places) with ordinality p (place, n) where j.place = p.place and j.place = any (_places);
   perform eddy.call_next(_queue, key, _now) from unnest(_keys) key;
+  perform eddy.update_groups(_now);
   perform eddy.announce(_queue);
 end $$;
 
@@ -215,8 +224,11 @@ language plpgsql ${PLANS} as $$
 declare
   _queue eddy.queues := eddy.queue(_name);
   _now bigint := eddy.clock();
-  _job eddy.jobs := eddy.lock_job(_queue, _args->>'id', '{delayed,dead,ready,held,done}', _now);
+  _job eddy.jobs;
 begin
+  reply := '"delayed"';
+  if eddy.change_pending(_queue, _args->>'id', false, _now) then return; end if;
+  _job := eddy.lock_job(_queue, _args->>'id', '{delayed,dead,ready,held,done}', _now);
   reply := to_json(eddy.state_of(_job, _now));
   if eddy.state_of(_job, _now) in ('delayed', 'dead') then perform eddy.revive(_queue, array[_job.place], _now); end if;
 end $$;
@@ -258,12 +270,14 @@ begin
     using _queue.n, (_args->>'line')::bigint, _now, (_args->>'most')::int
   loop
     _deleted := _deleted + 1;
+    if _job.headers is not null then perform eddy.note_deleted(_job); end if;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;
   if _args->>'state' = 'done' then
     perform eddy.count_kept(-_deleted);
     perform eddy.trim_kept(_queue.n, null, _now);
   end if;
+  perform eddy.update_groups(_now);
   reply := _deleted;
 end $$;
 

@@ -2,6 +2,7 @@ import { CLAIM } from "./claim.ts";
 import { VERSION } from "./constants.ts";
 import { ENQUEUE } from "./enqueue.ts";
 import { FLOORS } from "./floors.ts";
+import { GROUP_TABLES, GROUPS } from "./groups.ts";
 import { HISTORY, HISTORY_TABLE } from "./history.ts";
 import { IDS } from "./ids.ts";
 import { INBOX } from "./inbox.ts";
@@ -15,7 +16,7 @@ import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
 
 /** All tables that version 4 adds or changes. */
-const STEP_4 = [TABLES_4, HISTORY_TABLE].join("");
+const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE].join("");
 
 /**
  * Locks the tables. Workers queue up behind a waiting lock, so while a long transaction is in the way, this
@@ -102,6 +103,7 @@ begin
     ${INBOX}
     ${FLOORS}
     ${TURNS}
+    ${GROUPS}
     ${CLAIM}
     ${SAVED}
     ${KEPT}

@@ -1,4 +1,5 @@
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
+import { HAS_GROUP_EVENTS, IS_MEMBER } from "./groups.ts";
 import { expiredIn } from "./kept.ts";
 import { SWEEP_MS } from "./tidy.ts";
 
@@ -44,9 +45,9 @@ begin
     where place = any (array(select place from eddy.jobs where place = any (_places) and lease = _lease.n));
   end if;
   with acked as (delete from eddy.jobs where place = any (_places) and lease = _lease.n returning *)
-  select count(*), array_agg(acked) filter (where dedupe_ms >= 0 or key is not null) into _acked, _special
-  from acked;
-  foreach _job in array coalesce(_special, '{}') loop perform eddy.ended(_queue, _job, _now); end loop;
+  select count(*), array_agg(acked) filter (where dedupe_ms >= 0 or key is not null or ${IS_MEMBER})
+  into _acked, _special from acked;
+  foreach _job in array coalesce(_special, '{}') loop perform eddy.ended(_queue, _job, _now, 'done'); end loop;
   if _acked = cardinality(_lease.places) then
     update eddy.leases set is_open = false, until = _now where queue = _queue.n and id = _id;
     return '{}';
@@ -56,10 +57,12 @@ begin
   return array(select p from unnest(_places) p where p = any (_lease.lost) or p <> all (_lease.places));
 end $$;
 
--- Call when a job was acked or became a dead letter. Starts the window of its id, and ends its turn.
-create or replace function eddy.ended(_queue eddy.queues, _job eddy.jobs, _now bigint) returns void
-language plpgsql as $$
+-- Call when a job was acked or became a dead letter. Starts the window of its id, ends its turn, and notes
+-- the event for its group.
+create or replace function eddy.ended(_queue eddy.queues, _job eddy.jobs, _now bigint, _event text)
+returns void language plpgsql as $$
 begin
+  if _job.headers is not null then perform eddy.note_member(_job.headers, _event); end if;
   if _job.dedupe_ms >= 0 then perform eddy.free_id(_queue.n, _job.id, _now + _job.dedupe_ms); end if;
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
@@ -113,7 +116,8 @@ begin
     end if;
     if _kind = 'release' or _delay = 0 then perform eddy.announce(_queue); end if;
   end if;
-  if _kind in ('ack', 'dead') then perform eddy.ended(_queue, _job, _now);
+  if _kind = 'ack' then perform eddy.ended(_queue, _job, _now, coalesce(_verdict->>'member', 'done'));
+  elsif _kind = 'dead' then perform eddy.ended(_queue, _job, _now, 'dead');
   elsif _kind = 'retry' and _job.key is not null then perform eddy.call_next(_queue, _job.key, _now);
   end if;
   for _next in select value from jsonb_array_elements(_verdict->'enqueue') loop
@@ -136,6 +140,7 @@ begin
     if _acked < (_next->>'size')::int then return; end if;
     delete from eddy.seen where queue = _queue.n and kind = 'group' and id = _next->>'group';
   end if;
+  if _next ? 'opens' then perform eddy.open_group(_next->>'queue', _next->'opens', _bodies, _now); end if;
   perform eddy.add_or_park(_next->>'queue', _next->'jobs'->0, _bodies, _now);
 end $$;
 
@@ -194,6 +199,10 @@ begin
       -- Follow-ups may have keys, or replace jobs.
       if _is_durable then _queue := eddy.catch_up(_queue, _now); end if;
     end if;
+  end if;
+  if ${HAS_GROUP_EVENTS} then
+    perform eddy.update_groups(_now);
+    _queue := eddy.catch_up(_queue, _now);
   end if;
   if _queue.rules->'running' is not null and coalesce(_lost, _settled) is not null then
     perform eddy.announce(_queue);

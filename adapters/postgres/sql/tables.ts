@@ -162,5 +162,5 @@ update eddy.jobs j set is_paced = true from eddy.seen s
 where j.turn = 0 and j.state = 'delayed' and (s.queue, s.kind, s.id) = (j.queue, 'pace', j.key)
   and j.due_at = ceil(s.n);
 
-drop function eddy.hold_id, eddy.take_id, eddy.close_lease, eddy.held, eddy.room;
+drop function eddy.ended, eddy.hold_id, eddy.take_id, eddy.close_lease, eddy.held, eddy.room;
 `;
