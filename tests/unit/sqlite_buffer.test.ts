@@ -21,7 +21,7 @@ async function restart() {
 }
 
 const value = (sql: string) => Object.values(storage.sql.exec(sql).toArray()[0] ?? {})[0];
-const bufferLength = () => value("SELECT length(contents) FROM eddy_buffer");
+const bufferLength = () => value("SELECT length(contents) FROM eddy_buffer WHERE n = 1");
 
 beforeEach(async () => {
   nowMs = 1_700_000_000_000;
@@ -64,20 +64,33 @@ test("an enqueue that does not fit leaves nothing, and the accepted jobs run", a
 });
 
 test("requests and leases that overflow are remembered, and the buffer stays small", async () => {
-  const all = idsOf("a", 700);
+  const all = idsOf("a", 6_300);
   const deliveries = [];
   for (const id of all) {
     await queue.enqueue(id, [job(id)]);
-    deliveries.push(...(await take(queue)));
+    deliveries.push(...(await take(queue, 1)));
   }
-  expect(bufferLength()).toBeLessThan(64_000);
+  await restart();
+  expect(bufferLength()).toBeLessThan(32_000);
   for (const id of all) await queue.enqueue(id, [job(id)]);
-  expect(await queue.sizes!()).toMatchObject({ ready: 0, held: 700 });
-  expect(new Set(await settle(queue, deliveries, ACK))).toEqual(new Set(["done"]));
+  expect(await queue.sizes!()).toMatchObject({ ready: 0, held: 6_300 });
+  for (const one of deliveries) expect(await settle(queue, [one], ACK)).toEqual(["done"]);
+  await restart();
+  expect(new Set(await settle(queue, deliveries.slice(-200), ACK))).toEqual(new Set(["done"]));
   nowMs += 600_000;
   await put(queue, "last");
   expect(ids(await drain(queue))).toEqual(["last"]);
   expect(bufferLength()).toBeLessThan(500);
+  expect(value("SELECT count(*) FROM eddy_buffer")).toBe(1);
+});
+
+test("a cancel frees one id of a page, and the others stay taken", async () => {
+  const jobs = idsOf("a", 100).map((id) => job(id, { dedupe: true }));
+  await put(queue, ...jobs);
+  await settle(queue, await take(queue, 100), { kind: "dead", error: "no" });
+  await queue.cancel!("a7");
+  await restart();
+  expect((await put(queue, ...jobs)).filter(({ duplicate }) => !duplicate)).toMatchObject([{ id: "a7" }]);
 });
 
 test("appended texts keep their order when their job outgrows the buffer", async () => {

@@ -11,7 +11,10 @@ import type { BufferRow } from "./row.ts";
 export type Counts = Record<"ready" | "delayed" | "waiting" | "dead", number>;
 
 const WRITES = /\b(INTO|UPDATE|DELETE FROM) eddy_jobs\b/;
-const ADDS_ONE = /^INSERT INTO eddy_jobs[^?]+VALUES/;
+/** Matches the statements that add one job. Their first parameters are its queue and its state. */
+const ADDS_ONE = /^INSERT INTO eddy_jobs\s+\(queue, state,[^?]+VALUES \(\+?\?/;
+/** The statement `remove`. Its job is held or being moved, so it is in no count. */
+const REMOVE = "DELETE FROM eddy_jobs WHERE seq = +?";
 /** Matches if the last parameter is the `seq` of the only row that changes. */
 const CHANGES_ONE = /WHERE seq = \+?\?[^?]*$/;
 const CLAIMS = /^UPDATE eddy_jobs INDEXED BY eddy_ready SET state = 'held'/;
@@ -43,14 +46,16 @@ export class JobCounts {
   /** Returns a statement that updates the counts. If its effect is unknown, the jobs are counted anew. */
   prepare(text: string): SqlStatement {
     const statement = this.#driver.prepare(text);
-    if (!WRITES.test(text)) return statement;
+    if (!WRITES.test(text) || text === REMOVE) return statement;
     const [changesOne, addsOne, claims] = [CHANGES_ONE, ADDS_ONE, CLAIMS].map((kind) => kind.test(text));
     return statementOf((...params) => {
       const seq = params.at(-1) ?? null;
       const before = changesOne ? this.#jobAt.get(seq) : undefined;
       const rows = statement.all(...params);
-      if (addsOne) this.#add(this.#lastJob.get(), 1);
-      else if (claims) this.#add({ queue: params[0], state: "ready" }, -rows.length);
+      const [queue, state] = params;
+      // A new job that is `held` may wait for its key.
+      if (addsOne) this.#add(state === "held" ? this.#lastJob.get() : { queue, state }, 1);
+      else if (claims) this.#add({ queue, state: "ready" }, -rows.length);
       else if (!changesOne) this.#row.edit().counts = {};
       else if (before !== undefined) {
         this.#add(before, -1);

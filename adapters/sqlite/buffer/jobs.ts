@@ -53,7 +53,7 @@ const SEQ_GAP = 100_000;
 
 export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCounts): BufferPart {
   const insert = counts.prepare(
-    `INSERT INTO eddy_jobs (seq, state, dedupe_ms, queue, ${SHARED}) VALUES (?, ?, ?, ?, ${SHARED_VALUES})`,
+    `INSERT INTO eddy_jobs (queue, state, seq, dedupe_ms, ${SHARED}) VALUES (?, ?, ?, ?, ${SHARED_VALUES})`,
   );
   const keep = counts.prepare(
     `INSERT OR REPLACE INTO eddy_done (queue, until, done_at, result, ${SHARED}, place)
@@ -74,7 +74,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
   function spill(): void {
     if (jobs().length === 0) return;
     for (const job of row.edit().jobs.splice(0))
-      insert.run(job.seq, job.state, job.dedupe_ms, job.queue, ...valuesOf(job));
+      insert.run(job.queue, job.state, job.seq, job.dedupe_ms, ...valuesOf(job));
   }
 
   function addJob(...params: NewRow): void {

@@ -3,10 +3,12 @@
  *
  * @module
  */
+
 import type { SqlDriver, SqlRow } from "../driver.ts";
 import { seqsOf } from "../rows.ts";
 import type { Statements } from "../statements.ts";
 import type { BufferPart } from "./part.ts";
+import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";
 
 /** A row of `eddy_leases`. */
@@ -32,6 +34,8 @@ export function bufferedLeases(
   const insert = driver.prepare(
     "INSERT INTO eddy_leases (n, queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?, ?)",
   );
+  // These never spill, because only the statement `lease` asks for them.
+  const endedLeases = new RecentEntries(row, "endedLeases", driver);
   const leases = () => row.read().leases;
   const live = (queue: number) => leases().filter((lease) => lease.queue === queue && lease.ended === 0);
 
@@ -57,11 +61,17 @@ export function bufferedLeases(
     },
     lease(queue: number, id: string) {
       const found = leases().find((lease) => lease.queue === queue && lease.id === id);
-      return found ? { ...found, any_appended: table.anyAppended.get()?.seq } : table.lease.get(queue, id);
+      if (found !== undefined) return { ...found, any_appended: table.anyAppended.get()?.seq };
+      const ended = endedLeases.get(`${queue} ${id}`);
+      return ended ? { ended: 1, held: ended[2] } : table.lease.get(queue, id);
     },
     setHeld: (held: string, n: number) => update(n, { held }) ?? table.setHeld.run(held, n),
-    endLease: (until: number, held: string, n: number) =>
-      update(n, { ended: 1, until, held }) ?? table.endLease.run(until, held, n),
+    endLease(until: number, held: string, n: number) {
+      const found = update(n, { ended: 1, until, held });
+      if (found === undefined) return table.endLease.run(until, held, n);
+      if (endedLeases.add(`${found.queue} ${found.id}`, until, held))
+        leases().splice(leases().indexOf(found), 1);
+    },
     extendLease(until: number, queue: number, id: string) {
       const found = live(queue).find((lease) => lease.id === id);
       return found ? row.update(found, { until }) : table.extendLease.get(until, queue, id);
@@ -79,6 +89,7 @@ export function bufferedLeases(
     },
     // Drops the buffer's old leases at once, so the caller forgets only those of the table.
     oldLeases(queue: number, now: number, most: number) {
+      endedLeases.deleteExpired(now);
       row.edit().leases = leases().filter(({ ended, until }) => ended === 0 || until > now);
       return table.oldLeases.all(queue, now, most);
     },

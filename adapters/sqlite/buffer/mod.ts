@@ -30,7 +30,7 @@ export function withBuffer(driver: Pick<SqlDriver, "prepare" | "transaction">): 
   const parts = [
     bufferedJobs(row, table, counts),
     bufferedLeases(row, table, driver),
-    bufferedSeen(row, table),
+    bufferedSeen(row, table, driver),
     bufferedQueues(row, table),
   ];
   const replacements: Record<string, SqlStatement> = {};

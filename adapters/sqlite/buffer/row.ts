@@ -1,27 +1,38 @@
 /**
- * The one row of `eddy_buffer`, which holds the buffer as JSON.
+ * The main row of `eddy_buffer`, which holds the buffer as JSON.
  *
  * @module
  */
+
 import type { SqlDriver, SqlStatement } from "../driver.ts";
 import type { Counts } from "./counts.ts";
 import type { BufferedJob } from "./jobs.ts";
 import type { BufferedLease } from "./leases.ts";
 import type { QueueColumns } from "./queues.ts";
+import type { RecentContents } from "./recent.ts";
 
 /** This is stored, so a change needs a new version of the schema. */
 export interface Contents {
   /** In the order of their `seq`s, which are above all in the table. */
   readonly jobs: BufferedJob[];
   leases: BufferedLease[];
-  seen: [queue: number, kind: string, key: string, until: number, answer: string | null][];
+  readonly endedLeases: RecentContents;
+  readonly seen: RecentContents;
   /** Newer values for columns, by the queue's number. */
   queues: Record<number, QueueColumns>;
   /** The jobs in the table, by the queue's number. A queue is missing until they were counted. */
   counts: Record<number, Counts>;
 }
 
-const EMPTY = JSON.stringify({ jobs: [], leases: [], seen: [], queues: {}, counts: {} } satisfies Contents);
+const NONE: RecentContents = { newest: [], pages: [] };
+const EMPTY = JSON.stringify({
+  jobs: [],
+  leases: [],
+  endedLeases: NONE,
+  seen: NONE,
+  queues: {},
+  counts: {},
+} satisfies Contents);
 
 /**
  * Reads the row once in each transaction, and writes it once if it has changed. A copy in memory would not

@@ -3,50 +3,52 @@
  *
  * @module
  */
+
+import type { SqlDriver } from "../driver.ts";
 import type { Statements } from "../statements.ts";
 import type { BufferPart } from "./part.ts";
+import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";
 
-/** One request a second, for the default window of ten minutes. */
-const MOST_IDS = 600;
-/** The most characters of an id with its answer. */
-const LONGEST = 200;
+type Key = [queue: number, kind: string, id: string];
 
-type Key = [queue: number, kind: string, key: string];
-
-export function bufferedSeen(row: BufferRow, table: Statements): BufferPart {
-  const seen = () => row.read().seen;
-  const find = (...[queue, kind, key]: Key) =>
-    seen().find((one) => one[2] === key && one[1] === kind && one[0] === queue);
+export function bufferedSeen(
+  row: BufferRow,
+  table: Statements,
+  driver: Pick<SqlDriver, "prepare">,
+): BufferPart {
+  const recent = new RecentEntries(row, "seen", driver);
 
   function forgetSeen(...key: Key): void {
-    const found = find(...key);
-    if (found === undefined) table.forgetSeen.run(...key);
-    else row.edit().seen.splice(seen().indexOf(found), 1);
+    if (!recent.delete(key.join(" "))) table.forgetSeen.run(...key);
   }
 
   const statements: BufferPart["statements"] = {
     forgetSeen,
     seen(...key: Key) {
-      const found = find(...key);
-      return found ? { until: found[3], answer: found[4] } : table.seen.get(...key);
+      const found = recent.get(key.join(" "));
+      return found ? { until: found[1], answer: found[2] } : table.seen.get(...key);
     },
-    see(queue: number, kind: string, key: string, until: number, answer: string | null) {
-      if (kind !== "request" && kind !== "job") return table.see.run(queue, kind, key, until, answer);
-      forgetSeen(queue, kind, key);
-      const fits = seen().length < MOST_IDS && key.length + (answer?.length ?? 0) <= LONGEST;
-      if (fits) row.edit().seen.push([queue, kind, key, until, answer]);
-      else table.see.run(queue, kind, key, until, answer);
+    see(queue: number, kind: string, id: string, until: number, answer: string | null) {
+      const key: Key = [queue, kind, id];
+      if (kind === "request" || kind === "job") {
+        forgetSeen(...key);
+        if (recent.add(key.join(" "), until, answer)) return;
+      }
+      table.see.run(...key, until, answer);
     },
     // Drops the buffer's old ids at once, so the caller forgets only those of the table.
     oldSeen(now: number, most: number) {
-      row.edit().seen = seen().filter(([, , , until]) => until > now);
+      recent.deleteExpired(now);
       return table.oldSeen.all(now, most);
     },
   };
 
   function spill(): void {
-    for (const one of row.edit().seen.splice(0)) table.see.run(...one);
+    for (const [key, until, answer] of recent.takeAll()) {
+      const [queue, kind = "", ...id] = key.split(" ");
+      table.see.run(Number(queue), kind, id.join(" "), until, answer);
+    }
   }
   return { statements, spill, concerns: /\beddy_seen\b/ };
 }
