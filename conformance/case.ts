@@ -7,7 +7,17 @@ import type { Broker, BrokerQueue, Capability, QueueSettings } from "../src/brok
 import { that } from "./assert.ts";
 
 /** Optional methods that a queue offers by having them, whatever its capabilities list. */
-const METHODS = ["peek", "clear", "redrive", "pause", "find", "cancel", "runNow", "moveOut"] as const;
+const METHODS = [
+  "peek",
+  "clear",
+  "redrive",
+  "pause",
+  "find",
+  "cancel",
+  "runNow",
+  "moveOut",
+  "writeRecords",
+] as const;
 
 /**
  * An ability that a case needs beyond the required methods:
@@ -22,7 +32,7 @@ export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simul
  * Abilities that a harness need not list in `lacks`, so that one for an earlier release still passes. Their
  * cases check nothing on an adapter without them.
  */
-const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append", "groups", "history"]);
+const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append", "groups", "history", "writeRecords"]);
 
 /** One promise of the contract, as a test. */
 export interface ConformanceCase {

@@ -23,6 +23,7 @@ import { lifeCases } from "./cases/life.ts";
 import { limitCases } from "./cases/limits.ts";
 import { movingCases } from "./cases/moving.ts";
 import { orderCases } from "./cases/order.ts";
+import { recordCases } from "./cases/records.ts";
 import { settleCases } from "./cases/settle.ts";
 
 export const cases: readonly ConformanceCase[] = [
@@ -39,6 +40,7 @@ export const cases: readonly ConformanceCase[] = [
   ...adminCases,
   ...exchangeCases,
   ...historyCases,
+  ...recordCases,
   ...jobCases,
   ...appendCases,
   ...cancelCases,

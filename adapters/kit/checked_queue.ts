@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import { type BrokerQueue, MAX_ERROR_LENGTH, type QueueSettings, type Settlement } from "../../src/broker.ts";
 import { BrokerError, QueueAbsentError } from "../../src/errors.ts";
 import {
@@ -18,6 +19,7 @@ import {
   checkRetryDelay,
 } from "./checks.ts";
 import { claimWithMemo, exchangeWithMemo, peekOptions } from "./deprecated.ts";
+import { checkRecordWrites } from "./records.ts";
 import { type QueueMethods, wrapQueue } from "./wrap_queue.ts";
 
 /** The part of a broker that its queues are checked against. */
@@ -131,6 +133,11 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     find: (id, states) => queue.find(checkedId("find", id), states),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
     runNow: (id) => queue.runNow(checkedId("runNow", id)),
+    writeRecords: (writes, jobs) => {
+      checkRecordWrites(writes);
+      checkEnqueue("records", jobs, queue.limits);
+      return queue.writeRecords(writes, jobs);
+    },
     pause: (forMs) => queue.pause(checkedPause(forMs)),
   };
 }

@@ -17,6 +17,9 @@ import type {
   QueueRules,
   QueueSettings,
   QueueSizes,
+  RecordPage,
+  RecordQuery,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -146,6 +149,14 @@ export class MemoryQueue implements BrokerQueue {
 
   async runNow(id: string): Promise<JobState | undefined> {
     return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
+  }
+
+  async readRecords(query: RecordQuery): Promise<RecordPage> {
+    return this.#store.records.read(query, this.#connection.at().now);
+  }
+
+  async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
+    return this.#store.writeRecords(writes, jobs, this.#connection.at(), this.#windowMs);
   }
 
   async pause(forMs = Infinity): Promise<void> {

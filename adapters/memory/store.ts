@@ -11,6 +11,7 @@ import type {
   PeekOptions,
   QueueRules,
   QueueSizes,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -29,6 +30,7 @@ import { type Job, stateOf } from "./job.ts";
 import { JobIndex } from "./job_index.ts";
 import { Lease, Leases } from "./leases.ts";
 import { levelOf, priorityOf, ReadyJobs, sizeOf } from "./levels.ts";
+import { Records } from "./records.ts";
 import { Turns } from "./turns.ts";
 
 /**
@@ -84,6 +86,7 @@ export class QueueStore {
   /** The deliveries that count for the queue's rate. */
   #recent: Recent = [];
   readonly history: string[] = [];
+  readonly records = new Records();
   #memo: string | undefined;
 
   constructor(queue: (name: string) => QueueStore, at: () => Instant) {
@@ -129,7 +132,20 @@ export class QueueStore {
       } else this.#leases.bar(leaseId, now);
     }
     const nextDueMs = deliveries.length < max ? this.#nextDueMs(now) : undefined;
-    return { deliveries, nextDueMs };
+    const records = this.records.summary(this.#pausedUntil, now);
+    return { deliveries, nextDueMs, ...(records && { records }) };
+  }
+
+  writeRecords(
+    writes: readonly RecordWrite[],
+    jobs: readonly NewJob[],
+    at: Instant,
+    windowMs: number,
+  ): boolean {
+    if (!this.records.write(writes, at.now)) return false;
+    for (const job of jobs) this.#addUnlessTaken(job, at, windowMs);
+    this.#news();
+    return true;
   }
 
   settle(settlements: readonly Settlement[], at: Instant): SettleResult[] {

@@ -18,6 +18,10 @@ import type {
   QueueOverview,
   QueueSettings,
   QueueSizes,
+  RecordPage,
+  RecordQuery,
+  RecordSummary,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -85,6 +89,7 @@ interface Exchanged {
   readonly renewed: readonly RenewResult[] | null;
   readonly nextMs: number | null;
   readonly history: readonly string[] | null;
+  readonly records: RecordSummary | null;
   /** From 0 to 1. */
   readonly random: number;
 }
@@ -244,6 +249,16 @@ export class PostgresQueue implements BrokerQueue {
     throw new BrokerRefusedError("postgres", verb, text);
   }
 
+  async readRecords(query: RecordQuery): Promise<RecordPage> {
+    return (await this.#call<RecordPage>("readRecords", query, { name: "read_records" })).reply;
+  }
+
+  async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
+    const bodies = new Bodies();
+    const args = { writes, jobs: bodies.add(jobs, this.#settings.dedupeWindowMs) };
+    return (await this.#call<boolean>("writeRecords", args, { name: "write_records", bodies })).reply;
+  }
+
   async pause(forMs: number = Number.MAX_SAFE_INTEGER): Promise<void> {
     await this.#call("pause", { forMs });
   }
@@ -332,7 +347,14 @@ export class PostgresQueue implements BrokerQueue {
     const deliveries = readDeliveries(jobs, received, claim.leaseId);
     if (deliveries.length === 0) this.#claims.set(claim.leaseId, "spent", performance.now());
     if (random * JOBS_PER_VACUUM < deliveries.length) this.#connection.tidy();
-    return { ...done, claimed: { deliveries, nextDueMs: nextMs ?? undefined } };
+    return {
+      ...done,
+      claimed: {
+        deliveries,
+        nextDueMs: nextMs ?? undefined,
+        ...(reply.records && { records: reply.records }),
+      },
+    };
   }
 
   /** Turns an append into a save of the whole text, if the schema cannot append. */

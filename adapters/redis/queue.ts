@@ -19,6 +19,9 @@ import type {
   QueueRules,
   QueueSettings,
   QueueSizes,
+  RecordPage,
+  RecordQuery,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -46,6 +49,7 @@ import { movedArgs, readBatch } from "./moving.ts";
 import type { ResolvedRedisOptions } from "./options.ts";
 import { readPeeked } from "./peek.ts";
 import { PermissionCheck } from "./permissions.ts";
+import { queryArgs, readPage, readSummary, writeArgs } from "./queue_records.ts";
 import { readRecord } from "./record.ts";
 import { SETTLED } from "./scripts/head.ts";
 import { historyArgs } from "./scripts/history.ts";
@@ -59,6 +63,7 @@ import {
   OPEN,
   PAUSE,
   PEEK,
+  QUEUE_RECORDS,
   REDRIVE,
   SIZES,
   STAGE,
@@ -296,6 +301,17 @@ export class RedisQueue implements BrokerQueue {
     return changeGroup((script, args) => this.#run("changeGroup", script, args), change);
   }
 
+  async readRecords(query: RecordQuery): Promise<RecordPage> {
+    const [, pairs, more] = await this.#run("readRecords", QUEUE_RECORDS, queryArgs(query));
+    if (!Array.isArray(pairs)) throw this.#unexpectedReply("readRecords");
+    return readPage(pairs, more === 1);
+  }
+
+  async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
+    const args = writeArgs(writes, jobs, this.#settings.dedupeWindowMs);
+    return (await this.#run("writeRecords", QUEUE_RECORDS, args))[1] === 1;
+  }
+
   async pause(forMs?: number): Promise<void> {
     await this.#run("pause", PAUSE, [forMs === undefined ? "" : String(forMs)]);
   }
@@ -360,7 +376,7 @@ export class RedisQueue implements BrokerQueue {
       String(largestRecord(this.#connection.options)),
       ...historyArgs(history),
     ]);
-    const [, letters, renewals, stats, memory, nextDue, records, cancelled, entries] = reply;
+    const [, letters, renewals, stats, memory, nextDue, records, cancelled, summary, entries] = reply;
     const settled = plan.results(letters);
     if (
       settled === undefined ||
@@ -378,6 +394,7 @@ export class RedisQueue implements BrokerQueue {
       claimed: claim && {
         deliveries: deliveriesOf(claim.leaseId, records),
         nextDueMs: Number(nextDue) < 0 ? undefined : Number(nextDue),
+        ...readSummary(summary),
       },
       ...(Array.isArray(entries) && { history: entries }),
     };

@@ -18,6 +18,9 @@ import type {
   QueueRules,
   QueueSettings,
   QueueSizes,
+  RecordPage,
+  RecordQuery,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -32,7 +35,7 @@ import { claimJobs } from "./claim.ts";
 import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
 import { clearDone, countDone } from "./done.ts";
-import { addFollowUp, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
+import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
 import { type Found, findJob } from "./find.ts";
 import { changeGroup, groupHolding, listGroups, updateGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
@@ -40,6 +43,7 @@ import { peekJobs, shown, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
 import { pause, setRules } from "./limits.ts";
 import { moveIn, moveOut } from "./moving.ts";
+import { readRecords, recordSummary, writeRecords } from "./records.ts";
 import { isSearch, searchJobs } from "./search.ts";
 import { type AddFollowUp, addsRows, needsRoom, settleAll, withoutKeep } from "./settle.ts";
 import { Slices } from "./slices.ts";
@@ -259,6 +263,19 @@ export class SqliteQueue implements BrokerQueue {
     tables.groupNews.push(...updateGroups(tables.sql, this.name, this.#connection.forwardToGroup, now));
   }
 
+  async readRecords(query: RecordQuery): Promise<RecordPage> {
+    return this.#read("readRecords", (tables, now) => readRecords(tables, query, now));
+  }
+
+  async writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
+    const write = (tables: Tables, now: number): boolean => {
+      if (!writeRecords(tables, writes, now)) return false;
+      for (const job of jobs) addOneJob(tables.sql, this.name, job, now, this.#windowMs);
+      return true;
+    };
+    return this.#write("writeRecords", write, jobs.length > 0);
+  }
+
   async pause(forMs?: number): Promise<void> {
     await this.#write("pause", (tables, now) => pause(tables, forMs, now));
   }
@@ -335,7 +352,8 @@ export class SqliteQueue implements BrokerQueue {
     const reply = claimJobs(tables, request, now, this.#limits.leaseMs, isSpent);
     if (reply.deliveries.length === 0) this.#connection.spentClaims.set(key, true, now);
     this.#isLimited = tables.state.rules.running !== undefined;
-    return reply;
+    const records = recordSummary(tables, now);
+    return records === undefined ? reply : { ...reply, records };
   }
 
   #renew(tables: Tables, leaseIds: readonly string[], now: number): RenewResult[] {

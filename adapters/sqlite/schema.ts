@@ -7,6 +7,7 @@
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import { GROUP_TABLES } from "./group_rows.ts";
+import { RECORD_TABLE } from "./record_table.ts";
 import { HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
@@ -31,7 +32,8 @@ CREATE TABLE IF NOT EXISTS eddy_queues (
   low_passed INTEGER NOT NULL DEFAULT 0,
   memo TEXT,
   rules TEXT,
-  recent TEXT
+  recent TEXT,
+  records TEXT
 ) STRICT;
 
 CREATE TABLE IF NOT EXISTS eddy_jobs (
@@ -148,6 +150,7 @@ ALTER TABLE eddy_jobs ADD COLUMN turn INTEGER;
 
 /** Upgrades to version 5. A delayed job that may have run keeps its time when its key's rate changes. */
 const TO_VERSION_5 = `
+ALTER TABLE eddy_queues ADD COLUMN records TEXT;
 ALTER TABLE eddy_leases ADD COLUMN stopping TEXT;
 ALTER TABLE eddy_jobs ADD COLUMN retry_at INTEGER;
 UPDATE eddy_jobs SET retry_at = due_at
@@ -196,6 +199,7 @@ export function prepareSchema(driver: SqlDriver): void {
     // Earlier versions forgot the counter of a group after 30 days.
     if (version < 5)
       driver.exec(`UPDATE eddy_seen SET until = until + ${REMEMBER_GROUP_MS} WHERE kind = 'group'`);
+    driver.exec(RECORD_TABLE);
     if (stored?.value === String(SCHEMA_VERSION)) return;
     driver
       .prepare("INSERT OR REPLACE INTO eddy_meta (key, value) VALUES ('schema', ?)")

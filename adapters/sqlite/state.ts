@@ -11,6 +11,8 @@ export interface QueueState {
   /** Unix milliseconds, `Infinity` until a resume, or 0. */
   readonly pausedUntil: number;
   readonly memo: string | undefined;
+  /** The version of the main record and the first due time of all records, as a JSON array. */
+  readonly records: string | undefined;
   readonly rules: QueueRules;
   /** The deliveries that count for the queue's rate. */
   recent: Recent;
@@ -24,6 +26,7 @@ export function queueStateOf(row: SqlRow = {}): QueueState {
   return {
     pausedUntil: paused === UNTIL_RESUME ? Infinity : Number(paused ?? 0),
     memo: typeof memo === "string" ? memo : undefined,
+    records: typeof row.records === "string" ? row.records : undefined,
     rules: typeof rules === "string" ? JSON.parse(rules) : {},
     recent: typeof recent === "string" ? JSON.parse(recent) : [],
     passed: [0, Number(row.normal_passed), Number(row.low_passed)],

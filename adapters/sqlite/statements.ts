@@ -1,5 +1,6 @@
 import type { SqlDriver, SqlRow } from "./driver.ts";
 import { GroupRows } from "./group_rows.ts";
+import { recordStatements } from "./record_table.ts";
 import { type QueueState, queueStateOf } from "./state.ts";
 
 /** The column `turn` of a job that is the next one of its key. It is ready, or delayed. */
@@ -70,16 +71,17 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     queueNumber: prepare("SELECT n FROM eddy_queues WHERE name = ?"),
     queueNames: prepare("SELECT name FROM eddy_queues ORDER BY name"),
     queueState: prepare(
-      "SELECT paused, normal_passed, low_passed, memo, rules, recent FROM eddy_queues WHERE n = ?",
+      "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
     ),
     // A watcher reads this often.
     watched: prepare(
-      `SELECT paused, rules, recent, (
+      `SELECT paused, rules, recent, records, (
           SELECT json_group_array(eddy_leases.id || ' ' || json_each.value)
           FROM eddy_leases INDEXED BY eddy_cancelled CROSS JOIN json_each(eddy_leases.cancelled)
           WHERE queue = eddy_queues.n AND ended = 0 AND cancelled IS NOT NULL
         ) AS cancelled FROM eddy_queues WHERE n = ?`,
     ),
+    records: recordStatements(prepare),
     setPaused: prepare("UPDATE eddy_queues SET paused = ? WHERE n = ?"),
     setPassed: prepare("UPDATE eddy_queues SET normal_passed = ?, low_passed = ? WHERE n = ?"),
     setMemo: prepare("UPDATE eddy_queues SET memo = ? WHERE n = ?"),

@@ -148,7 +148,9 @@ export class Watchers {
       const now = wholeMs(this.#wallNow());
       const { pausedUntil } = tables.state;
       const isHeldBack = pausedUntil > now || roomOf(tables, now).room === 0;
-      const first = pausedUntil === Infinity ? undefined : firstLater(tables, isHeldBack);
+      const job = pausedUntil === Infinity ? undefined : firstLater(tables, isHeldBack);
+      const { records } = tables.state;
+      const first = records === undefined ? job : `${job} ${records} ${pausedUntil}`;
       const known = this.#firstLater.get(queue);
       if (first === undefined) this.#firstLater.delete(queue);
       else this.#firstLater.set(queue, first);

@@ -10,11 +10,14 @@ import type { RedisServer } from "./redis_server.ts";
 const SET_BACK = `
 local ms = tonumber(ARGV[1])
 local function set_back(key)
-  if string.find(key, ':leases$') or string.find(key, ':delayed$') or string.find(key, ':paces$') then
+  if string.find(key, ':leases$') or string.find(key, ':delayed$') or string.find(key, ':paces$')
+    or string.find(key, ':records:due$') then
     for _, member in ipairs(redis.call('ZRANGE', key, 0, -1)) do redis.call('ZINCRBY', key, -ms, member) end
   elseif string.find(key, ':queue$') then
     local paused, recent = unpack(redis.call('HMGET', key, 'paused', 'recent'))
     if paused and paused ~= '1' then redis.call('HSET', key, 'paused', math.max(2, paused - ms)) end
+    local due, version = string.match(redis.call('HGET', key, 'records') or '', '^(%d+)(.*)')
+    if due then redis.call('HSET', key, 'records', string.format('%.0f', due - ms) .. version) end
     if recent then
       recent = string.gsub(recent, '%d+:', function(ends) return string.format('%.0f:', string.sub(ends, 1, -2) - ms) end)
       redis.call('HSET', key, 'recent', recent)

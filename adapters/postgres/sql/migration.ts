@@ -10,13 +10,14 @@ import { KEPT } from "./kept.ts";
 import { MANAGE } from "./manage.ts";
 import { MOVING } from "./moving.ts";
 import { SAVED } from "./saved.ts";
+import { RECORD_TABLE, RECORDS } from "./records.ts";
 import { SETTLE } from "./settle.ts";
 import { TABLES, TABLES_4, UPGRADE_TO_4 } from "./tables.ts";
 import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
 
 /** All tables that version 4 adds or changes. */
-const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE].join("");
+const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE, RECORD_TABLE].join("");
 
 /**
  * Locks the tables. Workers queue up behind a waiting lock, so while a long transaction is in the way, this
@@ -112,6 +113,7 @@ begin
     ${MANAGE}
     ${MOVING}
     ${HISTORY}
+    ${RECORDS}
     update eddy.version set n = ${VERSION};
   end if;
 end $eddy$`;

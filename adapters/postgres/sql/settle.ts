@@ -223,6 +223,7 @@ begin
     perform eddy.sweep(_queue, _now);
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
+    'records', case when _queue.has_records then eddy.record_summary(_queue, _now) end,
     'random', random(),
     'history', case when _request->'history' is not null
       then eddy.write_history(_queue.n, _request->'history') end);

@@ -28,7 +28,7 @@ import { SETTLE } from "./settle.ts";
  *
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
  * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
- * renewed, and the result of `write_history`.
+ * renewed, and the results of `record_summary` and `write_history`.
  */
 export const EXCHANGE = script(
   [

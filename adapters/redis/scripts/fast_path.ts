@@ -37,10 +37,18 @@ local function survey(id)
   return found
 end
 
+-- Returns 'MS|VERSION', with the milliseconds until the first record is due. Either may be empty.
+local function record_summary()
+  if not state.records then return '|' end
+  local due, version = string.match(state.records, '^([^|]*)|(.*)')
+  if due == '' or state.paused == '1' then return '|' .. version end
+  return whole(math.max(tonumber(due), tonumber(state.paused) or 0) - now) .. '|' .. version
+end
+
 -- Returns the reply that exchange.ts describes.
 local function exchange_reply(records, next_due, renewed, stats, memory, history)
   local cancelled = renewed ~= '' and state.cancelled or ''
-  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, history}
+  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, record_summary(), history}
 end
 `;
 

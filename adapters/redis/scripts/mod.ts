@@ -14,5 +14,6 @@ export { PEEK } from "./inspect.ts";
 export { ABANDON, CLEAR, PAUSE, REDRIVE } from "./manage.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";
 export { OPEN } from "./open.ts";
+export { QUEUE_RECORDS } from "./queue_records.ts";
 export { SEARCH } from "./search.ts";
 export { SIZES } from "./sizes.ts";

@@ -1,0 +1,86 @@
+import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
+import { NEVER, PLANS } from "./constants.ts";
+
+export const RECORD_TABLE = `
+alter table eddy.queues add column has_records boolean not null default false;
+
+create table eddy.records (
+  due_at bigint,
+  queue int not null,
+  name text collate "C" not null,
+  version text not null,
+  value text not null,
+  primary key (queue, name)
+);
+
+create index records_due on eddy.records (queue, due_at) where due_at is not null;
+`;
+
+/** Reading and writing records. */
+export const RECORDS = `
+create or replace function eddy.read_records(_name text, _query jsonb, out reply text)
+language plpgsql stable ${PLANS} as $$
+declare
+  _queue int := (select n from eddy.queues where name = _name);
+  _now bigint := eddy.clock();
+  _kind text := _query->>'kind';
+  _names text[];
+begin
+  if _kind = 'named' then
+    _names := array(select jsonb_array_elements_text(_query->'names'));
+  elsif _kind = 'due' then
+    _names := array(select name from eddy.records where queue = _queue and due_at <= _now
+      order by due_at limit ${MOST_RECORDS + 1});
+  else
+    _names := array(select name from eddy.records
+      where queue = _queue and name > _query->>'after' and name < _query->>'before'
+      order by name limit ${MOST_RECORDS + 1});
+  end if;
+  select json_build_object('hasMore', _kind <> 'named' and count(*) < cardinality(_names), 'records',
+    coalesce(json_agg(json_build_object('name', name, 'version', version, 'value', value) order by at), '[]'))
+  into reply from (
+    select r.*, at, sum(octet_length(value)) over (order by at) - octet_length(value) as start
+    from unnest(_names) with ordinality wanted (name, at),
+      lateral (select * from eddy.records where queue = _queue and name = wanted.name limit 1) r
+  ) page where _kind = 'named' or at <= ${MOST_RECORDS} and start < ${MOST_RECORDS_LENGTH};
+end $$;
+
+create or replace function eddy.write_records(_name text, _args jsonb, _bodies bytea, out reply text)
+language plpgsql ${PLANS} as $$
+declare
+  _queue eddy.queues := eddy.queue_to_fill(_name);
+  _now bigint := eddy.clock();
+begin
+  -- Row locks would not cover records that do not exist yet. No lease has an id with a space.
+  perform pg_advisory_xact_lock(_queue.n, hashtext('all records'));
+  reply := 'false';
+  if exists (
+    select from jsonb_array_elements(_args->'writes') w where w->>'ifVersion'
+      is distinct from (select version from eddy.records where queue = _queue.n and name = w->>'name')
+  ) then return; end if;
+  if current_setting('synchronous_commit') = 'off' then
+    perform set_config('synchronous_commit', 'on', true);
+  end if;
+  if not _queue.has_records then update eddy.queues set has_records = true where n = _queue.n; end if;
+  delete from eddy.records where queue = _queue.n and name = any (array(
+    select w->>'name' from jsonb_array_elements(_args->'writes') w where w->'value' is null));
+  insert into eddy.records (due_at, queue, name, version, value)
+  select _now + (w->>'dueInMs')::bigint, _queue.n, w->>'name', w->>'version', w->>'value'
+  from jsonb_array_elements(_args->'writes') w where w->'value' is not null
+  on conflict (queue, name) do update
+  set due_at = excluded.due_at, version = excluded.version, value = excluded.value;
+  if _args->'jobs' <> '[]' then perform eddy.add(_queue, _args->'jobs', _bodies, _now); end if;
+  perform eddy.announce(_queue);
+  reply := 'true';
+end $$;
+
+create or replace function eddy.record_summary(_queue eddy.queues, _now bigint) returns jsonb
+language plpgsql as $$
+begin
+  return nullif(jsonb_strip_nulls(jsonb_build_object(
+    'version', (select version from eddy.records where queue = _queue.n and name = '${MAIN_RECORD}'),
+    'dueInMs', (select greatest(due_at, _queue.paused_until, _now) - _now from eddy.records
+      where queue = _queue.n and due_at is not null and _queue.paused_until <> ${NEVER}
+      order by due_at limit 1))), '{}');
+end $$;
+`;

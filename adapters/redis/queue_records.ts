@@ -1,0 +1,50 @@
+/**
+ * The arguments and replies of the script in `scripts/queue_records.ts`.
+ *
+ * @module
+ */
+import type {
+  ClaimReply,
+  NewJob,
+  QueueRecord,
+  RecordPage,
+  RecordQuery,
+  RecordWrite,
+} from "../../src/broker.ts";
+import { summaryOf } from "../kit/records.ts";
+import { jobArgs } from "./enqueue_parts.ts";
+
+export function queryArgs(query: RecordQuery): string[] {
+  if (query.kind === "named") return ["named", ...query.names];
+  return query.kind === "range" ? ["range", query.after, query.before] : ["due"];
+}
+
+export function writeArgs(
+  writes: readonly RecordWrite[],
+  jobs: readonly NewJob[],
+  windowMs: number,
+): string[] {
+  const each = writes.flatMap(({ name, ifVersion = "", version, value, dueInMs = "" }) => [
+    name,
+    ifVersion,
+    value === undefined ? "" : `${version}|${value}`,
+    String(dueInMs),
+  ]);
+  return ["write", String(windowMs), String(writes.length), ...each, ...jobs.flatMap(jobArgs)];
+}
+
+export function readPage(pairs: readonly unknown[], hasMore: boolean): RecordPage {
+  const records: QueueRecord[] = [];
+  for (let at = 0; at + 1 < pairs.length; at += 2) {
+    const text = String(pairs[at + 1]);
+    const bar = text.indexOf("|");
+    records.push({ name: String(pairs[at]), version: text.slice(0, bar), value: text.slice(bar + 1) });
+  }
+  return { records, hasMore };
+}
+
+export function readSummary(text: unknown): Pick<ClaimReply, "records"> | undefined {
+  const [ms, version] = String(text ?? "").split("|");
+  const records = summaryOf(version || undefined, ms ? Number(ms) : Infinity);
+  return records && { records };
+}

@@ -1,0 +1,104 @@
+/**
+ * The script that reads and writes the records of `src/port/records.ts`.
+ *
+ * The hash `records` has `VERSION|VALUE` for each name. Two sorted sets order the names: `records:names` by
+ * their bytes, and `records:due` by time. The field `records` of the queue's hash has `DUE|VERSION` for
+ * claims: the first due time and the version of the main record. Either may be empty.
+ *
+ * @module
+ */
+import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
+import { ADD } from "./add.ts";
+import { lua } from "./lua.ts";
+import { script } from "./script.ts";
+
+/**
+ * Arguments: generation, and then one of these:
+ * - `named` and the names; `range` and its two ends; `due`. Reply: `ok`, pairs of a name and its text, and 1
+ *   if there are more.
+ * - `write`; the dedupe window; the number of writes; for each its name, expected version, text and delay,
+ *   with `''` for none; the jobs, as `add` takes them. Reply: `ok`, and 1 if it was written.
+ */
+export const QUEUE_RECORDS = script(
+  [ADD],
+  lua`
+local TEXTS, NAMES, DUE = PREFIX .. 'records', PREFIX .. 'records:names', PREFIX .. 'records:due'
+
+local function read_page(names, most_bytes)
+  local found, bytes, at, count = {}, 0, 0, math.min(#names, ${MOST_RECORDS})
+  while at < count and bytes < most_bytes do
+    -- Few at first, because they may be large.
+    local last = math.min(count, at + math.min(at + 8, 128))
+    for _, text in ipairs(call('HMGET', TEXTS, unpack(names, at + 1, last))) do
+      if bytes >= most_bytes then break end
+      at = at + 1
+      if text then
+        add_pair(found, names[at], text)
+        bytes = bytes + #text
+      end
+    end
+  end
+  return {'ok', found, at < #names and 1 or 0}
+end
+
+local function other_args()
+  local items = {}
+  for item in arg do items[#items + 1] = item end
+  return items
+end
+
+local kind = arg()
+if kind == 'named' then return read_page(other_args(), math.huge) end
+if kind ~= 'write' then
+  local most = ${MOST_RECORDS + 1}
+  local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now), 'LIMIT', 0, most)
+    or call('ZRANGEBYLEX', NAMES, '(' .. arg(), '(' .. arg(), 'LIMIT', 0, most)
+  return read_page(names, ${MOST_RECORDS_LENGTH})
+end
+
+local function version_in(text) return text and string.match(text, '^[^|]*') or '' end
+local window, names, expected, new = arg(), {}, {}, {texts = {}, times = {}}
+local main_version = string.match(state.records or '|', '|(.*)')
+for i = 1, tonumber(arg()) do
+  local name, version, text, delay = arg(), arg(), arg(), arg()
+  names[i] = name
+  expected[i] = version
+  new.texts[i] = text ~= '' and text
+  new.times[i] = text ~= '' and delay ~= '' and whole(now + delay)
+  if name == '${MAIN_RECORD}' then main_version = version_in(text) end
+end
+local old = {texts = read_many('HMGET', TEXTS, names)}
+for i, version in ipairs(expected) do
+  if version_in(old.texts[i]) ~= version then return {'ok', 0} end
+end
+old.times = read_many('ZMSCORE', DUE, names)
+
+local function change_records(send, from, to)
+  local texts, added, deleted, due, undue = {}, {}, {}, {}, {}
+  for i, name in ipairs(names) do
+    if to.texts[i] then add_pair(texts, name, to.texts[i]) else table.insert(deleted, name) end
+    if to.texts[i] and not from.texts[i] then add_pair(added, 0, name) end
+    if to.times[i] then add_pair(due, to.times[i], name) elseif from.times[i] then table.insert(undue, name) end
+  end
+  in_parts(send, 'HSET', TEXTS, texts)
+  in_parts(send, 'ZADD', NAMES, added)
+  in_parts(send, 'ZADD', DUE, due)
+  in_parts(send, 'ZREM', DUE, undue)
+  in_parts(send, 'ZREM', NAMES, deleted)
+  in_parts(send, 'HDEL', TEXTS, deleted)
+end
+
+-- The jobs come first. Undoing them takes only deletes, which a full database allows.
+local jobs = other_args()
+change.brings_jobs = #jobs > 0
+prepare()
+if #jobs > 0 then add(state, jobs, window) end
+on_undo(function() change_records(insist, new, old) end)
+change_records(must, old, new)
+set_field(state, 'records', (call('ZRANGE', DUE, 0, 0, 'WITHSCORES')[2] or '') .. '|' .. main_version)
+if state.lines then open_up() end
+state.news = true
+conclude()
+return {'ok', 1}
+`,
+);

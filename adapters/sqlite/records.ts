@@ -1,0 +1,44 @@
+/**
+ * Reads and writes the records of a queue. Call each function within a transaction.
+ *
+ * @module
+ */
+import type { QueueRecord, RecordPage, RecordQuery, RecordSummary, RecordWrite } from "../../src/broker.ts";
+import { pageOf, summaryOf } from "../kit/records.ts";
+import type { Tables } from "./statements.ts";
+
+export function readRecords({ sql, queue }: Tables, query: RecordQuery, now: number): RecordPage {
+  const read = (name: string): QueueRecord | undefined => {
+    const row = sql.records.get.get(queue, name);
+    return row && { name, version: String(row.version), value: String(row.value) };
+  };
+  if (query.kind === "named")
+    return { records: query.names.flatMap((name) => read(name) ?? []), hasMore: false };
+  const rows =
+    query.kind === "due"
+      ? sql.records.due.all(queue, now)
+      : sql.records.range.all(queue, query.after, query.before);
+  const names = rows.map(({ name }) => String(name));
+  return pageOf(names, (name) => read(name) as QueueRecord);
+}
+
+/** Returns false, and writes nothing, if a record has another version. */
+export function writeRecords(tables: Tables, writes: readonly RecordWrite[], now: number): boolean {
+  const { sql, queue } = tables;
+  if (writes.some(({ name, ifVersion }) => sql.records.version.get(queue, name)?.version !== ifVersion))
+    return false;
+  for (const { name, version, value, dueInMs } of writes) {
+    if (value === undefined) sql.records.delete.run(queue, name);
+    else sql.records.put.run(queue, name, version, dueInMs === undefined ? null : now + dueInMs, value);
+  }
+  sql.records.summarize.run(queue);
+  tables.reread();
+  tables.hasNews = true;
+  return true;
+}
+
+export function recordSummary({ state }: Tables, now: number): RecordSummary | undefined {
+  if (state.records === undefined) return undefined;
+  const [version, dueAt] = JSON.parse(state.records) as [string | null, number | null];
+  return summaryOf(version ?? undefined, Math.max(dueAt ?? Infinity, state.pausedUntil) - now);
+}
