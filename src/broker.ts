@@ -528,6 +528,8 @@ export interface PeekOptions {
   readonly search?: string | undefined;
   /** True to return the newest dead letters first. Other states ignore it. */
   readonly newestFirst?: boolean | undefined;
+  /** True if a search should take few requests, even though each then blocks the engine for longer. */
+  readonly inFewRequests?: boolean | undefined;
 }
 
 /** A subscription to news of a queue. */

@@ -76,6 +76,8 @@ import { subscribe, watchSource } from "./watch.ts";
 
 /** One script moves at most this many dead letters, so that it does not block Redis for long. */
 const MAX_REDRIVEN_AT_ONCE = 1000;
+/** With `inFewRequests`, each request of a search reads twice as much as the last, up to this factor. */
+const MAX_SEARCH_SCALE = 32;
 /** Stands for "no limit", as a number that Redis can read. */
 const MAX_PEEKED = 1_000_000_000;
 /** How long Redis keeps the first parts of a large enqueue while the others are on their way. */
@@ -241,8 +243,9 @@ export class RedisQueue implements BrokerQueue {
     const count = () => (state === "delayed" ? found.length / 2 : found.length);
     // A reply holds a limited number of bytes, and a search reads a limited number of jobs. So this may take
     // several requests.
-    for (let [skipped, hasMore] = [0, limit >= 1]; hasMore; ) {
-      const args = [state, String(most - count()), String(skipped), maxBytes, ...how];
+    for (let [skipped, hasMore, scale] = [0, limit >= 1, 1]; hasMore; ) {
+      const args = [state, String(most - count()), String(skipped), maxBytes, ...how, String(scale)];
+      if (options.inFewRequests) scale = Math.min(2 * scale, MAX_SEARCH_SCALE);
       const [, records, seen, more] = await this.#run("peek", PEEK, args);
       if (!Array.isArray(records)) throw this.#unexpectedReply("peek");
       for (const record of records) found.push(String(record));

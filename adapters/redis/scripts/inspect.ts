@@ -21,7 +21,8 @@ const MOST_SEARCHED_BYTES = 1_500_000;
 
 /**
  * Arguments: generation; state; limit; how many jobs to skip; the most bytes, roughly; `1` for bodies; `1`
- * for the newest dead letters first; the text to search for in lower case, as JSON.
+ * for the newest dead letters first; the text to search for in lower case, as JSON; a factor for the
+ * size of a search.
  *
  * Reply: `ok`, the records, how many were seen, and `1` if there are more. A delayed job is followed by its
  * due time. A dead or finished one begins with a line of its time and its error or result.
@@ -38,8 +39,9 @@ local where, limit, skip, most_bytes = arg(), tonumber(arg()), tonumber(arg()), 
 local with_bodies, newest, wanted_json = arg() == '1', arg() == '1', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
-local most_seen = searches and ${MOST_SEARCHED} or math.huge
-if searches then most_bytes = math.min(most_bytes, ${MOST_SEARCHED_BYTES})
+local scale = tonumber(arg()) or 1
+local most_seen = searches and scale * ${MOST_SEARCHED} or math.huge
+if searches then most_bytes = scale * math.min(most_bytes, ${MOST_SEARCHED_BYTES})
 elseif not with_bodies then most_bytes = most_bytes * ${HEADS_BYTES} end
 local page = {found = {}, shown = 0, seen = 0, bytes = 0, more = 0}
 
