@@ -1,7 +1,7 @@
 /** No job is lost, or waits for long, when the server crashes again and again. */
 import { expect, test } from "bun:test";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { ACK, put, take } from "../../conformance/steps.ts";
+import { ACK, job, put, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { startPostgres } from "../support/postgres_server.ts";
@@ -90,4 +90,33 @@ test("results arrive when they are sent again with a claim that finds nothing", 
   expect(await repeated.exchange!(request)).toMatchObject({ settled: ["done"], claimed: { deliveries: [] } });
   await sql.end();
   await server.stop();
+});
+
+test.each([
+  ["a save", { kind: "save", saved: "step" }, "a"],
+  ["an append", { kind: "save", saved: "step", isAppended: true }, "a"],
+  ["a retry with steps", { kind: "retry", delayMs: 0, saved: "step" }, "a"],
+  [
+    "a follow-up",
+    { kind: "ack", enqueue: [{ queue: "jobs", job: job("b", { saved: "step" }), dedupeWindowMs: 0 }] },
+    "b",
+  ],
+] as const)("%s survives a crash", async (_, verdict, id) => {
+  // An asynchronous commit stays in memory for up to ten seconds.
+  const server = await startPostgres("synchronous_commit=off", "wal_writer_delay=10s");
+  const settings = { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
+  const sql = server.client(1);
+  const before = new PostgresBroker({ client: sql }).queue("jobs", settings);
+  await before.open();
+  await put(before, "a");
+  await before.settle([{ delivery: (await take(before))[0]!, verdict }]);
+  await sql.end();
+  await server.restart();
+  const broker = server.connect();
+  const after = broker.queue("jobs", settings);
+  await after.open();
+  const found = await after.find!(id);
+  await broker.close();
+  await server.stop();
+  expect(found?.saved).toBe("step");
 });
