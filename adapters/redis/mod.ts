@@ -26,6 +26,7 @@
  *   taken while its job waits, `id:ID` is a list with the job.
  * - `lines` (hash), `waiting` and `paces` (sorted sets): the jobs that wait for another one of their key,
  *   their order, and when the next job of a key may run.
+ * - `outlook` (string, expires): when the queue next has work. See `scripts/survey.ts`.
  * - `part:ID:N` (list): a part of an enqueue that is too large for one request.
  *
  * New jobs and cancelled ones are announced on the channel `wake`. A job is one string, a record (see
@@ -68,7 +69,15 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
+
+import type {
+  Broker,
+  BrokerQueue,
+  Capability,
+  QueueOutlook,
+  QueueSettings,
+  SurveyedQueue,
+} from "../../src/broker.ts";
 import type { Diagnostics } from "../../src/diagnostics.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
@@ -77,6 +86,7 @@ import { redisDiagnostics } from "./diagnostics.ts";
 import { listQueues } from "./list_queues.ts";
 import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
 import { RedisQueue } from "./queue.ts";
+import { surveyQueues } from "./survey.ts";
 
 export type { RedisBrokerOptions, RedisSettings, UpstashRedis } from "./options.ts";
 export type { RedisSource, RedisSources } from "./sources.ts";
@@ -119,6 +129,10 @@ export class RedisBroker implements Broker {
 
   queues(requestTimeoutMs: number): Promise<readonly string[]> {
     return listQueues(this.#connection, requestTimeoutMs);
+  }
+
+  survey(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]> {
+    return surveyQueues(this.#connection, queues, requestTimeoutMs);
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

@@ -518,7 +518,7 @@ function largestRecord({ maxBodyBytes, maxRequestBytes, maxReplyBytes }: Resolve
 }
 
 /** Returns the rules as the scripts read them. They know no `Infinity`. */
-function rulesText(rules: QueueRules | undefined): string {
+export function rulesText(rules: QueueRules | undefined): string {
   if (rules === undefined) return "";
   return JSON.stringify(rules, (_, value) => (value === Infinity ? undefined : value));
 }

@@ -105,7 +105,7 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'stopping', 'indexed', 'grouped', 'records')
+    'checked', 'appends', 'stopping', 'indexed', 'grouped', 'records', 'surveyed')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and format ~= '${FORMAT}' and format ~= '1' then return nil, '${NEWER_FORMAT} ' .. format end
@@ -145,6 +145,8 @@ local function read_state(prefix)
     grouped = fields[20],
     -- See queue_records.ts.
     records = fields[21],
+    -- See survey.ts.
+    surveyed = fields[22],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

@@ -95,6 +95,7 @@ if is_complete and wanted.ready then
   removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '-inf', whole(now))
 end
 if is_complete and wanted.delayed then
+  forget_outlook(DELAYED)
   removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '(' .. whole(now), '+inf')
 end
 if is_complete and wanted.dead then

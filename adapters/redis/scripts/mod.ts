@@ -17,3 +17,4 @@ export { OPEN } from "./open.ts";
 export { QUEUE_RECORDS } from "./queue_records.ts";
 export { SEARCH } from "./search.ts";
 export { SIZES } from "./sizes.ts";
+export { SURVEY } from "./survey.ts";

@@ -27,6 +27,7 @@ local function set_rules()
   else
     set_field(state, 'rules', rules)
   end
+  forget_outlook(DELAYED)
   state.decoded_rules = nil
   under_new_rate(rules_of(state).rate)
   if state.keys then under_new_key_rate(state.key_rate) end

@@ -15,12 +15,15 @@
  *
  * @module
  */
+
 import { lua } from "./lua.ts";
+import { FORGET_OUTLOOK } from "./survey.ts";
 
 /** The most items in one command. The stack of gopher-lua holds 5,120 values. Even, so pairs stay whole. */
 const MOST_ITEMS = 1024;
 
 export const WRITES = lua`
+${FORGET_OUTLOOK}
 -- undos and removals hold commands, or functions that return an error if they fail.
 -- refusal: the error that ended the first phase. blocked: an error that forbids all further storing.
 -- brings_jobs: true in scripts that a Redis with a full memory should refuse.
@@ -45,6 +48,7 @@ local function write(command)
   if for_index and not error_in(answer) and error_in(try(unpack(for_index))) then
     try('UNLINK', for_index[2])
   end
+  if not error_in(answer) then forget_outlook(command[2]) end
   return answer, error_in(answer)
 end
 

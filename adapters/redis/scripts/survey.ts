@@ -1,0 +1,127 @@
+/**
+ * The script that finds the queues with work. If there is none, it runs one MGET and one EXISTS.
+ *
+ * EXISTS sees ready and held jobs, whoever stored them. No command reads the due times of many queues, so
+ * each queue caches its first one in the string `outlook`, as `DUE|DELAYED|RULES|DIGEST`. That key expires
+ * when the time has come. Other scripts delete it when they change delayed jobs, records or rules, and the
+ * next survey rebuilds it.
+ *
+ * The field `surveyed` of the queue's hash holds the digest of the worker that set the queue up, and the
+ * version that the main record had then. A queue without that field has no outlook to delete.
+ *
+ * @module
+ */
+import { FORMAT } from "../format.ts";
+import { lua } from "./lua.ts";
+
+/**
+ * The longest life of an outlook, in milliseconds. Producers that know no formats leave it in place. EXISTS
+ * shows their first delayed job, but one among others only shows when the outlook is rebuilt.
+ */
+export const OUTLOOK_MS = { withDelayed: 15 * 60_000, without: 6 * 3_600_000 } as const;
+/** The most queues in one command. The stack of gopher-lua holds 5,120 values. */
+const MOST_QUEUES = 250;
+
+/** The part of every other script that keeps outlooks true. */
+export const FORGET_OUTLOOK = lua`
+-- Call after a change of this key.
+local function forget_outlook(key)
+  for _, q in ipairs(queues) do
+    if q.surveyed and (key == q.prefix .. 'delayed' or key == q.prefix .. 'records') then
+      q.surveyed = error_in(try('UNLINK', q.prefix .. 'outlook'))
+    end
+  end
+end
+`;
+
+/**
+ * Keys: the hash of each queue, then all sources. Arguments: the caller's time; then for each queue its
+ * rules, its digest, `1` if it is set up, and its source or `''`.
+ *
+ * Reply for each queue: `unknown`, `busy`, or `DUE|DELAYED`. The due time may be empty. It is on the clock
+ * of the caller that built the outlook, which saves reading Redis' clock.
+ */
+export const SURVEY = lua`
+local call, try = redis.call, redis.pcall
+local WORK = {'ready:0', 'ready:1', 'ready:2', 'returned', 'inbox', 'waiting', 'leases', 'batch'}
+local function whole(number) return string.format('%.0f', number) end
+
+local clock
+local function ms_until(time)
+  clock = clock or call('TIME')
+  return time - (clock[1] * 1000 + math.floor(clock[2] / 1000))
+end
+
+-- Returns the reply for a queue without a usable outlook, and stores one if Redis has room.
+local function rebuild(q)
+  local format, generation, rules, records, surveyed =
+    unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed'))
+  if format ~= '${FORMAT}' or not generation or (rules or '{}') ~= q.rules then return 'unknown' end
+  records = records or '|'
+  local record_due = string.match(records, '^%d*')
+  local setup = q.digest .. string.sub(records, #record_due + 1)
+  if surveyed ~= setup then
+    if not q.is_set_up or type(try('HSET', q.hash, 'surveyed', setup)) == 'table' then return 'unknown' end
+  end
+
+  local job_due = call('ZRANGE', q.prefix .. 'delayed', 0, 0, 'WITHSCORES')[2]
+  local life_ms, due = job_due and ${OUTLOOK_MS.withDelayed} or ${OUTLOOK_MS.without}, ''
+  if job_due or record_due ~= '' then
+    local ms = ms_until(math.min(tonumber(job_due or record_due), tonumber(record_due) or math.huge))
+    -- A key still exists in the millisecond in which it expires.
+    if ms <= 1 then return 'busy' end
+    life_ms = math.min(life_ms, ms - 1)
+    due = whole(ARGV[1] + ms)
+  end
+  local reply = due .. '|' .. whole(job_due and call('ZCARD', q.prefix .. 'delayed') or 0)
+  try('SET', q.prefix .. 'outlook', reply .. q.suffix, 'PX', whole(life_ms))
+  return reply
+end
+
+local function count_work(queues, first, last)
+  local keys = {}
+  for i = first, last do
+    local q = queues[i]
+    for _, name in ipairs(WORK) do keys[#keys + 1] = q.prefix .. name end
+    if string.sub(q.reply, -2) == '|0' then keys[#keys + 1] = q.prefix .. 'delayed' end
+    if q.source ~= '' then keys[#keys + 1] = q.source end
+  end
+  return call('EXISTS', unpack(keys))
+end
+
+-- Bisects queues that have this many keys with work.
+local function find_busy(queues, first, last, count)
+  if count == 0 then return end
+  if first == last then
+    queues[first].reply = 'busy'
+    return
+  end
+  local middle = math.floor((first + last) / 2)
+  local in_front = count_work(queues, first, middle)
+  find_busy(queues, first, middle, in_front)
+  find_busy(queues, middle + 1, last, count - in_front)
+end
+
+local replies, total = {}, (#ARGV - 1) / 4
+for first = 1, total, ${MOST_QUEUES} do
+  local queues, keys, not_due = {}, {}, {}
+  for i = first, math.min(total, first + ${MOST_QUEUES - 1}) do
+    local rules, digest, is_set_up, source = unpack(ARGV, 4 * i - 2, 4 * i + 1)
+    local prefix = string.sub(KEYS[i], 1, -6)
+    keys[#keys + 1] = prefix .. 'outlook'
+    queues[#queues + 1] = {
+      hash = KEYS[i], prefix = prefix, rules = rules, digest = digest, is_set_up = is_set_up == '1',
+      source = source, suffix = '|' .. rules .. '|' .. digest,
+    }
+  end
+  local outlooks = call('MGET', unpack(keys))
+  for i, q in ipairs(queues) do
+    local cached = string.match(outlooks[i] or '', '^%d*|%d+')
+    q.reply = cached and outlooks[i] == cached .. q.suffix and cached or rebuild(q)
+    if q.reply ~= 'unknown' and q.reply ~= 'busy' then not_due[#not_due + 1] = q end
+  end
+  if #not_due > 0 then find_busy(not_due, 1, #not_due, count_work(not_due, 1, #not_due)) end
+  for _, q in ipairs(queues) do replies[#replies + 1] = q.reply end
+end
+return replies
+`;
