@@ -25,6 +25,8 @@ export interface WorkerdOptions {
   /** The database of each Hyperdrive binding. */
   readonly hyperdrives?: Readonly<Record<string, string>>;
   readonly rules?: Rules;
+  /** Plugins for bundling the module. */
+  readonly plugins?: readonly BunPlugin[];
   /** Compatibility flags, as in wrangler.toml. A bundle with Node's modules needs `nodejs_compat`. */
   readonly flags?: readonly string[];
   /** The loopback port, which stays the same after a restart. Default: a free one each time. */
@@ -209,7 +211,10 @@ async function bundleOf(options: WorkerdOptions, folder: string): Promise<string
     format: "esm",
     conditions: ["workerd", "worker"],
     external: ["cloudflare:*", "node:*"],
-    plugins: options.flags?.includes("nodejs_compat") ? [NODE_MODULES] : [],
+    plugins: [
+      ...(options.plugins ?? []),
+      ...(options.flags?.includes("nodejs_compat") ? [NODE_MODULES] : []),
+    ],
   });
   const [output] = built.outputs;
   if (!built.success || output === undefined) {

@@ -1,0 +1,13 @@
+/**
+ * A measured cost.
+ *
+ * @module
+ */
+
+export interface Figure {
+  /** As in the tables of docs/costs.md. */
+  readonly name: string;
+  readonly value: number;
+  /** The most that it should be. */
+  readonly most?: number | undefined;
+}

@@ -1,0 +1,69 @@
+/**
+ * Counts the rows that the template `workers` is billed for.
+ *
+ * @module
+ */
+import { Deployment, times } from "./deployment.ts";
+import type { Figure } from "./figure.ts";
+import type { Rows } from "./metered_object.ts";
+import type { Body } from "./worker.ts";
+
+/** The gap between jobs that makes a million a month, in milliseconds. */
+const BUSY_GAP_MS = 2_600;
+/** After this many idle milliseconds, everything that an object remembers has expired. */
+const LONG_GAP_MS = 900_000;
+/** Real handlers wait for something. */
+const WAITS: Body = { ms: 40 };
+
+class ObjectMeter {
+  readonly #app: Deployment;
+  #ran = 0;
+
+  constructor(app: Deployment) {
+    this.#app = app;
+  }
+
+  async count(work: () => Promise<unknown>): Promise<Rows> {
+    await this.#app.call("/rows");
+    await work();
+    return await this.#app.call<Rows>("/rows");
+  }
+
+  /** Returns the rows per job. Only a second run counts, which includes the deferred deletes of the first. */
+  async perJob(rounds: number, size: number, body: Body, gapMs = BUSY_GAP_MS): Promise<Rows> {
+    const run = () =>
+      times(rounds, async (round) => {
+        await this.#app.enqueue(size, { body });
+        this.#ran += size;
+        const ms = round < rounds - 1 ? gapMs : LONG_GAP_MS;
+        await this.#app.expectRuns(`/pass?ran=${this.#ran}&ms=${ms}`, this.#ran);
+      });
+    await run();
+    const { rowsWritten, rowsRead } = await this.count(run);
+    return { rowsWritten: rowsWritten / (rounds * size), rowsRead: rowsRead / (rounds * size) };
+  }
+}
+
+export function objectTemplateCosts(): Promise<Figure[]> {
+  return Deployment.run("workers", { APP: "one" }, async (app) => {
+    const meter = new ObjectMeter(app);
+    const figures: Figure[] = [];
+    const written = (name: string, { rowsWritten }: Rows, most?: number) =>
+      figures.push({ name: `written ${name}`, value: rowsWritten, most });
+    const read = (name: string, { rowsRead }: Rows, most?: number) =>
+      figures.push({ name: `read ${name}`, value: rowsRead, most });
+    written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 5);
+    written("per job, at four an hour", await meter.perJob(3, 1, WAITS, LONG_GAP_MS));
+    written("per job, in batches of 16", await meter.perJob(4, 16, {}), 1.2);
+    written("per job with five steps", await meter.perJob(4, 1, { ...WAITS, steps: 5 }));
+    written("in an idle hour", await meter.count(() => app.call("/pass?ms=3600000")), 0);
+    await times(4, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
+    read(
+      "per dashboard poll, beside 2,000 delayed jobs",
+      await meter.count(() => app.call("/v1/queues")),
+      60,
+    );
+    read("per job, beside 2,000 delayed jobs", await meter.perJob(4, 1, WAITS), 60);
+    return figures;
+  });
+}

@@ -1,0 +1,43 @@
+/**
+ * The template `workers-redis` and a consumer object, with routes for the meter.
+ *
+ * @module
+ */
+import template from "measured-template";
+import { RedisBroker } from "../../adapters/redis/mod.ts";
+import {
+  type ConsumerObjectStub,
+  consumerObject,
+  type InvocationContext,
+} from "../../runtimes/workers/mod.ts";
+import { type MeteredNamespace, metered, pass } from "./metered_object.ts";
+import definition, { type App, progress } from "./worker.ts";
+
+interface Env {
+  readonly APP: App;
+  readonly UPSTASH_REDIS_REST_URL: string;
+  readonly UPSTASH_REDIS_REST_TOKEN: string;
+  readonly EDDY_QUEUE: { get(id: unknown): ConsumerObjectStub } & MeteredNamespace;
+}
+
+export const Metered = metered(
+  consumerObject<Env>({
+    definition,
+    broker: (env) =>
+      new RedisBroker({ url: env.UPSTASH_REDIS_REST_URL, token: env.UPSTASH_REDIS_REST_TOKEN }),
+  }),
+);
+
+export default {
+  async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
+    const { pathname, searchParams } = new URL(request.url);
+    const { EDDY_QUEUE: objects } = env;
+    const before = progress.ran;
+    if (pathname === "/cron")
+      await template.scheduled({ cron: "* * * * *", scheduledTime: Date.now() }, env, ctx);
+    else if (pathname === "/poke") await objects.get(objects.idFromName("consumer")).poke();
+    else if (pathname === "/pass") await pass(objects, "consumer", searchParams);
+    else return await template.fetch(request, env, ctx);
+    return Response.json(progress.ran - before);
+  },
+};

@@ -1,0 +1,123 @@
+/**
+ * Counts the Redis commands that the template `workers-redis` is billed for.
+ *
+ * @module
+ */
+import type { RedisOverHttp } from "../../tests/support/gateway.ts";
+import { passRedisTime } from "../../tests/support/redis_clock.ts";
+import { commandsOf } from "../support/redis_cost.ts";
+import { Deployment, times } from "./deployment.ts";
+import type { Figure } from "./figure.ts";
+import type { App, Body } from "./worker.ts";
+
+const FREE_COMMANDS_PER_MONTH = 500_000;
+const MINUTES_PER_DAY = 1_440;
+const DAYS_PER_MONTH = 31;
+const JOBS_PER_DAY = 200;
+
+class RedisMeter {
+  readonly figures: Figure[] = [];
+  readonly #redis: RedisOverHttp;
+  /** The commands that moved Redis' clock. */
+  #own = 0;
+
+  constructor(redis: RedisOverHttp) {
+    this.#redis = redis;
+  }
+
+  deploy(APP: App, work: (app: Deployment) => Promise<void>): Promise<void> {
+    const { url, token } = this.#redis.gateway;
+    return Deployment.run(
+      "workers-redis",
+      { APP, UPSTASH_REDIS_REST_URL: url, UPSTASH_REDIS_REST_TOKEN: token },
+      work,
+    );
+  }
+
+  /** Adds a figure: the commands of `work`, divided by `per`. */
+  async count(
+    name: string,
+    { per = 1, most }: { per?: number; most?: number },
+    work: () => Promise<unknown>,
+  ): Promise<void> {
+    const before = await this.#commands();
+    await work();
+    this.figures.push({ name, value: ((await this.#commands()) - before) / per, most });
+  }
+
+  async passMinute(): Promise<void> {
+    const before = await this.#commands();
+    await passRedisTime(this.#redis.server, 60_000);
+    this.#own += (await this.#commands()) - before;
+  }
+
+  async #commands(): Promise<number> {
+    return (await commandsOf(this.#redis)) - this.#own;
+  }
+}
+
+/** Enqueues jobs in some requests, and runs the cron. */
+async function minute(app: Deployment, requests: number, size = 1, body: Body = {}): Promise<void> {
+  await times(requests, () => app.enqueue(size, { body }));
+  await app.expectRuns("/cron", requests * size);
+}
+
+async function oneQueue(meter: RedisMeter, app: Deployment): Promise<void> {
+  // Redis learns the scripts, and the drains learn the batch size.
+  await minute(app, 1, 1, { steps: 1 });
+  await times(2, () => minute(app, 23));
+  await app.call("/v1/queues");
+  await meter.count("a job, at 23 a minute", { per: 46, most: 10 }, () => times(2, () => minute(app, 23)));
+  await meter.count("a job, at one a minute", { per: 3 }, () => times(3, () => minute(app, 1)));
+  await meter.count("a job, in batches of 16", { per: 48, most: 2.2 }, () =>
+    times(3, () => minute(app, 1, 16)),
+  );
+  await meter.count("a job with five steps, at one a minute", {}, () => minute(app, 1, 1, { steps: 5 }));
+  await meter.count("a dashboard poll of one queue", { most: 7 }, () => app.call("/v1/queues"));
+  await meter.count("the first /health of a minute", {}, () => app.call("/health"));
+  await meter.count("a repeated /health", { per: 5, most: 0 }, () => times(5, () => app.call("/health")));
+  await app.workerd.restart();
+  await meter.count("a job, at one a minute, in a new isolate", {}, () => minute(app, 1));
+}
+
+async function tenQueues(meter: RedisMeter, app: Deployment, minutes: number): Promise<void> {
+  await times(2, () => minute(app, 0));
+  await meter.count("an empty drain of ten queues", { most: 3 }, () => minute(app, 0));
+  const month = { per: minutes / (MINUTES_PER_DAY * DAYS_PER_MONTH), most: FREE_COMMANDS_PER_MONTH };
+  let sent = 0;
+  await meter.count("a month of ten queues and 200 jobs a day", month, () =>
+    times(minutes, async (index) => {
+      const hasJob = sent < (index * JOBS_PER_DAY) / MINUTES_PER_DAY;
+      if (hasJob) await app.enqueue(1, { body: {} }, sent++ % 10);
+      await app.expectRuns("/cron", hasJob ? 1 : 0);
+      await meter.passMinute();
+    }),
+  );
+  // A Worker's cron pokes its consumer.
+  const pokedMinute = () => app.call("/poke").then(() => app.call("/pass?ms=60000"));
+  await pokedMinute();
+  await meter.count("a minute of an idle consumer object", { per: 10, most: 10 }, () =>
+    times(10, pokedMinute),
+  );
+}
+
+async function waitingQueues(meter: RedisMeter, app: Deployment): Promise<void> {
+  await times(10, (index) => app.enqueue(1, { body: {}, delayMs: 86_400_000 }, index));
+  await times(4, () => minute(app, 0));
+  await app.workerd.restart();
+  await meter.count("an empty drain with schedules and delayed jobs, in a new isolate", { most: 3 }, () =>
+    minute(app, 0),
+  );
+  await meter.count("the average of such drains over an hour", { per: 60 }, () =>
+    times(60, () => meter.passMinute().then(() => minute(app, 0))),
+  );
+}
+
+/** @param minutes How many minutes stand for the month. A multiple of 36 has a whole number of jobs. */
+export async function redisTemplateCosts(redis: RedisOverHttp, minutes: number): Promise<Figure[]> {
+  const meter = new RedisMeter(redis);
+  await meter.deploy("one", (app) => oneQueue(meter, app));
+  await meter.deploy("ten", (app) => tenQueues(meter, app, minutes));
+  await meter.deploy("scheduled", (app) => waitingQueues(meter, app));
+  return meter.figures;
+}

@@ -1,0 +1,45 @@
+/**
+ * Takes the place of a template's `worker.ts`. The variable `APP` chooses the worker.
+ *
+ * @module
+ */
+import { defineWorker, type Job, queue, type WorkerDefinition } from "../../src/mod.ts";
+import { cron, schedules } from "../../src/schedules/mod.ts";
+
+export interface Body {
+  /** How long the handler waits, in milliseconds. */
+  readonly ms?: number;
+  readonly steps?: number;
+}
+
+/** The number of jobs that have run in this isolate. */
+export const progress = { ran: 0 };
+
+async function run(job: Job<Body>): Promise<void> {
+  const { ms = 0, steps = 0 } = job.body;
+  for (let step = 0; step < steps; step += 1) await job.step(`step-${step}`, () => step);
+  if (ms > 0) await new Promise((resolve) => setTimeout(resolve, ms));
+  progress.ran += 1;
+}
+
+/** Returns handlers for the queues `APP-0`, `APP-1` and so on. */
+function handlers(app: string, length: number) {
+  return Array.from({ length }, (_, index) => queue<Body>(`${app}-${index}`).handle(run));
+}
+
+const scheduled = handlers("scheduled", 10);
+
+const APPS = {
+  one: defineWorker({ queues: handlers("one", 1) }),
+  ten: defineWorker({ queues: handlers("ten", 10) }),
+  scheduled: defineWorker({
+    queues: scheduled,
+    schedules: schedules(
+      ...scheduled.map(({ queue }) => cron("leap-day", "0 0 29 2 *", queue as never, {} as never)),
+    ),
+  }),
+};
+
+export type App = keyof typeof APPS;
+
+export default (env: { readonly APP: App }): WorkerDefinition => APPS[env.APP];
