@@ -13,6 +13,7 @@
  */
 
 import { MemoryBroker } from "../adapters/memory.ts";
+import { withoutTies } from "../src/groups/headers.ts";
 import {
   defineWorker,
   drain,
@@ -131,7 +132,7 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
     for (const state of ["ready", "delayed"] as const) {
       for (const { id, body, headers, dueAt, enqueuedAt } of (await queue.peek?.(state, MOST_JOBS)) ?? []) {
         const delayMs = dueAt === undefined ? 0 : Math.round(dueAt - enqueuedAt);
-        jobs.push({ id, queue: name, body: parsed(body), delayMs, headers });
+        jobs.push({ id, queue: name, body: parsed(body), delayMs, headers: withoutTies(headers) });
       }
     }
   }

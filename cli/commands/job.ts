@@ -52,6 +52,8 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
   const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
   const when = (at: number | undefined) =>
     at === undefined ? [] : [`${fromNow(at, now)}, ${shownMoment(at)}`];
+  const group = (ref: JobDetails["memberOf"]) =>
+    ref === undefined ? [] : [`group ${ref.id} of ${ref.queue}`];
   const json = (value: unknown) => (value === undefined ? [] : [JSON.stringify(value)]);
   return [
     ["id", job.id],
@@ -59,6 +61,9 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
     ["attempts", `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`],
     ["priority", job.priority],
     ["key", ...(job.key === undefined ? [] : [job.key])],
+    ["member of", ...group(job.memberOf)],
+    ["waits for", ...group(job.waitsFor)],
+    ["group", ...json(job.group)],
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],
     ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import { isDeepStrictEqual } from "node:util";
 import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import type { Broker, BrokerQueue, MovedBatch, MovedJob } from "../../src/broker.ts";
@@ -12,6 +13,7 @@ import { readSaved } from "../../src/define/saved.ts";
 import { SCHEDULE_HEADER } from "../../src/define/schedule.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
+import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
@@ -73,15 +75,27 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
       return await atSide("to", "TO_", context, flags.to, async (to, toSpec) => {
         if (isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
         const results: Result[] = [];
-        for (const source of sources) {
-          const target = await openQueue(to, source.definition, definition, true);
-          const result = await moveQueue(context, { from, to, source: source.queue, target });
+        const pairs: MovingQueue[] = [];
+        for (const source of sources)
+          pairs.push({
+            source: source.queue,
+            target: await openQueue(to, source.definition, definition, true),
+          });
+        const groups = new GroupMove(pairs);
+        await groups.copy();
+        for (const pair of pairs) {
+          const result = await moveQueue(context, { from, to, ...pair }, groups);
           results.push(result);
           if (!flags.json) io.out(printable(readable(result)));
         }
         if (flags.json) io.out(JSON.stringify(results));
         else if (results.length === 0) io.out("There are no queues");
-        return results.some(({ held }) => held > 0) ? WORK_LEFT : 0;
+        const waiting = await groups.finish();
+        if (waiting > 0)
+          io.err(
+            `${counted(waiting, "group")} cannot complete until the old queues are empty. Run this command again`,
+          );
+        return waiting > 0 || results.some(({ held }) => held > 0) ? WORK_LEFT : 0;
       });
     });
   },
@@ -130,7 +144,11 @@ interface Result {
 }
 
 /** Moves all jobs of a queue that no worker holds. */
-async function moveQueue({ io, platform }: Context, { from, to, source, target }: Move): Promise<Result> {
+async function moveQueue(
+  { io, platform }: Context,
+  { from, to, source, target }: Move,
+  groups: GroupMove,
+): Promise<Result> {
   const moveOut = offered(from, source, "moving jobs to another broker", source.moveOut);
   const moveIn = offered(to, target, "taking in jobs of another broker", target.moveIn);
   const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
@@ -147,6 +165,7 @@ async function moveQueue({ io, platform }: Context, { from, to, source, target }
     }
     const jobs = await withoutKnownSchedules(batch.jobs, target);
     try {
+      await groups.copyFor(batch.jobs);
       moved += await moveIn({ id: batch.id, jobs });
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
@@ -159,7 +178,7 @@ async function moveQueue({ io, platform }: Context, { from, to, source, target }
   }
   if (grouped > 0) {
     io.err(
-      `${counted(grouped, "job")} of ${source.name} belong to groups with whenDone. If others of a group ran at the old broker, its last job will not come`,
+      `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
     );
   }
   const held = (await source.sizes?.())?.held ?? 0;

@@ -115,12 +115,12 @@ function isHealthCheck(request: Request): boolean {
 
 /**
  * True if the request may have added or released jobs. One that failed half-way may have enqueued its first
- * lines.
+ * lines. Cancelling or clearing may complete a group.
  */
 function mayHaveBroughtWork({ method, url }: Request, { ok, status }: Response): boolean {
   if (
     method !== "POST" ||
-    !/\/(?:jobs|batch|run-now|redrive|resume|limits|trigger)$/.test(new URL(url).pathname)
+    !/\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger)$/.test(new URL(url).pathname)
   )
     return false;
   return ok || status === 413 || status >= 500;

@@ -10,7 +10,7 @@ import {
   type GroupMethods,
   type GroupPolicy,
   type GroupRef,
-  isJobId,
+  JOB_ID,
   type StoredGroup,
 } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
@@ -41,7 +41,7 @@ export interface ListGroupsOptions {
 export const GROUPS_PER_PAGE = { usual: 20, most: 100 } as const;
 
 const ID_HELP = "the id of a group";
-export const GROUP_ID = v.pipe(v.string(ID_HELP), v.check(isJobId, ID_HELP));
+export const GROUP_ID = v.pipe(v.string(ID_HELP), v.regex(JOB_ID, ID_HELP));
 const PAGE = options({
   after: v.optional(GROUP_ID),
   limit: v.optional(whole(1, GROUPS_PER_PAGE.most), GROUPS_PER_PAGE.usual),
@@ -50,13 +50,24 @@ const PAGE = options({
 export async function listGroups(queue: BrokerQueue, page: ListGroupsOptions): Promise<GroupDetails[]> {
   const { after = "", limit } = validate(PAGE, page, `for the groups of queue ${queue.name}`);
   assertStoresGroups(queue);
-  return (await queue.groups({ after, limit })).map((group) => detailsOf(queue.name, group));
+  return (await queue.groups({ after, limit })).map((group) => groupDetailsOf(queue.name, group));
+}
+
+/** Reads all pages. */
+export async function allGroups(queue: BrokerQueue): Promise<StoredGroup[]> {
+  assertStoresGroups(queue);
+  const all: StoredGroup[] = [];
+  for (;;) {
+    const page = await queue.groups({ after: all.at(-1)?.id ?? "", limit: GROUPS_PER_PAGE.most });
+    all.push(...page);
+    if (page.length < GROUPS_PER_PAGE.most) return all;
+  }
 }
 
 export async function findGroup(queue: BrokerQueue, id: string): Promise<GroupDetails | undefined> {
   assertStoresGroups(queue);
   const [group] = await queue.groups({ id });
-  return group && detailsOf(queue.name, group);
+  return group && groupDetailsOf(queue.name, group);
 }
 
 export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boolean> {
@@ -72,7 +83,7 @@ export function assertStoresGroups(
   throw new NotSupportedError(`The broker of queue ${queue.name} does not store groups. Use another broker`);
 }
 
-function detailsOf(queue: string, group: StoredGroup): GroupDetails {
+export function groupDetailsOf(queue: string, group: StoredGroup): GroupDetails {
   const { id, createdAt, counts, onDead, onCancelled, whenDone, moving } = group;
   const outer = group.outer === undefined ? undefined : readMembership(group.outer);
   return {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
@@ -29,6 +30,7 @@ import { doctorRoute } from "./doctor.ts";
 import { DrainLock, drainRoute } from "./drain.ts";
 import { enqueueRoutes } from "./enqueue.ts";
 import { eventRoute } from "./events.ts";
+import { groupRoutes } from "./groups.ts";
 import { Health } from "./health.ts";
 import { historyRoute, PastDrains, WorkerHistory } from "./history.ts";
 import { jobRoutes } from "./jobs.ts";
@@ -138,6 +140,7 @@ export function createApp(options: AppOptions): Hono {
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));
+  app.route("/v1", groupRoutes(registry));
   app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));
   app.route("/v1", eventRoute({ registry, platform, worker }));

@@ -19,6 +19,7 @@ const COMMANDS = [
   "job",
   "cancel",
   "run-now",
+  "groups",
   "redrive",
   "pause",
   "resume",

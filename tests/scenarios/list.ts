@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import { jobFor, PermanentError, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
+import { GROUP_SCENARIOS } from "./groups.ts";
 import type { App, Scenario } from "./scenario.ts";
 
 const jobsOf = <T>(bodies: readonly T[]) => bodies.map((body) => ({ body }));
@@ -231,6 +233,7 @@ export const SCENARIOS: readonly Scenario[] = [
     },
     expected: { recorded: ["good"], dead: [{ attempts: 1, error: "unreadable" }] },
   },
+  ...GROUP_SCENARIOS,
   {
     name: "a call that Eddy always refuses is not retried",
     app: ({ record }) => {

@@ -1,11 +1,14 @@
 // needs: postgres, history
 /** Schemas that earlier code created are upgraded, while that code goes on working. */
+
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { drain, ids, idsOf, job, put } from "../../conformance/steps.ts";
+import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { releasesOf, unpack } from "./stored/releases.ts";
 
@@ -115,6 +118,20 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     expect(await run("fewer-rights")).toEqual(["fewer-rights"]);
     expect(warnings).toEqual([expect.stringContaining("Run Eddy once as the schema's owner")]);
     await client.end();
+  });
+
+  test("completes groups that were enqueued before and after the upgrade, also by an old worker's acks", async () => {
+    const deps = { broker: new PostgresBroker({ client: sql }), platform: bunPlatform() };
+    const jobs = defineQueue("jobs");
+    const start = (id: string) =>
+      sql.begin((tx) =>
+        new Producer(deps).with(tx).enqueueMany(jobs, [{ body: 1 }], { whenDone: jobFor(jobs, 2, { id }) }),
+      );
+    await start("before");
+    const ran: string[] = [];
+    await drainWorker(defineWorker({ queues: [jobs.handle(({ id }) => ran.push(id))], log: () => {} }), deps);
+    await start("after");
+    expect([ran.at(-1), ids(await drain(await openOld())).at(-1)]).toEqual(["before", "after"]);
   });
 
   test("is not upgraded within a caller's transaction, but by the next request", async () => {

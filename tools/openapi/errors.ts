@@ -17,6 +17,7 @@ export const ERRORS = {
   "not-found": [404, "the API does not have this path"],
   "unknown-queue": [404, "the worker has no queue of this name. `queues` lists those that it has"],
   "unknown-job": [404, "the queue has no job with this id. A job that is done may not have been kept"],
+  "unknown-group": [404, "the queue has no group with this id. It may have ended"],
   "unknown-schedule": [404, "the queue has no schedule with this name"],
   "no-dead-letter": [404, "no dead letter has one of the `ids`"],
   "wrong-method": [405, "the path does not support the method. `allow` lists those that it supports"],

@@ -6,6 +6,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
@@ -14,6 +15,7 @@ import { BATCH } from "../../src/http/batch.ts";
 import { DOCTOR } from "../../src/http/doctor.ts";
 import { DRAIN } from "../../src/http/drain.ts";
 import { FILTERS } from "../../src/http/events.ts";
+import { LIST_GROUPS } from "../../src/http/groups.ts";
 import { HISTORY } from "../../src/http/history.ts";
 import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { METRICS } from "../../src/http/monitoring.ts";
@@ -45,6 +47,7 @@ export interface Operation {
 export const PATH_PARAMETERS: Readonly<Record<string, v.GenericSchema>> = {
   queue: v.pipe(v.string(), v.regex(QUEUE_NAME)),
   id: ID,
+  group: ID,
   state: response.STATE,
   name: v.pipe(v.string(), v.minLength(1)),
 };
@@ -170,6 +173,28 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Makes a delayed job or a dead letter ready",
     responses: { 200: response.CHANGED_JOB },
     errors: ["job-done", "not-supported"],
+  },
+  "GET /v1/queues/{queue}/groups": {
+    id: "listGroups",
+    tag: "Jobs",
+    summary: "Returns groups whose whenDone job is pending, in the order of their ids",
+    parameters: LIST_GROUPS,
+    responses: { 200: response.GROUPS },
+    errors: ["not-supported"],
+  },
+  "GET /v1/queues/{queue}/groups/{group}": {
+    id: "getGroup",
+    tag: "Jobs",
+    summary: "Returns a group with its counts",
+    responses: { 200: response.GROUP },
+    errors: ["not-supported", "unknown-group"],
+  },
+  "POST /v1/queues/{queue}/groups/{group}/cancel": {
+    id: "cancelGroup",
+    tag: "Jobs",
+    summary: "Drops a group and its whenDone job. Its members go on",
+    responses: { 200: response.GROUP_REF },
+    errors: ["not-supported", "unknown-group"],
   },
   "GET /v1/queues/{queue}/{state}": {
     id: "listJobs",

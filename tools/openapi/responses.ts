@@ -5,7 +5,16 @@
  */
 
 import * as v from "valibot";
-import type { Enqueued, KeyRules, PeekedJob, QueueRules, QueueSizes, Rate } from "../../src/broker.ts";
+import type {
+  Enqueued,
+  GroupCounts,
+  GroupRef,
+  KeyRules,
+  PeekedJob,
+  QueueRules,
+  QueueSizes,
+  Rate,
+} from "../../src/broker.ts";
 import type { JobNote } from "../../src/define/saved.ts";
 import { FINDING_STATUSES, type Finding } from "../../src/diagnostics.ts";
 import type { DoctorReport } from "../../src/doctor/doctor.ts";
@@ -13,6 +22,7 @@ import type { DrainReport } from "../../src/drain/drain.ts";
 import type { AcceptedLine, RejectedLine } from "../../src/enqueue/ndjson.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
+import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
@@ -145,9 +155,35 @@ const FAILURE = described(
   "Why an attempt failed",
 );
 
+export const GROUP_REF = shape<GroupRef>({ queue: text, id: text });
+const members: Fields<GroupCounts> = {
+  size: count,
+  done: count,
+  dead: count,
+  cancelled: count,
+  expired: count,
+};
+
+export const GROUP = shape<GroupDetails>({
+  queue: text,
+  id: text,
+  createdAt: time,
+  ...members,
+  unfinished: described(count, "Members that wait or run"),
+  onDead: v.picklist(["wait", "continue", "cancel"]),
+  onCancelled: v.picklist(["continue", "cancel"]),
+  whenDone: described(v.object({ queue: text, id: text }), "The pending job"),
+  outer: v.optional(described(GROUP_REF, "The group that waits for this one")),
+  moving: v.optional(described(v.picklist(["out", "in"]), "Set during a move to another broker")),
+});
+export const GROUPS = v.object({ queue: text, groups: v.array(GROUP) });
+
 const JOB = shape<Omit<JobDetails, "body"> & ShownBody>({
   queue: text,
   ...job,
+  memberOf: v.optional(described(GROUP_REF, "The group that the job is a member of")),
+  waitsFor: v.optional(described(GROUP_REF, "The group that this whenDone job still waits for")),
+  group: v.optional(described(shape<GroupCounts>(members), "How the group before this whenDone job ended")),
   failure: v.optional(FAILURE),
   failures: v.optional(v.array(FAILURE)),
   progress: described(v.optional(v.unknown()), "The last value that the handler gave to `job.progress`"),

@@ -150,7 +150,7 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
       more: <Progress value={job.progress} />,
     });
   if (state === "ready") past.push({ kind: "next", title: "Waits for a free worker" });
-  if (state === "delayed")
+  if (state === "delayed" && dueAt !== undefined)
     past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });
   return past;
 }
