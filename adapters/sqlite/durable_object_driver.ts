@@ -55,11 +55,11 @@ export function durableObjectSqlite(storage: ObjectStorage): SqlSource {
 }
 
 /** Returns the driver itself, to run other statements next to a broker's. */
-export function objectDriver(storage: ObjectStorage): SqlDriver {
+export function objectDriver(storage: ObjectStorage): ObjectDriver {
   return new ObjectDriver(storage);
 }
 
-class ObjectDriver implements SqlDriver {
+export class ObjectDriver implements SqlDriver {
   readonly maxValueBytes = MAX_VALUE_BYTES;
   readonly replacements: Buffered["replacements"];
   readonly #storage: ObjectStorage;

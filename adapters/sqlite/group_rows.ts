@@ -31,7 +31,7 @@ export class GroupRows {
   /** The messages of the current transaction. */
   readonly messages: GroupMessage[] = [];
   readonly statements: Record<
-    "get" | "list" | "holding" | "set" | "delete" | "headers",
+    "get" | "list" | "holding" | "set" | "delete",
     ReturnType<SqlDriver["prepare"]>
   >;
 
@@ -47,7 +47,6 @@ export class GroupRows {
           ON CONFLICT (queue, id) DO UPDATE SET record = excluded.record`,
       ),
       delete: prepare(`DELETE FROM ${BY_ID} AND id = ?`),
-      headers: prepare("SELECT headers FROM eddy_jobs WHERE seq = ?"),
     };
   }
 
@@ -60,11 +59,6 @@ export class GroupRows {
   /** The same for a job that is cancelled or cleared. */
   countDeleted(row: SqlRow | undefined): SqlRow | undefined {
     return this.count(row, row?.state === "dead" ? "discarded" : "cancelled");
-  }
-
-  /** The same for a job whose row was not read. */
-  countAt(seq: number, event: MemberEvent): void {
-    this.count(this.statements.headers.get(seq), event);
   }
 
   get(queue: string, id: string): GroupRecord | undefined {

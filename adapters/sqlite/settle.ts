@@ -74,8 +74,9 @@ export function settleAll(
     lease.touched = true;
     const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
     if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now);
-    if (verdict.kind === "dead") sql.groups.countAt(seq, "dead");
-    if (verdict.kind === "ack" && verdict.member !== undefined) sql.groups.countAt(seq, verdict.member);
+    if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
+    if (verdict.kind === "ack" && verdict.member !== undefined)
+      sql.groups.count(sql.look.get(seq), verdict.member);
     switch (verdict.kind) {
       case "ack": {
         const { keep, saved, enqueue = [] } = verdict;

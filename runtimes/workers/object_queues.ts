@@ -3,10 +3,11 @@
  *
  * @module
  */
-import type { SqlDriver, SqlSource } from "../../adapters/sqlite/driver.ts";
+import type { SqlSource } from "../../adapters/sqlite/driver.ts";
 import {
   durableObjectSqlite,
   OBJECT_BROKER,
+  type ObjectDriver,
   objectDriver,
 } from "../../adapters/sqlite/durable_object_driver.ts";
 import { nextClaimAt } from "../../adapters/sqlite/limits.ts";
@@ -30,7 +31,7 @@ export class ObjectQueues {
   /** How many messages to groups were added to the outbox. */
   groupMessages = 0;
   readonly #database: SqlSource;
-  readonly #driver: SqlDriver;
+  readonly #driver: ObjectDriver;
   #sql: Statements | undefined;
   readonly #wallNow: () => number;
   readonly #handles = new Map<string, Promise<BrokerQueue>>();
@@ -101,6 +102,10 @@ export class ObjectQueues {
    */
   dueMs(names: readonly string[]): Map<string, number> {
     const sql = this.#statements();
+    return this.#driver.snapshot(() => this.#dueMs(sql, names));
+  }
+
+  #dueMs(sql: Statements, names: readonly string[]): Map<string, number> {
     const now = this.#wallNow();
     const due = new Map<string, number>();
     for (const name of names) {

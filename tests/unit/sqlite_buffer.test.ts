@@ -4,7 +4,7 @@ import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver
 import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { AlarmStorage } from "../../runtimes/workers/types.ts";
-import type { BrokerQueue } from "../../src/broker.ts";
+import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { queue as declare } from "../../src/mod.ts";
 import { objectStorage } from "../runtimes/workers/object_storage.ts";
 
@@ -20,6 +20,8 @@ async function restart() {
   await queue.open();
 }
 
+const append = (held: readonly Delivery[], saved: string) =>
+  queue.settle(held.map((delivery) => ({ delivery, verdict: { kind: "save", saved, isAppended: true } })));
 const value = (sql: string) => Object.values(storage.sql.exec(sql).toArray()[0] ?? {})[0];
 const bufferLength = () => value("SELECT length(contents) FROM eddy_buffer WHERE n = 1");
 
@@ -34,7 +36,7 @@ test("a buffered job survives an eviction with its request, lease, attempt and s
   await queue.enqueue("request", [sent]);
   await restart();
   await queue.enqueue("request", [sent]);
-  await settle(queue, await take(queue), { kind: "save", saved: "1", isAppended: true });
+  await append(await take(queue), "1");
   await restart();
   expect(await take(queue)).toEqual([]);
   expect(value("SELECT count(*) FROM eddy_jobs")).toBe(0);
@@ -97,7 +99,7 @@ test("appended texts keep their order when their job outgrows the buffer", async
   await put(queue, "a");
   const held = await take(queue);
   const texts = ["1", "2".repeat(70_000), "3"];
-  for (const saved of texts) await settle(queue, held, { kind: "save", saved, isAppended: true });
+  for (const saved of texts) await append(held, saved);
   await settle(queue, held, { kind: "release" });
   expect((await take(queue))[0]?.saved).toBe(texts.join(""));
   expect(value("SELECT count(*) FROM eddy_appends")).toBe(0);

@@ -267,14 +267,10 @@ test("more jobs can be listed than a call can have arguments", async () => {
 function statementTexts(): [name: string, sql: string][] {
   let last = "";
   const { groups, ...statements } = prepareStatements({
-    maxValueBytes: 1,
-    exec: () => {},
     prepare(sql) {
       last = sql;
       return { run: () => {}, get: () => undefined, all: () => [{ sql }] };
     },
-    transaction: (fn) => fn(),
-    close: () => {},
   });
   expect(last).not.toBe("");
   return [...Object.entries(statements), ...Object.entries(groups.statements)].map(([name, statement]) => [
@@ -355,10 +351,16 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
   expect([...seen].some((file) => file.endsWith("bun_driver.ts"))).toBe(false);
 });
 
-/** Undoes the changes of the tables since version 3. */
-function toVersion3(): void {
+/** Undoes the changes of the tables since version 4. */
+function toVersion4(): void {
   db.run("DROP INDEX eddy_generated_ids; DROP TABLE eddy_appends; DROP TABLE eddy_history");
   db.run("ALTER TABLE eddy_jobs DROP COLUMN retry_at; ALTER TABLE eddy_leases DROP COLUMN stopping");
+  db.run("UPDATE eddy_seen SET answer = CAST(answer AS REAL) WHERE kind = 'key'");
+  db.run("UPDATE eddy_meta SET value = '4' WHERE key = 'schema'");
+}
+
+function toVersion3(): void {
+  toVersion4();
   db.run("DROP INDEX eddy_turns");
   for (const column of ["rules", "recent"]) db.run(`ALTER TABLE eddy_queues DROP COLUMN ${column}`);
   for (const column of ["key", "turn"]) db.run(`ALTER TABLE eddy_jobs DROP COLUMN ${column}`);
@@ -393,6 +395,22 @@ function layout(): unknown {
 }
 
 describe("a file of an earlier version", () => {
+  test("is upgraded from version 4, and a looser rate shortens no retry", async () => {
+    const open = (perMs: number) =>
+      scratch.queue(undefined, () => nowMs, {
+        rules: { perKey: { ordered: true, rate: { jobs: 1, perMs } } },
+      });
+    const daily = await open(86_400_000);
+    await put(daily, job("first", { key: "a" }), job("paced", { key: "a" }), job("failing", { key: "b" }));
+    await settle(daily, await take(daily, 1), ACK);
+    await settle(daily, await take(daily, 1), { kind: "retry", delayMs: 60_000 });
+    toVersion4();
+    const upgraded = await open(1000);
+    expect(await take(upgraded)).toEqual([]);
+    nowMs += 1015;
+    expect(ids(await take(upgraded))).toEqual(["paced"]);
+  });
+
   test("is upgraded from version 3 with jobs in all states and a pause", async () => {
     const before = layout();
     await put(queue, "done", "dead", "held", job("later", { delayMs: 5000 }), "ready");

@@ -3,12 +3,12 @@
  *
  * @module
  */
+
 import type { SqlDriver, SqlRow, SqlStatement } from "../driver.ts";
 import { prepareStatements, WAITS } from "../statements.ts";
+import type { Counts } from "./contents.ts";
 import { statementOf } from "./part.ts";
 import type { BufferRow } from "./row.ts";
-
-export type Counts = Record<"ready" | "delayed" | "waiting" | "dead", number>;
 
 const WRITES = /\b(INTO|UPDATE|DELETE FROM) eddy_jobs\b/;
 /** Matches the statements that add one job. Their first parameters are its queue and its state. */

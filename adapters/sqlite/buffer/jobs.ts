@@ -3,28 +3,14 @@
  *
  * @module
  */
+
 import { fromBase64, toBase64 } from "../../kit/base64.ts";
 import type { SqlRow, SqlValue } from "../driver.ts";
 import type { Statements } from "../statements.ts";
+import type { BufferedJob } from "./contents.ts";
 import type { JobCounts } from "./counts.ts";
 import type { BufferPart, Rows, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";
-
-/** The columns of `eddy_jobs` that are not NULL for such a job. */
-export type BufferedJob = {
-  seq: number;
-  queue: number;
-  state: string;
-  level: number;
-  attempts: number;
-  enqueued_at: number;
-  id: string;
-  headers: string;
-  body: string;
-  isBase64: boolean;
-  dedupe_ms: number | null;
-  saved: string | null;
-};
 
 /** The parameters of the statement `addJob`. */
 type NewRow = [
@@ -50,6 +36,8 @@ const MOST_JOBS = 128;
 const MOST_CHARACTERS = 64_000;
 /** Leaves `seq`s free for jobs that the application inserts with SQL of its own. */
 const SEQ_GAP = 100_000;
+
+const encoder = new TextEncoder();
 
 export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCounts): BufferPart {
   const insert = counts.prepare(
@@ -191,7 +179,7 @@ function rowOf(job: BufferedJob): SqlRow {
 }
 
 function bytesIn(value: string | Uint8Array): number {
-  return (typeof value === "string" ? new TextEncoder().encode(value) : value).length;
+  return (typeof value === "string" ? encoder.encode(value) : value).length;
 }
 
 /** Returns the values of the shared columns. */

@@ -7,19 +7,10 @@
 import type { SqlDriver, SqlRow } from "../driver.ts";
 import { seqsOf } from "../rows.ts";
 import type { Statements } from "../statements.ts";
+import type { BufferedLease } from "./contents.ts";
 import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";
-
-/** A row of `eddy_leases`. */
-export type BufferedLease = {
-  n: number;
-  queue: number;
-  id: string;
-  ended: number;
-  until: number;
-  held: string | null;
-};
 
 const MOST_LEASES = 96;
 

@@ -3,17 +3,11 @@
  *
  * @module
  */
+
 import type { Statements } from "../statements.ts";
+import type { QueueColumns } from "./contents.ts";
 import type { BufferPart, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";
-
-export type QueueColumns = {
-  memo?: string;
-  recent?: string;
-  normal_passed?: number;
-  low_passed?: number;
-  later?: string;
-};
 
 /** For all queues of the object together. */
 const MOST_CHARACTERS = 24_000;

@@ -4,16 +4,10 @@
  *
  * @module
  */
+
 import type { SqlDriver, SqlStatement } from "../driver.ts";
+import type { Entry, RecentContents } from "./contents.ts";
 import type { BufferRow } from "./row.ts";
-
-type Entry = [key: string, until: number, value: string | null];
-
-export interface RecentContents {
-  newest: Entry[];
-  /** The row of each page, and when its last entry expires. */
-  pages: [n: number, until: number][];
-}
 
 const PAGE_ENTRIES = 64;
 const MOST_PAGES = 96;

@@ -5,24 +5,7 @@
  */
 
 import type { SqlDriver, SqlStatement } from "../driver.ts";
-import type { Counts } from "./counts.ts";
-import type { BufferedJob } from "./jobs.ts";
-import type { BufferedLease } from "./leases.ts";
-import type { QueueColumns } from "./queues.ts";
-import type { RecentContents } from "./recent.ts";
-
-/** This is stored, so a change needs a new version of the schema. */
-export interface Contents {
-  /** In the order of their `seq`s, which are above all in the table. */
-  readonly jobs: BufferedJob[];
-  leases: BufferedLease[];
-  readonly endedLeases: RecentContents;
-  readonly seen: RecentContents;
-  /** Newer values for columns, by the queue's number. */
-  queues: Record<number, QueueColumns>;
-  /** The jobs in the table, by the queue's number. A queue is missing until they were counted. */
-  counts: Record<number, Counts>;
-}
+import type { Contents, RecentContents } from "./contents.ts";
 
 const NONE: RecentContents = { newest: [], pages: [] };
 const EMPTY = JSON.stringify({

@@ -46,7 +46,7 @@ export class Counted extends queueObject({ definition: defineWorker({ queues: [j
 
 export default {
   /** Enqueues `count` jobs and waits for those that are due. With 0, it polls as a dashboard does. */
-  async fetch(request: Request, env: { QUEUES: ObjectNamespace }) {
+  async fetch(request: Request, env: { QUEUES: ObjectNamespace }, ctx: ObjectContext) {
     const { object, count, delayMs } = (await request.json()) as {
       object: string;
       count: number;
@@ -57,7 +57,7 @@ export default {
     counted = { ran: 0, alarmsSet: 0 };
     const settings = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
     const overview = count === 0 ? await broker.queue("jobs", settings).overview!() : undefined;
-    const producer = new Producer({ broker, platform: workersPlatform({}) });
+    const producer = new Producer({ broker, platform: workersPlatform({ ctx }) });
     await producer.enqueueMany(jobs, Array(count).fill({ body: {}, delayMs }));
     while (delayMs === 0 && (counted.ran < count || isInAlarm)) await sleep(2);
     return Response.json({

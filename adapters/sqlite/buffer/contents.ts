@@ -1,0 +1,61 @@
+/**
+ * The stored form of the buffer. A change needs a new version of the schema.
+ *
+ * @module
+ */
+
+export interface Contents {
+  /** In the order of their `seq`s, which are above all in the table. */
+  readonly jobs: BufferedJob[];
+  leases: BufferedLease[];
+  readonly endedLeases: RecentContents;
+  readonly seen: RecentContents;
+  /** Newer values for columns, by the queue's number. */
+  queues: Record<number, QueueColumns>;
+  /** The jobs in the table, by the queue's number. A queue is missing until they were counted. */
+  counts: Record<number, Counts>;
+}
+
+/** The columns of `eddy_jobs` that are not NULL for such a job. */
+export type BufferedJob = {
+  seq: number;
+  queue: number;
+  state: string;
+  level: number;
+  attempts: number;
+  enqueued_at: number;
+  id: string;
+  headers: string;
+  body: string;
+  isBase64: boolean;
+  dedupe_ms: number | null;
+  saved: string | null;
+};
+
+/** A row of `eddy_leases`. */
+export type BufferedLease = {
+  n: number;
+  queue: number;
+  id: string;
+  ended: number;
+  until: number;
+  held: string | null;
+};
+
+export type Entry = [key: string, until: number, value: string | null];
+
+export interface RecentContents {
+  newest: Entry[];
+  /** The row of each page, and when its last entry expires. */
+  pages: [n: number, until: number][];
+}
+
+export type QueueColumns = {
+  memo?: string;
+  recent?: string;
+  normal_passed?: number;
+  low_passed?: number;
+  later?: string;
+};
+
+export type Counts = Record<"ready" | "delayed" | "waiting" | "dead", number>;
