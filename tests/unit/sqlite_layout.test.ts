@@ -266,17 +266,16 @@ test("more jobs can be listed than a call can have arguments", async () => {
 /** Returns the text of each statement of the adapter. */
 function statementTexts(): [name: string, sql: string][] {
   let last = "";
-  const { groups, ...statements } = prepareStatements({
+  const { groups, records, ...statements } = prepareStatements({
     prepare(sql) {
       last = sql;
       return { run: () => {}, get: () => undefined, all: () => [{ sql }] };
     },
   });
   expect(last).not.toBe("");
-  return [...Object.entries(statements), ...Object.entries(groups.statements)].map(([name, statement]) => [
-    name,
-    String(statement.all()[0]?.sql),
-  ]);
+  return [statements, groups.statements, records]
+    .flatMap((some) => Object.entries(some))
+    .map(([name, statement]) => [name, String(statement.all()[0]?.sql)]);
 }
 
 function planOf(sql: string): string[] {
@@ -355,6 +354,7 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
 function toVersion4(): void {
   db.run("DROP INDEX eddy_generated_ids; DROP TABLE eddy_appends; DROP TABLE eddy_history");
   db.run("ALTER TABLE eddy_jobs DROP COLUMN retry_at; ALTER TABLE eddy_leases DROP COLUMN stopping");
+  db.run("DROP TABLE eddy_records; ALTER TABLE eddy_queues DROP COLUMN records");
   db.run("UPDATE eddy_seen SET answer = CAST(answer AS REAL) WHERE kind = 'key'");
   db.run("UPDATE eddy_meta SET value = '4' WHERE key = 'schema'");
 }
