@@ -64,6 +64,7 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Results](single-jobs.md#keep-results)": can("keepDone"),
   "[Find, cancel or run one job](single-jobs.md)": has("find", "cancel", "runNow"),
   "Count jobs": can("sizes"),
+  "[History of all workers](history.md)": can("history"),
   "List dead letters": has("peek"),
   "Redrive dead letters": has("redrive"),
   "Clear ready jobs and dead letters": has("clear"),

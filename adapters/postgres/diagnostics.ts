@@ -36,7 +36,6 @@ const DELETE = `with gone as (delete from eddy.queues where name = $1::text retu
   leases as (delete from eddy.leases where queue = (select n from gone) returning places),
   jobs as (delete from eddy.jobs where queue = (select n from gone)
     and (state = 'ready' or state = 'dead' or place = any(array(select unnest(places) from leases)))),
-  history as (delete from eddy.history where queue = (select n from gone)),
   seen as (delete from eddy.seen where queue = (select n from gone))
 select count(*)::text as reply from gone`;
 

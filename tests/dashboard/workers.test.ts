@@ -49,7 +49,7 @@ test.each(["objects", "Redis"])("with %s, the charts show the work of earlier in
   await page.waitForSelector(".charts");
   expect(await doneInChart(page)).toBe(20);
   expect(await accessibilityFaults(page)).toEqual([]);
-  await page.locator("nav ::-p-text(Drains)").click();
+  await page.locator("nav a[href$=drains]").click();
   await page.waitForSelector(".drains li");
   const jobs = await page.$$eval(".drains h2", (all) =>
     all.map((one) => Number.parseInt(one.textContent, 10)),

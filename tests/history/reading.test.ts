@@ -1,8 +1,10 @@
 /** Tests how the HTTP API, the metrics and `top` show the history in the store. */
+
 import { expect, test } from "bun:test";
 import { picture } from "../../cli/top/picture.ts";
 import { readBroker } from "../../cli/top/readings.ts";
 import { RecentReadings } from "../../cli/top/recent.ts";
+import { boardOf, concernsOf } from "../../dashboard/page/board.ts";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { ask, openApp, post } from "../http/fixture.ts";
 import { HistoryWorld, MINUTE } from "./fixture.ts";
@@ -62,6 +64,8 @@ test("a waiting queue has a warning until something drains it", async () => {
   await world.platform.pass(4 * MINUTE);
   expect(await undrainedMs(world)).toBeUndefined();
   await world.platform.pass(2 * MINUTE);
+  const board = boardOf((await world.poll(definition)).queues, [], undefined, world.platform.wallNow());
+  expect(concernsOf(board.queues)[0]?.reasons[0]).toMatch(/^not drained for 6 min, 9 jobs/);
   expect(await top(world)).toContain("not drained for 6m");
   expect((await world.get(definition, "/metrics")).text).toContain('undrained_seconds{queue="work"} 360.');
   await world.drain(definition, { maxJobs: 1 });

@@ -70,6 +70,19 @@ test("the history stays small, and its totals outlast its minutes", async () => 
   );
 });
 
+test.each([6, 9, 20])(
+  "drains that use up %d requests count all jobs, and write summaries",
+  async (maxRequests) => {
+    const world = new HistoryWorld();
+    const one = defineWorker({ queues: [queue("work").handle(() => {}, { prefetch: 1, concurrency: 1 })] });
+    await world.add(2_000);
+    let acked = 0;
+    for (let run = 0; run < 70; run++) acked += (await world.drain(one, { maxRequests })).acked;
+    expect(total((await world.poll(one)).history.queues[0]?.done)).toBe(acked);
+    expect((await world.entries()).length).toBeLessThanOrEqual(32);
+  },
+);
+
 test("a busy worker writes seldom, an idle one never, and late counts keep their minute", async () => {
   const world = new HistoryWorld();
   const worker = await world.start(() => {});

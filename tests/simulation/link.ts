@@ -228,6 +228,7 @@ class LinkQueue implements BrokerQueue {
   readonly abandon?: NonNullable<BrokerQueue["abandon"]>;
   readonly watch?: NonNullable<BrokerQueue["watch"]>;
   readonly sizes?: NonNullable<BrokerQueue["sizes"]>;
+  readonly overview?: NonNullable<BrokerQueue["overview"]>;
   readonly pause?: NonNullable<BrokerQueue["pause"]>;
 
   constructor(link: SimulatedLink, door: ReturnType<Door["queue"]>, requestTimeoutMs: number) {
@@ -268,6 +269,8 @@ class LinkQueue implements BrokerQueue {
         );
       };
     }
+    // With this method, workers and drains write their history.
+    this.overview = () => Promise.reject(new Error("Nothing in a simulation reads the history"));
     if (capabilities.has("abandon")) {
       this.abandon = (leaseIds) =>
         link.send(

@@ -109,6 +109,7 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     const run = async (id: string) => {
       const queue = await opened(new PostgresBroker({ client, onWarning: (text) => warnings.push(text) }));
       await put(queue, job(id, { key: "k" }));
+      expect(await queue.overview!()).toEqual({ sizes: await queue.sizes!(), history: [] });
       return ids(await drain(queue));
     };
     expect(await run("before")).toEqual(["old", "before"]);

@@ -187,7 +187,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
           figures={[
             ["Done per minute", rates && average(rates.done)],
             ["Failed per minute", rates && average(rates.failed)],
-            ["Running", stats === null ? undefined : count(stats.running)],
+            stats === null ? ["With workers", count(sizes?.held ?? 0)] : ["Running", count(stats.running)],
             ["Waited", waitedMs === undefined ? undefined : duration(waitedMs)],
             ["Job time", jobMs === undefined ? undefined : duration(jobMs)],
           ]}
