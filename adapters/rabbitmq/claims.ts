@@ -7,13 +7,14 @@ import type { AMQPChannel, AMQPMessage } from "@cloudamqp/amqp-client";
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
-import { type Connection, closeSoon, replyCode, within } from "./connection.ts";
-import { Lease } from "./lease.ts";
-import { attemptsBefore, copied, deliveryOf, isUncounted } from "./message.ts";
+import { type Connection, closeSoon, pause, replyCode, within } from "./connection.ts";
+import { Lease, MOST_PENDING_ACKS } from "./lease.ts";
+import { attemptsBefore, copied, deliveryOf, isSuspect, isUncounted } from "./message.ts";
 import type { Publisher } from "./publisher.ts";
+import { countReady, type Received, receive } from "./receive.ts";
 
-/** How long to wait for messages that other workers may have taken meanwhile, in milliseconds. */
-const TAKEN_BY_OTHERS_MS = 100;
+/** How long a close waits for the calls in flight and for their acks, in milliseconds. */
+const FINISH_MS = 5_000;
 
 /** A claim's longest wait, the length of its lease, and the server's time to respond, in milliseconds. */
 interface Times {
@@ -28,6 +29,12 @@ export class Claims {
   readonly #publisher: Publisher;
   readonly #known = new Remembered<Lease>(REMEMBER_LEASE_MS);
   readonly #held = new Set<Lease>();
+  readonly #inFlight = new Set<Promise<unknown>>();
+  /** True if the server may have held acks back. Leases that have not ended do not count. */
+  #hadManyAcks = false;
+  #isClosing = false;
+  /** False for a quorum queue with a single active consumer, which refuses `basic.get`. */
+  #canGet: boolean | undefined;
 
   constructor(queue: string, connection: Connection, publisher: Publisher) {
     this.#queue = queue;
@@ -51,6 +58,7 @@ export class Claims {
     }
     const lease = new Lease(request.leaseId, (ended, channel) => {
       this.#held.delete(ended);
+      this.#hadManyAcks ||= ended.hasManyAcks;
       this.#connection.reuse(channel);
     });
     this.#known.set(lease.id, lease, Date.now());
@@ -58,7 +66,7 @@ export class Claims {
     lease.claim = within(
       "claim",
       waitMs + timeoutMs,
-      this.#take(lease, request, { waitMs, leaseMs, timeoutMs }),
+      this.track(this.#take(lease, request, { waitMs, leaseMs, timeoutMs })),
     );
     try {
       return await lease.claim;
@@ -79,108 +87,105 @@ export class Claims {
     return true;
   }
 
-  /** Stops all clocks. */
-  stop(): void {
+  /** Releases the jobs of a claim whose reply the worker did not wait for. */
+  async abandon(id: string, timeoutMs: number): Promise<void> {
+    const lease = this.lease(id) ?? new Lease(id, () => {});
+    this.#known.set(id, lease, Date.now());
+    await lease.claim?.catch(() => {});
+    await lease.abandon((message) => this.#copy([message], timeoutMs));
+  }
+
+  /** Makes `close` wait for this work. */
+  track<T>(work: Promise<T>): Promise<T> {
+    const forget = () => this.#inFlight.delete(work);
+    this.#inFlight.add(work);
+    work.then(forget, forget);
+    return work;
+  }
+
+  /** Waits until the server has all verdicts, and stops all clocks. */
+  async close(): Promise<void> {
+    this.#isClosing = true;
+    await pause(
+      FINISH_MS,
+      Promise.allSettled(this.#inFlight).then(() => this.#flushAcks()),
+    );
     for (const lease of this.#held) lease.stop();
   }
 
-  async #take(
-    lease: Lease,
-    request: ClaimRequest,
-    { waitMs, leaseMs, timeoutMs }: Times,
-  ): Promise<ClaimReply> {
+  /** AMQP does not confirm acks. But a queue answers `basic.get` only when it has stored all earlier ones. */
+  async #flushAcks(): Promise<void> {
+    if (!this.#hadManyAcks && ![...this.#held].some((lease) => lease.hasManyAcks)) return;
+    const channel = await this.#connection.channel();
+    const message = await channel.basicGet(this.#queue, { noAck: false });
+    if (message !== null) await this.#release(channel, [message], FINISH_MS);
+    await countReady(channel, this.#queue);
+  }
+
+  async #take(lease: Lease, request: ClaimRequest, times: Times): Promise<ClaimReply> {
+    const { waitMs, leaseMs, timeoutMs } = times;
     await this.#publisher.declare(this.#queue);
     const channel = await this.#connection.channel();
+    const canGet = this.#canGet;
+    const isOver = () => this.#isClosing || request.signal?.aborted === true;
     try {
-      const { messages, hasMore } = await this.#receive(channel, request, waitMs, timeoutMs);
-      if (this.lease(lease.id) !== lease) throw new Error("This claim took too long and was given up");
+      const received = await receive(channel, this.#queue, { max: request.max, waitMs, canGet, isOver });
+      this.#canGet ??= true;
+      if (received.messages[0]?.properties.headers?.["x-stream-offset"] !== undefined)
+        throw streamError(this.#queue);
+      const { messages, hasMore } = await this.#countAttempts(channel, received, timeoutMs);
+      if (this.#isClosing || this.lease(lease.id) !== lease) {
+        await this.#release(channel, messages, timeoutMs);
+        throw new Error(this.#isClosing ? "the broker is closed" : "it took too long and was given up");
+      }
       this.#held.add(lease);
       lease.hold(channel, messages, leaseMs);
       const deliveries = messages.map((message) => deliveryOf(message, lease.id));
       return { deliveries, ...(hasMore && { nextDueMs: 0 }) };
     } catch (error) {
-      // Releases the messages that came.
+      // Returns the messages that came.
       closeSoon(channel);
-      throw error;
+      if (replyCode(error) === 540) throw streamError(this.#queue);
+      if (replyCode(error) !== 405 || canGet === false) throw error;
+      this.#canGet = false;
+      return this.#take(lease, request, times);
     }
-  }
-
-  async #receive(
-    channel: AMQPChannel,
-    { max, signal }: ClaimRequest,
-    waitMs: number,
-    timeoutMs: number,
-  ): Promise<{ messages: AMQPMessage[]; hasMore: boolean }> {
-    const { messages, hasMore } = await receive(channel, this.#queue, max, waitMs, signal);
-    if (messages.some(({ properties }) => properties.headers?.["x-stream-offset"] !== undefined)) {
-      const why = `${this.#queue} is a stream, which keeps finished jobs. Use another queue`;
-      throw new BrokerRefusedError("rabbitmq", "claim", `Cannot claim: ${why}`);
-    }
-    const counted = await this.#countAttempts(channel, messages, timeoutMs);
-    return { messages: counted, hasMore: hasMore || counted.length < messages.length };
   }
 
   /**
    * Replaces jobs of a lost worker by copies that count the attempt, if the queue itself does not count.
    * Otherwise a job that kills its worker would come again forever. Returns the other messages.
    */
-  async #countAttempts(
-    channel: AMQPChannel,
-    messages: readonly AMQPMessage[],
-    timeoutMs: number,
-  ): Promise<AMQPMessage[]> {
-    const lost = messages.filter(isUncounted);
-    if (lost.length === 0) return [...messages];
-    const copies = lost.map((message) => ({
+  async #countAttempts(channel: AMQPChannel, received: Received, timeoutMs: number): Promise<Received> {
+    const lost = received.messages.filter(isUncounted);
+    if (lost.length === 0) return received;
+    await this.#copy(lost, timeoutMs);
+    await Promise.all(lost.map(({ deliveryTag }) => channel.basicAck(deliveryTag)));
+    return { messages: received.messages.filter((message) => !lost.includes(message)), hasMore: true };
+  }
+
+  /** Releases all messages of a channel that no lease holds. */
+  async #release(channel: AMQPChannel, messages: readonly AMQPMessage[], timeoutMs: number): Promise<void> {
+    const last = messages.at(-1);
+    if (last === undefined) return;
+    await this.#copy(messages, timeoutMs);
+    await channel.basicAck(last.deliveryTag, true);
+    this.#hadManyAcks ||= messages.length > MOST_PENDING_ACKS;
+    await countReady(channel, this.#queue);
+  }
+
+  /** Publishes copies for which this delivery does not count as an attempt. */
+  #copy(messages: readonly AMQPMessage[], timeoutMs: number): Promise<void> {
+    const copies = messages.map((message) => ({
       body: message.body ?? "",
-      properties: copied(message, { attempts: attemptsBefore(message), suspect: true }),
+      properties: copied(message, { attempts: attemptsBefore(message), suspect: isSuspect(message) }),
       delayMs: 0,
     }));
-    await this.#publisher.publish(this.#queue, copies, timeoutMs);
-    await Promise.all(lost.map(({ deliveryTag }) => channel.basicAck(deliveryTag)));
-    return messages.filter((message) => !lost.includes(message));
+    return this.#publisher.publish(this.#queue, copies, timeoutMs);
   }
 }
 
-/**
- * Receives up to `max` messages: those that are there at once, or else the first that arrives within
- * `waitMs`.
- *
- * When a consumer is cancelled, a quorum queue takes back the messages on their way to it, and counts an
- * attempt. So the consumer may get only as many as there are, and is cancelled when it has them.
- */
-async function receive(
-  channel: AMQPChannel,
-  queue: string,
-  max: number,
-  waitMs: number,
-  signal: AbortSignal | undefined,
-): Promise<{ messages: AMQPMessage[]; hasMore: boolean }> {
-  const messages: AMQPMessage[] = [];
-  const { messageCount: ready } = await channel.queueDeclare(queue, { passive: true });
-  if (ready === 0 && (waitMs === 0 || signal?.aborted)) return { messages, hasMore: false };
-  const expected = Math.min(Math.max(ready, 1), max);
-  const { promise: isOver, resolve: end } = Promise.withResolvers<void>();
-  const [, consumer] = await Promise.all([
-    channel.prefetch(expected),
-    channel.basicConsume(queue, { noAck: false }, (message) => {
-      messages.push(message);
-      if (messages.length === expected) end();
-    }),
-  ]);
-  const timer = setTimeout(end, ready > 0 ? TAKEN_BY_OTHERS_MS : waitMs);
-  // Only a wait for new messages ends early. Messages on their way would lose an attempt.
-  const stopSignal = ready === 0 ? signal : undefined;
-  const stop = () => end();
-  stopSignal?.addEventListener("abort", stop);
-  if (stopSignal?.aborted) end();
-  // The queue was deleted, or the connection was lost.
-  consumer.wait().then(end, end);
-  await isOver;
-  clearTimeout(timer);
-  // A worker uses the same signal for many claims.
-  stopSignal?.removeEventListener("abort", stop);
-  // RabbitMQ fails if this comes before it has confirmed the consumer.
-  await channel.basicCancel(consumer.tag);
-  return { messages, hasMore: ready > max };
+function streamError(queue: string): BrokerRefusedError {
+  const why = `${queue} is a stream, which keeps finished jobs. Use another queue`;
+  return new BrokerRefusedError("rabbitmq", "claim", `Cannot claim: ${why}`);
 }

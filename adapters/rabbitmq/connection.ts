@@ -24,7 +24,7 @@ export class Connection {
   #client: Promise<Client> | undefined;
   /** Open channels that no lease uses. */
   readonly #idle: AMQPChannel[] = [];
-  isClosed = false;
+  #isClosed = false;
 
   constructor(url: URL) {
     const withDefaults = new URL(url);
@@ -47,6 +47,7 @@ export class Connection {
   }
 
   async newChannel(): Promise<AMQPChannel> {
+    if (this.#isClosed) throw new Error("the broker is closed");
     this.#client ??= this.#connect();
     const opening = this.#client;
     const client = await opening.catch(() => undefined);
@@ -61,16 +62,10 @@ export class Connection {
   }
 
   async close(): Promise<void> {
-    if (this.isClosed) return;
-    this.isClosed = true;
+    this.#isClosed = true;
     const client = await this.#client?.catch(() => undefined);
     if (client === undefined || client.closed) return;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, CLOSE_MS);
-    });
-    await Promise.race([client.close().catch(() => {}), late]);
-    clearTimeout(timer);
+    await pause(CLOSE_MS, client.close());
     client.socket?.destroy();
   }
 
@@ -92,6 +87,18 @@ export class Connection {
  */
 export function closeSoon(channel: AMQPChannel): void {
   if (!channel.closed) channel.close().catch(() => {});
+}
+
+/** Resolves after this time, or as soon as `work` has ended in any way. */
+export function pause(ms: number, work?: Promise<unknown>): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, ms);
+    const end = () => {
+      clearTimeout(timer);
+      resolve();
+    };
+    work?.then(end, end);
+  });
 }
 
 /** Returns the reply code of the server, such as 404 for a missing queue. */

@@ -3,6 +3,9 @@ import type { ClaimReply, Delivery, SettleResult } from "../../src/broker.ts";
 import { closeSoon } from "./connection.ts";
 import { deliveryOf } from "./message.ts";
 
+/** While a quorum queue stores this many acks, their channel holds others back. A close drops those. */
+export const MOST_PENDING_ACKS = 32;
+
 /**
  * The jobs of one claim. They have a channel of their own: when it closes, for whatever reason, the server
  * gives them to other workers.
@@ -17,6 +20,7 @@ export class Lease {
   readonly #verdicts = new Map<string, Promise<SettleResult>>();
   readonly #onEnd: (lease: Lease, channel: AMQPChannel) => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
+  #acksSent = 0;
   #acked: string[] = [];
   #acking: Promise<void> | undefined;
 
@@ -28,6 +32,11 @@ export class Lease {
 
   get isHeld(): boolean {
     return this.#held.size > 0 && this.#channel?.closed === false;
+  }
+
+  /** True if the server may not have passed all acks on to the queue. */
+  get hasManyAcks(): boolean {
+    return this.#acksSent > MOST_PENDING_ACKS;
   }
 
   get deliveries(): Delivery[] {
@@ -67,6 +76,13 @@ export class Lease {
     return verdict;
   }
 
+  /** Settles the deliveries that have no verdict. Later verdicts for them are lost. */
+  async abandon(copy: (message: AMQPMessage) => Promise<void>): Promise<void> {
+    const tokens = [...this.#held.keys()].filter((token) => !this.#verdicts.has(token));
+    await Promise.all(tokens.map((token) => this.settle(token, copy)));
+    for (const token of tokens) this.#verdicts.delete(token);
+  }
+
   /** Stops the clock, because the connection is about to close. */
   stop(): void {
     clearTimeout(this.#timer);
@@ -90,14 +106,16 @@ export class Lease {
     this.#acked = [];
     this.#acking = undefined;
     const channel = this.#channel as AMQPChannel;
-    // One ack for all messages up to here. A quorum queue delays the others after 32 single acks, and
-    // forgets them if the connection closes.
+    // One ack for all messages up to here.
     let upTo = 0;
     for (const [token, { deliveryTag }] of this.#held) {
       if (!acked.has(token)) break;
       upTo = deliveryTag;
     }
     const tags = [...acked].map(Number).filter((tag) => tag > upTo);
+    // The server splits an ack by consumer, and each `basic.get` counts as one.
+    const hasConsumer = Boolean(this.#held.get(String(upTo))?.consumerTag);
+    this.#acksSent += hasConsumer ? tags.length + 1 : acked.size;
     await Promise.all([
       ...(upTo > 0 ? [channel.basicAck(upTo, true)] : []),
       ...tags.map((tag) => channel.basicAck(tag)),

@@ -85,14 +85,17 @@ export function attemptsBefore({ redelivered, properties: { headers = {} } }: AM
   return (Number(headers[ATTEMPTS]) || 0) + (Number(returns) || 0);
 }
 
+export function isSuspect({ redelivered, properties }: AMQPMessage): boolean {
+  return redelivered || properties.headers?.[SUSPECT] === true;
+}
+
 export function deliveryOf(message: AMQPMessage, leaseId: string): Delivery {
-  const { redelivered, deliveryTag, properties } = message;
   return {
     ...jobOf(message),
     leaseId,
-    token: String(deliveryTag),
+    token: String(message.deliveryTag),
     attempt: attemptsBefore(message) + 1,
-    suspect: redelivered || properties.headers?.[SUSPECT] === true,
+    suspect: isSuspect(message),
   };
 }
 

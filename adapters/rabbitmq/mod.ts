@@ -42,13 +42,14 @@ const EXAMPLE = '{ url: "amqp://localhost" }';
  */
 export class RabbitMqBroker implements Broker {
   readonly name = "rabbitmq";
-  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon"]);
   readonly requests = 0;
   /** For claims and acks. If the server lacks memory or disk space, it reads nothing from `#publishing`. */
   readonly #connection: Connection;
   readonly #publishing: Connection;
   readonly #publisher: Publisher;
   readonly #claims = new Map<string, Claims>();
+  #closing: Promise<void> | undefined;
 
   /**
    * Does no I/O.
@@ -69,7 +70,7 @@ export class RabbitMqBroker implements Broker {
   }
 
   get isClosed(): boolean {
-    return this.#connection.isClosed;
+    return this.#closing !== undefined;
   }
 
   queue(name: string, settings: QueueSettings): BrokerQueue {
@@ -91,8 +92,13 @@ export class RabbitMqBroker implements Broker {
     return rabbitMqDiagnostics(this.#connection, requestTimeoutMs);
   }
 
-  async close(): Promise<void> {
-    for (const claims of this.#claims.values()) claims.stop();
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all([...this.#claims.values()].map((claims) => claims.close()));
     await Promise.all([this.#connection.close(), this.#publishing.close()]);
   }
 }

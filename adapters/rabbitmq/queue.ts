@@ -86,7 +86,7 @@ export class RabbitMqQueue implements BrokerQueue {
     // A verdict that fails does not keep the others from being sent.
     return this.#within(
       "settle",
-      Promise.allSettled(results).then(() => Promise.all(results)),
+      this.#claims.track(Promise.allSettled(results)).then(() => Promise.all(results)),
     );
   }
 
@@ -95,6 +95,11 @@ export class RabbitMqQueue implements BrokerQueue {
       (await this.#claims.renew(id, this.#settings.leaseMs)) ? "held" : "lost",
     );
     return this.#within("renew", Promise.all(renewals));
+  }
+
+  async abandon(leaseIds: readonly string[]): Promise<void> {
+    const releases = leaseIds.map((id) => this.#claims.abandon(id, this.#settings.requestTimeoutMs));
+    await this.#within("abandon", this.#claims.track(Promise.all(releases)));
   }
 
   peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

@@ -8,8 +8,9 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { getEventListeners } from "node:events";
 import { type AMQPChannel, AMQPClient } from "@cloudamqp/amqp-client";
 import { RabbitMqBroker } from "../../adapters/rabbitmq/mod.ts";
-import { ACK, claim, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
-import type { Broker, BrokerQueue, QueueSettings } from "../../src/broker.ts";
+import { ACK, claim, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import type { Broker, BrokerQueue, Delivery, QueueSettings } from "../../src/broker.ts";
+import { testHealthyJobs } from "../support/healthy_jobs.ts";
 import { type RabbitMqServer, startRabbitMq } from "../support/rabbitmq_server.ts";
 import { TcpLink } from "../support/tcp_link.ts";
 import { until } from "../support/until.ts";
@@ -55,6 +56,8 @@ async function takeAndVanish(name: string): Promise<void> {
 async function claimUntil(queue: BrokerQueue): Promise<void> {
   for (;;) await queue.claim({ leaseId: crypto.randomUUID(), max: 1, waitMs: 10_000 });
 }
+
+describe("healthy jobs", () => testHealthyJobs(() => server.connect()));
 
 describe("with other programs", () => {
   test("a plain message is a job, and keeps its properties through a retry", async () => {
@@ -142,12 +145,18 @@ describe("with other programs", () => {
     const claiming = claimUntil(await opened("stream")).catch((thrown: Error) => {
       error = thrown;
     });
-    // A stream only delivers messages that come after its consumer.
-    while (error === undefined) await channel.basicPublish("", "stream", "a");
+    await channel.basicPublish("", "stream", "a");
     await claiming;
-    expect(error.message).toBe(
+    expect(error?.message).toBe(
       "Cannot claim: stream is a stream, which keeps finished jobs. Use another queue",
     );
+  });
+
+  test("a quorum queue with a single active consumer works", async () => {
+    await channel.queueDeclare("single", {}, { "x-queue-type": "quorum", "x-single-active-consumer": true });
+    const queue = await opened("single");
+    await put(queue, "a", "b");
+    expect(ids(await drain(queue))).toEqual(["a", "b"]);
   });
 
   test("queues that could lose jobs are refused, all others keep their settings", async () => {
@@ -209,6 +218,44 @@ describe("nothing is lost", () => {
     await settle(queue, deliveries, { kind: "ack" });
     await other.close();
     expect(await take(await opened("acks"))).toEqual([]);
+  });
+
+  test("many single acks just before close(), while the server's disk is slow", async () => {
+    const other = server.connect();
+    const queue = await opened("slow-disk", other);
+    await put(queue, ...idsOf("a", 100), "next");
+    const held: Delivery[] = [];
+    while (held.length < 100) held.push(...(await take(queue, 100 - held.length)));
+    await server.control(
+      "eval",
+      "sys:suspend(ra_log_wal), timer:apply_after(2000, sys, resume, [ra_log_wal]).",
+    );
+    await settle(queue, held.slice(1), ACK);
+    await settle(queue, held.slice(0, 1), ACK);
+    await other.close();
+    const later = await opened("slow-disk");
+    await put(later, "last");
+    expect((await drain(later)).map(({ id, attempt }) => [id, attempt])).toEqual([
+      ["next", 1],
+      ["last", 1],
+    ]);
+  });
+
+  test("a release that is in flight during close()", async () => {
+    const other = server.connect();
+    const queue = await opened("closing", other);
+    await put(queue, "a");
+    await Promise.all([settle(queue, await take(queue), { kind: "release" }), other.close()]);
+    expect(await drain(await opened("closing"))).toMatchObject([{ id: "a", attempt: 1 }]);
+  });
+
+  test("the attempts of a claim that is abandoned or closed while it is in flight", async () => {
+    const other = server.connect();
+    const queue = await opened("given-up", other);
+    await put(queue, "a");
+    await Promise.all([claim(queue, 1, "lease"), queue.abandon?.(["lease"])]);
+    await Promise.all([claim(queue, 1).catch(() => {}), other.close()]);
+    expect(await drain(await opened("given-up"))).toMatchObject([{ id: "a", attempt: 1 }]);
   });
 
   test("jobs that arrive during a claim come in order, and count one attempt", async () => {

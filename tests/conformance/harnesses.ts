@@ -18,7 +18,7 @@ export const EXPECTED = {
   redis: 268,
   postgres: 248,
   nats: 152,
-  rabbitmq: 93,
+  rabbitmq: 97,
 } as const;
 
 /** The memory broker, with a clock that the suite moves. */
@@ -125,7 +125,6 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
   return {
     name: "rabbitmq",
     lacks: {
-      abandon: "a lost reply is a lost connection, which releases its jobs",
       atomic: "RabbitMQ stores messages one by one",
       cancel: fixed,
       dedupe: "RabbitMQ does not know the ids of its messages",
@@ -155,6 +154,8 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       "settle: released jobs come back at the head, in their order, no attempt charged": toTheEnd,
       "settle: released one request after another, the last first, jobs keep their order": toTheEnd,
       "lease: released suspects stay before new jobs": toTheEnd,
+      "abandon: releases the jobs of a lost reply in order, without using an attempt": toTheEnd,
+      "abandon: twice, several, and unknown ones": toTheEnd,
       "lease: many that ran out together all come back":
         "leases that end together release their jobs in any order",
       "delay: however many came due together, no claim comes back empty before all were had":
