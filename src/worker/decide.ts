@@ -148,6 +148,9 @@ function planRelease(queue: QueueState): Action | undefined {
   const isOthersTurn = alone !== undefined && alone !== queue && alone.lastChances.length > 0;
   let jobs: readonly HeldJob[];
   if (!queue.takesJobs || isOthersTurn) jobs = [...waiting, ...lastChances];
+  // A drain runs them first, because a platform that kills drains does so near their end.
+  else if (worker.isDrain && alone === queue && worker.running === 0 && lastChances.length > 0)
+    jobs = [...lastChances.slice(1), ...waiting];
   // These are claimed again when the rest is done.
   else if (alone !== queue || worker.running > 0 || waiting.length > 0) jobs = lastChances;
   // Keep one. Two workers that release all of them would pass them back and forth for ever.

@@ -164,7 +164,8 @@ export class HandlerRunner {
       const { id: jobId, leaseId, enqueuedAt } = job.delivery;
       const attempt = attemptOf(job.delivery);
       state.markStarted(job);
-      if (job.isLastChance) events.emit({ type: "lastChance", queue, jobId });
+      if (job.isLastChance && attempt === state.options.maxAttempts)
+        events.emit({ type: "lastChance", queue, jobId });
       // The broker's clock may be ahead.
       const waitedMs = attempt === 1 ? Math.max(0, startedAt - enqueuedAt) : undefined;
       events.emit({ type: "started", queue, jobId, leaseId, attempt, waitedMs });

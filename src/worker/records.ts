@@ -51,9 +51,11 @@ export interface HeldJob {
   isOver: boolean;
 }
 
-/** True for a job that lost its worker before and has one attempt left. See last_chances.ts. */
+/** True for a job that lost its worker before and has few attempts left. See last_chances.ts. */
 export function isLastChance(delivery: Delivery, maxAttempts: number): boolean {
-  return delivery.suspect && attemptOf(delivery) === maxAttempts && !isSchedule(delivery);
+  const attempt = attemptOf(delivery);
+  const isNearEnd = attempt === maxAttempts || (attempt === maxAttempts - 1 && attempt > 2);
+  return delivery.suspect && isNearEnd && !isSchedule(delivery);
 }
 
 /** One call of a handler. It takes one slot. */

@@ -349,8 +349,8 @@ export const CORE: readonly Mutant[] = [
     name: "last-chances-alone",
     loses: "a suspect on its last attempt runs alone",
     file: "src/worker/records.ts",
-    search: "return delivery.suspect && attemptOf(delivery) === maxAttempts",
-    replace: "return delivery.suspect && attemptOf(delivery) === 0",
+    search: "return delivery.suspect && isNearEnd",
+    replace: "return delivery.suspect && attempt === 0",
     tests: ["tests/unit/last_chances.test.ts"],
   },
   {
