@@ -18,12 +18,14 @@ const ROOT = join(import.meta.dirname, "../..");
 const REPORTS = join(import.meta.dirname, "reports");
 const UNRELEASED = "unreleased.txt";
 
-/** Entries of 849d2178 that e183adf3 gave another type. */
+/** Released entries that now have another type. */
 const SUPERSEDED: ReadonlySet<string> = new Set([
   // These take a `QueueRef`, and every `QueueDefinition` is one.
   "[eddy] Producer.enqueue(1): QueueDefinition",
   "[eddy] Producer.enqueueMany(1): QueueDefinition",
   "[eddy] Producer.enqueueRaw(1): QueueDefinition",
+  // It is `StepResult<T>`, which is `T` wherever that was true.
+  "[eddy] Job.step().then: <T>",
   // See `docs/deprecated.md`.
   "[eddy] EddyEvent{finished}.error: string",
   "[eddy/adapters/sqlite] SqlDriver.makeRoom(): boolean",
