@@ -28,7 +28,7 @@ import {
   type RawBody,
   type WorkerDefinition,
 } from "../src/mod.ts";
-import { ScheduleEditor } from "../src/schedules/editor.ts";
+import { scheduleEditor } from "../src/schedules/editor.ts";
 import { asyncContext } from "./async_context.ts";
 import { setTimer } from "./long_timer.ts";
 
@@ -196,7 +196,7 @@ export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}):
     for (const { handler, options } of worker.queues) {
       const queue = broker.queue(handler.queue.name, options.settings);
       await queue.open();
-      const schedules = new ScheduleEditor(broker, queue, platform);
+      const schedules = scheduleEditor(broker, queue, platform);
       for (const { name } of await schedules.list()) await schedules.remove(name);
     }
   };

@@ -15,7 +15,7 @@ import { CloudflareQueues } from "../runtimes/workers/cloudflare_queues.ts";
 import { DurableObjectBroker } from "../runtimes/workers/object_broker.ts";
 import type { Broker, BrokerQueue, Capability } from "../src/broker.ts";
 import { defaultSettings } from "../src/define/queue.ts";
-import { SCHEDULES_NEED } from "../src/schedules/editor.ts";
+import { SCHEDULES_NEED } from "../src/schedules/as_jobs/editor.ts";
 
 export const FEATURES_PAGE = new URL("../docs/features.md", import.meta.url);
 

@@ -49,7 +49,7 @@ export {
   MAX_ERROR_LENGTH,
 } from "../../src/broker.ts";
 export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
-export { fromBase64, toBase64 } from "./base64.ts";
+export { fromBase64, toBase64 } from "../../src/util/base64.ts";
 export { type BrokerState, checkedQueue, closedError } from "./checked_queue.ts";
 export { writeHistory } from "./history.ts";
 export {

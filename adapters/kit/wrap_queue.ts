@@ -63,6 +63,9 @@ export function wrapQueue(
     get limits() {
       return queue.limits;
     },
+    get lacksRecords() {
+      return queue.lacksRecords;
+    },
     get memo() {
       return queue.memo;
     },

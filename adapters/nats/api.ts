@@ -5,7 +5,7 @@
  */
 import type { ConsumerInfo, Msg, MsgHdrs, StreamInfo } from "nats.ws";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
-import { fromBase64 } from "../kit/base64.ts";
+import { fromBase64 } from "../../src/util/base64.ts";
 import { decodeHeaders } from "./envelope.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";

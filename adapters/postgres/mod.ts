@@ -7,6 +7,7 @@
  * - `jobs`: all jobs. `state` is `ready`, `delayed`, `held` by a lease, `line` (waits for another job of its
  *   key), `dead` or `done`. Jobs run in the order of `place`.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
+ * - `records`: the schedules.
  * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and unfinished groups.
  * - `history`: one row for each queue, with the entries of its history.
  * - `recent`: the deliveries that count for a queue's rate.

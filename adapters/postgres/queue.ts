@@ -249,6 +249,11 @@ export class PostgresQueue implements BrokerQueue {
     throw new BrokerRefusedError("postgres", verb, text);
   }
 
+  get lacksRecords(): boolean {
+    // Appends came with the same version of the schema.
+    return !this.#connection.canAppend;
+  }
+
   async readRecords(query: RecordQuery): Promise<RecordPage> {
     return (await this.#call<RecordPage>("readRecords", query, { name: "read_records" })).reply;
   }

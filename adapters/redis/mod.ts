@@ -21,6 +21,7 @@
  *   id.
  * - `done:ID` (string, expires) and `done` (sorted set): finished jobs that were kept, and their order.
  * - `members:ID` (hash), `groups` and `pending` (sorted sets): groups. See `scripts/groups.ts`.
+ * - `records` (hash), `records:names` and `records:due` (sorted sets): see `scripts/queue_records.ts`.
  * - `group:ID` (string, expires): the counter of `FollowUp.group`.
  * - `id:ID` and `request:ID` (strings): known job ids and enqueues, against duplicates. If the id is only
  *   taken while its job waits, `id:ID` is a list with the job.

@@ -51,6 +51,8 @@
  * with the number of its acks in `answer`) or `key` (the key of jobs with a rate, with the time when the next
  * one may run, the time of the last claim and the rate's interval in `answer`).
  *
+ * `eddy_records` has the schedules. The column `records` of `eddy_queues` sums them up for claims.
+ *
  * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *
  * ## Large bodies

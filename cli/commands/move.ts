@@ -6,14 +6,23 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
-import type { Broker, BrokerQueue, MovedBatch, MovedJob } from "../../src/broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  hasRecords,
+  type MovedBatch,
+  type MovedJob,
+} from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
 import { readSaved } from "../../src/define/saved.ts";
-import { SCHEDULE_HEADER } from "../../src/define/schedule.ts";
+import { isSchedule } from "../../src/define/schedule.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
+import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
+import { hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
+import { ScheduleStore } from "../../src/schedules/store.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
@@ -33,8 +42,9 @@ export default defineCommand({
   name: "move",
   args: "[QUEUE…] --to BROKER",
   summary: "Move jobs to another broker",
-  about: `Moves the jobs of each QUEUE, or of all queues: ready and delayed ones, and dead letters. Workers may run at both
-brokers. If the command is interrupted, run it again: no job is lost, and none runs twice.
+  about: `Moves the jobs of each QUEUE, or of all queues: ready and delayed ones, and dead letters. Schedules move too, and
+stop at the old broker. Workers may run at both brokers.
+If the command is interrupted, run it again: no job is lost, and none runs twice.
 
 The credentials for --from are in the usual variables. Those for --to are in the same variables with TO_ in front, such as
 TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and leave out --to.`,
@@ -137,33 +147,41 @@ interface Move {
 interface Result {
   readonly queue: string;
   readonly moved: number;
-  /** How many were dropped, because the new broker has jobs or schedules with their ids. */
+  /** How many were dropped, because the new broker has jobs with their ids. */
   readonly duplicates: number;
   /** How many jobs workers hold at the old broker. */
   readonly held: number;
+  /** How many schedules were moved. Left out if there were none. */
+  readonly schedules?: number;
 }
 
 /** Moves all jobs of a queue that no worker holds. */
-async function moveQueue(
-  { io, platform }: Context,
-  { from, to, source, target }: Move,
-  groups: GroupMove,
-): Promise<Result> {
+async function moveQueue(context: Context, move: Move, groups: GroupMove): Promise<Result> {
+  const { io, platform } = context;
+  const { from, to, source, target } = move;
   const moveOut = offered(from, source, "moving jobs to another broker", source.moveOut);
   const moveIn = offered(to, target, "taking in jobs of another broker", target.moveIn);
+  // Schedules go first, so that they add no more jobs at the old broker.
+  await rescueSchedules(source, platform);
+  let schedules = await moveOwnSchedules(context, move);
   const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
   const showProgress = steadyProgress(io, platform);
   let taken = 0;
   let grouped = 0;
   let moved = 0;
   for (let batch = await moveOut(BATCH_SIZE); batch; batch = await moveOut(BATCH_SIZE, batch.id)) {
-    const fault = await faultOf(batch, { from, to, source, target });
+    const jobs = batch.jobs.filter((job) => !isSchedule(job) || !hasRecords(source));
+    if (jobs.length < batch.jobs.length) {
+      // A batch that an earlier release left in flight hides its schedules from a search.
+      await adopt(new ScheduleStore(source, platform), batch.jobs, true);
+      schedules += await moveOwnSchedules(context, move);
+    }
+    const fault = await faultOf({ ...batch, jobs }, move);
     if (fault !== undefined) {
       await offered(from, source, "taking in jobs of another broker", source.moveIn)(batch);
       await moveOut(0, batch.id);
       throw fault;
     }
-    const jobs = await withoutKnownSchedules(batch.jobs, target);
     try {
       await groups.copyFor(batch.jobs);
       moved += await moveIn({ id: batch.id, jobs });
@@ -172,7 +190,7 @@ async function moveQueue(
       io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
       throw error;
     }
-    taken += batch.jobs.length;
+    taken += jobs.length;
     grouped += batch.jobs.filter(({ saved }) => readSaved(saved).group !== undefined).length;
     showProgress(() => progressBar(taken, Math.max(taken, ready + delayed + dead)));
   }
@@ -182,7 +200,13 @@ async function moveQueue(
     );
   }
   const held = (await source.sizes?.())?.held ?? 0;
-  return { queue: source.name, moved, duplicates: taken - moved, held };
+  return {
+    queue: source.name,
+    moved,
+    duplicates: Math.max(0, taken - moved),
+    held,
+    ...(schedules > 0 && { schedules }),
+  };
 }
 
 /** Returns why a batch cannot be moved, if anything prevents that. */
@@ -212,20 +236,22 @@ function sameBroker(): UsageError {
   return new UsageError("--from and --to are the same broker");
 }
 
-/** Leaves out schedules that the workers of the new broker have begun already. */
-async function withoutKnownSchedules(jobs: readonly MovedJob[], target: BrokerQueue): Promise<MovedJob[]> {
-  const kept: MovedJob[] = [];
-  for (const job of jobs) {
-    const isSchedule = Object.hasOwn(job.headers, SCHEDULE_HEADER);
-    if (!isSchedule || (await target.find?.(job.id, ["ready", "delayed", "held"])) === undefined)
-      kept.push(job);
+/** Returns how many schedules were moved. */
+async function moveOwnSchedules({ io, platform }: Context, { to, source, target }: Move): Promise<number> {
+  const [own, other] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
+  if (!hasRecords(source) || !(await hasSchedules(own))) return 0;
+  if (!hasRecords(target)) {
+    io.err(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
+    return 0;
   }
-  return kept;
+  if (await isSameStore(other, own)) throw sameBroker();
+  return await moveSchedules(own, other);
 }
 
-function readable({ queue, moved, duplicates, held }: Result): string {
+function readable({ queue, moved, duplicates, held, schedules }: Result): string {
+  const also = schedules === undefined ? "" : ` and ${counted(schedules, "schedule")}`;
   return [
-    `Moved ${counted(moved, "job")} of ${queue}`,
+    `Moved ${counted(moved, "job")}${also} of ${queue}`,
     ...(duplicates > 0
       ? [`${duplicates.toLocaleString("en")} dropped, because the new broker has jobs with their ids`]
       : []),

@@ -6,7 +6,8 @@
 import type { Broker } from "../../src/broker.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
-import { type ScheduleDetails, ScheduleEditor } from "../../src/schedules/editor.ts";
+import type { ScheduleDetails } from "../../src/schedules/details.ts";
+import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
@@ -44,7 +45,7 @@ schedule with this NAME:
     if (others.length > 0) throw new UsageError("Too many arguments: expected one QUEUE, ACTION and NAME");
   },
   async run(at, { rest: [action, name = ""] }) {
-    const schedules = new ScheduleEditor(at.broker, at.queue, at.platform);
+    const schedules = scheduleEditor(at.broker, at.queue, at.platform);
     const done = await schedules[action as Action](name);
     if (done === false || done === undefined) {
       const names = (await schedules.list()).map((one) => one.name);
@@ -114,7 +115,7 @@ async function listOf(
   const worker = known?.definition;
   try {
     const opened = await openQueue(broker, queue, worker, false);
-    const schedules = new ScheduleEditor(broker, opened, platform, worker?.schedules?.namesOf(name));
+    const schedules = scheduleEditor(broker, opened, platform, worker?.schedules?.namesOf(name));
     return { queue: name, schedules: await schedules.list() };
   } catch (error) {
     // A queue of the worker may be unused so far.

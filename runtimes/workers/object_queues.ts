@@ -13,6 +13,7 @@ import {
 import { nextClaimAt } from "../../adapters/sqlite/limits.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { Outbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
+import { recordSummary } from "../../adapters/sqlite/records.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
@@ -99,19 +100,24 @@ export class ObjectQueues {
   /**
    * Returns in how many milliseconds a claim would return a job, for each of the named queues. Queues that
    * are paused until a resume, or have neither waiting nor held jobs, are left out.
+   *
+   * @param withSchedules True if a due schedule counts like a job.
    */
-  dueMs(names: readonly string[]): Map<string, number> {
+  dueMs(names: readonly string[], withSchedules = false): Map<string, number> {
     const sql = this.#statements();
-    return this.#driver.snapshot(() => this.#dueMs(sql, names));
+    return this.#driver.snapshot(() => this.#dueMs(sql, names, withSchedules));
   }
 
-  #dueMs(sql: Statements, names: readonly string[]): Map<string, number> {
+  #dueMs(sql: Statements, names: readonly string[], withSchedules: boolean): Map<string, number> {
     const now = this.#wallNow();
     const due = new Map<string, number>();
     for (const name of names) {
       const n = sql.queueNumber.get(name)?.n;
-      const at = typeof n === "number" ? nextClaimAt(new Tables(sql, n), now) : undefined;
-      if (at !== undefined) due.set(name, Math.max(0, at - now));
+      if (typeof n !== "number") continue;
+      const tables = new Tables(sql, n);
+      const scheduleMs = withSchedules ? recordSummary(tables, now)?.dueInMs : undefined;
+      const ms = Math.min((nextClaimAt(tables, now) ?? Infinity) - now, scheduleMs ?? Infinity);
+      if (ms !== Infinity) due.set(name, Math.max(0, ms));
     }
     return due;
   }

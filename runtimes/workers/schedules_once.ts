@@ -8,7 +8,7 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 export class SchedulesOnce {
   readonly #added = new Set<string>();
 
-  /** Returns the worker. In queues that have their schedules, it carries them out but adds none. */
+  /** Returns the worker. In queues that have their schedules, it restores none that a user deleted. */
   of(definition: WorkerDefinition): WorkerDefinition {
     const { schedules } = definition;
     if (schedules === undefined) return definition;
@@ -17,6 +17,11 @@ export class SchedulesOnce {
       this.#added.add(queue.name);
       return take;
     };
-    return { ...definition, schedules: { ...schedules, start } };
+    const keep: typeof schedules.keep = (queue, context, requestTimeoutMs) => {
+      const isRepeated = this.#added.has(queue.name);
+      this.#added.add(queue.name);
+      return schedules.keep(queue, { ...context, isRepeated }, requestTimeoutMs);
+    };
+    return { ...definition, schedules: { ...schedules, start, keep } };
   }
 }

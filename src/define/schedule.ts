@@ -2,14 +2,12 @@
  * Schedules as the core sees them. `eddy/schedules` implements them, so that workers without schedules do not
  * load it.
  *
- * A schedule is a delayed job in the queue that its jobs go to. Its header `eddy-schedule` says when it is
- * due. A worker that claims it calls no handler. It acks the schedule, and the broker adds the due job and
- * the next occurrence of the schedule in the same step. So a crash neither loses nor repeats anything, and no
- * worker has to lead the others.
+ * A schedule is a record of the queue that its jobs go to. Earlier releases stored it as a delayed job with
+ * the header `eddy-schedule`, and adapters without records still do.
  *
  * @module
  */
-import type { Broker, BrokerQueue, Delivery, Priority, Verdict } from "../broker.ts";
+import type { Broker, BrokerQueue, Delivery, Priority, RecordSummary, Verdict } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import type { QueueRef } from "./enqueue_options.ts";
 import type { LogSink } from "./log.ts";
@@ -20,7 +18,7 @@ export const SCHEDULE_HEADER = "eddy-schedule";
 /** Decides about runs that were due more than a minute ago, because no worker was there. */
 export type MissedRuns = "skip" | "once" | "all";
 
-/** A schedule as the broker keeps it. Times are Unix milliseconds. */
+/** A schedule as that header holds it. Times are Unix milliseconds. */
 export interface StoredSchedule {
   readonly name: string;
   /** The interval, such as `"5m"`. Either this or `cron` is set. */
@@ -55,8 +53,7 @@ export interface WorkerSchedules {
   /** Returns a short text that changes with the schedules of a queue. Makes no request. */
   digestOf(queue: string, context: ScheduleContext): Promise<string>;
   /**
-   * Adds those of a queue, unless they are there. Takes one request, or none if the queue has no schedules.
-   * After a change in the code, a few more replace the old schedules. They stay paused.
+   * Stores those of a queue, unless they are there. Workers call `keep` instead if the queue has records.
    *
    * @param opened is the queue, after `open`. Undefined if its schedules were added before.
    */
@@ -66,6 +63,39 @@ export interface WorkerSchedules {
     context: ScheduleContext,
     requestTimeoutMs: number,
   ): Promise<TakeSchedule>;
+  /** Returns the keeper for an open queue with records. For a worker, it stores the declarations first. */
+  keep(queue: BrokerQueue, context: ScheduleContext, requestTimeoutMs: number): Promise<ScheduleKeeper>;
+}
+
+/** Carries out the schedules of one queue, beside its consumer. */
+export interface ScheduleKeeper {
+  /** True while it has a request in flight. */
+  readonly isBusy: boolean;
+  /** True if it left work undone, because the worker stopped or had no request left. */
+  readonly isCutShort: boolean;
+  /** True if it has nothing left to do after the last claim. */
+  readonly isDone: boolean;
+  /** Takes a claimed schedule that is stored as a job. Call `claimed` next. */
+  adopt(job: Delivery, settle: (verdict: Verdict) => void): void;
+  /** Call after each claim. Returns in how many milliseconds it needs another one, or `Infinity`. */
+  claimed(records: RecordSummary | undefined, host: ScheduleHost): number;
+}
+
+/** The consumer, as its keeper sees it. */
+export interface ScheduleHost {
+  isStopping(): boolean;
+  failed(error: Error, retryInMs: number | undefined): void;
+  /** Called when the keeper is no longer busy. The consumer then claims again. */
+  done(): void;
+}
+
+export interface ScheduleBudget {
+  /**
+   * Keeps requests back during one call. Returns a function that ends this, or undefined if none are left.
+   *
+   * @param canWait True to refuse the call also if schedules have used their share of the budget.
+   */
+  reserveForSchedules(requests: number, canWait: boolean): (() => void) | undefined;
 }
 
 /** Carries out a schedule that a worker has claimed. Returns the verdict for it. */
@@ -75,6 +105,10 @@ export interface ScheduleContext {
   readonly broker: Pick<Broker, "name" | "capabilities">;
   readonly platform: Platform;
   readonly log?: LogSink | undefined;
+  /** Set in a drain. */
+  readonly budget?: ScheduleBudget | undefined;
+  /** True for the later drains of a Durable Object. They do not restore a schedule that a user deleted. */
+  readonly isRepeated?: boolean | undefined;
 }
 
 /** Returns the schedule that a job stands for, or undefined if it is an ordinary job. */

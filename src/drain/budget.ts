@@ -45,6 +45,8 @@ const EARLY_SHARE = 0.05;
 const BATCH_MARGIN = 0.2;
 /** The requests to expect of a job of which little is known. */
 const UNKNOWN_REQUESTS = 3;
+/** The share of the requests that schedules may use, so that their jobs get to run. */
+const SCHEDULES_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
 
@@ -71,6 +73,7 @@ export class DrainBudget implements Budget {
   /** The number of jobs that have started, and of claims that have returned. */
   #started = 0;
   #claims = 0;
+  #scheduleCalls = 0;
   /** Claims that brought no job, and surveys after the first. */
   #polls = 0;
   /** The number of handler calls that have ended. */
@@ -266,6 +269,17 @@ export class DrainBudget implements Budget {
     } finally {
       this.setAside -= requests;
     }
+  }
+
+  reserveForSchedules(requests: number, canWait: boolean): (() => void) | undefined {
+    if (!this.isRemote) return () => {};
+    if (canWait && this.#scheduleCalls >= this.#limits.maxRequests * SCHEDULES_SHARE) return undefined;
+    if (this.#isAtLimit || !this.hasRequests(requests + this.reserve.requests)) return undefined;
+    this.#scheduleCalls += 1;
+    this.setAside += requests;
+    return () => {
+      this.setAside = Math.max(0, this.setAside - requests);
+    };
   }
 
   /** True if there is room to open another queue with this many requests, and to run one of its jobs. */

@@ -134,7 +134,10 @@ export class IdleQueues {
   }
 
   #newlySetUp(): WorkerQueue[] {
-    const names = new Set(this.#loop.state.queues.filter(({ wasEmpty }) => wasEmpty).map(({ name }) => name));
+    const done = this.#loop.state.queues.filter(
+      (queue) => queue.wasEmpty && queue.schedules?.isDone !== false,
+    );
+    const names = new Set(done.map(({ name }) => name));
     return [...this.#unknown].filter(({ handler }) => names.has(handler.queue.name));
   }
 }

@@ -17,7 +17,7 @@ import type { BudgetLimits } from "./planning.ts";
 
 /** A drain begins with one queue for each ten requests of its budget. */
 const REQUESTS_PER_QUEUE = 10;
-/** The requests to expect for adding a queue's schedules, and for replacing old ones. */
+/** The requests to expect for storing a queue's changed schedules, or for enqueuing their jobs. */
 const SCHEDULE_REQUESTS = 4;
 
 type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
@@ -129,6 +129,7 @@ export class Turns {
   }
 
   #wasServed(queue: QueueState): boolean {
+    if (queue.schedules?.isCutShort) return false;
     const { started, needsWholeBudget } = this.#deps.budget.costsOf(queue);
     return started === 0 ? queue.wasEmpty : !needsWholeBudget;
   }

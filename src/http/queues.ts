@@ -14,6 +14,7 @@ import { BrokerError, NotSupportedError } from "../errors.ts";
 import { activityOf, type QueueActivity, type QueueReading } from "../history/activity.ts";
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
+import { rescueSchedules } from "../schedules/adopt.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
@@ -170,6 +171,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     assertNoParameters(c, IN_BODY);
     const queue = await registry.open(c.req.param("queue"));
     const { states } = await jsonOptionsOf(c.req.raw, CLEAR);
+    await rescueSchedules(queue, platform, states);
     return c.json({ queue: queue.name, cleared: await supported(queue, "clear", queue.clear)(states) });
   });
 

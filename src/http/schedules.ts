@@ -6,7 +6,7 @@
 import { Hono } from "hono/tiny";
 import type { Broker } from "../broker.ts";
 import type { Platform } from "../platform.ts";
-import { ScheduleEditor } from "../schedules/editor.ts";
+import { scheduleEditor } from "../schedules/editor.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, READ, Refusal, refuseOtherMethods } from "./request.ts";
 
@@ -21,7 +21,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
   const routes = new Hono();
   const path = "/queues/:queue/schedules";
   const open = async (queue: string) =>
-    new ScheduleEditor(broker, await registry.open(queue), platform, registry.schedulesOf(queue));
+    scheduleEditor(broker, await registry.open(queue), platform, registry.schedulesOf(queue));
 
   routes.get(path, async (c) => {
     assertNoParameters(c);

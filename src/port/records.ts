@@ -6,7 +6,10 @@
  */
 import type { NewJob } from "../broker.ts";
 
-/** Claims report the version of the record with this name. */
+/**
+ * Claims report the version of the record with this name. Once all declared schedules are stored, that
+ * version begins with their digest, followed by `:` or `!`.
+ */
 export const MAIN_RECORD = "main";
 /** The most records that one call reads or writes. */
 export const MOST_RECORDS = 1_000;
@@ -60,6 +63,9 @@ export interface RecordSummary {
 
 /** Optional methods for records. A queue has both or neither. With them, it sets `ClaimReply.records`. */
 export interface RecordMethods {
+  /** True if `open` found that this engine cannot store records, for example because its schema is old. */
+  readonly lacksRecords?: boolean | undefined;
+
   readRecords?(query: RecordQuery): Promise<RecordPage>;
 
   /**
@@ -70,4 +76,9 @@ export interface RecordMethods {
    * order. It may stop halfway, because the jobs have `dedupe` and the caller reads again.
    */
   writeRecords?(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean>;
+}
+
+/** True if an open queue stores records. */
+export function hasRecords(queue: RecordMethods): boolean {
+  return queue.readRecords !== undefined && queue.lacksRecords !== true;
 }

@@ -1,10 +1,11 @@
 /**
- * Decides which jobs a schedule enqueues when a worker has claimed it, and when it is due again.
+ * Decides which jobs a schedule enqueues now, and when it is due again.
  *
  * @module
  */
 import type { StoredSchedule } from "../define/schedule.ts";
-import { timesOf } from "./times.ts";
+import type { Entry } from "./entry.ts";
+import { type Times, timesOf } from "./times.ts";
 
 /** Runs that are later than this were missed, in milliseconds. Long enough for a lease to expire. */
 export const LATE_MS = 60_000;
@@ -14,11 +15,13 @@ export const LATE_MS = 60_000;
  */
 const EARLY_MS = 100;
 
-export interface Advanced {
+type Position = StoredSchedule & Pick<Entry, "earlier">;
+
+export interface Advanced<T> {
   /** When the jobs to enqueue were due, in Unix milliseconds. */
   readonly runs: readonly number[];
   /** The next occurrence. Undefined if the schedule is never due again. */
-  readonly next: StoredSchedule | undefined;
+  readonly next: T | undefined;
 }
 
 /**
@@ -30,10 +33,10 @@ export interface Advanced {
  * @param now Unix milliseconds.
  * @param most The most runs to return. The next occurrence continues with the others.
  */
-export function advance(schedule: StoredSchedule, now: number, most: number): Advanced {
+export function advance<T extends Position>(schedule: T, now: number, most: number): Advanced<T> {
   if (schedule.isPaused) return { runs: [], next: schedule };
-  const { isResumed, ...stored } = schedule;
-  const times = timesOf(schedule);
+  const { isResumed, earlier } = schedule;
+  const times = timesAcrossChange(schedule);
   const first = isResumed ? times.next(schedule.at) : schedule.at;
   const until = Math.max(now, Math.min(first, now + EARLY_MS));
 
@@ -46,6 +49,24 @@ export function advance(schedule: StoredSchedule, now: number, most: number): Ad
   } else {
     for (; at <= until && runs.length < most; at = times.next(at)) runs.push(at);
   }
-  const next = { ...stored, at, last: runs.at(-1) ?? stored.last };
+  const next = {
+    ...schedule,
+    at,
+    last: runs.at(-1) ?? schedule.last,
+    isResumed: undefined,
+    earlier: earlier && at <= earlier.until ? earlier : undefined,
+  };
   return { runs, next: at === Number.POSITIVE_INFINITY ? undefined : next };
+}
+
+/** Returns a schedule's old times up to its last change, and its new ones after that. */
+function timesAcrossChange({ earlier, ...pattern }: Position): Times {
+  const times = timesOf(pattern);
+  if (earlier === undefined) return times;
+  const old = timesOf(earlier);
+  const { until } = earlier;
+  return {
+    next: (after) => (old.next(after) <= until ? old.next(after) : times.next(Math.max(after, until))),
+    latest: (now) => (times.latest(now) > until ? times.latest(now) : old.latest(Math.min(now, until))),
+  };
 }

@@ -7,11 +7,10 @@ import * as v from "valibot";
 import { isQueueName, type NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
-import type { MissedRuns, StoredSchedule } from "../define/schedule.ts";
+import type { MissedRuns } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
-import type { Platform } from "../platform.ts";
 import { invalid, oneOf, options, validate, validateValue } from "../util/validate.ts";
-import { toScheduleJob } from "./editor.ts";
+import type { Template } from "./entry.ts";
 import { type Interval, intervalMs, type Pattern, timesOf } from "./times.ts";
 
 /** Options of a schedule, and of the jobs that it enqueues. */
@@ -24,6 +23,8 @@ export interface ScheduleOptions extends Pick<EnqueueOptions, "priority" | "key"
    * - `"skip"`: they are left out.
    */
   readonly missed?: MissedRuns | undefined;
+  /** `"skip"` leaves out a run while the last one's job waits, runs or is retried. Default `"allow"`. */
+  readonly overlap?: "allow" | "skip" | undefined;
 }
 
 export interface CronOptions extends ScheduleOptions {
@@ -32,17 +33,18 @@ export interface CronOptions extends ScheduleOptions {
 }
 
 /** A schedule, as `every` and `cron` return it. */
-export interface Schedule extends Pattern {
+export interface Schedule extends Pattern, Pick<ScheduleOptions, "overlap"> {
   readonly name: string;
   readonly queue: QueueRef;
   readonly body: unknown;
   readonly missed: MissedRuns;
-  readonly job: Omit<ScheduleOptions, "missed">;
+  readonly job: Omit<ScheduleOptions, "missed" | "overlap">;
 }
 
 const { priority, key, headers, expiresMs } = JOB_OPTIONS;
 const FIELDS = {
   missed: v.optional(oneOf(["once", "all", "skip"]), "once"),
+  overlap: v.optional(oneOf(["allow", "skip"])),
   priority,
   key,
   headers,
@@ -82,9 +84,10 @@ export function every<Input>(
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
   validateValue("interval", INTERVAL, interval, purpose);
-  const { missed, ...job } = validate(EVERY, options, purpose);
+  const { missed, overlap, ...job } = validate(EVERY, options, purpose);
+  assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
-  return Object.freeze({ name, every: interval, queue: queue as QueueRef, body, missed, job });
+  return Object.freeze({ name, every: interval, queue: queue as QueueRef, body, missed, overlap, job });
 }
 
 /**
@@ -107,7 +110,8 @@ export function cron<Input>(
 ): Schedule {
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
-  const { missed, timeZone, ...job } = validate(CRON, options, purpose);
+  const { missed, overlap, timeZone, ...job } = validate(CRON, options, purpose);
+  assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
   assertEverDue(expression, purpose);
   return Object.freeze({
@@ -117,6 +121,7 @@ export function cron<Input>(
     queue: queue as QueueRef,
     body,
     missed,
+    overlap,
     job,
   });
 }
@@ -139,26 +144,26 @@ function assertEverDue(expression: string, purpose: string): void {
   throw invalid("expression", expression, purpose, `${why}. Expected one such as "0 3 * * *"`);
 }
 
+function assertOverlap(missed: MissedRuns, overlap: Schedule["overlap"], purpose: string): void {
+  if (missed !== "all" || overlap !== "skip") return;
+  throw invalid("overlap", overlap, purpose, 'missed: "all" asks for every run. Leave out one of the two');
+}
+
 /**
- * Returns the delayed job that stands for a schedule in its queue.
+ * Returns a schedule with its body encoded.
  *
- * @param declaredAt when a worker declared it, in Unix milliseconds. Undefined if it is created at run time.
  * @throws as {@linkcode Producer.enqueue}, if its job cannot be enqueued.
  */
-export async function toStoredJob(
-  target: Target & { readonly platform: Pick<Platform, "wallNow"> },
-  { name, every, cron, timeZone, missed, queue, body, job }: Schedule,
-  declaredAt: number | undefined,
-): Promise<NewJob> {
+export async function toTemplate(
+  target: Target,
+  { name, every, cron, timeZone, missed, overlap, queue, body, job }: Schedule,
+): Promise<Template> {
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];
   const { priority, key, headers } = example;
-  const fixed = { name, every, cron, timeZone, missed, priority, key };
+  const skipsOverlap = overlap === "skip" || undefined;
+  const fixed = { name, every, cron, timeZone, missed, priority, key, skipsOverlap };
   const version = hashOf(JSON.stringify([fixed, headers]), toBytes(example.body));
-  const stored: Omit<StoredSchedule, "at"> = { ...fixed, version, declaredAt };
-  const now = target.platform.wallNow();
-  const at = timesOf(stored).next(now);
-  const id = declaredAt === undefined ? `schedule:${name}` : `schedule:${name}:${version}`;
-  return toScheduleJob({ id, body: example.body, headers }, { ...stored, at }, now, "untilStarted");
+  return { ...fixed, version, headers, body: example.body };
 }
 
 /** Returns a short text that differs when the content does (cyrb53). It protects from nothing. */

@@ -3,18 +3,25 @@
  *
  * @module
  */
+
 import type { Broker } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { Platform } from "../platform.ts";
 import { options, PORTS, validate } from "../util/validate.ts";
-import { type Schedule, toStoredJob } from "./declare.ts";
-import { type ScheduleDetails, ScheduleEditor } from "./editor.ts";
+import { assertSchedules } from "./as_jobs/editor.ts";
+import { toStoredJob } from "./as_jobs/worker.ts";
+import { type Schedule, toTemplate } from "./declare.ts";
+import type { ScheduleDetails } from "./details.ts";
+import { ScheduleEditor, scheduleEditor } from "./editor.ts";
+import { replace } from "./replace.ts";
 
 export interface SchedulesDeps {
   readonly broker: Broker;
   readonly platform: Platform;
 }
+
+type Editor = ReturnType<typeof scheduleEditor>;
 
 const DEPS = options(PORTS);
 
@@ -32,7 +39,7 @@ const DEPS = options(PORTS);
 export class Schedules {
   readonly #deps: SchedulesDeps;
   /** An editor for each open queue, by the queue's name. */
-  readonly #editors = new Map<string, ScheduleEditor>();
+  readonly #editors = new Map<string, Editor>();
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: SchedulesDeps) {
@@ -41,13 +48,19 @@ export class Schedules {
 
   /**
    * Creates a schedule, or replaces the one with its name. Nothing happens if it is the same as before, so an
-   * application can call this whenever it starts.
+   * application can call this whenever it starts. A paused schedule stays paused.
    *
    * @throws as `Producer.enqueue`, if its job cannot be enqueued.
    */
   async set(schedule: Schedule): Promise<void> {
     const editor = await this.#of(schedule.queue);
-    await editor.set(await toStoredJob(this.#deps, schedule, undefined));
+    const template = await toTemplate(this.#deps, schedule);
+    const { platform } = this.#deps;
+    if (!(editor instanceof ScheduleEditor))
+      return await editor.set(toStoredJob(template, platform.wallNow()));
+    await editor.set(template.name, template.version, (old) =>
+      replace(old, { ...template, isDeclared: false }, platform.wallNow()),
+    );
   }
 
   /** Returns the schedules of a queue, also those that workers declare. */
@@ -78,13 +91,14 @@ export class Schedules {
     return (await this.#of(queue)).remove(name);
   }
 
-  async #of(definition: QueueName): Promise<ScheduleEditor> {
+  async #of(definition: QueueName): Promise<Editor> {
     const { broker, platform } = this.#deps;
     const known = this.#editors.get(definition.name);
     if (known !== undefined) return known;
     const queue = broker.queue(definition.name, defaultSettings(definition));
-    const editor = new ScheduleEditor(broker, queue, platform);
+    if (queue.readRecords === undefined) assertSchedules(broker);
     await queue.open();
+    const editor = scheduleEditor(broker, queue, platform);
     this.#editors.set(definition.name, editor);
     return editor;
   }

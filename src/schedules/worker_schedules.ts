@@ -1,31 +1,16 @@
 /**
- * The schedules that a worker declares, and what it does with a schedule that is due.
+ * The schedules that a worker declares.
  *
  * @module
  */
-import type { Delivery, FollowUp, NewJob, Verdict } from "../broker.ts";
-import type { QueueRef } from "../define/enqueue_options.ts";
-import {
-  readSchedule,
-  type ScheduleContext,
-  type StoredSchedule,
-  type WorkerSchedules,
-} from "../define/schedule.ts";
-import { ignoreRejection, withDeadline } from "../util/async.ts";
+import { hasRecords } from "../broker.ts";
+import type { ScheduleContext, WorkerSchedules } from "../define/schedule.ts";
 import { invalid } from "../util/validate.ts";
-import { advance } from "./advance.ts";
-import { hashOf, type Schedule, toStoredJob } from "./declare.ts";
-import { assertSchedules, ScheduleEditor, toDueJob, toScheduleJob } from "./editor.ts";
-import { timesOf } from "./times.ts";
-
-/**
- * A schedule that is no longer declared enqueues no more jobs, but stays for this time, in milliseconds.
- * After a rollback, a worker that declares it carries it on.
- */
-const ENDING_MS = 600_000;
-/** The most jobs, and characters of their bodies and headers, that one ack adds. The next ack continues. */
-const MOST_JOBS = 1_000;
-const MOST_LENGTH = 250_000;
+import { startAsJobs } from "./as_jobs/worker.ts";
+import type { Declared } from "./declarations.ts";
+import { hashOf, type Schedule, toTemplate } from "./declare.ts";
+import { recordName } from "./entry.ts";
+import { Keeper, LATER } from "./keeper.ts";
 
 /**
  * Gives schedules to a worker. Without arguments, the worker only carries out those that were created at run
@@ -42,85 +27,49 @@ const MOST_LENGTH = 250_000;
  * @throws {InvalidOptionError} when two schedules of a queue have the same name.
  */
 export function schedules(...all: readonly Schedule[]): WorkerSchedules {
-  const names = all.map(({ name, queue }) => `${name} of queue ${queue.name}`);
-  const twice = names.find((name, at) => names.indexOf(name) < at);
-  if (twice !== undefined) {
-    throw invalid("schedules", all, "for the worker", `${twice} is given twice. Use another name`);
+  const byQueue = new Map<string, Map<string, Schedule>>();
+  for (const schedule of all) {
+    const { name, queue } = schedule;
+    const own = byQueue.get(queue.name) ?? new Map<string, Schedule>();
+    if (own.has(name)) {
+      const why = `${name} of queue ${queue.name} is given twice. Use another name`;
+      throw invalid("schedules", all, "for the worker", why);
+    }
+    byQueue.set(queue.name, own.set(name, schedule));
   }
+  // Encoded once for all drains of a process. The checks depend on the broker.
+  const encoded = new Map<string, Declared>();
+  const declaredOf = async (queue: string, context: ScheduleContext): Promise<Declared> => {
+    const key = `${context.broker.name} ${queue}`;
+    const declared = encoded.get(key) ?? (await encode([...(byQueue.get(queue)?.values() ?? [])], context));
+    encoded.set(key, declared);
+    return declared;
+  };
   return Object.freeze<WorkerSchedules>({
-    queues: [...new Set(all.map(({ queue }) => queue.name))],
-    namesOf: (queue) => all.filter((one) => one.queue.name === queue).map(({ name }) => name),
-    async digestOf(queue, context) {
-      const own = all.filter((schedule) => schedule.queue.name === queue);
-      const jobs = await Promise.all(own.map((schedule) => toStoredJob(context, schedule, 0)));
-      return hashOf(jobs.map(({ id }) => id).join());
-    },
+    queues: [...byQueue.keys()],
+    namesOf: (queue) => [...(byQueue.get(queue)?.keys() ?? [])],
+    digestOf: async (queue, context) => (await declaredOf(queue, context)).digest,
     async start(queue, opened, context, requestTimeoutMs) {
-      const { broker, platform } = context;
-      assertSchedules(broker);
-      const startedAt = platform.wallNow();
-      const own = all.filter((schedule) => schedule.queue.name === queue.name);
-      const jobs = await Promise.all(own.map((schedule) => toStoredJob(context, schedule, startedAt)));
-      const ids = new Set(jobs.map(({ id }) => id));
-      const isOld = (id: string, { declaredAt }: StoredSchedule) =>
-        declaredAt !== undefined && declaredAt < startedAt && !ids.has(id);
-      if (opened !== undefined && jobs.length > 0) {
-        // The broker leaves out schedules that exist.
-        const adding = opened.enqueue(platform.randomId(), jobs);
-        const results = await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", adding);
-        const added = jobs.filter((_, index) => results[index]?.duplicate === false);
-        if (added.length > 0) {
-          const replacing = new ScheduleEditor(broker, opened, platform).replaceOld(added, isOld);
-          await withDeadline(platform, requestTimeoutMs * 4, broker.name, "peek", replacing);
-        }
-      }
-      return (delivery) => take(delivery, { queue, context, isOld, startedAt });
+      const declared = await declaredOf(queue.name, context);
+      if (opened === undefined || !hasRecords(opened))
+        return await startAsJobs([...declared.templates.values()], queue, opened, context, requestTimeoutMs);
+      await new Keeper(opened, declared, context, requestTimeoutMs, true).declare();
+      return () => LATER;
+    },
+    async keep(queue, context, requestTimeoutMs) {
+      const keeper = new Keeper(queue, await declaredOf(queue.name, context), context, requestTimeoutMs);
+      // A drain learns from its first claim whether it has anything to store.
+      if (context.budget === undefined) await keeper.declare();
+      return keeper;
     },
   });
 }
 
-interface Taking {
-  readonly queue: QueueRef;
-  readonly context: ScheduleContext;
-  /**
-   * True for a schedule that a worker declared before this one started, and that this one does not declare. A
-   * worker that started later knows better which schedules there are.
-   */
-  readonly isOld: (id: string, schedule: StoredSchedule) => boolean;
-  /** When the worker started, in Unix milliseconds. */
-  readonly startedAt: number;
-}
-
-/** Returns an ack that enqueues the due jobs and the next occurrence of the schedule. */
-function take(delivery: Delivery, { queue, context, isOld, startedAt }: Taking): Verdict {
-  const { name, dedupeWindowMs } = queue;
-  const ack = (jobs: readonly NewJob[]): Verdict => ({
-    kind: "ack",
-    enqueue: jobs.map((job): FollowUp => ({ queue: name, job, dedupeWindowMs })),
-  });
-  let schedule = readSchedule(delivery.headers) as StoredSchedule;
-  const now = context.platform.wallNow();
-  const log = (message: string) =>
-    ignoreRejection(context.log?.("info", message, { queue: queue.name, schedule: schedule.name }));
-  if (isOld(delivery.id, schedule)) {
-    if (schedule.endsAt === undefined) log("The schedule ends, because the worker no longer declares it");
-    const { endsAt = now + ENDING_MS } = schedule;
-    if (now >= endsAt) return ack([]);
-    const at = timesOf(schedule).next(now);
-    return ack([toScheduleJob(delivery, { ...schedule, at, endsAt }, now, "untilStarted")]);
-  }
-  if (schedule.declaredAt !== undefined && schedule.declaredAt < startedAt) {
-    schedule = { ...schedule, declaredAt: startedAt, endsAt: undefined };
-  }
-  const length = delivery.body.length + JSON.stringify(delivery.headers).length;
-  const most = Math.max(1, Math.min(MOST_JOBS, Math.floor(MOST_LENGTH / length)));
-  const { runs, next } = advance(schedule, now, most);
-  const jobs = runs.map((at) => toDueJob(delivery, schedule, at));
-  if (next !== undefined) {
-    // Another copy may have been added since the claim. Usually it is an edit, and stays. But a worker that
-    // starts adds a fresh copy, which must end neither a pause nor the missed runs that are left.
-    const isKept = next.isPaused || next.at <= now;
-    jobs.push(toScheduleJob(delivery, next, now, isKept ? "latest" : "untilStarted"));
-  }
-  return ack(jobs);
+async function encode(own: readonly Schedule[], context: ScheduleContext): Promise<Declared> {
+  const templates = await Promise.all(own.map((schedule) => toTemplate(context, schedule)));
+  const versions = templates.map(({ version }) => version);
+  return {
+    digest: hashOf(versions.sort().join()),
+    templates: new Map(templates.map((one) => [recordName({ name: one.name, isDeclared: true }), one])),
+  };
 }

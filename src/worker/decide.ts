@@ -72,7 +72,7 @@ export function decide(queue: QueueState, now: number): Action {
   if (queue.worker.aloneLine.length > 0 && isDoneAlone(queue)) return { kind: "leaveAloneLine" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
-    return { kind: "stopTaking", why: "empty" };
+    return { kind: "stopTaking", why: queue.schedules?.isCutShort ? "requests" : "empty" };
 
   const claimAt = nextClaimAt(queue, now);
   const next = claimAt <= now ? planClaim(queue, now) : undefined;
@@ -197,6 +197,8 @@ function planEndOfClaimWait({ worker, unansweredClaim }: QueueState): Action | u
 function nextClaimAt(queue: QueueState, now: number): number {
   const { worker, waiting } = queue;
   if (!queue.takesJobs || queue.isClaiming) return NEVER;
+  // A drain saves a request if its claim finds the jobs that schedules are adding.
+  if (worker.isDrain && queue.schedules?.isBusy) return NEVER;
   // A claim would take back the jobs of a lease that expired while the event loop was blocked.
   if (queue.leases.some((lease) => lease.isLate)) return NEVER;
   if (now < queue.pausedUntil) return queue.pausedUntil;

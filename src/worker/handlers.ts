@@ -35,7 +35,7 @@ const COMPUTES_MS = 20;
 
 /** For how long a worker without schedules sends one back, in milliseconds. */
 const UNKNOWN_SCHEDULE_MS = 10_000;
-const UNKNOWN_SCHEDULE =
+export const UNKNOWN_SCHEDULE =
   "The queue has a schedule, but this worker has none. Pass schedules: schedules() to defineWorker, or remove it with `eddy schedules`";
 
 type Writable<T> = { -readonly [Name in keyof T]: T[Name] };

@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { Broker, BrokerQueue } from "../broker.ts";
+import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
 import type { Job } from "../define/job.ts";
 import type { LogSink } from "../define/log.ts";
 import { type Around, assertBrokerCan } from "../define/options.ts";
-import type { TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
+import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import type { BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
 import { hasHistory } from "../history/activity.ts";
@@ -331,7 +331,7 @@ export class WorkerLoop implements JobRunner {
   #consumerOf(
     deps: WorkerLoopDeps,
     workerQueue: WorkerQueue,
-    { queue, takeSchedule }: OpenedQueue,
+    { queue, takeSchedule, keeper }: OpenedQueue,
   ): QueueConsumer {
     const { broker, platform, events, log, queues, maxHeldBytes, refused, budget } = deps;
     const { capabilities } = broker;
@@ -355,6 +355,7 @@ export class WorkerLoop implements JobRunner {
       saves: capabilities.has("save"),
       maxBytes: Math.ceil(maxHeldBytes / queues.length),
     });
+    state.schedules = keeper;
     const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
     const { timeoutMs = NEVER } = options;
     const context: JobContext = {
@@ -414,8 +415,9 @@ export class WorkerLoop implements JobRunner {
 
 interface OpenedQueue {
   readonly queue: BrokerQueue;
-  /** Undefined if the worker has no schedules. */
-  readonly takeSchedule: TakeSchedule | undefined;
+  /** A worker with schedules has one of these two: the keeper if the queue has records. */
+  readonly keeper?: ScheduleKeeper;
+  readonly takeSchedule?: TakeSchedule | undefined;
 }
 
 /** Opens a queue at the broker. */
@@ -440,6 +442,8 @@ async function prepareQueue(
   const { settings } = options;
   const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
   assertBrokerCan(handler.queue.name, options, queue.limits, broker);
+  if (deps.schedules !== undefined && hasRecords(queue))
+    return { queue, keeper: await deps.schedules.keep(queue, deps, settings.requestTimeoutMs) };
   const takeSchedule = await deps.schedules?.start(handler.queue, queue, deps, settings.requestTimeoutMs);
   return { queue, takeSchedule };
 }

@@ -31,6 +31,7 @@ import { OutOfBudgetError } from "./job_budget.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { Claim, HeldJob, Lease, OutgoingSave, OutgoingVerdict, Request } from "./records.ts";
+import { ScheduleLink } from "./schedule_link.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
@@ -52,6 +53,7 @@ export class QueueConsumer {
   readonly state: QueueState;
   readonly handlers: HandlerRunner;
   readonly #deps: QueueConsumerDeps;
+  readonly #schedules: ScheduleLink;
   readonly #leaseIds: NumberedIds;
   /** Failed requests in a row. */
   #failures = 0;
@@ -68,6 +70,7 @@ export class QueueConsumer {
     this.#deps = deps;
     this.state = deps.state;
     this.handlers = new HandlerRunner(deps);
+    this.#schedules = new ScheduleLink(deps);
     this.#leaseIds = new NumberedIds(deps.platform.randomId());
   }
 
@@ -289,7 +292,7 @@ export class QueueConsumer {
       this.handlers.unixOffsetMs = platform.wallNow() - now;
       if (state.waiting.length === 0) state.batchWaitsUntil = now + state.options.batchWaitMs;
       for (const job of state.addJobs(leaseId, deliveries, sentAt)) {
-        if (this.handlers.finishUnrun(job, now)) continue;
+        if (this.#schedules.adopts(job) || this.handlers.finishUnrun(job, now)) continue;
         (job.isLastChance ? state.lastChances : state.waiting).push(job);
       }
     }
@@ -299,8 +302,8 @@ export class QueueConsumer {
     const isUnclear = got === 0 && isResent && !this.#wasUnclear;
     this.#wasUnclear = isUnclear;
     if (!isUnclear) state.claimSize.claimed(max, got, slots);
-    state.dueAt = nextDueMs === undefined ? NEVER : now + nextDueMs;
-    state.dueInMs = nextDueMs ?? NEVER;
+    state.dueInMs = Math.min(nextDueMs ?? NEVER, this.#schedules.claimed(reply.records, now));
+    state.dueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
     state.worker.budget?.claimed(state, deliveries);
@@ -310,7 +313,7 @@ export class QueueConsumer {
     const waitsAgain = state.can.waits && !state.worker.isDrain;
     if (hasMore || isUnclear || waitsAgain) state.pollNow();
     // If something happened during the claim, the next one is planned already.
-    else if (state.pollAt === NEVER) this.#planPoll(got, nextDueMs, now);
+    else if (state.pollAt === NEVER) this.#planPoll(got, state.dueInMs, now);
   }
 
   /** Call when the queue is empty, or nearly. A drain only polls again if other jobs keep it going. */

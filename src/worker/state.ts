@@ -7,6 +7,7 @@
 
 import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts";
 import type { ResolvedOptions } from "../define/options.ts";
+import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
 import {
   leaseDeadline,
@@ -44,7 +45,7 @@ const MAX_WORK_SIZE = 500_000;
 export type BudgetEnd = Resource | "jobs";
 
 /** Bounds a drain. A worker has none. */
-export interface Budget extends JobBudget {
+export interface Budget extends JobBudget, ScheduleBudget {
   /** The requests and the time that the drain has used so far. */
   readonly requests: number;
   readonly elapsedMs: number;
@@ -183,6 +184,8 @@ export class QueueState {
   readonly claimSize: ClaimSize;
   readonly can: Pick<QueueStateOptions, "exchanges" | "waits" | "abandons" | "fenced" | "saves">;
   readonly maxBytes: number;
+  /** Set if the worker has schedules, and the queue has records. */
+  schedules: ScheduleKeeper | undefined;
 
   // --- what is in hand ---
   readonly leases: Lease[] = [];
@@ -283,7 +286,9 @@ export class QueueState {
    * was lost may still hold others.
    */
   get isIdle(): boolean {
-    return this.runs.size === 0 && this.heldCount === 0 && this.requests.length === 0;
+    return (
+      this.runs.size === 0 && this.heldCount === 0 && this.requests.length === 0 && !this.schedules?.isBusy
+    );
   }
 
   /** True if the worker has no lease here, not even one from a claim whose reply was lost. */

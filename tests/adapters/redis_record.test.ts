@@ -5,7 +5,6 @@
  */
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { fromBase64, toBase64 } from "../../adapters/kit/base64.ts";
 import {
   evictionBaseline,
   evictionProblem,
@@ -18,6 +17,7 @@ import { fromEscaped, newRecord, readRecord } from "../../adapters/redis/record.
 import { planSettlements, tokensOf } from "../../adapters/redis/settlements.ts";
 import { bytes, job } from "../../conformance/steps.ts";
 import type { Delivery, NewJob, Priority, Settlement, Verdict } from "../../src/broker.ts";
+import { fromBase64, toBase64 } from "../../src/util/base64.ts";
 
 const priorities = fc.constantFrom<Priority>("high", "normal", "low");
 const idText = fc.stringMatching(/^[!-{}~]{1,40}$/);

@@ -5,7 +5,6 @@ import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { DEAD, ids, job, put, settle, take } from "../../conformance/steps.ts";
 import type { Broker, BrokerQueue, NewJob, PeekedJob } from "../../src/broker.ts";
-import { SCHEDULE_HEADER } from "../../src/define/schedule.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
@@ -141,23 +140,17 @@ test("jobs that workers hold stay, and jobs with ids that the new broker has are
   await using folder = await scratch();
   const [first, last] = [folder.file("first.sqlite"), folder.file("last.sqlite")];
   const own = job("own", { dedupe: true });
-  const schedule = job("schedule", {
-    delayMs: DAY_MS,
-    dedupe: true,
-    unique: "untilStarted",
-    headers: { [SCHEDULE_HEADER]: "{}" },
-  });
-  await at(sqlite(last), "work", (queue) => put(queue, own, schedule));
+  await at(sqlite(last), "work", (queue) => put(queue, own));
   await at(sqlite(first), "work", async (queue) => {
-    await put(queue, "held", own, schedule, "free");
+    await put(queue, "held", own, "free");
     await take(queue, 1);
   });
   const { code, out } = await eddy(["move", "--from", `sqlite:${first}`, "--to", `sqlite:${last}`]);
   expect([code, out]).toEqual([
     3,
-    "Moved 1 job of work. 2 dropped, because the new broker has jobs with their ids. Workers still hold 1 job at the old broker\n",
+    "Moved 1 job of work. 1 dropped, because the new broker has jobs with their ids. Workers still hold 1 job at the old broker\n",
   ]);
-  expect(ids(await at(sqlite(last), "work", everything))).toEqual(["own", "free", "schedule"]);
+  expect(ids(await at(sqlite(last), "work", everything))).toEqual(["own", "free"]);
 });
 
 test("a broker is not moved to itself, also under another name", async () => {

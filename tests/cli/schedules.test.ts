@@ -41,7 +41,7 @@ test("shows schedules, changes them, and enqueues their jobs", async () => {
   expect(JSON.parse((await eddy(["stats", "reports", "--json"], { cwd: folder.path })).out)[0]).toMatchObject(
     {
       ready: 1,
-      delayed: 2,
+      delayed: 0,
     },
   );
   expect((await run("reports", "resume", "daily")).out).toBe("Resumed daily\n");

@@ -6,16 +6,16 @@
 import type { Mutant } from "./mutant.ts";
 
 const CASES = "tests/schedules/memory.test.ts";
-const WORKERS = "tests/schedules/workers.test.ts";
+const DEPLOYS = "tests/schedules/deploys.test.ts";
 
 export const SCHEDULES: readonly Mutant[] = [
   {
     name: "due-jobs-have-ids",
     loses: "no second job is enqueued for the same time",
-    file: "src/schedules/editor.ts",
+    file: "src/schedules/entry.ts",
     search: "delayMs: 0, dedupe: true, key }",
     replace: "delayMs: 0, dedupe: false, key }",
-    tests: [WORKERS],
+    tests: [CASES],
   },
   {
     name: "schedules-never-die",
@@ -27,11 +27,11 @@ export const SCHEDULES: readonly Mutant[] = [
   },
   {
     name: "older-workers-keep-schedules",
-    loses: "workers of an old version keep the schedules of a new one",
-    file: "src/schedules/worker_schedules.ts",
-    search: "declaredAt < startedAt && ",
-    replace: "",
-    tests: [WORKERS],
+    loses: "a drain of an old version costs the schedules of a new one no run",
+    file: "src/schedules/manifest.ts",
+    search: "isNewer || isRunning }",
+    replace: "false }",
+    tests: [DEPLOYS],
   },
   {
     name: "late-runs-are-not-missed",
@@ -44,7 +44,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "an-edit-wins",
     loses: "a schedule that is paused while a worker has it stays paused",
-    file: "src/schedules/worker_schedules.ts",
+    file: "src/schedules/as_jobs/worker.ts",
     search: 'isKept ? "latest" : "untilStarted"',
     replace: '"latest"',
     tests: [CASES],
@@ -52,7 +52,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "a-pause-stays",
     loses: "a schedule stays paused when another worker starts while one has it",
-    file: "src/schedules/worker_schedules.ts",
+    file: "src/schedules/as_jobs/worker.ts",
     search: "next.isPaused || next.at <= now",
     replace: "!next.isPaused && next.at <= now",
     tests: [CASES],
@@ -60,7 +60,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "a-resume-stays",
     loses: "a paused schedule that is resumed while a worker has it runs again",
-    file: "src/schedules/editor.ts",
+    file: "src/schedules/as_jobs/editor.ts",
     search: "if (paused.length === 0) return;",
     replace: "if (paused.length >= 0) return;",
     tests: [CASES],

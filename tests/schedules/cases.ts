@@ -5,125 +5,9 @@
  * @module
  */
 import { same } from "../../conformance/assert.ts";
-import type { EngineUnderTest } from "../../conformance/case.ts";
-import { setTimer } from "../../runtimes/long_timer.ts";
-import {
-  type Broker,
-  defineWorker,
-  drain,
-  type ExchangeRequest,
-  type HandlerOptions,
-  type Platform,
-  type QueueDefinition,
-  queue,
-} from "../../src/mod.ts";
-import { cron, every, type Schedule, Schedules, schedules } from "../../src/schedules/mod.ts";
-
-const MINUTE = 60_000;
-const HOUR = 60 * MINUTE;
-const START = Date.UTC(2027, 2, 1, 12, 0, 30);
-
-/** One queue, and a clock that moves only with `pass`. */
-export class Station {
-  readonly broker: Broker;
-  readonly platform: Platform;
-  readonly work: QueueDefinition<unknown>;
-  readonly schedules: Schedules;
-  readonly log: string[] = [];
-  readonly #engine: EngineUnderTest;
-  #passedMs = 0;
-  #ran: string[] = [];
-
-  constructor(engine: EngineUnderTest, name: string) {
-    const endless = Number.POSITIVE_INFINITY;
-    this.#engine = engine;
-    this.broker = engine.connect();
-    this.work = queue(name);
-    this.platform = {
-      name: "station",
-      now: () => performance.now(),
-      wallNow: () => START + this.#passedMs,
-      setTimer,
-      random: () => 0.5,
-      randomId: () => crypto.randomUUID(),
-      fetch,
-      openWebSocket: (url) => new WebSocket(url),
-      keepAlive: () => {},
-      onStop: () => () => {},
-      limits: { wallMs: endless, cpuMs: endless, requests: endless, connections: endless },
-      clockStopsDuringCpu: false,
-    };
-    this.schedules = new Schedules({ broker: this.broker, platform: this.platform });
-  }
-
-  async pass(ms: number): Promise<void> {
-    this.#passedMs += ms;
-    await this.#engine.passMs(ms);
-  }
-
-  /** Drains with a worker that declares these schedules. Returns the names and times of the jobs that ran. */
-  async drain(declared: readonly Schedule[] | undefined, options: HandlerOptions = {}): Promise<string[]> {
-    const worker = defineWorker({
-      queues: [this.work.handle((job) => this.#ran.push(job.id), options)],
-      log: (_, message) => this.log.push(message),
-      ...(declared && { schedules: schedules(...declared) }),
-    });
-    await drain(worker, { broker: this.broker, platform: this.platform });
-    return this.#ran.splice(0).map((id) => id.replace("2027-03-01T", "").replace(":00Z", ""));
-  }
-
-  /**
-   * Drains, and does something between the first claim and its ack. Returns what that returned, and the
-   * number of jobs that ran.
-   */
-  async drainWhile<T>(
-    declared: readonly Schedule[],
-    act: () => Promise<T>,
-  ): Promise<{ readonly jobs: number; readonly result: T | undefined }> {
-    const { broker, platform } = this;
-    const worker = defineWorker({
-      queues: [this.work.handle(() => {})],
-      schedules: schedules(...declared),
-      log: () => {},
-    });
-    let acting: Promise<T> | undefined;
-    const slow: Broker = {
-      name: broker.name,
-      capabilities: broker.capabilities,
-      requests: 0,
-      close: async () => {},
-      queue: (name, settings) =>
-        new Proxy(broker.queue(name, settings), {
-          get(target, key) {
-            const value = target[key as "exchange"];
-            if (key !== "exchange") return typeof value === "function" ? value.bind(target) : value;
-            return async (request: ExchangeRequest) => {
-              if (request.settle.length > 0) acting ??= act();
-              await acting;
-              return await target.exchange?.(request);
-            };
-          },
-        }),
-    };
-    const { jobs } = await drain(worker, { broker: slow, platform });
-    return { jobs, result: await acting };
-  }
-
-  /** Lets time pass in steps, with a drain after each. */
-  async drains(count: number, stepMs: number, declared: readonly Schedule[]): Promise<string[]> {
-    const ran: string[] = [];
-    for (let n = 0; n < count; n += 1) {
-      await this.pass(stepMs);
-      ran.push(...(await this.drain(declared)));
-    }
-    return ran;
-  }
-}
-
-export interface ScheduleCase {
-  readonly name: string;
-  run(station: Station): Promise<void>;
-}
+import { defineWorker, drain } from "../../src/mod.ts";
+import { cron, every, type Schedule, schedules } from "../../src/schedules/mod.ts";
+import { HOUR, MINUTE, type ScheduleCase } from "./station.ts";
 
 export const scheduleCases: readonly ScheduleCase[] = [
   {
@@ -194,7 +78,7 @@ export const scheduleCases: readonly ScheduleCase[] = [
       const opened = broker.queue(work.name, settings);
       await opened.open();
       const { deliveries } = await opened.claim({ leaseId: crypto.randomUUID(), max: 1, waitMs: 0 });
-      same(deliveries.length, 1, "the schedule that is lost");
+      same(deliveries.length, station.asJobs ? 1 : 0, "the schedules that a claim can take");
       const ran = await station.drains(6, 10_000, own);
       const times = ["40Z", "50Z"].map((s) => `a@12:00:${s}`);
       const later = ["a@12:01", ...["10Z", "20Z", "30Z", "40Z"].map((s) => `a@12:01:${s}`)];
@@ -234,13 +118,13 @@ export const scheduleCases: readonly ScheduleCase[] = [
       await station.drain(own);
       await station.pass(MINUTE);
       const { jobs, result } = await station.drainWhile(own, () => schedules.pause(work, "a"));
-      same(jobs, 1, "the job that was due");
+      same(jobs, station.asJobs ? 1 : 0, "the jobs that got past the pause");
       same(result, true, "pause");
       same(await station.drains(2, MINUTE, own), [], "the jobs after that");
     },
   },
   {
-    name: "a paused schedule that is resumed or replaced while a worker has it runs again",
+    name: "a paused schedule that a worker has can be resumed or replaced",
     async run(station) {
       const { work, schedules } = station;
       const own = [every("a", "1m", work, {})];
@@ -257,7 +141,11 @@ export const scheduleCases: readonly ScheduleCase[] = [
       await station.pass(24 * HOUR);
       await station.drainWhile([], () => schedules.set(every("b", "2m", work, 2)));
       const [b, ...others] = await schedules.list(work);
-      same([b?.every, b?.paused, others.length], ["2m", false, 0], "the schedule that was replaced");
+      same(
+        [b?.every, b?.paused, others.length],
+        ["2m", !station.asJobs, 0],
+        "the schedule that was replaced",
+      );
     },
   },
   {
@@ -335,7 +223,7 @@ export const scheduleCases: readonly ScheduleCase[] = [
     },
   },
   {
-    name: "a schedule that is removed from the code ends with the next change, or when it would be due",
+    name: "a schedule that is removed from the code ends",
     async run(station) {
       const { work } = station;
       const [a, b, c] = ["a", "b", "c"].map((name) => every(name, "1m", work, {}));
@@ -346,9 +234,9 @@ export const scheduleCases: readonly ScheduleCase[] = [
       same(await names(), "b,c", "with another one");
       await station.pass(1_000);
       await station.drain([b] as Schedule[]);
-      same(await names(), "b,c", "before it would be due");
+      same(await names(), station.asJobs ? "b,c" : "b", "before it would be due");
       same(await station.drains(1, MINUTE, [b] as Schedule[]), ["b@12:01"], "the jobs");
-      same([await names(), station.log.length], ["b", 1], "after that, with a log line");
+      same([await names(), station.log.length], ["b", station.asJobs ? 1 : 2], "after that, with a log line");
     },
   },
   {

@@ -2,3 +2,4 @@ import { memoryHarness } from "../conformance/harnesses.ts";
 import { testSchedules } from "./run.ts";
 
 testSchedules(memoryHarness);
+testSchedules(memoryHarness, true);

@@ -1,5 +1,5 @@
 import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
-import { NEVER, PLANS } from "./constants.ts";
+import { COMMIT_DURABLY, NEVER, PLANS } from "./constants.ts";
 
 export const RECORD_TABLE = `
 alter table eddy.queues add column has_records boolean not null default false;
@@ -58,9 +58,7 @@ begin
     select from jsonb_array_elements(_args->'writes') w where w->>'ifVersion'
       is distinct from (select version from eddy.records where queue = _queue.n and name = w->>'name')
   ) then return; end if;
-  if current_setting('synchronous_commit') = 'off' then
-    perform set_config('synchronous_commit', 'on', true);
-  end if;
+  ${COMMIT_DURABLY}
   if not _queue.has_records then update eddy.queues set has_records = true where n = _queue.n; end if;
   delete from eddy.records where queue = _queue.n and name = any (array(
     select w->>'name' from jsonb_array_elements(_args->'writes') w where w->'value' is null));

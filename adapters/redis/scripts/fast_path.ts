@@ -40,7 +40,7 @@ end
 -- Returns 'MS|VERSION', with the milliseconds until the first record is due. Either may be empty.
 local function record_summary()
   if not state.records then return '|' end
-  local due, version = string.match(state.records, '^([^|]*)|(.*)')
+  local due, version = string.match(state.records, '^([^|]*)|([^|]*)')
   if due == '' or state.paused == '1' then return '|' .. version end
   return whole(math.max(tonumber(due), tonumber(state.paused) or 0) - now) .. '|' .. version
 end

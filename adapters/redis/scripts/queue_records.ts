@@ -58,7 +58,7 @@ end
 
 local function version_in(text) return text and string.match(text, '^[^|]*') or '' end
 local window, names, expected, new = arg(), {}, {}, {texts = {}, times = {}}
-local main_version = string.match(state.records or '|', '|(.*)')
+local main_version = string.match(state.records or '|', '|([^|]*)')
 for i = 1, tonumber(arg()) do
   local name, version, text, delay = arg(), arg(), arg(), arg()
   names[i] = name

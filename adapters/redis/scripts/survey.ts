@@ -61,6 +61,9 @@ local function rebuild(q)
   local record_due = string.match(records, '^%d*')
   local setup = q.digest .. string.sub(records, #record_due + 1)
   if surveyed ~= setup then
+    -- Other schedules may have been stored since the caller stored its own.
+    local stored = string.match(records, '|(%w*)[:!]')
+    if stored and q.digest ~= '' and stored ~= q.digest then return 'unknown' end
     if not q.is_set_up or type(try('HSET', q.hash, 'surveyed', setup)) == 'table' then return 'unknown' end
   end
 

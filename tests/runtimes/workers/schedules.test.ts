@@ -6,7 +6,7 @@ import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 
 const TOKEN = "test-token";
-const headers = { authorization: `Bearer ${TOKEN}` };
+const headers = { "content-type": "application/json", authorization: `Bearer ${TOKEN}` };
 
 test("the first request starts the schedules, and the object goes on by itself", async () => {
   const workerd = await Workerd.start({
@@ -23,6 +23,14 @@ test("the first request starts the schedules, and the object goes on by itself",
     const dueTimes = async () => (await ran()).map((id) => Date.parse(id.split("@")[1] ?? ""));
     const times = await dueTimes();
     expect(times).toEqual(times.map((_, n) => (times[0] as number) + n * 1_000));
+
+    const post = (path: string, body?: object) =>
+      workerd.json(`/v1/queues/feeds/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+    expect(await post("clear", { states: ["delayed"] })).toMatchObject({ cleared: 0 });
+    await post("schedules/refresh/pause");
+    await post("schedules/refresh/resume");
+    const resumedAt = Date.now();
+    await until("it goes on", async () => (await dueTimes()).some((time) => time > resumedAt));
 
     const { schedules } = await workerd.json<{ schedules: { name: string }[] }>(
       "/v1/queues/feeds/schedules",

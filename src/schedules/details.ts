@@ -1,0 +1,39 @@
+import type { StoredSchedule } from "../define/schedule.ts";
+
+/** A schedule as it is in its queue. Times are Unix milliseconds. */
+export interface ScheduleDetails
+  extends Pick<StoredSchedule, "name" | "every" | "cron" | "timeZone" | "missed"> {
+  readonly paused: boolean;
+  /** When its next job is due. Unknown while it is paused, and for a moment after that. */
+  readonly nextAt?: number | undefined;
+  /** When its last job was due. */
+  readonly lastAt?: number | undefined;
+  /** True if a worker declares it. Otherwise it was created at run time. */
+  readonly declared: boolean;
+  /**
+   * True if the worker's code no longer declares it. It ends when that worker starts. Unset if the code
+   * is not known.
+   */
+  readonly removed?: true;
+}
+
+/** @param inCode the names of the schedules that the worker's code declares, if it is known. */
+export function detailsOf(
+  schedule: StoredSchedule,
+  declared: boolean,
+  inCode: ReadonlySet<string> | undefined,
+): ScheduleDetails {
+  const { name, every, cron, timeZone, missed, at, last, isPaused = false, isResumed } = schedule;
+  return {
+    name,
+    every,
+    cron,
+    timeZone,
+    missed,
+    paused: isPaused,
+    nextAt: isPaused || isResumed ? undefined : at,
+    lastAt: last,
+    declared,
+    ...(declared && inCode?.has(name) === false && { removed: true }),
+  };
+}

@@ -1,0 +1,90 @@
+/**
+ * A schedule as its record holds it: one line of JSON, and then the body of its jobs.
+ *
+ * @module
+ */
+import type { NewJob, QueueRecord, RawBody } from "../broker.ts";
+import { toBytes } from "../define/body.ts";
+import { SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
+import { fromBase64, toBase64 } from "../util/base64.ts";
+import type { Pattern } from "./times.ts";
+
+/** The part of a schedule that its author chooses. */
+export interface Template
+  extends Pattern,
+    Pick<StoredSchedule, "name" | "missed" | "version" | "priority" | "key">,
+    Pick<NewJob, "body" | "headers"> {
+  readonly skipsOverlap?: true | undefined;
+}
+
+/** Times are Unix milliseconds. */
+export interface Entry extends Template, Pick<StoredSchedule, "at" | "last" | "isPaused" | "isResumed"> {
+  /** False if it was created at run time. The two kinds may use the same name. */
+  readonly isDeclared: boolean;
+  /** When its times were last changed, or when it was removed. */
+  readonly changedAt?: number | undefined;
+  /** Its times before a change, while some of them still need their jobs. */
+  readonly earlier?: (Pattern & { readonly until: number }) | undefined;
+  /** True if it only keeps its position and its pause, in case it comes back. */
+  readonly isRemoved?: true | undefined;
+  /** True if an earlier release stored it as a job. That job may still be in the queue. */
+  readonly wasJob?: true | undefined;
+  /** Set if it is on its way to another broker, or has arrived there. It enqueues nothing here. */
+  readonly moved?: "leaving" | "left" | undefined;
+}
+
+/** The ranges of record names. A semicolon sorts right after a colon. */
+export const DECLARED = { after: "schedule:code:", before: "schedule:code;" } as const;
+export const ALL_SCHEDULES = { after: "schedule:", before: "schedule;" } as const;
+
+/** How long a schedule is remembered after it was removed from the code, in milliseconds. */
+const REMEMBERED_MS = 30 * 86_400_000;
+
+export function recordName({ name, isDeclared }: Pick<Entry, "name" | "isDeclared">): string {
+  return `schedule:${isDeclared ? "code" : "set"}:${name}`;
+}
+
+export function toValue({ body, ...head }: Entry): string {
+  const isText = typeof body === "string" && !body.includes("\0");
+  const text = isText ? `t${body.toWellFormed()}` : `b${toBase64(toBytes(body))}`;
+  return `${JSON.stringify(head)}\n${text}`;
+}
+
+export function readEntry({ value }: QueueRecord): Entry {
+  const end = value.indexOf("\n");
+  const text = value.slice(end + 2);
+  const body: RawBody = value[end + 1] === "t" ? text : fromBase64(text);
+  return { ...JSON.parse(value.slice(0, end)), body };
+}
+
+/** Returns when a worker has to read the schedule next. Undefined for never. */
+export function dueAtOf({ isRemoved, isPaused, moved, at }: Entry): number | undefined {
+  return isRemoved || isPaused || moved !== undefined ? undefined : at;
+}
+
+export function removed(entry: Entry, now: number): Entry {
+  return { ...entry, body: "", headers: {}, isRemoved: true, changedAt: now };
+}
+
+export function isForgotten({ isRemoved, changedAt = 0 }: Entry, now: number): boolean {
+  return isRemoved === true && now - changedAt > REMEMBERED_MS;
+}
+
+/** Returns what stays of a schedule that a user deletes. Its old job must not bring it back. */
+export function deleted(entry: Entry, now: number): Entry | undefined {
+  return entry.wasJob && { ...removed(entry, now), isPaused: undefined, moved: undefined };
+}
+
+/** Returns the job for one of a schedule's times. Its id keeps out a second job for that time. */
+export function toDueJob(
+  { name, priority, key, body, headers }: Pick<Template, "name" | "priority" | "key" | "body" | "headers">,
+  at: number,
+): NewJob {
+  const { [SCHEDULE_HEADER]: _, ...own } = headers;
+  const time = new Date(at).toISOString().replace(".000Z", "Z");
+  return { id: `${name}@${time}`, body, headers: own, priority, delayMs: 0, dedupe: true, key };
+}
+
+export function hasSameTimes(a: Pattern, b: Pattern): boolean {
+  return a.every === b.every && a.cron === b.cron && a.timeZone === b.timeZone;
+}

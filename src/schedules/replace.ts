@@ -1,0 +1,35 @@
+/**
+ * Decides where a schedule goes on after a change. Pure.
+ *
+ * @module
+ */
+import { type Entry, hasSameTimes, type Template } from "./entry.ts";
+import { timesOf } from "./times.ts";
+
+/** A version that returns within this time makes up for the times that it missed, in milliseconds. */
+const INTERRUPTION_MS = 3_600_000;
+
+/**
+ * Returns the new version of a schedule. It inherits the old one's pause, and the runs that are due.
+ *
+ * @param isReturning True if this version had the queue before, and another one interrupted it.
+ */
+export function replace(
+  old: Entry | undefined,
+  template: Template & Pick<Entry, "isDeclared">,
+  now: number,
+  isReturning = false,
+): Entry {
+  if (old === undefined) return { ...template, at: timesOf(template).next(now) };
+  const { last, isPaused, wasJob, moved, changedAt, earlier, every, cron, timeZone } = old;
+  const kept = { ...template, last, isPaused, wasJob, moved };
+  const at = old.isResumed ? timesOf(old).next(old.at) : old.at;
+  const resumes = isReturning && changedAt !== undefined && now - changedAt <= INTERRUPTION_MS;
+  if (hasSameTimes(old, template) && (resumes || !old.isRemoved)) return { ...kept, at, changedAt, earlier };
+
+  const isOwed = !old.isRemoved && at <= now && (!resumes || earlier !== undefined);
+  if (isOwed)
+    return { ...kept, at, changedAt: now, earlier: earlier ?? { every, cron, timeZone, until: now } };
+  const from = Math.max(resumes ? changedAt : now, last ?? 0);
+  return { ...kept, at: timesOf(template).next(from), changedAt: now };
+}

@@ -1,0 +1,125 @@
+/**
+ * Reads and writes the records of a queue's schedules.
+ *
+ * @module
+ */
+import {
+  type BrokerQueue,
+  MAIN_RECORD,
+  MOST_RECORDS,
+  type NewJob,
+  type QueueRecord,
+  type RecordPage,
+  type RecordQuery,
+  type RecordWrite,
+} from "../broker.ts";
+import type { Platform } from "../platform.ts";
+import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
+import { type Manifest, versionPrefix } from "./manifest.ts";
+
+/** The most characters of values, bodies and headers in one write. A single schedule may have more. */
+export const MOST_LENGTH = 250_000;
+
+/** A write, and the jobs that go with it. */
+export interface Change {
+  readonly write: RecordWrite;
+  readonly jobs?: readonly NewJob[];
+}
+
+/** Makes a call that takes this many requests. Workers add their deadline and their budget. */
+export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) => Promise<T>;
+
+export type StorePlatform = Pick<Platform, "wallNow" | "randomId">;
+
+export class ScheduleStore {
+  readonly queue: Required<BrokerQueue>;
+  readonly platform: StorePlatform;
+  readonly send: Send;
+
+  /** @param queue has records. */
+  constructor(queue: BrokerQueue, platform: StorePlatform, send: Send = (_, call) => call()) {
+    this.queue = queue as Required<BrokerQueue>;
+    this.platform = platform;
+    this.send = send;
+  }
+
+  read(query: RecordQuery): Promise<RecordPage> {
+    return this.send("readRecords", () => this.queue.readRecords(query));
+  }
+
+  async named(names: readonly string[]): Promise<Map<string, QueueRecord>> {
+    const found = new Map<string, QueueRecord>();
+    for (let at = 0; at < names.length; at += MOST_RECORDS) {
+      const { records } = await this.read({ kind: "named", names: names.slice(at, at + MOST_RECORDS) });
+      for (const record of records) found.set(record.name, record);
+    }
+    return found;
+  }
+
+  /** Yields the records of all schedules. */
+  async *pages(): AsyncGenerator<readonly QueueRecord[]> {
+    for (let after: string | undefined = ALL_SCHEDULES.after; after !== undefined; ) {
+      const page: RecordPage = await this.read({ kind: "range", ...ALL_SCHEDULES, after });
+      yield page.records;
+      after = page.hasMore ? page.records.at(-1)?.name : undefined;
+    }
+  }
+
+  /** Returns the change that replaces a record by an entry, or deletes it. */
+  change(name: string, ifVersion: string | undefined, entry: Entry | undefined): Change {
+    const dueAt = entry && dueAtOf(entry);
+    const dueInMs = dueAt === undefined ? undefined : Math.max(0, Math.ceil(dueAt - this.platform.wallNow()));
+    return {
+      write: { name, ifVersion, version: this.platform.randomId(), value: entry && toValue(entry), dueInMs },
+    };
+  }
+
+  manifestChange(ifVersion: string | undefined, manifest: Manifest, dueInMs?: number): Change {
+    const version = versionPrefix(manifest) + this.platform.randomId();
+    return { write: { name: MAIN_RECORD, ifVersion, version, value: JSON.stringify(manifest), dueInMs } };
+  }
+
+  /** Returns the change that makes the next start compare its declarations with the records. */
+  staleChange({ version, value }: QueueRecord): Change {
+    return this.manifestChange(version, { ...JSON.parse(value), isStale: true });
+  }
+
+  /** Writes all changes or none. Returns false if someone else has changed one of the records. */
+  async write(changes: readonly Change[]): Promise<boolean> {
+    const writes = changes.map(({ write }) => write);
+    const jobs = changes.flatMap((change) => change.jobs ?? []);
+    // One request may not hold a large body twice. The ids of the jobs make it safe to send them ahead.
+    const isLarge = jobs.some(({ body }) => body.length > MOST_LENGTH / 2);
+    if (isLarge) await this.send("enqueue", () => this.queue.enqueue(this.platform.randomId(), jobs));
+    return await this.send("writeRecords", () => this.queue.writeRecords(writes, isLarge ? [] : jobs));
+  }
+
+  /** Writes any number of changes. Returns false after the first batch that fails. */
+  async writeAll(changes: Iterable<Change>): Promise<boolean> {
+    for (const batch of this.batches(changes)) if (!(await this.write(batch))) return false;
+    return true;
+  }
+
+  /** Splits changes into batches that fit into a request, with room for the manifest. */
+  *batches<T extends Change>(changes: Iterable<T>): Generator<T[]> {
+    let batch: T[] = [];
+    let length = 0;
+    let jobs = 0;
+    for (const change of changes) {
+      const ownJobs = change.jobs?.length ?? 0;
+      const ownLength = (change.write.value?.length ?? 0) * (1 + ownJobs);
+      const isFull =
+        batch.length === MOST_RECORDS - 1 ||
+        length + ownLength > MOST_LENGTH ||
+        jobs + ownJobs > this.queue.limits.maxEnqueue;
+      if (isFull && batch.length > 0) {
+        yield batch;
+        [batch, length, jobs] = [[], 0, 0];
+      }
+      batch.push(change);
+      length += ownLength;
+      jobs += ownJobs;
+    }
+    if (batch.length > 0) yield batch;
+  }
+}
