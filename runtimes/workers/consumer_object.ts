@@ -40,7 +40,7 @@ export interface ConsumerObjectOptions<Env> {
   /** The budget of one drain. Default: what the plan allows. */
   readonly budget?: BudgetOptions;
   /**
-   * The pauses between two polls of an idle queue, in milliseconds. Default: from 250 to 5,000, and to 25,000
+   * The pauses between two polls of an idle queue, in milliseconds. Default: from 250 to 5,000, and to 30,000
    * on Redis, where each poll is billed. `poke` ends a pause.
    */
   readonly idleMs?: GapOptions;
@@ -88,7 +88,7 @@ export type ConsumerObjectClass<Env> = new (
 const ON = "eddy:on";
 const FAILURE_GAPS: GapOptions = { min: 1_000, max: 60_000 };
 /** The longest pause on a broker with `survey`. It keeps an idle consumer below ten commands a minute. */
-const BILLED_GAP_MS = 25_000;
+const BILLED_GAP_MS = 30_000;
 
 /**
  * Returns the class of a consumer object. Export it from the Worker and name it in `new_sqlite_classes`.

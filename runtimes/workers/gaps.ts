@@ -11,7 +11,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 export interface GapOptions {
   /** Default 250. */
   readonly min?: number;
-  /** Default 5,000, on Redis 25,000, or `min` if that is longer. */
+  /** Default 5,000, on Redis 30,000, or `min` if that is longer. */
   readonly max?: number;
 }
 

@@ -4,9 +4,11 @@
  *
  * @module
  */
+
 import type { Broker } from "../../src/broker.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
+import { survey } from "../../src/drain/survey.ts";
 import { InvalidOptionError, isEddyError, noError } from "../../src/errors.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { consoleLog } from "./console_log.ts";
@@ -107,8 +109,10 @@ export class Invocations<Env> {
         const scheduled = queues.filter(({ handler }) => schedules.queues.includes(handler.queue.name));
         // Isolates that live for one invocation must not all begin with the same queues.
         scheduled.push(...scheduled.splice(0, Math.floor(platform.random() * scheduled.length)));
-        for (const { handler, options } of scheduled) {
-          if (this.#scheduled.has(handler.queue.name)) continue;
+        const outlooks = await survey({ ...context, schedules }, scheduled);
+        for (const [index, { handler, options }] of scheduled.entries()) {
+          const isSetUp = outlooks !== undefined && outlooks[index]?.kind !== "unknown";
+          if (isSetUp || this.#scheduled.has(handler.queue.name)) continue;
           const queue = broker.queue(handler.queue.name, defaultSettings(handler.queue));
           await queue.open();
           await schedules.start(handler.queue, queue, context, options.settings.requestTimeoutMs);

@@ -15,8 +15,8 @@ import type { DrainBudget } from "./budget.ts";
 import { survey } from "./survey.ts";
 import { pollGapMs } from "./waiting.ts";
 
-/** A smaller budget may need all of its requests to open one queue and run one job. */
-const LEAST_REQUESTS = 12;
+/** A smaller budget needs all of its requests for jobs. */
+const LEAST_REQUESTS = 20;
 /** A survey during the work needs its own request, and one to open a queue. */
 const POLL_REQUESTS = 2;
 

@@ -19,7 +19,7 @@ export interface SurveyedQueue {
 export type QueueOutlook =
   /** The queue may lack the caller's rules or schedules, or may not exist. */
   | { readonly kind: "unknown" }
-  /** The queue may have ready or held jobs, or due records. */
+  /** The queue is set up. It may have ready or held jobs, or due records. */
   | { readonly kind: "busy" }
   /** The queue has none of these. The engine's clock decides that, while `nextDueMs` may be an estimate. */
   | { readonly kind: "idle"; readonly delayed: number; readonly nextDueMs: number | undefined };

@@ -46,7 +46,7 @@ async function failure(act: Promise<unknown>): Promise<BrokerError> {
   return error as BrokerError;
 }
 
-/** All commands that the scripts need. They can do without INFO and LTRIM. The rest are no commands. */
+/** All commands that the scripts need. They can do without INFO, LTRIM and MGET. The rest are no commands. */
 const COMMANDS = [
   ...new Set(
     Object.values(SCRIPTS)
@@ -54,7 +54,8 @@ const COMMANDS = [
       .match(/(?<=')[A-Z]{3,}(?=')/g),
   ),
 ].filter(
-  (word) => !["INFO", "LTRIM", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(word),
+  (word) =>
+    !["INFO", "LTRIM", "MGET", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(word),
 );
 
 test("a user with exactly the needed permissions can do everything", async () => {
