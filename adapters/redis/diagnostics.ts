@@ -23,7 +23,7 @@ for _, id in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do redis.call('DEL', A
 return redis.call('DEL', unpack(KEYS))`;
 
 /** The keys of a scratch queue that never expire. */
-const LASTING_KEYS = ["leases", "queue", "ready:1", "returned", "dead", "dead:order", "dead:ids"];
+const LASTING_KEYS = ["leases", "queue", "ready:1", "returned", "dead", "dead:order", "dead:ids", "history"];
 
 /** The doctor warns when this share of the memory is used. */
 const NEARLY_FULL = 0.9;

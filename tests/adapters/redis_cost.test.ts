@@ -1,6 +1,8 @@
 /** Tests the Redis commands and requests of a batch, which do not depend on its size or the backlog. */
+
 import { expect, test } from "bun:test";
-import { ACK, idsOf, job, leaseId, put } from "../../conformance/steps.ts";
+import { PermissionCheck } from "../../adapters/redis/permissions.ts";
+import { ACK, idsOf, job, leaseId, put, RELEASE, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, Settlement } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 
@@ -23,6 +25,13 @@ async function commands(): Promise<Map<string, number>> {
     if (name !== "config|resetstat" && name !== "info") counts.set(name as string, Number(calls));
   }
   return counts;
+}
+
+/** Returns the commands that Upstash would bill. */
+async function countOf(send: () => Promise<unknown>): Promise<number> {
+  await redis.server.command("CONFIG", "RESETSTAT");
+  await send();
+  return [...(await commands()).values()].reduce((sum, calls) => sum + calls, 0);
 }
 
 async function work(queue: BrokerQueue, batch: number, batches: number): Promise<Delivery[]> {
@@ -146,11 +155,6 @@ test("an empty claim is no more expensive, and an idle queue keeps only data tha
 
 test("later brokers of a process do not check the permissions again, but still refuse evictions", async () => {
   const handle = () => redis.connect().queue("invocations", LONG);
-  const countOf = async (send: () => Promise<unknown>) => {
-    await redis.server.command("CONFIG", "RESETSTAT");
-    await send();
-    return [...(await commands()).values()].reduce((sum, calls) => sum + calls, 0);
-  };
   await redis.fresh();
   expect(await countOf(() => put(handle(), "a"))).toBeGreaterThan(40);
   expect(await countOf(() => put(handle(), "b"))).toBe(8);
@@ -158,4 +162,48 @@ test("later brokers of a process do not check the permissions again, but still r
   await redis.server.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
   await expect(put(handle(), "c")).rejects.toThrow("maxmemory-policy");
   await redis.server.command("CONFIG", "SET", "maxmemory-policy", "noeviction");
+});
+
+test("a new isolate does not check the permissions again, until a day has passed", async () => {
+  const hash = "eddy:{isolates}:queue";
+  const coldEnqueue = () => {
+    new PermissionCheck(redis.gateway.url, redis.gateway.token, [hash]).forget();
+    return countOf(() => put(redis.connect().queue("isolates", LONG), "a"));
+  };
+  expect(await coldEnqueue()).toBeGreaterThan(40);
+  expect(await coldEnqueue()).toBe(8);
+  const checked = String(await redis.server.command("HGET", hash, "checked"));
+  const yesterday = checked.replace(/\d+$/, (time) => String(Number(time) - 24 * 3_600_000));
+  await redis.server.command("HSET", hash, "checked", yesterday);
+  expect(await coldEnqueue()).toBeGreaterThan(40);
+});
+
+test("an overview only reads the keys that exist, and an entry of the history takes one command", async () => {
+  const queue = await redis.fresh();
+  const overview = () => countOf(() => redis.connect().queue(queue.name, LONG).overview!());
+  await Promise.all([overview(), take(queue)]);
+  const claim = { leaseId: leaseId(), max: 16, waitMs: 0 };
+  expect(await countOf(() => take(queue))).toBe(6);
+  expect(await countOf(() => queue.exchange!({ settle: [], renew: [], claim, history: { add: "a" } }))).toBe(
+    7,
+  );
+  expect(await overview()).toBe(5);
+  await put(queue, "a");
+  expect(await overview()).toBe(7);
+  await put(queue, job("later", { delayMs: 3_600_000 }));
+  expect(await overview()).toBe(9);
+});
+
+test("an append takes six commands, and its list ends with the lease", async () => {
+  const queue = await redis.fresh();
+  await put(queue, "a");
+  for (const verdict of [RELEASE, ACK]) {
+    const [delivery] = (await take(queue)) as [Delivery];
+    const append = () =>
+      queue.settle([{ delivery, verdict: { kind: "save", saved: "x", isAppended: true } }]);
+    await append();
+    expect(await countOf(append)).toBe(6);
+    await settle(queue, [delivery], verdict);
+    expect(await redis.server.command("KEYS", "*:appended:*")).toEqual([]);
+  }
 });

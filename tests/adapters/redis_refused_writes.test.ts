@@ -22,6 +22,7 @@ const RATE = { jobs: 100, perMs: 60_000 };
 
 interface Features {
   readonly rules: QueueRules;
+  readonly isIndexed?: boolean;
   /** Returns the options of the nth job. */
   options(n: number): Partial<NewJob>;
 }
@@ -36,19 +37,22 @@ const FEATURES: Record<string, Features> = {
     rules: { perKey: { running: 2 } },
     options: (n) => ({ key: n === 1 ? undefined : "k", dedupe: true, unique: "latest" }),
   },
-  "keys with a rate, and ids until the start": {
+  "keys with a rate, ids until the start, and an index": {
+    isIndexed: true,
     rules: { perKey: { rate: { jobs: 1, perMs: 60_000 } } },
     options: (n) => ({ key: `k${n % 2}`, dedupe: true, unique: "untilStarted" }),
   },
 };
 
 /** Two queues in an empty Redis. */
-async function newWorld({ rules, options }: Features) {
+async function newWorld({ rules, options, isIndexed }: Features) {
   await upstash.send("FLUSHALL");
   const broker = upstash.connect({ sources: { main: { list: "source" } }, maxRequestBytes: 100_000 });
   const queue = broker.queue("main", { ...SETTINGS, rules }) as Required<BrokerQueue>;
   const other = broker.queue("other", { ...SETTINGS, rules }) as Required<BrokerQueue>;
   await Promise.all([queue.open(), other.open()]);
+  // As after a lookup in a long queue.
+  if (isIndexed) await upstash.send("HSET", "eddy:{main}:queue", "indexed", "1");
   const jobs = (prefix: string, more: Partial<NewJob> = {}) =>
     [0, 1, 2, 3].map((n) => job(`${prefix}${n}`, { ...options(n), ...more }));
   await put(queue, ...jobs("a"));
