@@ -121,8 +121,21 @@ function commonFields([, id, , enqueuedAt, level, , , , headers, key, saved]: Fi
 /** Returns the jobs of a claim in the order in which they run. */
 export function readDeliveries(columns: unknown, bodies: Uint8Array | null, leaseId: string): Delivery[] {
   const read = readAll(columns, bodies, (row, body) => {
-    const [place, , attempt, , level, , , suspect] = row;
-    const delivery = { ...commonFields(row), leaseId, token: String(place), attempt, suspect, body };
+    const [place, id, attempt, enqueuedAt, level, , , suspect, headers, key, saved] = row;
+    // This runs for every job, so it spreads no objects.
+    const delivery: { -readonly [Field in keyof Delivery]: Delivery[Field] } = {
+      id,
+      leaseId,
+      token: String(place),
+      attempt,
+      suspect,
+      enqueuedAt,
+      body,
+      priority: priorityOf(level),
+      headers: headers === null ? {} : JSON.parse(headers),
+    };
+    if (key !== null) delivery.key = key;
+    if (saved !== null) delivery.saved = saved;
     return { level, place, delivery };
   });
   read.sort((a, b) => a.level - b.level || a.place - b.place);

@@ -308,13 +308,12 @@ export class PostgresQueue implements BrokerQueue {
     const acks: Acks[] = [];
     const others: { readonly position: number; readonly verdict: object }[] = [];
     const bodies = new Bodies();
-    // Acks come first, unless an earlier verdict names the same delivery.
+    // Acks come first, unless an earlier verdict names the same job.
     const named = new Set<string>();
     for (const [position, settlement] of settle.entries()) {
-      const { leaseId, token } = settlement.delivery;
-      const delivery = `${leaseId} ${token}`;
-      if (!named.has(delivery) && addAck(acks, settlement, position)) continue;
-      named.add(delivery);
+      const { token } = settlement.delivery;
+      if (!named.has(token) && addAck(acks, settlement, position)) continue;
+      named.add(token);
       others.push({ position, verdict: verdictOf(this.#forSchema(settlement), bodies) });
     }
     const args = {

@@ -154,7 +154,7 @@ begin
     select array_agg(key order by level, place) filter (where key is not null) into _keys from held;
     -- The next jobs of their keys are ready now, behind all others.
     _is_more := false;
-    foreach _key in array coalesce(_keys, '{}') loop perform eddy.count_turn(_queue, _key, _now); end loop;
+    perform eddy.count_turn(_queue, key, _now) from unnest(_keys) key where _queue.rules->'perKey' ? 'rate';
     for _key in select key from unnest(_keys) with ordinality k (key, n) group by key order by max(n) loop
       _is_more := eddy.call_next(_queue, _key, _now) or _is_more;
     end loop;
@@ -221,26 +221,28 @@ begin
     _lease.n := nextval('eddy.places');
     if _queue.is_serial or _has_levels then
       _lease.places := eddy.take(_queue, _lease.n, _most, _bytes, _now);
+      select ${NEW_JOBS}, string_agg(body, ''), array_agg(hashtext(id)), count(*)
+      into jobs, bodies, _lease.id_hashes, _found from eddy.jobs j where place = any (_lease.places);
     elsif _level is not null then
       if _queue.normal_passed + _queue.low_passed > 0 then
         update eddy.queues set normal_passed = 0, low_passed = 0 where n = _queue.n;
       end if;
       -- The same in one statement, for jobs of one priority and without rules and keys.
       with ready as (
-        select place, ${SIZE} as size from ${readyAt("_level")} limit _most for update skip locked
+        select ctid, ${SIZE} as size from ${readyAt("_level")} limit _most for update skip locked
       ), held as (
-        update eddy.jobs set state = 'held', lease = _lease.n, attempts = attempts + 1 where place = any (array(
-          select place from (select place, size, sum(size) over (order by place) as total from ready) r
+        update eddy.jobs set state = 'held', lease = _lease.n, attempts = attempts + 1 where ctid = any (array(
+          select ctid from (select ctid, size, sum(size) over (rows unbounded preceding) as total from ready) r
           where total <= _bytes or total = size
-        )) returning *
+        )) returning place, attempts, enqueued_at, level, is_text, suspect, id, body, headers, key, saved
       )
-      select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), count(*)
-      into jobs, bodies, _lease.places, _found from held j;
+      select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), array_agg(hashtext(id)), count(*)
+      into jobs, bodies, _lease.places, _lease.id_hashes, _found from held j;
     end if;
     _lease.places := coalesce(_lease.places, '{}');
     if _lease.places <> '{}' or _claim->'isCopy' is not null then
-      insert into eddy.leases (n, until, queue, is_open, id, places)
-      values (_lease.n, _until, _queue.n, _lease.places <> '{}', _id, _lease.places);
+      insert into eddy.leases (n, until, queue, is_open, id, places, id_hashes)
+      values (_lease.n, _until, _queue.n, _lease.places <> '{}', _id, _lease.places, _lease.id_hashes);
     end if;
     if _queue.is_serial then perform eddy.raise_floors(_queue, _lease.places, _now); end if;
   end if;

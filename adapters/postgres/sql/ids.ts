@@ -12,9 +12,12 @@ const REMEMBER_UNIQUE_MS = 60_000;
  */
 export const IDS = `
 -- Returns the jobs with this id. With the offset, the planner cannot choose an index of the whole queue.
+-- Leaves out held jobs with generated ids: their leases list them, which saves a claim an index entry each.
 create or replace function eddy.with_id(_queue int, _id text) returns setof eddy.jobs
 language sql stable as $$
-  select * from (select * from eddy.jobs where id = _id offset 0) j where queue = _queue
+  select * from (
+    select * from eddy.jobs where id = _id and (lease is null or dedupe_ms is not null) offset 0
+  ) j where queue = _queue
 $$;
 
 -- Returns false if another job holds the id. A duplicate locks nothing that the other job's ack needs.

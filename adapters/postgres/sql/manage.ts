@@ -1,3 +1,4 @@
+import { OPEN_LEASES } from "./floors.ts";
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { SHOWN_JOBS } from "./claim.ts";
 import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
@@ -141,8 +142,16 @@ create or replace function eddy.find_job(_queue eddy.queues, _id text, _states t
 returns eddy.jobs language plpgsql as $$
 declare _job eddy.jobs;
 begin
-  select * into _job from eddy.with_id(_queue.n, _id) j where eddy.state_of(j, _now) = any (_states)
-  order by array_position(_states, eddy.state_of(j, _now)), place limit 1;
+  select (j).* into _job from (
+    select j from eddy.with_id(_queue.n, _id) j
+    union all
+    -- A lease of an earlier version has no hashes.
+    select j from eddy.jobs j where id = _id and place = any (array(
+      select unnest(places) from eddy.leases
+      where ${OPEN_LEASES} and (id_hashes is null or hashtext(_id) = any (id_hashes))
+    )) and state = 'held'
+  ) same_id where eddy.state_of(j, _now) = any (_states)
+  order by array_position(_states, eddy.state_of(j, _now)), (j).place limit 1;
   return _job;
 end $$;
 

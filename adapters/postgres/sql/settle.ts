@@ -34,7 +34,6 @@ language plpgsql as $$
 declare
   _lease eddy.leases;
   _acked int;
-  _special eddy.jobs[];
   _job eddy.jobs;
 begin
   select * into _lease from eddy.leases where queue = _queue.n and id = _id for update;
@@ -44,10 +43,16 @@ begin
     delete from eddy.appends
     where place = any (array(select place from eddy.jobs where place = any (_places) and lease = _lease.n));
   end if;
-  with acked as (delete from eddy.jobs where place = any (_places) and lease = _lease.n returning *)
-  select count(*), array_agg(acked) filter (where dedupe_ms >= 0 or key is not null or ${IS_MEMBER})
-  into _acked, _special from acked;
-  foreach _job in array coalesce(_special, '{}') loop perform eddy.ended(_queue, _job, _now, 'done'); end loop;
+  -- Most jobs need nothing else, and are deleted faster if their rows are not returned.
+  delete from eddy.jobs where place = any (_places) and lease = _lease.n
+    and (dedupe_ms >= 0 or key is not null or ${IS_MEMBER}) is not true;
+  get diagnostics _acked = row_count;
+  if _acked < cardinality(_places) then
+    for _job in delete from eddy.jobs where place = any (_places) and lease = _lease.n returning * loop
+      _acked := _acked + 1;
+      perform eddy.ended(_queue, _job, _now, 'done');
+    end loop;
+  end if;
   if _acked = cardinality(_lease.places) then
     update eddy.leases set is_open = false, until = _now where queue = _queue.n and id = _id;
     return '{}';

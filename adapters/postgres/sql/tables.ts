@@ -97,10 +97,10 @@ alter table eddy.queues add floor bigint not null default 0, add swept_at bigint
 
 alter table eddy.jobs add first_place bigint, add is_paced boolean;
 drop index eddy.jobs_ids;
-create index jobs_ids on eddy.jobs (id text_pattern_ops);
+create index jobs_ids on eddy.jobs (id text_pattern_ops) where lease is null or dedupe_ms is not null;
 create index jobs_expiry on eddy.jobs (queue, due_at) where state = 'done';
 
-alter table eddy.leases add has_appends boolean not null default false;
+alter table eddy.leases add has_appends boolean not null default false, add id_hashes int[];
 drop index eddy.lease_ends;
 create index leases_open on eddy.leases (queue, n, until) where is_open;
 

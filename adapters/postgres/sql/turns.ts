@@ -49,7 +49,7 @@ begin
     from eddy.seen where queue = _queue.n and kind = 'pace' and id = _key and _rate is not null);
 end $$;
 
--- Call when a job of a key was claimed, so that it counts for the key's rate.
+-- Call when a job of a key was claimed, if keys have a rate.
 create or replace function eddy.count_turn(_queue eddy.queues, _key text, _now bigint) returns void
 language plpgsql as $$
 declare
@@ -57,7 +57,6 @@ declare
   _ms double precision := (_rate->>'perMs')::double precision;
   _next double precision;
 begin
-  if _rate is null then return; end if;
   _next := greatest(eddy.paced_until(_queue, _key), _now - _ms * ${KEY_SLACK}) + ${INTERVAL};
   insert into eddy.seen (queue, kind, id, until, n, claimed_at, interval_ms)
   values (_queue.n, 'pace', _key, ceil(_next + 2 * _ms), _next, _now, ${INTERVAL})
