@@ -43,7 +43,7 @@ export class Bodies {
         delay: wholeMs(job.delayMs),
         headers,
         dedupe: job.dedupe ? (unique === undefined ? wholeMs(windowMs) : UNTIL_STARTED) : undefined,
-        latest: unique === "latest",
+        latest: unique && unique === "latest",
         key,
         saved,
         is_text: typeof body === "string",

@@ -2,9 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../src/broker.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
+
+const TABLES = ["jobs", "leases", "seen", "new_in_line", "key_floors"].map((name) => `eddy.${name}`);
 
 let server: PostgresServer;
 let sql: postgres.Sql;
@@ -42,11 +44,17 @@ async function pages(work: () => Promise<unknown>): Promise<number> {
 }
 
 // Postgres chooses other plans once it has statistics.
-describe.each(["without", "with"])("%s statistics", (statistics) => {
+describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
   async function fill(queue: BrokerQueue, count: number, more = (_n: number): Partial<NewJob> => ({})) {
     const jobs = idsOf(`of-${count}-`, count).map((id, n) => job(id, more(n)));
+    if (statistics === "stale") {
+      // A queue is usually empty when Postgres looks at it.
+      await put(queue, ...idsOf("early", 50));
+      await drain(queue);
+      await sql.unsafe(`vacuum (analyze, truncate off) ${TABLES}`);
+    }
     while (jobs.length > 0) await put(queue, ...jobs.splice(0, 1_000));
-    if (statistics === "with") await sql`analyze eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line`;
+    if (statistics === "fresh") await sql.unsafe(`analyze ${TABLES}`);
   }
 
   test("find, cancel and runNow, for present and absent ids", async () => {
@@ -65,6 +73,18 @@ describe.each(["without", "with"])("%s statistics", (statistics) => {
       });
     };
     expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));
+  });
+
+  test("an enqueue, a claim and an ack of jobs with ids", async () => {
+    const cost = async (count: number) => {
+      const queue = await open();
+      await fill(queue, count, (n) => ({ dedupe: true, delayMs: n < count / 2 ? 1_000 : 0 }));
+      return pages(async () => {
+        await put(queue, job("new", { dedupe: true }), job("unique", { dedupe: true, unique: "latest" }));
+        await settle(queue, await take(queue, 5), ACK);
+      });
+    };
+    expect(await cost(5_000)).toBeLessThan(1.5 * (await cost(500)));
   });
 
   test("acks that keep their jobs, and push out older ones", async () => {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { VERSION } from "../../adapters/postgres/sql/constants.ts";
-import { drain, ids, idsOf, job, put } from "../../conformance/steps.ts";
+import { drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
@@ -110,6 +110,11 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
       const queue = await opened(new PostgresBroker({ client, onWarning: (text) => warnings.push(text) }));
       await put(queue, job(id, { key: "k" }));
       expect(await queue.overview!()).toEqual({ sizes: await queue.sizes!(), history: [] });
+      const held = await take(queue, 1);
+      for (const saved of ["2", "1"])
+        await queue.settle([{ delivery: held[0]!, verdict: { kind: "save", saved, isAppended: true } }]);
+      expect((await queue.find!(held[0]!.id))?.saved).toBe("21");
+      await settle(queue, held, { kind: "release" });
       return ids(await drain(queue));
     };
     expect(await run("before")).toEqual(["old", "before"]);
@@ -133,6 +138,49 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     await drainWorker(defineWorker({ queues: [jobs.handle(({ id }) => ran.push(id))], log: () => {} }), deps);
     await start("after");
     expect([ran.at(-1), ids(await drain(await openOld())).at(-1)]).toEqual(["before", "after"]);
+  });
+
+  test("keeps held jobs, unique ids, the number of kept jobs and the pace of keys", async () => {
+    const daily = { perKey: { rate: { jobs: 1, perMs: 86_400_000 } } };
+    const keep = { kind: "ack", keep: { forMs: 600_000, most: 2 } } as const;
+    const unique = job("unique", { dedupe: true, unique: "untilStarted" });
+    const old = new OldBroker({ client: sql }).queue("jobs", { ...SETTINGS, rules: daily });
+    await old.open();
+    await put(old, job("first", { key: "k" }), job("paced", { key: "k" }));
+    await settle(old, await take(old), keep);
+    await put(old, "held", unique);
+    const held = await take(old, 1);
+
+    const queue = new PostgresBroker({ client: sql }).queue("jobs", { ...SETTINGS, rules: {} });
+    await queue.open();
+    expect((await queue.find!("held"))?.state).toBe("held");
+    await settle(old, held, keep);
+    expect(ids(await queue.peek!("done", 10))).toEqual(["held", "first"]);
+    expect(await put(queue, unique)).toMatchObject([{ duplicate: true }]);
+    expect(ids(await drain(queue))).toEqual(["unique", "paced"]);
+    expect(await put(queue, job("unique", { dedupe: true }))).toMatchObject([{ duplicate: false }]);
+  });
+
+  test("lets old workers go on while the upgrade waits for a transaction", async () => {
+    const old = await openOld();
+    let upgrade: Promise<unknown> | undefined;
+    await sql.begin(async (tx) => {
+      await put(new OldBroker({ client: sql }).within(tx).queue("jobs", SETTINGS), "slow");
+      upgrade = opened(new PostgresBroker({ client: sql }));
+      while ((await tx`select from pg_locks where not granted`).length === 0) await Bun.sleep(5);
+      expect(ids(await drain(old))).toEqual(["old"]);
+    });
+    await upgrade;
+    expect(ids(await drain(old))).toEqual(["slow"]);
+    expect(await version()).toBe(VERSION);
+  });
+
+  test("is upgraded after all tables were published", async () => {
+    await sql`create publication everything for all tables`;
+    const queue = await opened(new PostgresBroker({ client: sql }));
+    await put(queue, job("new", { key: "k" }));
+    expect(ids(await drain(queue))).toEqual(["old", "new"]);
+    await sql`drop publication everything`;
   });
 
   test("is not upgraded within a caller's transaction, but by the next request", async () => {

@@ -152,9 +152,10 @@ begin
       where place = any (_some.places) returning place, level, key
     )
     select array_agg(key order by level, place) filter (where key is not null) into _keys from held;
+    perform eddy.count_turn(_queue, key, _now) from unnest(_keys) key where _queue.rules->'perKey' ? 'rate';
+    exit when (_queue.rules->'perKey'->>'ordered')::boolean;
     -- The next jobs of their keys are ready now, behind all others.
     _is_more := false;
-    perform eddy.count_turn(_queue, key, _now) from unnest(_keys) key where _queue.rules->'perKey' ? 'rate';
     for _key in select key from unnest(_keys) with ordinality k (key, n) group by key order by max(n) loop
       _is_more := eddy.call_next(_queue, _key, _now) or _is_more;
     end loop;
