@@ -57,10 +57,8 @@ export interface ConnectionOptions {
 export class Connection {
   isClosed = false;
   requests = 0;
-  /** False if the schema is older than version 4, and could not be upgraded. */
-  canAppend = true;
-  /** The same, but undefined until a queue was opened. */
-  storesGroups: boolean | undefined;
+  /** True if the schema is older than version 4, and was not upgraded. Undefined until a queue was opened. */
+  isOutdated: boolean | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -148,8 +146,7 @@ export class Connection {
 
   /** @throws {BrokerRefusedError} if the schema needs a newer Eddy, or texts would be refused. */
   checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
-    this.canAppend = installed !== undefined;
-    this.storesGroups = installed !== undefined;
+    this.isOutdated = installed === undefined;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")

@@ -5,13 +5,18 @@
  *
  * - `queues`: names, pauses, memos, rules, and how often lower priorities were passed over.
  * - `jobs`: all jobs. `state` is `ready`, `delayed`, `held` by a lease, `line` (waits for another job of its
- *   key), `dead` or `done`. Jobs run in the order of `place`.
+ *   key), `cancelled` (its handler may still run), `dead` or `done`. Jobs run in the order of `place`.
+ * - `appends`: the latest steps of held jobs.
+ * - `kept`: the number of each queue's finished jobs.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
+ * - `groups`: unfinished groups, with their pending jobs.
  * - `records`: the schedules.
- * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and unfinished groups.
+ * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and groups of version 3.
  * - `history`: one row for each queue, with the entries of its history.
  * - `recent`: the deliveries that count for a queue's rate.
  * - `new_in_line`: keys whose new jobs the next claim has to call.
+ * - `inbox`: jobs to add or to replace, for which a worker would have had to wait. See `sql/inbox.ts`.
+ * - `key_floors`: where scans for the jobs of a key start. See `sql/floors.ts`.
  * - `version`: the version of all this. `sql/migration.ts` upgrades it.
  *
  * **Functions.** Each method of a queue is one call of the function with its name, so it is one round trip
@@ -19,7 +24,7 @@
  *
  * **Locks.** Claims skip jobs that others are taking. Only a queue with rules, keys or several priorities is
  * locked as a whole while a claim runs. An enqueue takes no such lock, because its transaction may be long.
- * The exception is `unique: "latest"` in a queue with rules or keys. The queue is locked before its jobs.
+ * A queue with rules or keys is locked first, a lease before its jobs, and `kept` and `history` last.
  *
  * **Dead rows.** A finished job leaves dead rows behind, and claims would have to read past them. So workers
  * run a `VACUUM` once in about 30,000 jobs.
@@ -110,7 +115,7 @@ export class PostgresBroker implements Broker {
   }
 
   get capabilities(): ReadonlySet<Capability> {
-    if (this.#connection.storesGroups !== false) return this.#capabilities;
+    if (!this.#connection.isOutdated) return this.#capabilities;
     return new Set([...this.#capabilities].filter((one) => one !== "groups"));
   }
 

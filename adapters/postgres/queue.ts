@@ -30,18 +30,13 @@ import type {
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
-import {
-  REMEMBER_BATCH_MS,
-  REMEMBER_GROUP_MS,
-  REMEMBER_LEASE_MS,
-  REMEMBER_REQUEST_MS,
-  Remembered,
-} from "../kit/remembered.ts";
+import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { lowerCase } from "../kit/search.ts";
 import type { Connection } from "./connection.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
+import { type Acks, addAck, storable, verdictOf } from "./verdicts.ts";
 
 /** The largest body. SQLite has the same limit. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024;
@@ -92,14 +87,6 @@ interface Exchanged {
   readonly records: RecordSummary | null;
   /** From 0 to 1. */
   readonly random: number;
-}
-
-/** Acks of one lease. They travel together, as the places of their jobs. */
-interface Acks {
-  readonly leaseId: string;
-  readonly places: string[];
-  /** Their indices in the request. */
-  readonly positions: number[];
 }
 
 /** A queue in a database. Each verb is one call of a function there, so it is one transaction. */
@@ -230,7 +217,7 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
-    if (!this.#connection.storesGroups) return [];
+    if (this.#connection.isOutdated) return [];
     return (await this.#call<GroupFields[]>("groups", query, { name: "list_groups" })).reply.map(readGroup);
   }
 
@@ -243,15 +230,14 @@ export class PostgresQueue implements BrokerQueue {
 
   /** An older schema would ignore a group. Opening the queue finds out its version. */
   async #assertStoresGroups(verb: string): Promise<void> {
-    if (this.#connection.storesGroups === undefined) await this.open();
-    if (this.#connection.storesGroups) return;
+    if (this.#connection.isOutdated === undefined) await this.open();
+    if (!this.#connection.isOutdated) return;
     const text = "Cannot store a group: the Postgres schema is too old. Run Eddy once as the schema's owner";
     throw new BrokerRefusedError("postgres", verb, text);
   }
 
   get lacksRecords(): boolean {
-    // Appends came with the same version of the schema.
-    return !this.#connection.canAppend;
+    return this.#connection.isOutdated === true;
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {
@@ -364,7 +350,7 @@ export class PostgresQueue implements BrokerQueue {
   /** Turns an append into a save of the whole text, if the schema cannot append. */
   #forSchema(settlement: Settlement): Settlement {
     const { delivery, verdict } = settlement;
-    if (this.#connection.canAppend || verdict.kind !== "save") return settlement;
+    if (!this.#connection.isOutdated || verdict.kind !== "save") return settlement;
     const before = this.#saved.get(delivery) ?? delivery.saved ?? "";
     const saved = verdict.isAppended ? before + verdict.saved : verdict.saved;
     if (saved > before) this.#saved.set(delivery, saved);
@@ -416,59 +402,4 @@ export class PostgresQueue implements BrokerQueue {
     const [reply, jobs] = [row.reply, row.jobs].map((json) => JSON.parse(json ?? "null"));
     return { reply, jobs, bodies: row.bodies ?? null };
   }
-}
-
-/** Adds a plain ack to those of its lease. Returns false for any other settlement. */
-function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
-  if (verdict.kind !== "ack" || verdict.keep !== undefined || verdict.enqueue !== undefined) return false;
-  if (verdict.member !== undefined && verdict.member !== "done") return false;
-  const { leaseId, token } = delivery;
-  let group = acks.at(-1);
-  if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
-  if (group === undefined) {
-    group = { leaseId, places: [], positions: [] };
-    acks.push(group);
-  }
-  group.places.push(token);
-  group.positions.push(position);
-  return true;
-}
-
-/** Returns a settlement as the database's function `settle` reads it. */
-function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
-  const { kind, saved } = verdict;
-  const common = { lease: delivery.leaseId, place: delivery.token, kind, saved };
-  switch (verdict.kind) {
-    case "ack":
-      return {
-        ...common,
-        keep: verdict.keep && { ...verdict.keep, forMs: wholeMs(verdict.keep.forMs) },
-        // The database counts any other ack of a member as done.
-        member: verdict.member === "done" ? undefined : verdict.member,
-        enqueue: verdict.enqueue?.map(({ queue, job, dedupeWindowMs, group }) => ({
-          queue,
-          jobs: bodies.add([job], dedupeWindowMs),
-          opens: job.opens && groupRow(job.opens, bodies),
-          ...(group && { group: group.id, size: group.size, rememberMs: REMEMBER_GROUP_MS }),
-        })),
-      };
-    case "retry":
-      return {
-        ...common,
-        delay: wholeMs(verdict.delayMs),
-        free: verdict.isFree ? 1 : 0,
-        error: storable(verdict.error),
-      };
-    case "dead":
-      return { ...common, attempts: verdict.attempts, error: storable(verdict.error) };
-    case "save":
-      return { ...common, append: verdict.isAppended || undefined };
-    default:
-      return common;
-  }
-}
-
-/** Postgres cannot store the character NUL in a text. */
-function storable(text: string | undefined): string | undefined {
-  return text?.replaceAll("\0", "\uFFFD");
 }

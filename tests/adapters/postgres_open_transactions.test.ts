@@ -1,4 +1,5 @@
 /** Workers never wait for a producer's transaction, and its jobs are right when it has ended. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
@@ -15,7 +16,9 @@ import {
   settle,
   take,
 } from "../../conformance/steps.ts";
+import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../src/broker.ts";
+import * as eddy from "../../src/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 
 const SETTINGS = { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
@@ -152,6 +155,29 @@ describe.each(["commit", "rollback"])("a transaction that ends with %s", (end) =
     });
     expect(await bodies(queue)).toEqual(ifCommitted("new"));
   });
+});
+
+test("a drain runs a group while a transaction enqueues another, and the id of its last job", async () => {
+  const runtime = { broker, platform: bunPlatform() };
+  const producer = new eddy.Producer(runtime);
+  const texts = eddy.queue<string>("texts");
+  const ran: string[] = [];
+  const worker = eddy.defineWorker({ queues: [texts.handle(({ body }) => void ran.push(body))] });
+  const group = (by: eddy.Producer, name: string) =>
+    by.enqueueMany(texts, [{ body: name, key: "k" }], {
+      whenDone: eddy.jobFor(texts, `after ${name}`, { id: name }),
+    });
+  await group(producer, "a");
+  await group(producer, "b");
+  await sql.begin(async (tx) => {
+    await group(producer.with(tx), "c");
+    await producer.with(tx).enqueue(texts, "instead", { id: "a" });
+    await eddy.drain(worker, { ...runtime, budget: { maxWaitMs: 0 } });
+    expect(ran.splice(0)).toEqual(["a", "b", "after b"]);
+  });
+  await server.passMs(2_000);
+  await eddy.drain(worker, runtime);
+  expect(ran).toEqual(["c", "instead", "after c"]);
 });
 
 test("lookups do not wait for the queue's lock", async () => {

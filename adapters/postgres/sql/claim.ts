@@ -79,7 +79,9 @@ returns void language plpgsql as $$
 declare _lost bigint[];
 begin
   if _lease.has_appends then perform eddy.join_appends(_lease, _lease.places); end if;
-  if _lease.cancelled is not null then perform eddy.end_cancelled(_queue, _lease, _lease.places, _now); end if;
+  if _lease.cancelled is not null then
+    perform eddy.end_cancelled(_queue, _lease, _lease.places, _now);
+  end if;
   with back as (
     update eddy.jobs set state = 'ready', lease = null, turn = turn - 2, suspect = suspect or _expired,
       attempts = attempts - case when _expired then 0 else 1 end
@@ -105,7 +107,8 @@ declare
 begin
   places := '{}';
   bytes := 0;
-  select array[0, normal_passed, low_passed] into _passed from eddy.queues where n = _queue.n for no key update;
+  select array[0, normal_passed, low_passed] into _passed
+  from eddy.queues where n = _queue.n for no key update;
   select array_agg(place), array_agg(size),
     array[1, 1 + count(*) filter (where l = 0), 1 + count(*) filter (where l < 2)],
     array[count(*) filter (where l = 0), count(*) filter (where l < 2), count(*)]
@@ -232,8 +235,10 @@ begin
       with ready as (
         select ctid, ${SIZE} as size from ${readyAt("_level")} limit _most for update skip locked
       ), held as (
-        update eddy.jobs set state = 'held', lease = _lease.n, attempts = attempts + 1 where ctid = any (array(
-          select ctid from (select ctid, size, sum(size) over (rows unbounded preceding) as total from ready) r
+        update eddy.jobs set state = 'held', lease = _lease.n, attempts = attempts + 1
+        where ctid = any (array(
+          select ctid
+          from (select ctid, size, sum(size) over (rows unbounded preceding) as total from ready) r
           where total <= _bytes or total = size
         )) returning place, attempts, enqueued_at, level, is_text, suspect, id, body, headers, key, saved
       )

@@ -1,7 +1,7 @@
-import { OPEN_LEASES } from "./floors.ts";
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { SHOWN_JOBS } from "./claim.ts";
 import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
+import { OPEN_LEASES } from "./floors.ts";
 
 /** Opening, looking at and managing a queue. */
 export const MANAGE = `
@@ -83,8 +83,8 @@ begin
       'level, state = ''delayed'', due_at, place'),
     ('ready', 'turn = 1', 'place'),
     ('delayed', 'state = ''delayed'' and due_at > $3', 'due_at, place'),
-    ('held', 'place in (select unnest(places) from eddy.leases where queue = $1 and is_open) and state = ''held''',
-      'level, place'),
+    ('held', 'place in (select unnest(places) from eddy.leases where queue = $1 and is_open)
+      and state = ''held''', 'level, place'),
     ('dead', 'state = ''dead''', case when _newest then 'place desc' else 'place' end),
     ('done', 'state = ''done'' and due_at > $3', 'place desc')
   ) p (state, condition, sorting) where state = _state loop
@@ -217,7 +217,8 @@ declare
 begin
   perform eddy.note_member(headers, 'revived') from eddy.jobs
   where place = any (_places) and state = 'dead' and headers is not null;
-  perform eddy.retake_id(j) from eddy.jobs j where place = any (_places) and state = 'dead' and dedupe_ms >= 0;
+  perform eddy.retake_id(j) from eddy.jobs j
+  where place = any (_places) and state = 'dead' and dedupe_ms >= 0;
   update eddy.jobs j set place = _place + n - 1, suspect = suspect and state = 'delayed', error = null,
     attempts = case when state = 'dead' then 0 else attempts end, ended_at = null, due_at = null,
     state = case when key is null or turn = 0 then 'ready' else 'line' end,

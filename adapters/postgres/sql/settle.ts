@@ -91,7 +91,9 @@ begin
     perform eddy.save(_lease, _place, _verdict->>'saved', _verdict->'append' is not null);
     return true;
   end if;
-  if _lease.cancelled is not null then perform eddy.end_cancelled(_queue, _lease, array[_place], _now); end if;
+  if _lease.cancelled is not null then
+    perform eddy.end_cancelled(_queue, _lease, array[_place], _now);
+  end if;
   if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
   if _kind = 'ack' then select * into _job from eddy.jobs where place = _place and lease = _lease.n;
   else
@@ -197,7 +199,8 @@ begin
     if _most is not null and eddy.keep_all(_queue, _verdicts, _now) then
       _settled := to_json(array_fill(true, array[jsonb_array_length(_verdicts)]));
     else
-      select json_agg(eddy.settle(_queue, v, _sent, _now)) into _settled from jsonb_array_elements(_verdicts) v;
+      select json_agg(eddy.settle(_queue, v, _sent, _now)) into _settled
+      from jsonb_array_elements(_verdicts) v;
     end if;
     if not _only_saves then
       perform eddy.close_lease(_queue.n, id, _now) from unnest(_leases) id;

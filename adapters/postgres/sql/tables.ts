@@ -95,6 +95,7 @@ alter table eddy.recent replica identity full;
 
 alter table eddy.queues add floor bigint not null default 0, add swept_at bigint not null default 0;
 
+-- first_place orders the jobs of a unique id. is_paced is true if the rate of its key delays the job.
 alter table eddy.jobs add first_place bigint, add is_paced boolean;
 drop index eddy.jobs_ids;
 create index jobs_ids on eddy.jobs (id text_pattern_ops) where lease is null or dedupe_ms is not null;
@@ -104,6 +105,7 @@ alter table eddy.leases add has_appends boolean not null default false, add id_h
 drop index eddy.lease_ends;
 create index leases_open on eddy.leases (queue, n, until) where is_open;
 
+-- For the pace of a key: its last claim, and the interval of the rate at that time.
 alter table eddy.seen add claimed_at bigint, add interval_ms double precision;
 
 alter table eddy.new_in_line replica identity full,
@@ -111,6 +113,7 @@ alter table eddy.new_in_line replica identity full,
 drop index eddy.new_in_line_queue;
 create index new_in_line_order on eddy.new_in_line (queue, level, place);
 
+-- A row has a parked job, or an id whose jobs with a first_place below n are replaced.
 create table eddy.inbox (
   n bigint not null,
   due_at bigint not null default 0,
