@@ -21,7 +21,7 @@
 
 import type { Diagnostics } from "./diagnostics.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
-import type { HistoryMethods, HistoryReply, HistoryRequest } from "./port/history.ts";
+import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
@@ -474,6 +474,12 @@ export interface QueueSizes {
   readonly rules?: QueueRules;
 }
 
+export interface QueueOverview {
+  readonly sizes: QueueSizes;
+  /** The entries of the history, oldest first. `clear` leaves them. */
+  readonly history: readonly string[];
+}
+
 /** `done` jobs exist only where an ack keeps them. */
 export type JobState = "ready" | "delayed" | "held" | "dead" | "done";
 
@@ -622,9 +628,16 @@ interface ConsumingMethods {
 }
 
 /** Optional methods that inspect and change jobs, for commands, the HTTP API and the dashboard. */
-interface ManagingMethods extends GroupMethods, HistoryMethods {
+interface ManagingMethods extends GroupMethods {
   /** Counts the jobs. Needs the capability `sizes`. */
   sizes?(): Promise<QueueSizes>;
+
+  /**
+   * Returns the sizes and the history, in one request. Dashboards poll it from short invocations, so it also
+   * works before `open`. A queue that does not exist is empty, and the engine may create it. Needs the
+   * capability `history`.
+   */
+  overview?(): Promise<QueueOverview>;
 
   /**
    * Returns up to `limit` jobs of a state, in the order in which they would run. Dead letters come oldest

@@ -9,7 +9,7 @@ import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
-import type { QueueState } from "../worker/state.ts";
+import type { DrainEnd, QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
 import type { IdleQueues } from "./idle_queues.ts";
 import { isRateLimited } from "./waiting.ts";
@@ -66,8 +66,7 @@ export interface DrainReport {
   readonly nextDueMs: number | null;
 }
 
-/** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
-export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";
+export type { DrainEnd };
 
 interface ReportDeps extends WorkerLoopDeps {
   readonly budget: DrainBudget;

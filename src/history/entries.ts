@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DrainEnd } from "../drain/report.ts";
+import type { DrainEnd } from "../worker/state.ts";
 
 export const MINUTE_MS = 60_000;
 export const MOST_MINUTES = 360;

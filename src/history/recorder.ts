@@ -9,11 +9,10 @@
  */
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import { isSchedule } from "../define/schedule.ts";
-import type { DrainEnd } from "../drain/report.ts";
 import type { Platform } from "../platform.ts";
 import { COUNTED, type QueueCounters, type QueueEvents } from "../worker/events.ts";
 import type { Request } from "../worker/records.ts";
-import type { QueueState } from "../worker/state.ts";
+import type { DrainEnd, QueueState } from "../worker/state.ts";
 import { COUNTS, type Counts, DRAIN_COUNTS, MINUTE_MS, type Note, named, summarize } from "./entries.ts";
 
 /** A busy worker writes at least one note in each period of this length, in milliseconds. */

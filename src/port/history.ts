@@ -1,14 +1,13 @@
 /**
  * The part of the contract that keeps a queue's history. It needs the capabilities `history` and `exchange`.
  *
- * To the engine, a history is a list of texts, which it never parses. Workers add entries of about 150 bytes
- * with their exchanges. Now and then one of them replaces the entries by a summary, usually of up to 16 kB.
+ * To the engine, a history is a list of texts, which it never parses. Workers add entries of about 100 bytes
+ * with their exchanges. Now and then one of them replaces the entries by a summary, usually of up to 24 kB.
  * Entries are printable ASCII and not empty. An engine that runs JavaScript can use `writeHistory` from the
  * adapter kit.
  *
  * @module
  */
-import type { QueueSizes } from "../broker.ts";
 
 /** An exchange returns the history whenever its length is a multiple of this. */
 export const SUMMARIZE_EVERY = 32;
@@ -46,18 +45,4 @@ export interface HistoryReply {
    * {@linkcode SUMMARIZE_EVERY}.
    */
   readonly history?: readonly string[] | undefined;
-}
-
-export interface QueueOverview {
-  readonly sizes: QueueSizes;
-  /** All entries, oldest first. `clear` leaves them. */
-  readonly history: readonly string[];
-}
-
-export interface HistoryMethods {
-  /**
-   * Returns the sizes and the history, in one request. Dashboards poll it from short invocations, so it also
-   * works before `open`. A queue that does not exist is empty, and the engine may create it.
-   */
-  overview?(): Promise<QueueOverview>;
 }

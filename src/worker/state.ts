@@ -44,6 +44,9 @@ const MAX_WORK_SIZE = 500_000;
 /** The part of a drain's budget that is used up. */
 export type BudgetEnd = Resource | "jobs";
 
+/** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
+export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";
+
 /** Bounds a drain. A worker has none. */
 export interface Budget extends JobBudget, ScheduleBudget {
   /** The requests and the time that the drain has used so far. */

@@ -64,7 +64,7 @@ describe("next to a worker", () => {
     const tokens = { requireToken: true, token: "full-token", readToken: "read-token" };
     const { fetch } = createApp({ definition, broker, platform, worker, ...tokens });
     server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: (request) => fetch(request) });
-    crowded = await startTemplate({ queues: 30 });
+    crowded = await startTemplate({ queues: 60 });
     const crowdedJob = {
       job_name: "crowded",
       scrape_interval: "3s",

@@ -16,7 +16,7 @@ import { DOCTOR } from "../../src/http/doctor.ts";
 import { DRAIN } from "../../src/http/drain.ts";
 import { FILTERS } from "../../src/http/events.ts";
 import { LIST_GROUPS } from "../../src/http/groups.ts";
-import { HISTORY } from "../../src/http/history.ts";
+import { HISTORY } from "../../src/http/history_route.ts";
 import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { METRICS } from "../../src/http/monitoring.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";

@@ -7,7 +7,7 @@ const headers = { authorization: "Bearer test" };
 const queuesIn = (metrics: string) => metrics.match(/(?<=^eddy_queue_paused\{queue=")\w+/gm) ?? [];
 
 export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = (): unknown => undefined) {
-  test.each([30, 100])("top and the metrics show all of %d queues", async (queues) => {
+  test.each([60, 100])("top, the history and the metrics show all of %d queues", async (queues) => {
     await using app = await startTemplate({ ...store(), queues });
     const names = Array.from({ length: queues }, (_, index) => `q${index}`);
     const url = await app.workerd.url();
@@ -21,6 +21,16 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
     expect(reports.map(({ queue, sizes }) => [queue, sizes?.paused])).toEqual(
       names.map((name) => [name, name === "q29"]),
     );
+
+    const listed: string[] = [];
+    for (let cursor: number | undefined = 0; cursor !== undefined; ) {
+      const page: { queues: { queue: string }[]; cursor?: number } = await app.get(
+        `/v1/history?cursor=${cursor}`,
+      );
+      listed.push(...page.queues.map(({ queue }) => queue));
+      cursor = page.cursor;
+    }
+    expect(listed).toEqual(names);
 
     const first = await scrape("?other=ignored");
     expect(first).toContain("\neddy_broker_up 1\n");
@@ -36,10 +46,10 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
   });
 
   test("a list that just fits has no cursor", async () => {
-    await using app = await startTemplate({ ...store(), queues: 25 });
-    await app.get("/health");
+    await using app = await startTemplate({ ...store(), queues: 50 });
+    await app.get("/v1/queues");
     const list = await app.get<{ queues: unknown[] }>("/v1/queues");
-    expect([Object.keys(list), list.queues.length]).toEqual([["queues"], 25]);
+    expect([Object.keys(list), list.queues.length]).toEqual([["queues"], 50]);
   });
 
   test("a redrive returns the ids for which it had no request left", async () => {

@@ -1,0 +1,50 @@
+/**
+ * `GET /v1/history`: what the workers did by minute, and the last drains.
+ *
+ * @module
+ */
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import { BrokerError } from "../errors.ts";
+import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
+import { options, wholeText } from "../util/validate.ts";
+import type { QueueRegistry } from "./registry.ts";
+import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
+import { readWithinLimit } from "./request_limit.ts";
+import { type HistorySources, reportHistory } from "./stored_history.ts";
+
+export const HISTORY = options({
+  queue: v.optional(v.string("a queue's name")),
+  minutes: v.optional(wholeText(1, MOST_MINUTES), "60"),
+  cursor: v.optional(wholeText(0), "0"),
+});
+
+export interface HistoryRouteOptions extends HistorySources {
+  readonly registry: QueueRegistry;
+}
+
+/** Returns the route that shows what the workers did, and the last drains. */
+export function historyRoute(sources: HistoryRouteOptions): Hono {
+  const { registry, platform, history } = sources;
+  const read = async (name: string): Promise<[string, StoredHistory]> => [
+    name,
+    (await registry.read(name)).stored as StoredHistory,
+  ];
+  const routes = new Hono();
+  routes.get("/history", async (c) => {
+    const { queue, minutes, cursor } = parametersOf(c, HISTORY);
+    const asked = queue === undefined ? registry.names.slice(cursor) : [queue];
+    const names = asked.filter((name) => registry.hasHistory(name));
+    try {
+      const stored = new Map(await readWithinLimit(platform, names, read));
+      const next = stored.size < names.length ? cursor + stored.size : undefined;
+      return c.json({ ...reportHistory(sources, stored, minutes, queue), cursor: next });
+    } catch (error) {
+      // The worker's own minutes need no broker.
+      if (history === undefined || !(error instanceof BrokerError)) throw error;
+      return c.json(reportHistory(sources, new Map(), minutes, queue));
+    }
+  });
+  refuseOtherMethods(routes, "/history", READ);
+  return routes;
+}
