@@ -121,6 +121,9 @@ const CLAIM: Claim = {
 /** Returns a drain's budget that allows everything, except for the given limits. */
 function budget(of: Partial<Budget> = {}): Budget {
   return {
+    requests: 0,
+    elapsedMs: 0,
+    isRemote: true,
     openWithinMs: NEVER,
     roomFor: (_, wanted) => wanted,
     refusesStart: () => undefined,
