@@ -126,9 +126,11 @@ export const groupCases: readonly ConformanceCase[] = [
   {
     name: "groups: a pending job can be found, cancelled and run now",
     needs: NEEDS,
-    async run({ queue, open }) {
+    async run({ queue, open, passShort }) {
       const { queue: target } = await open();
       for (const id of ["a", "b", "c"]) await put(queue, ...group(queue, id, 2, { target: target.name }));
+      // Messages between two databases take a moment.
+      await passShort();
       const found = await target.find!("after-a");
       same(
         [found?.state, found?.dueAt, found?.attempts, found?.body],
@@ -147,6 +149,7 @@ export const groupCases: readonly ConformanceCase[] = [
       );
       const cancel = () => queue.changeGroup!({ kind: "cancel", id: "c" });
       same([await cancel(), await cancel()], [true, false], "the results of two cancels");
+      await passShort();
       same(await queue.groups!({ after: "", limit: 10 }), [], "the groups");
       await settle(queue, await take(queue), DONE);
       same(await outcomeOf(target, "a"), counted({ size: 2, done: 1 }), "the outcome");

@@ -73,15 +73,15 @@ export function testGroups(harness: Harness): void {
       expect(ended[0]?.group).toEqual({ size: 2, done: 1, dead: 0, cancelled: 0, expired: 1 });
     });
 
-    test("a group outlasts a dead member and a delayed one by weeks", async () => {
-      const members = [{ body: "done" }, { body: "dead" }, { body: "late", delayMs: 75 * DAY_MS }];
+    test("a group outlasts a dead member and a delayed one by months", async () => {
+      const members = [{ body: "done" }, { body: "dead" }, { body: "late", delayMs: 200 * DAY_MS }];
       const [, dead] = await producer.enqueueMany(parts, members, { whenDone: jobFor(ends, null) });
       await run((job) => job.body === "dead" && job.deadLetter("down"));
-      await engine.passMs(35 * DAY_MS);
+      await engine.passMs(100 * DAY_MS);
       await producer.runNow(parts, dead!.id);
       await run(() => {});
       expect(ended).toHaveLength(0);
-      await engine.passMs(41 * DAY_MS);
+      await engine.passMs(101 * DAY_MS);
       await run(() => {});
       expect(ended).toHaveLength(1);
     });

@@ -2,11 +2,13 @@
  * Sends random requests to the app and a worker: some that fit the description of the HTTP API, and some that
  * don't. The responses have to fit it too.
  */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { JsonSchema } from "@valibot/to-json-schema";
 import { Ajv2020, type AnySchemaObject } from "ajv/dist/2020.js";
 import fc from "fast-check";
 import type { Hono } from "hono";
+import { group } from "../../conformance/group_steps.ts";
 import type { Broker } from "../../src/broker.ts";
 import { defineWorker, type LogSink, queue, type RunningWorker, startWorker } from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
@@ -44,6 +46,7 @@ const KNOWN: Readonly<Record<string, readonly string[]>> = {
   queue: ["tasks"],
   id: ["waits", "done", "dead"],
   name: ["weekly"],
+  group: ["batch"],
 };
 
 /** Requests wait for so long, by default for 30 seconds. Here they always have it, with a short time. */
@@ -95,6 +98,9 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
   async function prepare(): Promise<void> {
     await post(app, "/v1/queues/tasks/resume");
     await schedules.set(every("weekly", "7d", tasks, {}));
+    const opened = broker.queue("tasks", { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
+    await opened.open();
+    await opened.changeGroup!({ kind: "open", id: "batch", group: group(opened, "batch", 1)[0]!.opens! });
     for (const id of KNOWN.id!) {
       if ((await ask(app, `/v1/queues/tasks/jobs/${id}`)).status === 200) continue;
       const delay = id === "waits" ? { "eddy-delay-ms": "1000000" } : undefined;
