@@ -1,8 +1,8 @@
 /**
  * The rules of groups (`src/port/groups.ts`), for engines that run JavaScript.
  *
- * Each change is a message to a queue. Queues may be in different databases, as in Durable Objects. The pending
- * job's queue then has a copy of the group, which alone decides whether the job is added or dropped.
+ * Each change is a message to a queue. Queues may be in different databases, as in Durable Objects. The
+ * pending job's queue then has a copy of the group, which alone decides whether the job is added or dropped.
  *
  * @module
  */

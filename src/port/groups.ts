@@ -10,8 +10,8 @@
  * - It is **cancelled** on request or by its policy. The engine drops the pending job. The members go on.
  *
  * In the pending job's queue, `find` shows it as delayed, without `dueAt`. `cancel` cancels its group, and
- * `runNow` completes it. A job with the same id comes first, unless it is dead or done. No other method sees a
- * pending job.
+ * `runNow` completes it. A job with the same id comes first, unless it is dead or done. No other method sees
+ * a pending job.
  *
  * @module
  */
@@ -53,7 +53,7 @@ export type MemberAck = "done" | "expired" | number;
 /**
  * - `dead`, `revived`: the member became a dead letter, or was redriven.
  * - `cancelled`: `cancel` or `clear` deleted it.
- * - `discarded`: the same for a dead letter. It counts as cancelled, but stays dead with `onDead: "continue"`.
+ * - `discarded`: the same for a dead letter. With `onDead: "continue"` it still counts as dead.
  *
  * A member that is not added, because its id is taken, is `done`.
  */

@@ -139,7 +139,8 @@ begin
 end $$;
 
 -- Creates a queue, unless another transaction is doing so.
-create or replace function eddy.try_create(_name text) returns void language plpgsql set lock_timeout = 1 as $$
+create or replace function eddy.try_create(_name text) returns void
+language plpgsql set lock_timeout = 1 as $$
 begin
   perform eddy.queue_to_fill(_name);
 exception when lock_not_available then
@@ -167,7 +168,8 @@ declare
   _job eddy.jobs;
 begin
   -- In this order, because the group may complete in between.
-  select j.* into _pending from eddy.groups g, jsonb_populate_record(null::eddy.jobs, job || jsonb_build_object(
+  select j.* into _pending
+  from eddy.groups g, jsonb_populate_record(null::eddy.jobs, job || jsonb_build_object(
     'state', 'delayed', 'attempts', 0, 'enqueued_at', created_at, 'body', g.body)) j
   where target = _queue.name and job_id = _id and 'delayed' = any (_states) limit 1;
   _job := eddy.find_job(_queue, _id, _states, _now);
@@ -183,7 +185,9 @@ begin
   select * into _group from eddy.groups where target = _queue.name and job_id = _id
     and (eddy.find_job(_queue, _id, '{ready,delayed,held}', _now)).id is null limit 1 for update;
   if not found then return false; end if;
-  if _is_cancel then perform eddy.cancel_group(_group); else perform eddy.complete_group(_group, _now); end if;
+  if _is_cancel then perform eddy.cancel_group(_group);
+  else perform eddy.complete_group(_group, _now);
+  end if;
   perform eddy.update_groups(_now);
   return true;
 end $$;

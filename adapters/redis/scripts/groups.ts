@@ -207,7 +207,7 @@ export const GROUPS = exposing(
   OTHER_QUEUES + STORAGE + RULES,
 );
 
-/** Arguments: generation; the kind; the id; the group to open, or the counts. Reply: `ok`, 1 if it existed. */
+/** Arguments: generation; kind; id; the group to open, or the counts. Reply: `ok`, 1 if it existed. */
 export const CHANGE_GROUP = script(
   [ADD, GROUPS],
   lua`
