@@ -591,7 +591,11 @@ export interface RequiredMethods {
 }
 
 /** The methods and fields that a queue may leave out. Eddy then works without them, or refuses by name. */
-export interface OptionalMethods extends ConsumingMethods, ManagingMethods, MovingMethods, RecordMethods {}
+export interface OptionalMethods
+  extends ConsumingMethods,
+    ManagingMethods,
+    MovingMethods,
+    RecordMethods<NewJob> {}
 
 /** Optional members that save workers and producers requests or time. */
 interface ConsumingMethods {

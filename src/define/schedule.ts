@@ -44,6 +44,9 @@ export interface StoredSchedule {
   readonly key?: string | undefined;
 }
 
+/** The times of a schedule. */
+export type Pattern = Pick<StoredSchedule, "every" | "cron" | "timeZone">;
+
 /** The schedules of a worker, as `schedules(…)` returns them. */
 export interface WorkerSchedules {
   /** The queues that they enqueue to. */

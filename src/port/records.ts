@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { NewJob } from "../broker.ts";
 
 /**
  * Claims report the version of the record with this name. Once all declared schedules are stored, that
@@ -62,7 +61,7 @@ export interface RecordSummary {
 }
 
 /** Optional methods for records. A queue has both or neither. With them, it sets `ClaimReply.records`. */
-export interface RecordMethods {
+export interface RecordMethods<NewJob> {
   /** True if `open` found that this engine cannot store records, for example because its schema is old. */
   readonly lacksRecords?: boolean | undefined;
 
@@ -79,6 +78,6 @@ export interface RecordMethods {
 }
 
 /** True if an open queue stores records. */
-export function hasRecords(queue: RecordMethods): boolean {
+export function hasRecords(queue: RecordMethods<never>): boolean {
   return queue.readRecords !== undefined && queue.lacksRecords !== true;
 }

@@ -7,11 +7,11 @@ import * as v from "valibot";
 import { isQueueName, type NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
-import type { MissedRuns } from "../define/schedule.ts";
+import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
 import { invalid, oneOf, options, validate, validateValue } from "../util/validate.ts";
 import type { Template } from "./entry.ts";
-import { type Interval, intervalMs, type Pattern, timesOf } from "./times.ts";
+import { type Interval, intervalMs, timesOf } from "./times.ts";
 
 /** Options of a schedule, and of the jobs that it enqueues. */
 export interface ScheduleOptions extends Pick<EnqueueOptions, "priority" | "key" | "headers" | "expiresMs"> {

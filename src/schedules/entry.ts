@@ -5,9 +5,8 @@
  */
 import type { NewJob, QueueRecord, RawBody } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
-import { SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
+import { type Pattern, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
 import { fromBase64, toBase64 } from "../util/base64.ts";
-import type { Pattern } from "./times.ts";
 
 /** The part of a schedule that its author chooses. */
 export interface Template

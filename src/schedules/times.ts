@@ -4,7 +4,7 @@
  * @module
  */
 import { Cron } from "croner";
-import type { StoredSchedule } from "../define/schedule.ts";
+import type { Pattern } from "../define/schedule.ts";
 
 /** The due times of a schedule, in Unix milliseconds. */
 export interface Times {
@@ -13,8 +13,6 @@ export interface Times {
   /** Returns the last one up to this time, or `-Infinity` if there is none. */
   latest(until: number): number;
 }
-
-export type Pattern = Pick<StoredSchedule, "every" | "cron" | "timeZone">;
 
 const UNITS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 

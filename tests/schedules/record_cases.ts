@@ -94,11 +94,25 @@ export const recordCases: readonly ScheduleCase[] = [
   {
     name: "no time is left out if a drain starts while another is slow across that time",
     async run(station) {
-      const own = [every("a", "1m", station.work, 1, { missed: "all" })];
+      const own = [every("a", "10s", station.work, 1, { missed: "all" })];
       await station.drain(own);
-      await station.pass(MINUTE);
-      const { jobs, result = [] } = await station.drainWhile(own, () => station.drains(1, MINUTE, own));
-      same(jobs + result.length + (await station.drains(1, MINUTE, own)).length, 3, "the jobs");
+      await station.pass(10_000);
+      const { jobs, result = [] } = await station.drainWhile(own, () => station.drains(1, 10_000, own));
+      same(jobs + result.length + (await station.drains(1, 10_000, own)).length, 3, "the jobs");
+    },
+  },
+  {
+    name: "a drain that comes in the very second of a cron's time gets that run",
+    async run(station) {
+      const own = (["once", "skip"] as const).map((missed) =>
+        cron(missed, "0 * * * *", station.work, 1, { missed }),
+      );
+      await station.drain(own);
+      same(
+        (await station.drains(1, 3 * HOUR - 29_996, own)).sort(),
+        ["once@15:00", "skip@15:00"],
+        "the jobs",
+      );
     },
   },
   {

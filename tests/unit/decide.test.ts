@@ -124,6 +124,7 @@ function budget(of: Partial<Budget> = {}): Budget {
     requests: 0,
     elapsedMs: 0,
     isRemote: true,
+    reserveForSchedules: () => undefined,
     openWithinMs: NEVER,
     roomFor: (_, wanted) => wanted,
     refusesStart: () => undefined,

@@ -27,7 +27,7 @@ import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
 import type { QueueReport, Redriven } from "../../src/http/queues.ts";
-import type { ScheduleDetails } from "../../src/schedules/editor.ts";
+import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
