@@ -9,13 +9,17 @@
  *   `memo`; `largest`, the size of the largest record so far; `passed:1` and `passed:2`, how often normal and
  *   low jobs were passed over; `cancelled`, the cancelled jobs of current leases; `rules`, `held` and
  *   `recent`, for the limits; `marked`, set once a job had a key; `format` (see `format.ts`); `counted`
- *   (see `scripts/recount.ts`).
+ *   (see `scripts/recount.ts`). `scripts/head.ts` names the others.
  * - `ready:0`, `ready:1`, `ready:2` (lists): ready jobs of high, normal and low priority.
- * - `returned` (sorted set): jobs that were claimed and came back. They run before those in the lists.
+ * - `returned` (sorted set): jobs that were claimed and came back, or were indexed. They run before those in
+ *   the lists.
  * - `delayed` (sorted set): jobs by due time.
  * - `inbox` (list): bodies from other producers.
  * - `lease:ID` (list): the number of unsettled jobs, then the claimed jobs. After the lease, for 60 s, it is
  *   a string that says which of them were lost.
+ * - `appended:ID` (list): texts that were appended to the jobs of a lease. See `scripts/saves.ts`.
+ * - `history` (list): the entries of the queue's history.
+ * - `delayed:ids`, `returned:ids` and `lines:ids` (sorted sets): indexes by id. See `scripts/id_index.ts`.
  * - `leases` (sorted set): lease ids by deadline.
  * - `dead` (hash), `dead:order` and `dead:ids` (sorted sets): dead letters, their order, and an index by job
  *   id.
@@ -34,18 +38,13 @@
  * `scripts/records.ts`), and moves between keys unchanged.
  *
  * **Cost.** Each method is one request, or two if Redis has forgotten the script. An exchange that acks a
- * batch and claims the next one runs 12 Redis commands in one script, however large the batch and the queue
- * are, and up to ten more while priorities are mixed.
+ * batch and claims the next one runs 10 to 12 Redis commands in one script, however large the batch and the
+ * queue are, and up to ten more while priorities are mixed.
  *
  * Results and follow-up jobs travel in the same request. A kept job needs one more command, and a batch about
  * 20, so a batch of 16 runs about 45.
  *
- * From its enqueue to its ack, a job in batches of 16 needs 1.2 commands. With many keys it needs 1.8, and
- * with limits on the whole queue 1.3 at most. `tests/adapters/redis_features_cost.test.ts` measures it.
- *
- * **Single jobs.** Ready and delayed jobs have no index by id, so that an enqueue stays cheap. To find,
- * cancel or run one of them, Redis reads up to 8,000 jobs in a request, from the newest to the oldest. Held
- * jobs, dead letters and finished jobs are found in the first request.
+ * `tests/adapters/redis_features_cost.test.ts` measures what keys and limits add.
  *
  * **Follow-ups to other queues** need a Redis without cluster mode, such as Upstash, because a cluster may
  * keep each queue on another node. If Redis refuses such a job, the acked job becomes a dead letter that says

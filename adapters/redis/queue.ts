@@ -523,11 +523,11 @@ export function rulesText(rules: QueueRules | undefined): string {
   return JSON.stringify(rules, (_, value) => (value === Infinity ? undefined : value));
 }
 
-/** Returns the result for a renewed lease. Cancelled jobs are listed as ` LEASE|JOB LEASE|JOB`. */
+/** Returns the result for a renewed lease. `scripts/stopping.ts` describes the cancelled jobs. */
 function heldLease(leaseId: string, cancelled: unknown): RenewResult {
   if (typeof cancelled !== "string") return "held";
   const mine = cancelled.split(" ").filter((one) => one.startsWith(`${leaseId}|`));
-  return mine.length === 0 ? "held" : { cancelled: mine.map((one) => one.slice(leaseId.length + 1)) };
+  return mine.length === 0 ? "held" : { cancelled: mine.map((one) => one.split("|")[1] as string) };
 }
 
 function deliveriesOf(leaseId: string, records: readonly unknown[]): Delivery[] {

@@ -93,7 +93,7 @@ end
 -- Returns the claimed records, and in how many milliseconds more jobs may be ready, or -1.
 local function claim(request)
   if state.rules and state.keys then open_up() end
-  local found = surveyed or survey(request.id)
+  local found = inspected or inspect_queue(request.id)
   local repeated = not found.is_plain and claimed_before(request)
   if repeated then return repeated, in_sight() end
   if state.paused then

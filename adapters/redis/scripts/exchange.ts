@@ -57,9 +57,7 @@ for _ = 1, tonumber(arg()) do
 end
 
 -- The memo is only a hint, so the exchange goes on without it.
-if memo ~= '' and memo ~= '=' .. (state.memo or '') then
-  write({'HSET', QUEUE, 'memo', string.sub(memo, 2)})
-end
+if memo then write({'HSET', QUEUE, 'memo', memo}) end
 
 local verify = arg() == '1'
 local stats, memory = verify and info('stats') or '', verify and info('memory') or ''

@@ -15,8 +15,9 @@ import { lua } from "./lua.ts";
 /** The part that the rest of the script uses too. */
 const SHARED = lua`
 local deadline, memo, to_settle = now + arg(), arg(), tonumber(arg())
--- The results of the leases so far, and the result of survey while it holds.
-local settled, surveyed = {}, nil
+memo = memo ~= '' and string.sub(memo, 2) ~= state.memo and string.sub(memo, 2)
+-- The results of the leases so far, and the result of inspect_queue while it holds.
+local settled, inspected = {}, nil
 
 -- Returns the member of a sorted set at a rank, and its time. The time is math.huge if there is none.
 local function timed(key, rank)
@@ -28,7 +29,7 @@ local function ms_until(time) return time == math.huge and -1 or math.max(0, tim
 
 -- Returns the first lease and its deadline, the first delayed job and when it is due, and is_plain: true if
 -- the claim is new, and only the list of normal priority has ready jobs.
-local function survey(id)
+local function inspect_queue(id)
   local exists, has_rare =
     existing({LEASES, DELAYED}, {lease_key(id), INBOX, RETURNED, ready(0), ready(2), SOURCE})
   local found = {is_plain = not has_rare, deadline = math.huge, due = math.huge}
@@ -71,13 +72,13 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
   -- Returns the reply if the rest of the request is a claim of plain jobs.
   local function claim()
     local renewals, verify, wanted, id, most_bytes, _, history = unpack(ARGV, cursor + 1, cursor + 7)
-    if memo ~= '' or renewals ~= '0' or verify ~= '0' or wanted == '0' or history ~= '' then return end
+    if renewals ~= '0' or verify ~= '0' or wanted == '0' or history ~= '' then return end
     if state.paused or state.normal_passed + state.low_passed > 0 then return end
     if wanted * state.largest > tonumber(most_bytes) then return end
-    surveyed = survey(id)
-    local next_time = math.min(surveyed.deadline, surveyed.due)
-    if not surveyed.is_plain or next_time <= now then return end
-    surveyed = nil
+    inspected = inspect_queue(id)
+    local next_time = math.min(inspected.deadline, inspected.due)
+    if not inspected.is_plain or next_time <= now then return end
+    inspected = nil
 
     local key, list = lease_key(id), ready('1')
     local records = call('LRANGE', list, '0', wanted - 1)
@@ -98,6 +99,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
       end
       next_time = #records < tonumber(wanted) and math.min(next_time, deadline) or math.huge
     end
+    if memo then try('HSET', QUEUE, 'memo', memo) end
     return exchange_reply(records, ms_until(next_time), '', '', '', 0)
   end
 

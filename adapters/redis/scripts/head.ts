@@ -105,14 +105,14 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'stopping', 'indexed', 'grouped', 'records', 'surveyed')
+    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and format ~= '${FORMAT}' and format ~= '1' then return nil, '${NEWER_FORMAT} ' .. format end
   if counter and (#counter > 15 or not string.find(counter, '^%d+$')) then
     return nil, 'WRONGTYPE of the counter of places'
   end
-  if fields[19] then keep_indexes(prefix) end
+  if fields[18] then keep_indexes(prefix) end
   return {
     prefix = prefix,
     format = format,
@@ -127,7 +127,7 @@ local function read_state(prefix)
     largest = tonumber(fields[8]) or 1,
     -- The dedupe window of the last enqueue with an id that the caller chose.
     window = fields[9],
-    -- The cancelled jobs of current leases, each as ' LEASE|JOB'.
+    -- The cancelled jobs of current leases. See stopping.ts.
     cancelled = fields[10],
     -- '1' if the queue ever had jobs with keys, '2' if it had some with NewJob.unique.
     keys = fields[11],
@@ -137,16 +137,15 @@ local function read_state(prefix)
     rules = fields[13],
     recent = fields[14],
     held = tonumber(fields[15]) or 0,
-    -- For these three see checks.ts, saves.ts and stopping.ts.
+    -- For these two see checks.ts and saves.ts.
     checked = fields[16],
     appends = fields[17],
-    stopping = fields[18],
     -- See groups.ts.
-    grouped = fields[20],
+    grouped = fields[19],
     -- See queue_records.ts.
-    records = fields[21],
+    records = fields[20],
     -- See survey.ts.
-    surveyed = fields[22],
+    surveyed = fields[21],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

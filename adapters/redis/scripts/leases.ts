@@ -40,19 +40,7 @@ local function put_back(records, charge)
   end
 end
 
-local function forget_cancelled(id)
-  local others = ''
-  for entry in string.gmatch(state.cancelled, ' %S+') do
-    if not contains(entry, ' ' .. id .. '|') then others = others .. entry end
-  end
-  state.cancelled = others ~= '' and others
-  on_commit(function()
-    insist(others == '' and {'HDEL', QUEUE, 'cancelled'} or {'HSET', QUEUE, 'cancelled', others})
-  end)
-end
-
 -- Ends a lease and puts its unsettled jobs back. Returns their number and their bytes.
--- Every lease with a cancelled job ends here.
 local function take_back(id, charge)
   local records, outcome, bytes = {}, '', 0
   for _, record in ipairs(with_appended(id, try('LRANGE', lease_key(id), 1, -1), 1)) do
@@ -66,7 +54,6 @@ local function take_back(id, charge)
   put_back(records, charge)
   end_lease(id, #records == #outcome and '*' or outcome)
   stopped(id)
-  if state.cancelled then forget_cancelled(id) end
   state.freed = state.freed + #records
   return #records, bytes
 end

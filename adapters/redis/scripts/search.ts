@@ -55,8 +55,8 @@ local function cancel_held(lease, slot, record)
   on_commit({'LSET', key, slot, SETTLED})
   on_commit({'LSET', key, 0, whole(call('LINDEX', key, 0) - 1)})
   local _, job_key = marks(record)
-  on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. ' ' .. lease .. '|' .. id,
-    'stopping', (state.stopping or '') .. ' ' .. lease .. '|' .. slot .. '|' .. (job_key or '')})
+  local entry = ' ' .. lease .. '|' .. id .. '|' .. slot .. '|' .. (job_key or '')
+  on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. entry})
   conclude_cancel(record)
   call('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)
 end

@@ -89,7 +89,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   for _, follow_up in ipairs(verdict.follow_ups) do follow_ups[#follow_ups + 1] = follow_up end
 end
 
--- Removes settled jobs from a lease. One with a cancelled job stays, so that its renewals can report that.
+-- Removes settled jobs from a lease. It stays while a cancelled job has no verdict.
 local function free_slots(id, slots, open)
   local left = open - #slots
   state.freed = state.freed + #slots
@@ -102,7 +102,7 @@ end
 local function settle_each(id, open, verdicts)
   local key = lease_key(id)
   local records = #verdicts >= open and call('LRANGE', key, 1, -1) or {}
-  local letters, slots, finished, follow_ups = '', {}, {}, {}
+  local letters, slots, finished, follow_ups, has_stopped = '', {}, {}, {}, false
   if state.keys then load(state, keys_of(records)) end
   for _, verdict in ipairs(verdicts) do
     local slot = verdict.slot
@@ -111,14 +111,14 @@ local function settle_each(id, open, verdicts)
     if verdict.kind == 's' or verdict.kind == 'p' then
       if record and record ~= SETTLED then records[slot] = save_text(id, record, verdict) end
     elseif record == SETTLED then
-      stopped(id, slot)
+      has_stopped = stopped(id, slot) or has_stopped
     elseif record then
       records[slot] = SETTLED
       slots[#slots + 1] = slot
       carry_out(with_last_text(id, record, verdict), verdict, finished, follow_ups)
     end
   end
-  if #slots > 0 then free_slots(id, slots, open) end
+  if #slots > 0 or has_stopped then free_slots(id, slots, open) end
   if #finished > 0 then keep_all(finished) end
   add_follow_ups(follow_ups, id)
   commit()

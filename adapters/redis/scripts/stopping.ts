@@ -2,7 +2,8 @@
  * The Lua code for jobs that were cancelled while held. Their handlers may still run, so they keep their
  * key's turn and count as running, until their verdict arrives or their lease ends.
  *
- * The queue's field `stopping` lists them as ` LEASE|SLOT|KEY`. The key may be empty.
+ * The queue's field `cancelled` lists them as ` LEASE|JOB|SLOT|KEY`. The key may be empty. An entry of
+ * format 1 ends after the job, and keeps neither turn nor place.
  *
  * @module
  */
@@ -12,31 +13,30 @@ export const STOPPING = lua`
 -- Returns these jobs of a lease, or only the one in a slot. Also returns the field without them.
 local function stopping_in(q, lease, only_slot)
   local jobs, others = {}, ''
-  for entry, id, slot, key in string.gmatch(q.stopping or '', '( ([^|]+)|(%d+)|(%S*))') do
-    if id == lease and (not only_slot or tonumber(slot) == only_slot) then
-      jobs[#jobs + 1] = {key = key ~= '' and key}
-    else
-      others = others .. entry
-    end
+  for entry, id in string.gmatch(q.cancelled or '', '( ([^|]+)%S+)') do
+    local slot, key = string.match(entry, '^[^|]+|[^|]+|(%d+)|(%S*)')
+    if id ~= lease or only_slot and tonumber(slot) ~= only_slot then others = others .. entry
+    elseif slot then jobs[#jobs + 1] = {key = key ~= '' and key} end
   end
   return jobs, others
 end
 `;
 
 export const STOPPED = lua`
--- Frees the turns and places that these jobs kept.
+-- Frees the turns and places that these jobs kept. True if there was such a job.
 local function stopped(lease, only_slot)
   local jobs, others = stopping_in(state, lease, only_slot)
-  if #jobs == 0 then return end
+  if others == (state.cancelled or '') then return false end
   for _, job in ipairs(jobs) do
     local line = job.key and line_of(state, job.key)
     if line then line.turn = line.turn - 1 end
   end
   state.freed = state.freed + #jobs
-  state.stopping = others ~= '' and others
+  state.cancelled = others ~= '' and others
   on_commit(function()
-    local command = others == '' and {'HDEL', QUEUE, 'stopping'} or {'HSET', QUEUE, 'stopping', others}
+    local command = others == '' and {'HDEL', QUEUE, 'cancelled'} or {'HSET', QUEUE, 'cancelled', others}
     if insist(command) then distrust(state) end
   end)
+  return true
 end
 `;
