@@ -75,6 +75,8 @@ function verdicts(job: fc.Arbitrary<NewJob>, windowMs: number): fc.Arbitrary<Ver
     fc.record({ kind: fc.constant("retry"), delayMs, error: fc.constant("again"), isFree: fc.boolean() }),
     fc.record({ kind: fc.constant("dead"), error: fc.constantFrom("", 'no\n"more" ß'), saved }),
     fc.record({ kind: fc.constant("save"), saved: fc.constantFrom("0", "333") }),
+    // It sorts before all plain saves, so that it does not matter which text they are compared with.
+    fc.constant({ kind: "save", saved: "+\n|", isAppended: true } as const),
   );
 }
 

@@ -6,7 +6,7 @@ import { noStrayRejections, World } from "../support/world.ts";
 
 noStrayRejections();
 
-const LIMITS: HandlerOptions["limits"][] = [{ perKey: { ordered: true } }, { running: 1 }];
+const LIMITS: NonNullable<HandlerOptions["limits"]>[] = [{ perKey: { ordered: true } }, { running: 1 }];
 
 for (const kind of ["worker", "drain"]) {
   test.each(LIMITS)(`in a ${kind} with %j, although it cleans up for several leases`, async (limits) => {
