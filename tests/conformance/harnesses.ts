@@ -13,10 +13,10 @@ import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 236,
-  sqlite: 248,
-  redis: 268,
-  postgres: 248,
+  memory: 272,
+  sqlite: 284,
+  redis: 284,
+  postgres: 284,
   nats: 152,
   rabbitmq: 97,
 } as const;
@@ -94,6 +94,10 @@ export function natsHarness(start: () => Promise<EngineUnderTest>): Harness {
       fenced: "JetStream knows deliveries, not leases, and takes any ack of them",
       atomic: "JetStream takes messages in one by one",
       save: "JetStream cannot change a message",
+      append: "JetStream cannot change a message",
+      groups: "the adapter stores only jobs",
+      history: "the adapter stores only jobs",
+      writeRecords: "the adapter stores only jobs",
       keepDone: "JetStream deletes a message with its ack",
       followUps: "JetStream cannot ack and publish in one step",
       otherQueues: "JetStream cannot ack and publish in one step",
@@ -145,6 +149,10 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       queues: "AMQP has no list of queues",
       runNow: fixed,
       save: fixed,
+      append: fixed,
+      groups: "the adapter stores only jobs",
+      history: "the adapter stores only jobs",
+      writeRecords: "the adapter stores only jobs",
       simulatedTime: "a real server's clock cannot be moved",
       sizes: "AMQP does not count the jobs that workers hold",
       unique: "RabbitMQ does not know the ids of its messages",
