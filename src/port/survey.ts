@@ -10,9 +10,12 @@ export interface SurveyedQueue {
   readonly name: string;
   /** The rules that the caller would open the queue with. */
   readonly rules: QueueRules;
-  /** A short text that changes with the schedules that the caller declares for the queue. */
+  /**
+   * A short text that changes with the schedules that the caller declares for the queue. Once they are
+   * stored, the version of the queue's main record begins with it.
+   */
   readonly digest: string;
-  /** True if the caller has just stored these rules and schedules. The engine notes that for later surveys. */
+  /** True if the caller has just stored these rules and schedules. The engine remembers that. */
   readonly isSetUp: boolean;
 }
 

@@ -45,9 +45,9 @@ async function settleAll(queue: BrokerQueue, verdict: (delivery: Delivery) => Ve
 
 async function writeRecord(queue: BrokerQueue, name: string, dueInMs?: number) {
   const ifVersion = (await queue.readRecords?.({ kind: "named", names: [name] }))?.records[0]?.version;
-  expect(await queue.writeRecords?.([{ name, ifVersion, version: uuid(), value: "x", dueInMs }], [])).toBe(
-    true,
-  );
+  expect(
+    await queue.writeRecords?.([{ name, ifVersion, version: `other:${uuid()}`, value: "x", dueInMs }], []),
+  ).toBe(true);
 }
 
 const CHANGES: Record<string, (queue: BrokerQueue, n: number) => unknown> = {
@@ -115,6 +115,7 @@ test("a queue is unknown after a change of its rules or its main record, and aft
   await writeRecord(first, "main");
   await broker.queue("q1", { ...LONG, rules: { running: 1 } }).open();
   expect(await kinds()).toEqual(["unknown", "unknown", "idle"]);
+  expect(await kinds({ isSetUp: true })).toEqual(["unknown", "unknown", "idle"]);
   await redis.server.command("FLUSHALL");
   expect(await kinds({ isSetUp: true })).toEqual(["unknown", "unknown", "unknown"]);
   expect(await redis.server.command("DBSIZE")).toBe(0);

@@ -59,7 +59,10 @@ local function rebuild(q)
   if format ~= '${FORMAT}' or not generation or (rules or '{}') ~= q.rules then return 'unknown' end
   records = records or '|'
   local record_due = string.match(records, '^%d*')
-  local setup = q.digest .. string.sub(records, #record_due + 1)
+  local version = string.sub(records, #record_due + 2)
+  -- A worker of another deploy may have stored its schedules since the caller's last claim.
+  if version ~= '' and string.sub(version, 1, #q.digest) ~= q.digest then return 'unknown' end
+  local setup = q.digest .. '|' .. version
   if surveyed ~= setup then
     -- Other schedules may have been stored since the caller stored its own.
     local stored = string.match(records, '|(%w*)[:!]')

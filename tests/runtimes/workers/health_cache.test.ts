@@ -33,7 +33,7 @@ test.each([
 
 test("callers at the same time share one probe", async () => {
   const { platform, ask } = setUp(200);
-  expect(await platform.run(Promise.all([ask(), ask(), ask(50)]))).toEqual(
+  expect(await platform.run(Promise.all([0, 0, 50].map((ms) => ask(ms))))).toEqual(
     Array(3).fill([200, { probes: 1 }]),
   );
 });
