@@ -36,6 +36,16 @@ let alarmAt: number | null = null;
 let skippedMs = 0;
 let isInstalled = false;
 
+const realNow = Date.now;
+Date.now = () => realNow() + skippedMs;
+
+/** Moves the clock to five seconds after the next full minute. Returns the milliseconds that it skipped. */
+export function skipMinute(): number {
+  const ms = 65_000 - (Date.now() % 60_000);
+  skippedMs += ms;
+  return ms;
+}
+
 type Method = (...args: unknown[]) => unknown;
 
 function replace(object: object, name: string, around: (inner: Method, args: unknown[]) => unknown): void {
@@ -48,8 +58,6 @@ function replace(object: object, name: string, around: (inner: Method, args: unk
 
 function install({ storage }: Context): void {
   isInstalled = true;
-  const { now } = Date;
-  Date.now = () => now() + skippedMs;
   replace(storage.sql, "exec", (exec, args) => {
     billed.push(exec(...args) as Rows);
     return billed.at(-1);

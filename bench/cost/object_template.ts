@@ -44,26 +44,42 @@ class ObjectMeter {
   }
 }
 
-export function objectTemplateCosts(): Promise<Figure[]> {
-  return Deployment.run("workers", { APP: "one" }, async (app) => {
-    const meter = new ObjectMeter(app);
-    const figures: Figure[] = [];
-    const written = (name: string, { rowsWritten }: Rows, most?: number) =>
-      figures.push({ name: `written ${name}`, value: rowsWritten, most });
-    const read = (name: string, { rowsRead }: Rows, most?: number) =>
-      figures.push({ name: `read ${name}`, value: rowsRead, most });
-    written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 5);
-    written("per job, at four an hour", await meter.perJob(3, 1, WAITS, LONG_GAP_MS));
-    written("per job, in batches of 16", await meter.perJob(4, 16, {}), 1.2);
-    written("per job with five steps", await meter.perJob(4, 1, { ...WAITS, steps: 5 }));
-    written("in an idle hour", await meter.count(() => app.call("/pass?ms=3600000")), 0);
-    await times(4, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
-    read(
-      "per dashboard poll, beside 2,000 delayed jobs",
-      await meter.count(() => app.call("/v1/queues")),
-      60,
-    );
-    read("per job, beside 2,000 delayed jobs", await meter.perJob(4, 1, WAITS), 60);
-    return figures;
-  });
+async function jobs(app: Deployment): Promise<Figure[]> {
+  const meter = new ObjectMeter(app);
+  const figures: Figure[] = [];
+  const written = (name: string, { rowsWritten }: Rows, most?: number) =>
+    figures.push({ name: `written ${name}`, value: rowsWritten, most });
+  const read = (name: string, { rowsRead }: Rows, most?: number) =>
+    figures.push({ name: `read ${name}`, value: rowsRead, most });
+  written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 5);
+  written("per job, at four an hour", await meter.perJob(3, 1, WAITS, LONG_GAP_MS));
+  written("per job, in batches of 16", await meter.perJob(4, 16, {}), 1.2);
+  written("per job with five steps", await meter.perJob(4, 1, { ...WAITS, steps: 5 }));
+  written("in an idle hour", await meter.count(() => app.call("/pass?ms=3600000")), 0);
+  await times(4, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
+  read("per dashboard poll, beside 2,000 delayed jobs", await meter.count(() => app.call("/v1/queues")), 60);
+  read("per job, beside 2,000 delayed jobs", await meter.perJob(4, 1, WAITS), 60);
+  return figures;
+}
+
+async function withoutHistory(app: Deployment): Promise<Figure> {
+  const { rowsWritten } = await new ObjectMeter(app).perJob(20, 1, WAITS);
+  return { name: "written per job, at 23 a minute, without history", value: rowsWritten };
+}
+
+async function ticks(app: Deployment): Promise<Figure> {
+  await app.call("/minute");
+  // The first request stores the schedule.
+  await app.call("/health");
+  await app.expectRuns("/pass?ms=720000", 12);
+  const { rowsWritten } = await new ObjectMeter(app).count(() => app.expectRuns("/pass?ms=600000", 22));
+  return { name: "written per job of a schedule", value: rowsWritten / 10 };
+}
+
+export async function objectTemplateCosts(): Promise<Figure[]> {
+  return [
+    ...(await Deployment.run("workers", { APP: "one" }, jobs)),
+    await Deployment.run("workers", { APP: "unrecorded" }, withoutHistory),
+    await Deployment.run("workers", { APP: "tick" }, ticks),
+  ];
 }

@@ -10,7 +10,7 @@ import {
   consumerObject,
   type InvocationContext,
 } from "../../runtimes/workers/mod.ts";
-import { type MeteredNamespace, metered, pass } from "./metered_object.ts";
+import { type MeteredNamespace, metered, pass, skipMinute } from "./metered_object.ts";
 import definition, { type App, progress } from "./worker.ts";
 
 interface Env {
@@ -31,6 +31,7 @@ export const Metered = metered(
 export default {
   async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
     const { pathname, searchParams } = new URL(request.url);
+    if (pathname === "/minute") return Response.json(skipMinute());
     const { EDDY_QUEUE: objects } = env;
     const before = progress.ran;
     if (pathname === "/cron")

@@ -45,9 +45,9 @@ class RedisMeter {
     this.figures.push({ name, value: ((await this.#commands()) - before) / per, most });
   }
 
-  async passMinute(): Promise<void> {
+  async pass(ms = 60_000): Promise<void> {
     const before = await this.#commands();
-    await passRedisTime(this.#redis.server, 60_000);
+    await passRedisTime(this.#redis.server, ms);
     this.#own += (await this.#commands()) - before;
   }
 
@@ -74,6 +74,7 @@ async function oneQueue(meter: RedisMeter, app: Deployment): Promise<void> {
   );
   await meter.count("a job with five steps, at one a minute", {}, () => minute(app, 1, 1, { steps: 5 }));
   await meter.count("a dashboard poll of one queue", { most: 7 }, () => app.call("/v1/queues"));
+  await meter.count("a dashboard poll with history", { most: 7 }, () => app.call("/v1/queues?minutes=60"));
   await meter.count("the first /health of a minute", {}, () => app.call("/health"));
   await meter.count("a repeated /health", { per: 5, most: 0 }, () => times(5, () => app.call("/health")));
   await app.workerd.restart();
@@ -90,7 +91,7 @@ async function tenQueues(meter: RedisMeter, app: Deployment, minutes: number): P
       const hasJob = sent < (index * JOBS_PER_DAY) / MINUTES_PER_DAY;
       if (hasJob) await app.enqueue(1, { body: {} }, sent++ % 10);
       await app.expectRuns("/cron", hasJob ? 1 : 0);
-      await meter.passMinute();
+      await meter.pass();
     }),
   );
   // A Worker's cron pokes its consumer.
@@ -109,14 +110,34 @@ async function waitingQueues(meter: RedisMeter, app: Deployment): Promise<void> 
     minute(app, 0),
   );
   await meter.count("the average of such drains over an hour", { per: 60 }, () =>
-    times(60, () => meter.passMinute().then(() => minute(app, 0))),
+    times(60, () => meter.pass().then(() => minute(app, 0))),
   );
+}
+
+async function withoutHistory(meter: RedisMeter, app: Deployment): Promise<void> {
+  await times(2, () => minute(app, 23));
+  await meter.count("a job, at one a minute, without history", { per: 3 }, () =>
+    times(3, () => minute(app, 1)),
+  );
+}
+
+async function ticks(meter: RedisMeter, app: Deployment): Promise<void> {
+  await app.call("/minute");
+  await minute(app, 0);
+  const tick = async () => {
+    await meter.pass(await app.call<number>("/minute"));
+    await app.expectRuns("/cron", 1);
+  };
+  await tick();
+  await meter.count("a job of a schedule, with its drain", { per: 3 }, () => times(3, tick));
 }
 
 /** @param minutes How many minutes stand for the month. A multiple of 36 has a whole number of jobs. */
 export async function redisTemplateCosts(redis: RedisOverHttp, minutes: number): Promise<Figure[]> {
   const meter = new RedisMeter(redis);
   await meter.deploy("one", (app) => oneQueue(meter, app));
+  await meter.deploy("unrecorded", (app) => withoutHistory(meter, app));
+  await meter.deploy("tick", (app) => ticks(meter, app));
   await meter.deploy("ten", (app) => tenQueues(meter, app, minutes));
   await meter.deploy("scheduled", (app) => waitingQueues(meter, app));
   return meter.figures;

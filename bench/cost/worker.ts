@@ -4,7 +4,7 @@
  * @module
  */
 import { defineWorker, type Job, queue, type WorkerDefinition } from "../../src/mod.ts";
-import { cron, schedules } from "../../src/schedules/mod.ts";
+import { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 export interface Body {
   /** How long the handler waits, in milliseconds. */
@@ -31,6 +31,11 @@ const scheduled = handlers("scheduled", 10);
 
 const APPS = {
   one: defineWorker({ queues: handlers("one", 1) }),
+  unrecorded: defineWorker({ queues: handlers("unrecorded", 1), history: false }),
+  tick: defineWorker({
+    queues: handlers("tick", 1),
+    schedules: schedules(every("tick", "1m", queue<Body>("tick-0"), {})),
+  }),
   ten: defineWorker({ queues: handlers("ten", 10) }),
   scheduled: defineWorker({
     queues: scheduled,
