@@ -17,7 +17,7 @@ export interface KillReport {
   readonly wanted: number;
   /** Jobs of the schedule that never ran. */
   readonly missing: readonly string[];
-  /** Jobs that were enqueued twice: two deliveries were a first attempt. */
+  /** Jobs that were enqueued twice: two deliveries differ in their time of enqueue. */
   readonly twice: readonly string[];
   readonly kills: number;
   /** Jobs that ran again because their worker was killed. */
@@ -54,7 +54,7 @@ export async function runWithKills(wanted: number): Promise<KillReport> {
     // The report names the jobs that never ran.
     await until("all jobs ran", allRan).catch(() => {});
     const starts = linesOf(ledger);
-    const firsts = starts.filter(({ attempt }) => attempt === 1).map(({ id }) => id);
+    const firsts = [...new Map(starts.map(({ enqueuedAt, id }) => [`${enqueuedAt} ${id}`, id])).values()];
     const all = new Set(starts.map(({ id }) => id));
     return {
       wanted,
@@ -73,11 +73,11 @@ function idAt(time: number): string {
   return `tick@${new Date(time).toISOString().replace(".000Z", "Z")}`;
 }
 
-function linesOf(ledger: string): { attempt: number; id: string }[] {
+function linesOf(ledger: string): { enqueuedAt: number; id: string }[] {
   const lines = readFileSync(ledger, { encoding: "utf8", flag: "a+" }).trim().split("\n");
   return lines.flatMap((line) => {
-    const [attempt, id] = line.split(" ");
-    return id === undefined ? [] : [{ attempt: Number(attempt), id }];
+    const [enqueuedAt, id] = line.split(" ");
+    return id === undefined ? [] : [{ enqueuedAt: Number(enqueuedAt), id }];
   });
 }
 

@@ -23,7 +23,7 @@ const worker = defineWorker({
   queues: [
     ticks.handle(
       async (job) => {
-        appendFileSync(ledger, `${job.attempt} ${job.id}\n`);
+        appendFileSync(ledger, `${+job.enqueuedAt} ${job.id}\n`);
         await Bun.sleep(Math.random() * 800);
       },
       { leaseMs: 2_000, concurrency: 2, maxAttempts: 1_000 },

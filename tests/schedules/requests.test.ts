@@ -41,7 +41,7 @@ function begin(queues = [work]) {
   return { platform, engine, ran, run };
 }
 
-test("unchanged schedules take no request, a change of 100 takes three, and their run takes two", async () => {
+test("unchanged schedules take no request, a change of 100 three, and their run two", async () => {
   const { platform, ran, run } = begin();
   const plain = await run();
   const own = async (declared: Schedule[]) => (await run(declared)).filter((verb) => !plain.includes(verb));

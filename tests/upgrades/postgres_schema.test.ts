@@ -9,6 +9,7 @@ import { VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
+import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { releasesOf, unpack } from "./stored/releases.ts";
 
@@ -118,7 +119,13 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
       return ids(await drain(queue));
     };
     expect(await run("before")).toEqual(["old", "before"]);
+    const reports = defineQueue("reports");
+    const schedules = () =>
+      new Schedules({ broker: new PostgresBroker({ client, onWarning: () => {} }), platform: bunPlatform() });
+    await schedules().set(every("daily", "1d", reports, 1));
+    await schedules().pause(reports, "daily");
     await opened(new PostgresBroker({ client: sql }));
+    expect(await schedules().list(reports)).toMatchObject([{ name: "daily", paused: true }]);
     expect(await run("after")).toEqual(["after"]);
     await sql`revoke all on eddy.version from app`;
     expect(await run("fewer-rights")).toEqual(["fewer-rights"]);

@@ -78,7 +78,8 @@ local function change_records(send, from, to)
   for i, name in ipairs(names) do
     if to.texts[i] then add_pair(texts, name, to.texts[i]) else table.insert(deleted, name) end
     if to.texts[i] and not from.texts[i] then add_pair(added, 0, name) end
-    if to.times[i] then add_pair(due, to.times[i], name) elseif from.times[i] then table.insert(undue, name) end
+    if to.times[i] then add_pair(due, to.times[i], name)
+    elseif from.times[i] then table.insert(undue, name) end
   end
   in_parts(send, 'HSET', TEXTS, texts)
   in_parts(send, 'ZADD', NAMES, added)
