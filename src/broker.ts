@@ -23,6 +23,7 @@ import type { Diagnostics } from "./diagnostics.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
+import type { QueueRules } from "./port/rules.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
 /**
@@ -144,37 +145,6 @@ export interface QueueSettings {
    * one period of the new `rate`, or for one interval of the new `perKey.rate`.
    */
   readonly rules?: QueueRules | undefined;
-}
-
-/** How fast a queue's jobs may run, over all of its workers. The option `limits` of a handler sets this. */
-export interface QueueRules {
-  /** The most jobs that run at the same time. All jobs that leases hold count. Needs `limits`. */
-  readonly running?: number | undefined;
-  /** The most jobs that start in any period. Each delivery counts, also a released one. Needs `limits`. */
-  readonly rate?: Rate | undefined;
-  /** Rules for the jobs of each key. Needs `keys`. */
-  readonly perKey?: KeyRules | undefined;
-}
-
-/**
- * No period of `perMs` has more than `jobs` deliveries, wherever it begins. An adapter makes the periods up
- * to 3 % longer, because workers start jobs a little after their claim.
- */
-export interface Rate {
-  readonly jobs: number;
-  readonly perMs: number;
-}
-
-export interface KeyRules {
-  /** The most jobs of a key that run at the same time. One that is ready counts too. */
-  readonly running?: number | undefined;
-  /** The jobs of a key start at even intervals. With 10 jobs per minute, one is ready every 6 seconds. */
-  readonly rate?: Rate | undefined;
-  /**
-   * True if the jobs of a key run one by one, in the order in which they were enqueued or came due. The next
-   * one waits until a job has ended, also while that job waits for a retry.
-   */
-  readonly ordered?: boolean | undefined;
 }
 
 /** A connection to an engine. The constructor does no I/O. */
@@ -729,6 +699,7 @@ export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME }
 export * from "./port/groups.ts";
 export * from "./port/history.ts";
 export * from "./port/records.ts";
+export type { KeyRules, QueueRules, Rate } from "./port/rules.ts";
 export type { QueueOutlook, SurveyedQueue, SurveyMethods } from "./port/survey.ts";
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { QueueRules } from "../broker.ts";
+import type { QueueRules } from "./rules.ts";
 
 export interface SurveyedQueue {
   readonly name: string;
