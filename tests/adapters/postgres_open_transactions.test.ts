@@ -56,7 +56,7 @@ describe.each(["commit", "rollback"])("a transaction that ends with %s", (end) =
     const connection = server.client(1);
     await connection`begin`;
     try {
-      const within = broker.within((text: string, params: never) => connection.unsafe(text, params));
+      const within = broker.within((text, params) => connection.unsafe(text, params));
       await put(within.queue(name, SETTINGS), ...jobs);
       await work();
     } finally {
