@@ -55,6 +55,8 @@ export class QueueModel {
   readonly #groups = new Map<string, number>();
   /** The last job of each stored group, by the header of its members. */
   readonly #pending = new Map<string | undefined, FollowUp>();
+  /** The jobs that groups have added during the present request. */
+  readonly #afterGroups: JobView[] = [];
   /** Jobs that were cancelled. They are not in `jobs`. */
   readonly cancelled: JobView[] = [];
   /** Jobs that still have to run. */
@@ -190,6 +192,9 @@ export class QueueModel {
   settled(settlements: readonly Settlement[], results: readonly SettleResult[], now: number): void {
     this.#joinEarliest(now);
     for (const [index, settlement] of settlements.entries()) this.#settled(settlement, results[index], now);
+    // An engine may end groups after the other verdicts of the request.
+    for (const model of this.#models.values())
+      for (const job of model.#afterGroups.splice(0)) job.latest = Math.max(job.latest, model.#place);
     this.#changed();
   }
 
@@ -533,6 +538,7 @@ export class QueueModel {
     }
     this.#joinEarliest(now);
     this.#accept(job, now);
+    if (group !== undefined) this.#afterGroups.push(this.#jobOf(job) as JobView);
     this.#count("followUp");
     this.#changed();
   }
