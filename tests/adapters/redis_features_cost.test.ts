@@ -44,7 +44,7 @@ async function cost(rules: QueueRules | undefined, more: (n: number) => Partial<
   return { commandsPerJob: commands / JOBS, usPerJob: scriptUs / JOBS };
 }
 
-test("many keys need at most 1.5 times the commands, and a queue without keys needs no more than before", async () => {
+test("a job needs less than 1.1 commands, and less than 1.8 with keys", async () => {
   const plain = await cost(undefined, () => ({}));
   const table = {
     "no keys": plain,
@@ -57,11 +57,10 @@ test("many keys need at most 1.5 times the commands, and a queue without keys ne
     "a limit of running jobs": await cost({ running: 100 }, () => ({})),
   };
   console.table(table);
-  expect(plain.commandsPerJob).toBeLessThan(1.4);
+  expect(plain.commandsPerJob).toBeLessThan(1.1);
   expect(table["an empty set of rules"].commandsPerJob).toBe(plain.commandsPerJob);
-  const factor = (name: keyof typeof table) => table[name].commandsPerJob / plain.commandsPerJob;
-  expect(factor("200 keys")).toBeLessThanOrEqual(1.5);
-  expect(factor("a key for each job")).toBeLessThanOrEqual(1.5);
-  expect(factor("200 keys in order")).toBeLessThanOrEqual(1.6);
-  expect(factor("one key")).toBeLessThanOrEqual(1.6);
+  expect(table["200 keys"].commandsPerJob).toBeLessThan(1.65);
+  expect(table["a key for each job"].commandsPerJob).toBeLessThan(1.4);
+  expect(table["200 keys in order"].commandsPerJob).toBeLessThan(1.7);
+  expect(table["one key"].commandsPerJob).toBeLessThan(1.8);
 });

@@ -131,6 +131,8 @@ test("a limit counts the jobs that were held before it was set", async () => {
   await open({ running: 3 }, queue.name);
   expect(ids(await take(queue))).toEqual(["a3"]);
   await queue.cancel!("a1");
+  expect(await take(queue)).toEqual([]);
+  await settle(queue, held.slice(0, 1), ACK);
   expect(ids(await take(queue))).toEqual(["a4"]);
   await queue.abandon!([held[0]?.leaseId ?? ""]);
   expect(ids(await take(queue))).toEqual(["a2"]);

@@ -40,7 +40,7 @@ local function under_new_key_rate(rate)
   -- The jobs come first, because only the old paces lead to them.
   in_parts(must, 'ZADD', DELAYED, jobs)
   if #jobs > 0 and indexed_keys[DELAYED] then insist({'UNLINK', DELAYED .. ':ids'}) end
-  if rate then in_parts(must, 'ZADD', PACES, paces) else on_commit({'UNLINK', PACES}) end
+  if rate then in_parts(must, 'ZADD', PACES, paces) else insist({'UNLINK', PACES}) end
   -- A recount may have read the old paces.
   state.lines = nil
 end
