@@ -81,7 +81,7 @@ test(`acking a whole batch takes ${COMMANDS_A_BATCH} commands and one script cal
   }
 });
 
-test("a backlog costs two reads: 100,000 ready, 100,000 delayed, 10,000 dead, hundreds of leases", async () => {
+test("a backlog costs two reads: 100,000 ready, 100,000 delayed, 10,000 dead, 300 leases", async () => {
   const queue = redis.connect().queue("backlog", LONG);
   await queue.open();
   await fill(queue, 10_000);
@@ -178,7 +178,7 @@ test("a new isolate does not check the permissions again, until a day has passed
   expect(await coldEnqueue()).toBeGreaterThan(40);
 });
 
-test("an overview only reads the keys that exist, and an entry of the history takes one command", async () => {
+test("an overview only reads the keys that exist, and a history entry takes one command", async () => {
   const queue = await redis.fresh();
   const overview = () => countOf(() => redis.connect().queue(queue.name, LONG).overview!());
   await Promise.all([overview(), take(queue)]);

@@ -362,9 +362,9 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-newest-save",
     loses: "a late copy of an older save does not replace a newer one",
-    file: "adapters/redis/scripts/settle.ts",
-    search: "if kind == 's' and string.sub(",
-    replace: "if false and string.sub(",
+    file: "adapters/redis/scripts/saves.ts",
+    search: "text >= string.sub(verdict.saved, 2, -2)",
+    replace: "false",
     tests: REDIS,
   },
   {

@@ -6,7 +6,7 @@ export function lua(parts: TemplateStringsArray, ...values: readonly (string | n
   return String.raw(parts, ...values).replace(/\n(?:\s|--.*)+/g, "\n");
 }
 
-/** Returns the code with only these of its functions visible outside. Lua allows 200 local names at a time. */
+/** Returns the code with only these of its functions visible outside. Lua allows 200 locals at a time. */
 export function exposing(names: readonly string[], code: string): string {
   const exposed = new RegExp(`local (?=function (?:${names.join("|")})\\()`, "g");
   return `\nlocal ${names.join(", ")}\ndo${code.replace(exposed, "")}end\n`;

@@ -17,7 +17,8 @@ local function paced_jobs(starts_by_key)
   for _, starts in pairs(starts_by_key) do
     -- The due time was rounded up, and the stored start to three decimals.
     for due = math.ceil(starts), math.floor(starts) + 1 do
-      for _, record in ipairs(is_read[due] and {} or call('ZRANGEBYSCORE', DELAYED, whole(due), whole(due))) do
+      local unread = is_read[due] and {} or call('ZRANGEBYSCORE', DELAYED, whole(due), whole(due))
+      for _, record in ipairs(unread) do
         local _, key, in_turn = marks(record)
         if in_turn and math.abs(due - (starts_by_key[key] or 0)) <= 1 then records[#records + 1] = record end
       end
