@@ -19,8 +19,6 @@ export interface JobNote {
 
 /** The error of a step. */
 export interface SavedError {
-  /** The names of its class and that class's ancestors. Unset if the step threw something else. */
-  readonly type?: string;
   /** Its plain fields, or the thrown value. */
   readonly value?: unknown;
 }
@@ -44,8 +42,12 @@ export interface StepRecord {
   readonly next?: string | undefined;
   /** The earlier `next` of a caught step that had to run again. */
   readonly formerNext?: string | undefined;
-  /** How many steps its caller had called when it last threw an error of its own. */
-  readonly threwAfter?: number | undefined;
+  /** True if its caller can catch the real error, but not the saved one. So it runs in each attempt. */
+  readonly mustFail?: true | undefined;
+  /** How often its caller threw an error of its own, and how many steps it had called by then. */
+  readonly stuck?: { readonly times: number; readonly afterCalls: number } | undefined;
+  /** The step that had returned last when this one was called. Only set after a failure. */
+  readonly after?: string | undefined;
 }
 
 export interface Saved {

@@ -51,7 +51,7 @@ const TAG = "eddy:type";
 
 export interface EncodedResult {
   readonly json: string;
-  /** True if it holds a map, a set or a number that is not finite. */
+  /** True if it holds an error, a map, a set or a number that is not finite. */
   readonly isTagged: boolean;
 }
 
@@ -68,6 +68,7 @@ export function encodeResult(result: unknown): EncodedResult {
 }
 
 function tagged(value: unknown): object | undefined {
+  if (value instanceof Error) return { ...value, name: value.name, message: value.message };
   if (value instanceof Map) return { [TAG]: "Map", value: [...value] };
   if (value instanceof Set) return { [TAG]: "Set", value: [...value] };
   if (typeof value === "number" && !Number.isFinite(value)) return { [TAG]: "Number", value: String(value) };

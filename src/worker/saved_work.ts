@@ -142,7 +142,8 @@ export class SavedWork {
       order: this.#lastOrder + 1,
       isTagged: result?.isTagged || undefined,
       formerNext: failed?.formerNext,
-      threwAfter: failed?.threwAfter,
+      mustFail: failed?.mustFail,
+      stuck: failed?.stuck,
       ...given,
     };
     this.#makeRoom(`the ${result ? "result" : "error"} of step ${key}`, {

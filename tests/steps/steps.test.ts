@@ -1,31 +1,12 @@
 /** Ordinary handler code with steps, interrupted and continued. */
 import { describe, expect, expectTypeOf, test } from "bun:test";
-import type { NewJob } from "../../src/broker.ts";
-import { type HandlerOptions, type Job, Producer, queue } from "../../src/mod.ts";
+import { type Job, Producer, queue } from "../../src/mod.ts";
 import { noStrayRejections, World } from "../support/world.ts";
+import { fail, failOnce, run } from "./run.ts";
 
 noStrayRejections();
 
 const mails = queue("mails");
-const fail = (error: unknown = new Error("down")): never => {
-  throw error;
-};
-const failOnce = (job: Job) => job.attempt === 1 && fail();
-
-type Handler = (job: Job, seen: unknown[], sleep: (ms: number) => Promise<void>) => Promise<unknown>;
-
-async function run(handler: Handler, job: Partial<NewJob> = {}, options: HandlerOptions = {}) {
-  const world = new World({ roundTripMs: 2 });
-  const seen: unknown[] = [];
-  await world.add(1, job);
-  const sleep = (ms: number) => world.platform.sleep(ms);
-  const worker = await world.start((one) => handler(one, seen, sleep), { backoff: () => 10, ...options });
-  await world.untilEmpty();
-  await world.platform.run(worker.stop());
-  const [dead] = await world.peek("dead");
-  const sent = world.broker.log.flatMap(({ settle }) => settle.map(({ verdict }) => verdict.saved ?? ""));
-  return { seen, dead: dead?.error, mails: await world.peek("ready", "mails"), sent: sent.join("") };
-}
 
 describe("a result", () => {
   test("does not change with the handler's copy", async () => {
@@ -134,7 +115,7 @@ describe("parallel steps", () => {
       failOnce(job);
     });
     expect(seen).toEqual([["a", "b", "c"]]);
-    expect(dead).toContain('Parallel steps named "send"');
+    expect(dead).toContain('Steps named "send"');
   });
 
   test("with one name and no fixed order are not mixed up", async () => {
@@ -147,7 +128,7 @@ describe("parallel steps", () => {
       failOnce(job);
     });
     expect(seen).toEqual([[1, 2]]);
-    expect(dead).toContain('Parallel steps named "send"');
+    expect(dead).toContain('Steps named "send"');
   });
 });
 
@@ -163,7 +144,7 @@ describe("a failed step", () => {
       } catch (error) {
         if (!(error instanceof Declined)) throw error;
         await job.step("invoice", () => seen.push("invoice"));
-        if (job.attempt < 5) fail();
+        if (job.attempt < 4) fail();
         seen.push(error.message, error.response.status);
       }
     });
@@ -204,7 +185,7 @@ describe("a failed step", () => {
     [true, undefined],
     [false, expect.stringContaining("Step card succeeded after step invoice had run in its place")],
   ])("whose class only another process has seen runs again (fails: %p)", async (fails, expected) => {
-    const card = { order: 1, error: { type: "Elsewhere Error", value: {} }, next: "invoice" };
+    const card = { order: 1, error: { value: { "eddy:class": "Elsewhere Error" } }, next: "invoice" };
     const saved = JSON.stringify({
       version: 1_000_003,
       steps: { invoice: 1 },

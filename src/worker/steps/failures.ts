@@ -8,13 +8,22 @@
  */
 import type { StepRecord } from "../../define/saved.ts";
 import type { SavedWork } from "../saved_work.ts";
-import { hasKnownClass, isCausedBy } from "./saved_errors.ts";
+import { isCausedBy, isTypeError, quotes } from "./causes.ts";
+
+/** How many attempts have to end at the same place before a caught step runs again. */
+const STUCK = 4;
+const STUCK_IN_LOOP = 2;
+
+/** Returns what the steps of a loop share: the first word of their name, and the source of their function. */
+export function siteOf(name: string, run: () => unknown): string {
+  return `${/^\p{L}*/u.exec(name)} ${run}`;
+}
 
 export interface Failure {
   readonly key: string;
   readonly error: unknown;
-  /** The source of the step's function. The steps of a loop share it. */
-  readonly source: string;
+  /** See {@linkcode siteOf}. */
+  readonly site: string;
   readonly isReplayed: boolean;
 }
 
@@ -24,7 +33,7 @@ export class Failures {
   readonly #all: Failure[] = [];
   /** Those after which no step was called yet. */
   #latest: Failure[] = [];
-  readonly #callsBySource = new Map<string, number>();
+  readonly #callsBySite = new Map<string, number>();
   #calls = 0;
 
   constructor(work: SavedWork) {
@@ -37,10 +46,10 @@ export class Failures {
   }
 
   /** Call for each step. Returns true if it makes failures count as caught. */
-  called(key: string, source: string): boolean {
+  called(key: string, site: string): boolean {
     this.#calls += 1;
-    this.#callsBySource.set(source, (this.#callsBySource.get(source) ?? 0) + 1);
-    const caught = this.#latest.splice(0).filter(({ isReplayed }) => !isReplayed);
+    this.#callsBySite.set(site, (this.#callsBySite.get(site) ?? 0) + 1);
+    const caught = this.#latest.splice(0).filter((one) => !one.isReplayed && !this.#recordOf(one).mustFail);
     for (const failure of caught) this.#change(failure, { next: key });
     return caught.length > 0;
   }
@@ -51,36 +60,38 @@ export class Failures {
   }
 
   /**
-   * Call when the code has thrown. Returns true if the cause is an error that was replayed without its class,
-   * so that `instanceof` missed it. That step has to fail again, which reveals the class.
+   * Call when the code has thrown. Returns true if it stumbled over a saved error that it had caught before,
+   * as `instanceof` does over an unknown class. That step has to run again, to throw the real error.
    *
    * @param isImmediate true if the code waited for nothing between its last step and the throw.
    */
   threw(thrown: unknown, isImmediate: boolean): boolean {
     // Several steps may throw the same value. The last one counts.
-    const byError = new Map(this.#all.map((one) => [one.error, one]));
-    const passedOn = [...byError.values()].filter(({ error }) => isCausedBy(thrown, error));
-    const missed = passedOn.filter(
-      (one) => this.#latest.includes(one) && !hasKnownClass(this.#recordOf(one).error ?? {}),
-    );
-    for (const failure of missed) this.#reopen(failure);
-    for (const failure of passedOn) this.#change(failure, { next: undefined });
-    if (isImmediate && passedOn.every(({ isReplayed }) => isReplayed)) this.#reopenLoops();
+    const distinct = [...new Map(this.#all.map((one) => [one.error, one])).values()];
+    let passedOn = distinct.filter(({ error }) => isCausedBy(thrown, error));
+    if (passedOn.length === 0 && isImmediate)
+      passedOn = distinct.filter(({ error }) => quotes(thrown, error)).slice(-1);
+    const lacksField = passedOn.length === 0 && isImmediate && isTypeError(thrown);
+    const missed = this.#latest.filter((one) => one.isReplayed && (lacksField || passedOn.includes(one)));
+    for (const failure of missed) this.#change(failure, { mustFail: true });
+    for (const failure of [...missed, ...passedOn]) this.#reopen(failure);
+    if (missed.length === 0 && passedOn.every(({ isReplayed }) => isReplayed))
+      for (const failure of this.#all) this.#countOwnError(failure, isImmediate);
     return missed.length > 0;
   }
 
   /**
-   * A loop may count its failures and then throw an error of its own. That would never end on saved errors.
-   * So when it throws at the same place a second time, its failed steps run again.
+   * Code may catch failures, and later throw an error of its own because of them. On saved errors it would do
+   * so for ever. The more that looks like the case, the sooner the step runs again.
    */
-  #reopenLoops(): void {
-    for (const failure of this.#all) {
-      if (this.#callsBySource.get(failure.source) === 1) continue;
-      // The error is more likely about a later step.
-      if (this.#latest.some(({ source }) => source !== failure.source)) continue;
-      if (this.#recordOf(failure).threwAfter === this.#calls) this.#reopen(failure);
-      else this.#change(failure, { threwAfter: this.#calls });
-    }
+  #countOwnError(failure: Failure, isImmediate: boolean): void {
+    const isInLoop = this.#callsBySite.get(failure.site) !== 1;
+    const isAboutLaterStep = this.#latest.some(({ site }) => site !== failure.site);
+    if (isAboutLaterStep || !(isInLoop || isImmediate)) return;
+    const { stuck } = this.#recordOf(failure);
+    const times = stuck?.afterCalls === this.#calls ? stuck.times + 1 : 1;
+    this.#change(failure, { stuck: { afterCalls: this.#calls, times } });
+    if (times >= (isInLoop && isImmediate ? STUCK_IN_LOOP : STUCK)) this.#reopen(failure);
   }
 
   #reopen(failure: Failure): void {

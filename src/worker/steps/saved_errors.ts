@@ -6,6 +6,8 @@
 import type { SavedError } from "../../define/saved.ts";
 import { cutErrorText } from "../../errors.ts";
 
+/** The field that names the class of a saved error. */
+const CLASS = "eddy:class";
 /** Deep enough for `error.response.data.code`. */
 const MOST_DEPTH = 3;
 /** The most characters of names and values that are saved of an error. */
@@ -30,14 +32,10 @@ function classOf(prototype: object): string {
 /** Never throws. */
 export function saveError(thrown: unknown): SavedError {
   try {
-    if (!(thrown instanceof Error)) return { value: plainCopy(thrown) };
-    const prototype: object = Object.getPrototypeOf(thrown);
-    const type = classOf(prototype);
-    prototypes.set(type, prototype);
-    return { type, value: plainCopy(thrown) };
+    return { value: plainCopy(thrown) };
   } catch {
     // Handlers can throw anything, also objects whose getters throw.
-    return { type: "Error", value: { message: "The step failed with an error that cannot be read" } };
+    return { value: { [CLASS]: "Error", message: "The step failed with an error that cannot be read" } };
   }
 }
 
@@ -53,9 +51,9 @@ function plainCopy(thrown: unknown): unknown {
       if (typeof value === "string") to[name] = cutErrorText(value);
       else if (value === null || typeof value === "number" || typeof value === "boolean") to[name] = value;
       else if (typeof value === "object" && depth < MOST_DEPTH && !ArrayBuffer.isView(value)) {
-        const copy = Array.isArray(value) ? [] : {};
+        const copy = emptyCopy(value);
         to[name] = copy;
-        pending.push({ from: value, to: copy, depth: depth + 1 });
+        pending.push({ from: value, to: copy as typeof top, depth: depth + 1 });
       } else continue;
       length += name.length + JSON.stringify(to[name]).length;
     }
@@ -63,33 +61,27 @@ function plainCopy(thrown: unknown): unknown {
   return top.thrown;
 }
 
+function emptyCopy(value: object): object {
+  if (!(value instanceof Error)) return Array.isArray(value) ? [] : {};
+  const prototype: object = Object.getPrototypeOf(value);
+  prototypes.set(classOf(prototype), prototype);
+  return { [CLASS]: classOf(prototype) };
+}
+
 function fieldNames(value: object): string[] {
   // These are often inherited or not enumerable.
   const usual = ["name", "message", "code", "status", "cause", "errors"];
-  return [...new Set([...usual, ...Object.keys(value)])].filter((name) => !LEFT_OUT.test(name));
+  const inherited =
+    value instanceof Error ? Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value)) : {};
+  const getters = Object.keys(inherited).filter((name) => inherited[name]?.get);
+  return [...new Set([...usual, ...Object.keys(value), ...getters])].filter((name) => !LEFT_OUT.test(name));
 }
 
-/** True if {@linkcode restoreError} returns an instance of the error's own class. */
-export function hasKnownClass({ type }: SavedError): boolean {
-  return type === undefined || prototypes.has(type);
-}
-
-export function restoreError({ type, value }: SavedError): unknown {
-  const copy: unknown = structuredClone(value);
-  if (type === undefined) return copy;
-  const error = Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(copy));
-  return Object.setPrototypeOf(error, prototypes.get(type) ?? Error.prototype);
-}
-
-/** True if `thrown` is the error, has it as a cause or lists it. Never throws. */
-export function isCausedBy(thrown: unknown, error: unknown, depth = 0): boolean {
-  if (thrown === error) return true;
-  try {
-    if (!(thrown instanceof Error) || depth > MOST_DEPTH) return false;
-    const { cause, errors } = thrown as AggregateError;
-    const causes: unknown[] = [cause, ...(Array.isArray(errors) ? errors : [])];
-    return causes.some((one) => one !== undefined && isCausedBy(one, error, depth + 1));
-  } catch {
-    return false;
-  }
+export function restoreError({ value }: SavedError): unknown {
+  return JSON.parse(JSON.stringify({ value }), (_, one) => {
+    if (one?.[CLASS] === undefined) return one;
+    const { [CLASS]: name, ...fields } = one;
+    const error = Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields));
+    return Object.setPrototypeOf(error, prototypes.get(name) ?? Error.prototype);
+  }).value;
 }

@@ -25,6 +25,13 @@ export class Scope {
   isClosed = false;
   /** True if the code has seen an interruption as an error, and may have caught it. */
   isSpoiled = false;
+  /** The key of the step that returned last, once a step has failed in any attempt. */
+  after: string | undefined;
+  /** True if a caught step ran again or will. The code may then take another path than before. */
+  readonly #mayDiverge: boolean;
+  readonly #work: SavedWork;
+  /** The names whose saved steps were reached on another path. */
+  readonly #displaced = new Set<string>();
   readonly #counts = new Map<string, number>();
 
   constructor(key: string | undefined, enqueuer: Enqueuer, work: SavedWork, platform: Platform) {
@@ -36,6 +43,22 @@ export class Scope {
       final.map(([one]) => one),
     );
     this.failures = new Failures(work);
+    this.#work = work;
+    this.#mayDiverge = work.earlierSteps(key).some(([, { formerNext }]) => formerNext !== undefined);
+  }
+
+  /** Call when a step returns or throws. */
+  returned(key: string, hasFailed: boolean): void {
+    if (hasFailed || this.#mayDiverge || this.after !== undefined) this.after = key;
+  }
+
+  /** Call for each step. Returns true if its number may have belonged to another call before. */
+  isShifted(name: string, key: string): boolean {
+    if (!this.#mayDiverge) return false;
+    const { records } = this.#work;
+    const after = records.get(key)?.after;
+    if (after !== undefined && after !== this.after) this.#displaced.add(name);
+    return this.#displaced.has(name) && (key !== this.pathOf(name) || records.has(`${key} #2`));
   }
 
   /** Returns the key of a name's first step, such as `send` or `outer > send`. */

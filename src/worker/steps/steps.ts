@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Log } from "../../define/log.ts";
 import { isFinal, type StepRecord } from "../../define/saved.ts";
 import { decodeResult, encodeResult } from "../../define/step_result.ts";
@@ -11,13 +12,14 @@ import type { Platform } from "../../platform.ts";
 import type { FollowUps } from "../follow_ups.ts";
 import type { Outcome } from "../outcome.ts";
 import type { SavedWork } from "../saved_work.ts";
+import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";
 import { Scope } from "./scope.ts";
 
 /** How long a job waits for steps that its handler left behind, as in a race, in milliseconds. */
 const LEFT_BEHIND_MS = 30_000;
-const UNKNOWN_CLASS =
-  "A caught step runs again, because this process has not seen the class of its error. Compare error.name or error.code instead of using instanceof";
+const NEEDS_REAL_ERROR =
+  "A caught step runs again, because the handler needs more of its error than was saved. Compare plain fields, such as error.name or error.code";
 
 export interface StepsDeps {
   readonly platform: Platform;
@@ -101,9 +103,10 @@ export class Steps {
   async #call(scope: Scope, name: string, run: () => unknown): Promise<unknown> {
     const { work, followUps } = this.#deps;
     const key = scope.nextKey(name);
-    const source = String(run);
+    if (scope.isShifted(name, key)) throw this.#fail(new PermanentError(ambiguous(name)));
+    const site = siteOf(name, run);
     this.#calledKeys.add(key);
-    if (scope.failures.called(key, source)) this.#hasNewCatch = true;
+    if (scope.failures.called(key, site)) this.#hasNewCatch = true;
     // Earlier releases saved results under their plain name, without a record.
     if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
       return decodeResult(work.resultOf(name));
@@ -118,8 +121,9 @@ export class Steps {
     if (isReplayed && saved.namesakes !== 0 && (saved.namesakes ?? 1) !== together)
       throw this.#fail(new PermanentError(ambiguous(name)));
     followUps.lastStep = Math.max(followUps.lastStep, (work.records.get(key) as StepRecord).order);
+    scope.returned(key, "error" in ended);
     if ("value" in ended) return ended.value;
-    scope.failures.add({ key, error: ended.error, source, isReplayed });
+    scope.failures.add({ key, error: ended.error, site, isReplayed });
     throw ended.error;
   }
 
@@ -129,6 +133,7 @@ export class Steps {
 
   async #run(outer: Scope, key: string, run: () => unknown, namesakes: Promise<number>): Promise<Ended> {
     const { platform, work, followUps, store, mayBeLost } = this.#deps;
+    const { after } = outer;
     if (this.#hasNewCatch || mayBeLost()) {
       if (this.#hasNewCatch) work.markProgress();
       await work.assertHeld(store);
@@ -136,11 +141,12 @@ export class Steps {
     }
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
     const ended = await this.#callFunction(scope, run);
-    const together = await namesakes;
+    const counted = await namesakes;
+    const together = this.#stopped ? 0 : counted;
     // An interruption is neither a failure nor a result of the step.
     if ("error" in ended && this.#interruption) throw ended.error;
     if (scope.isSpoiled) throw this.#interruption;
-    this.#record(outer, scope, ended, this.#stopped ? 0 : together);
+    this.#record(outer, scope, ended, { after, namesakes: together === 1 ? undefined : together });
     outer.order.add(key);
     // A failure waits only for the results before it. It is stored when it is caught.
     if ("value" in ended || work.hasWaitingStep) await work.untilStored(store);
@@ -164,11 +170,10 @@ export class Steps {
     }
   }
 
-  #record(outer: Scope, scope: Scope, ended: Ended, together: number): void {
+  #record(outer: Scope, scope: Scope, ended: Ended, call: Pick<StepRecord, "after" | "namesakes">): void {
     const { work } = this.#deps;
     const key = scope.key as string;
-    const namesakes = together === 1 ? undefined : together;
-    const record = { outer: outer.key, namesakes, followUps: scope.enqueuer.toSaved() };
+    const record = { ...call, outer: outer.key, followUps: scope.enqueuer.toSaved() };
     try {
       if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
       else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
@@ -182,7 +187,7 @@ export class Steps {
 
   #threw({ failures, order }: Scope, error: unknown): void {
     if (this.#stopped === undefined && failures.threw(error, order.isInTurn))
-      this.#restart ??= new Error(UNKNOWN_CLASS);
+      this.#restart ??= new Error(NEEDS_REAL_ERROR);
   }
 
   #fail(error: Error): Error {
@@ -218,7 +223,8 @@ export class Steps {
   /** Call when the handler has ended. Resolves when the steps that still run have ended too. */
   async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
     if (ended.kind === "threw") return await this.#close(this.#handler, ended);
-    if (decision?.kind === "retry" && !decision.isFree) this.#threw(this.#handler, decision);
+    if (decision?.kind === "retry" && !decision.isFree)
+      this.#threw(this.#handler, new Error(` ${decision.reason ?? ""}`));
     if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();
     await this.#close(this.#handler, { value: undefined });
   }
@@ -242,25 +248,28 @@ export class Steps {
     if (scope.calls.size > 0) this.#deps.log.warn("A step outlived the code that called it. Await job.step");
   }
 
-  /** Ends the job if a caught step ran again and succeeded, although its fallback has run too. */
+  /** Reports caught steps that ran again and succeeded, although another step had run in their place. */
   #checkFallbacks(): void {
-    const { work } = this.#deps;
-    for (const [key, { formerNext, error }] of work.records) {
+    const { work, log } = this.#deps;
+    for (const [key, { formerNext, error, mustFail, stuck }] of work.records) {
       if (formerNext === undefined || error !== undefined || !this.#calledKeys.has(key)) continue;
       if (this.#calledKeys.has(formerNext) || !work.hasResult(formerNext)) continue;
-      work.amendStep(key, { formerNext: undefined });
-      const why = `Step ${key} succeeded after step ${formerNext} had run in its place. Check the effects of both, then redrive the job`;
-      this.#fail(new PermanentError(why));
+      const what = `Step ${key} succeeded after step ${formerNext} had run in its place`;
+      // A step that was followed by an error is more often an alert than a fallback.
+      if (stuck !== undefined) log.warn(what);
+      if (!mustFail) continue;
+      work.amendStep(key, { mustFail: undefined });
+      this.#fail(new PermanentError(`${what}. Check the effects of both, then redrive the job`));
     }
   }
 
   /** Returns the outcome that replaces the handler's own, if there is one. */
   get outcome(): Outcome | undefined {
     if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal };
-    return this.#restart && { kind: "retry", delayMs: 0, reason: UNKNOWN_CLASS, isFree: true };
+    return this.#restart && { kind: "retry", delayMs: 0, reason: NEEDS_REAL_ERROR, isFree: true };
   }
 }
 
 function ambiguous(name: string): string {
-  return `Parallel steps named "${name}" differ in order or number between attempts, so their results could be mixed up. Put an id into the name`;
+  return `Steps named "${name}" differ in order or number between attempts, so their results could be mixed up. Put an id into the name`;
 }
