@@ -10,6 +10,7 @@ import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enque
 import { whyNotJson } from "../src/define/json.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
+import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -53,6 +54,16 @@ export interface Client {
    * not found.
    */
   runNow(queue: AnyQueue, id: string): Promise<JobState | undefined>;
+}
+
+/** Looks up the groups that have not ended. `queue` is the one that their members were enqueued to. */
+export interface GroupClient {
+  /** Returns a page of groups, in the order of their ids. */
+  groups(queue: AnyQueue, page?: ListGroupsOptions): Promise<readonly GroupDetails[]>;
+  /** Returns a group, or undefined if it is unknown or has ended. */
+  group(queue: AnyQueue, id: string): Promise<GroupDetails | undefined>;
+  /** Drops a group and its `whenDone` job. Its members go on. Returns false if there is no such group. */
+  cancelGroup(queue: AnyQueue, id: string): Promise<boolean>;
 }
 
 /** The HTTP API refused a call, or could not be reached. The message says why, and never holds the token. */
@@ -102,7 +113,7 @@ interface Call {
  * ```
  * @throws {TypeError} when an option cannot be used.
  */
-export function createClient(options: ClientOptions): Client {
+export function createClient(options: ClientOptions): Client & GroupClient {
   const { token, retryForMs = 30_000 } = options;
   const send = options.fetch ?? ((url, init) => fetch(url, init));
   const root = rootOf(options.url);
@@ -176,7 +187,7 @@ export function createClient(options: ClientOptions): Client {
     }
   }
 
-  const client: Client = {
+  const client: Client & GroupClient = {
     async enqueue(queue, body, options) {
       const [enqueued] = await client.enqueueMany(queue, [{ ...options, body }]);
       return enqueued as Enqueued;
@@ -208,6 +219,20 @@ export function createClient(options: ClientOptions): Client {
     },
     cancel: (queue, id) => change(queue, id, "cancel"),
     runNow: (queue, id) => change(queue, id, "run-now"),
+    async groups(queue, { after, limit } = {}) {
+      const query = new URLSearchParams();
+      if (after !== undefined) query.set("after", after);
+      if (limit !== undefined) query.set("limit", String(limit));
+      return (await call(`${pathOf(queue)}/groups?${query}`, { expects: "groups" })).groups ?? [];
+    },
+    async group(queue, id) {
+      const reply = await call(pathOf(queue, id, "groups"), { expects: "id" }).catch(absent);
+      return reply as GroupDetails | undefined;
+    },
+    async cancelGroup(queue, id) {
+      const path = `${pathOf(queue, id, "groups")}/cancel`;
+      return (await call(path, { expects: "id", method: "POST" }).catch(absent)) !== undefined;
+    },
   };
   return client;
 }
@@ -218,6 +243,8 @@ interface Reply {
   readonly code?: string;
   readonly failure?: JobFailure;
   readonly jobs?: readonly Enqueued[];
+  readonly groups?: readonly GroupDetails[];
+  readonly id?: string;
   readonly was?: JobState;
   readonly state?: JobState;
   readonly result?: unknown;
@@ -255,15 +282,15 @@ function rootOf(url: string): string {
   return origin + (pathname as string).replace(/\/+$/, "");
 }
 
-function pathOf(queue: AnyQueue, id?: string): string {
+function pathOf(queue: AnyQueue, id?: string, kind: "jobs" | "groups" = "jobs"): string {
   const name = typeof queue === "string" ? queue : queue.name;
   const path = `/v1/queues/${encodeURIComponent(name)}`;
-  return id === undefined ? path : `${path}/jobs/${encodeURIComponent(id)}`;
+  return id === undefined ? path : `${path}/${kind}/${encodeURIComponent(id)}`;
 }
 
-/** Returns undefined for a job that is not in the queue. */
+/** Returns undefined for a job or a group that is not in the queue. */
 function absent(error: unknown): undefined {
-  if ((error as ClientError).code !== "unknown-job") throw error;
+  if (!["unknown-job", "unknown-group"].includes((error as ClientError).code)) throw error;
 }
 
 /** Returns the request that enqueues these jobs. */
