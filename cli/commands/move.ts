@@ -14,11 +14,11 @@ import {
   type MovedJob,
 } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
-import type { QueueDefinition } from "../../src/define/queue.ts";
+import { type QueueDefinition, queue as queueNamed } from "../../src/define/queue.ts";
 import { readSaved } from "../../src/define/saved.ts";
 import { isSchedule } from "../../src/define/schedule.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
-import { QueueAbsentError } from "../../src/errors.ts";
+import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
 import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
 import { hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
@@ -28,7 +28,15 @@ import { CommandError, UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { QUEUE_FLAGS, refuseAbsent } from "../queue_command.ts";
-import { assertThere, defineQueue, knownWorker, offered, openQueue, withBroker } from "../queues.ts";
+import {
+  assertThere,
+  defineQueue,
+  knownWorker,
+  listQueues,
+  offered,
+  openQueue,
+  withBroker,
+} from "../queues.ts";
 import { allQueues } from "./stats.ts";
 
 /** The exit code if workers still hold jobs. */
@@ -92,6 +100,7 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
             target: await openQueue(to, source.definition, definition, true),
           });
         const groups = new GroupMove(pairs);
+        if (named.length > 0) await groups.assertWhole(() => visibleQueues(from, sources));
         await groups.copy();
         for (const pair of pairs) {
           const result = await moveQueue(context, { from, to, ...pair }, groups);
@@ -114,6 +123,17 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
 interface Source {
   readonly definition: QueueDefinition;
   readonly queue: BrokerQueue;
+}
+
+/** Opens all queues of a broker. Returns only the named ones if the credentials reach no further. */
+async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<BrokerQueue[]> {
+  try {
+    const names = await listQueues(broker);
+    return await Promise.all(names.map((name) => openQueue(broker, queueNamed(name), undefined, false)));
+  } catch (error) {
+    if (!(error instanceof NotSupportedError || error instanceof BrokerRefusedError)) throw error;
+    return named.map(({ queue }) => queue);
+  }
 }
 
 /** Opens the broker of a flag. Its credentials are in variables that begin with `prefix`. */

@@ -27,6 +27,30 @@ export class GroupMove {
     this.#queues = queues.filter(({ source }) => source.groups !== undefined);
   }
 
+  /**
+   * Refuses to move only a part of nested groups. The outer one would never learn that the inner one ended.
+   *
+   * @param openAll returns all queues of the old broker. Only called if a group moves.
+   */
+  async assertWhole(openAll: () => Promise<readonly BrokerQueue[]>): Promise<void> {
+    const sources = this.#queues.map(({ source }) => source);
+    const pages = await Promise.all(sources.map((source) => source.groups?.({ after: "", limit: 1 })));
+    if (!pages.some((page) => page?.length)) return;
+    const moving = new Set(sources.map(({ name }) => name));
+    for (const queue of await openAll()) {
+      for (const { id, outer, whenDone } of await allGroups(queue)) {
+        if (outer === undefined) continue;
+        const tied = [readMembership(outer).queue, queue.name, whenDone.queue];
+        const goes = tied.find((name) => moving.has(name));
+        const stays = tied.find((name) => !moving.has(name));
+        if (goes === undefined || stays === undefined) continue;
+        throw new NotSupportedError(
+          `Cannot move queue ${goes} without queue ${stays}: the nested group ${id} needs both. Move them in one command`,
+        );
+      }
+    }
+  }
+
   /** Copies the groups of all queues. Call before any job moves. */
   async copy(): Promise<void> {
     for (const { source, target } of this.#queues) {

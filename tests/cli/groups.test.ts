@@ -4,15 +4,17 @@ import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { counted, finish, group, outcomeOf } from "../../conformance/group_steps.ts";
 import { DEAD, put, settle, take } from "../../conformance/steps.ts";
+import { MEMBER_HEADER } from "../../src/broker.ts";
+import { ackOfMember } from "../../src/groups/nesting.ts";
 import { eddy, scratch } from "./process.ts";
 
 const brokers: SqliteBroker[] = [];
 afterEach(() => Promise.all(brokers.splice(0).map((broker) => broker.close())));
 
-async function open(file: string) {
+async function open(file: string, name = "parts") {
   const broker = new SqliteBroker({ database: bunSqlite({ file }) });
   brokers.push(broker);
-  const queue = broker.queue("parts", { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
+  const queue = broker.queue(name, { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
   await queue.open();
   return { queue, address: `sqlite:${file}` };
 }
@@ -60,4 +62,30 @@ test("move completes nested groups whose members end at both brokers", async () 
   expect(await outcomeOf(to.queue, "outer")).toEqual(counted({ size: 5, done: 5 }));
   expect(await outcomeOf(from.queue, "outer")).toBe("gone");
   for (const { queue } of [from, to]) expect(await queue.groups!({ after: "", limit: 9 })).toEqual([]);
+});
+
+test("move refuses to part an inner group from its outer one", async () => {
+  await using folder = await scratch();
+  const [old, fresh] = [folder.file("old.sqlite"), folder.file("new.sqlite")];
+  const { queue: books } = await open(old, "books");
+  const { queue: other } = await open(old, "other");
+  const move = (...names: string[]) =>
+    eddy(["move", ...names, "--from", `sqlite:${old}`, "--to", `sqlite:${fresh}`]);
+  await put(other, ...group(other, "flat", 1));
+  await put(books, ...group(books, "outer", 1));
+  const held = await take(books);
+  const inner = group({ name: "pages" }, "inner", 1).map((job) => ({
+    queue: "pages",
+    job,
+    dedupeWindowMs: 0,
+  }));
+  await settle(books, held, { kind: "ack", ...ackOfMember(held[0]!.headers[MEMBER_HEADER]!, inner) });
+
+  expect(await move("books")).toMatchObject({ code: 1, err: expect.stringContaining("without queue pages") });
+  expect(await move("pages")).toMatchObject({ code: 1, err: expect.stringContaining("without queue books") });
+  for (const names of [["other"], ["pages", "books"]])
+    expect(await move(...names)).toMatchObject({ code: 0, err: "" });
+  const { queue: pages } = await open(fresh, "pages");
+  for (const id of ["inner1", "after-inner"]) expect(await finish(pages)).toBe(id);
+  expect(await outcomeOf((await open(fresh, "books")).queue, "outer")).toEqual(counted({ size: 1, done: 1 }));
 });
