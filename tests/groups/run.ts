@@ -86,6 +86,23 @@ export function testGroups(harness: Harness): void {
       expect(ended).toHaveLength(1);
     });
 
+    test("a group in the form of earlier releases keeps its count for months", async () => {
+      const capabilities = new Set([...broker.capabilities].filter((one) => one !== "groups"));
+      const { name, requests } = broker;
+      const earlier = { name, requests, capabilities, queue: broker.queue.bind(broker), async close() {} };
+      const members = [{ body: "now" }, { body: "late", delayMs: 200 * DAY_MS }];
+      await new Producer({ broker: earlier, platform }).enqueueMany(parts, members, {
+        whenDone: jobFor(ends, null),
+      });
+      await run(() => {});
+      expect([ended, await producer.groups(parts)]).toEqual([[], []]);
+      await engine.passMs(201 * DAY_MS);
+      // Some stores delete expired entries when they enqueue.
+      await producer.enqueue(parts, "other");
+      await run(() => {});
+      expect(ended).toHaveLength(1);
+    });
+
     test.each([false, true])("a handler enqueues 1,000 members (in a replayed step: %p)", async (inStep) => {
       await producer.enqueue(parts, "start");
       await run(async (job) => {

@@ -147,6 +147,16 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     expect([ran.at(-1), ids(await drain(await openOld())).at(-1)]).toEqual(["before", "after"]);
   });
 
+  test("keeps the count of a half-finished group for years", async () => {
+    const old = await openOld();
+    await put(old, "member");
+    const last = { queue: "jobs", job: job("last"), dedupeWindowMs: 0, group: { id: "g", size: 2 } };
+    await settle(old, await take(old, 1), { kind: "ack", enqueue: [last] });
+    await opened(new PostgresBroker({ client: sql }));
+    const [counter] = await sql`select until from eddy.seen where kind = 'group'`;
+    expect(Number(counter!.until)).toBeGreaterThan(Date.now() + 1_000 * 86_400_000);
+  });
+
   test("keeps held jobs, unique ids, the number of kept jobs and the pace of keys", async () => {
     const daily = { perKey: { rate: { jobs: 1, perMs: 86_400_000 } } };
     const keep = { kind: "ack", keep: { forMs: 600_000, most: 2 } } as const;

@@ -50,3 +50,12 @@ for (const [commit, cases] of releasesOf("sqlite")) {
     expect(await layoutOf(fileWith(statements))).toEqual(await layoutOf(fileWith([])));
   });
 }
+
+test("the upgrade keeps the count of a half-finished group for years", async () => {
+  const { writtenAt, statements } = await Bun.file(`${import.meta.dir}/fixtures/e183adf3.json`).json();
+  const file = fileWith(statements);
+  await layoutOf(file);
+  using database = new Database(file);
+  const lasting = database.query("SELECT count(*) FROM eddy_seen WHERE kind = 'group' AND until > ?");
+  expect(lasting.values(writtenAt + 1_000 * 86_400_000)).toEqual([[1]]);
+});
