@@ -21,6 +21,7 @@ local founding, creates, rules, check_name = arg(), arg(), arg(), arg()
 
 local function set_rules()
   local had_limit = rules_of(state).perKey
+  local old = state.key_rate
   if rules == '{}' then
     on_commit({'HDEL', QUEUE, 'rules'})
     state.rules = false
@@ -30,7 +31,9 @@ local function set_rules()
   forget_outlook(DELAYED)
   state.decoded_rules = nil
   under_new_rate(rules_of(state).rate)
-  if state.keys then under_new_key_rate(state.key_rate) end
+  local new = state.key_rate
+  local is_looser = old and (not new or new.perMs / new.jobs < old.perMs / old.jobs)
+  if state.keys and is_looser then under_new_key_rate(new) end
   -- The old limit may have held jobs back. conclude calls those of the touched keys.
   if had_limit and state.keys then
     local keys = keys_of((in_line(state, 0, ${MOST_CALLED})))
