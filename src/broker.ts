@@ -142,7 +142,8 @@ export interface QueueSettings {
    * out, which changes nothing.
    *
    * A rate that is removed stops blocking at once. After a rate is loosened, the next job waits at most for
-   * one period of the new `rate`, or for one interval of the new `perKey.rate`.
+   * one period of the new `rate`, or for one interval of the new `perKey.rate`. If a removed rate is set
+   * again, earlier deliveries may or may not count.
    */
   readonly rules?: QueueRules | undefined;
 }

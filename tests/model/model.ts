@@ -83,7 +83,21 @@ export function sequences(
   );
   return fc
     .tuple(fc.constantFrom(...rules), fc.array(step, { maxLength: 80, size: "max" }))
-    .map(([first, rest]) => [{ do: "open", rules: first }, ...rest.flatMap(adapt), ...LAST_STEPS]);
+    .map(([first, rest]) =>
+      withRestedKeys([{ do: "open", rules: first }, ...rest.flatMap(adapt), ...LAST_STEPS]),
+    );
+}
+
+/** Lets time pass before a removed key rate returns, because an engine may or may not remember its waits. */
+function withRestedKeys(sequence: Step[]): Step[] {
+  let rate: "never" | "set" | "removed" = "never";
+  return sequence.flatMap((step): Step[] => {
+    if (step.do !== "open" || step.rules === undefined) return [step];
+    const before = rate;
+    if (step.rules.perKey?.rate !== undefined) rate = "set";
+    else if (rate === "set") rate = "removed";
+    return before === "removed" && rate === "set" ? [{ do: "pass", ms: 10 * PACE.perMs }, step] : [step];
+  });
 }
 
 /** Returns a result with bodies as texts and without tokens, which differ between adapters. */
