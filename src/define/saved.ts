@@ -31,6 +31,8 @@ export interface StepRecord {
   readonly outer?: string | undefined;
   /** How many steps of its name were called together. Default 1. 0 if an interruption hid that. */
   readonly namesakes?: number | undefined;
+  /** The first step that was called, after a wait for something else, while this one ran. And how soon. */
+  readonly overtaken?: { readonly by: string; readonly ms: number } | undefined;
   /** See `EncodedResult`. */
   readonly isTagged?: true | undefined;
   /** The jobs that it enqueued, each behind the `order` of the last step that had returned by then. */

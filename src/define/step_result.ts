@@ -4,6 +4,13 @@
  * @module
  */
 
+type Plain =
+  | string
+  | number
+  | boolean
+  | null
+  | readonly Plain[]
+  | { readonly [name: string]: Plain | undefined };
 type Omitted = undefined | symbol | ((...args: never) => unknown);
 /** Objects whose content JSON does not see. */
 type Opaque = Response | Request | Blob | RegExp | ArrayBuffer | Promise<unknown>;
@@ -17,7 +24,7 @@ export type StepResult<T> = unknown extends T
   : T extends Omitted
     ? null
     : // biome-ignore lint/suspicious/noConfusingVoidType: a step without a result keeps its type
-      T extends string | number | boolean | null | void
+      T extends Plain | void
       ? T
       : T extends bigint
         ? never
@@ -44,7 +51,7 @@ type SavedName<Name, Value> = unknown extends Value
     ? never
     : Exclude<Name, symbol>;
 
-type SavedField<T> = T extends Omitted ? undefined : StepResult<T>;
+type SavedField<T> = T extends undefined ? T : T extends Omitted ? undefined : StepResult<T>;
 
 /** Marks the values that plain JSON would lose without an error. */
 const TAG = "eddy:type";

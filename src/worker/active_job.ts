@@ -23,6 +23,7 @@ import { type JobBudget, JobSpending, OutOfBudgetError } from "./job_budget.ts";
 import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
+import { StepPromise } from "./steps/step_promise.ts";
 import { Steps } from "./steps/steps.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);
@@ -196,14 +197,16 @@ export class ActiveJob implements Job<unknown> {
     await this.#context.pause(forMs);
   }
 
-  async step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>> {
-    try {
-      return (await this.#step(String(name), run)) as StepResult<T>;
-    } catch (error) {
+  step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>> {
+    const promise = new StepPromise((resolve) => resolve(this.#step(String(name), run)));
+    // A call that was refused before any step began is an ordinary rejection.
+    if (this.#steps === undefined && this.#abortReason === undefined)
+      return promise as Promise<StepResult<T>>;
+    promise.onError((error) => {
       if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
-      this.#steps?.stepThrew();
-      throw error;
-    }
+      this.#steps?.stepThrew(promise, error);
+    });
+    return promise as Promise<StepResult<T>>;
   }
 
   #step(name: string, run: () => unknown): Promise<unknown> {

@@ -16,6 +16,30 @@ class Declined extends Error {}
 
 /** Each handler, with its effects over all attempts. */
 const PATTERNS: Record<string, [Handler, unknown[]]> = {
+  "steps started first and awaited later": [
+    async (job, out, sleep) => {
+      const [a, b] = [job.step("a", () => sleep(30)), job.step("b", () => failOnce(job))];
+      await a;
+      await b;
+      out.push("end");
+    },
+    ["end"],
+  ],
+  "a step that is never awaited": [
+    async (job, out) => {
+      void job.step("a", () => failOnce(job) || out.push("a"));
+    },
+    ["a"],
+  ],
+  "race with a long timer": [
+    async (job, out, sleep) => {
+      const quote = await Promise.race([job.step("quote", () => sleep(5_010).then(() => 1)), sleep(5_000)]);
+      const answer = quote ? "accept" : "reject";
+      await job.step(answer, () => sleep(100).then(() => out.push(answer)));
+      failOnce(job);
+    },
+    ["reject"],
+  ],
   "a branch pauses for over a second": [
     async (job, out, sleep) => {
       const [, ...r] = await Promise.all([

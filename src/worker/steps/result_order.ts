@@ -52,6 +52,11 @@ export class ResultOrder {
     return calls.promise;
   }
 
+  /** Resolves when the code has reacted to the last result. */
+  async endOfTurn(): Promise<void> {
+    for (let tick = 0; tick < QUIET_TICKS; tick += 1) await undefined;
+  }
+
   /** Gives a step that has just ended its place. */
   add(key: string): void {
     this.#keys.push(key);

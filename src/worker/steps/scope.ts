@@ -4,11 +4,13 @@
  *
  * @module
  */
+
 import { isFinal } from "../../define/saved.ts";
 import type { Platform } from "../../platform.ts";
 import type { Enqueuer } from "../follow_ups.ts";
 import type { SavedWork } from "../saved_work.ts";
 import { Failures } from "./failures.ts";
+import { Races } from "./races.ts";
 import { ResultOrder } from "./result_order.ts";
 
 export class Scope {
@@ -16,6 +18,7 @@ export class Scope {
   readonly key: string | undefined;
   readonly enqueuer: Enqueuer;
   readonly order: ResultOrder;
+  readonly races: Races;
   readonly failures: Failures;
   /** The number of calls that have not returned, by name. */
   readonly pending = new Map<string, number>();
@@ -42,13 +45,21 @@ export class Scope {
       platform,
       final.map(([one]) => one),
     );
+    this.races = new Races(platform);
     this.failures = new Failures(work);
     this.#work = work;
     this.#mayDiverge = work.earlierSteps(key).some(([, { formerNext }]) => formerNext !== undefined);
   }
 
+  /** Holds no saved result back any longer. */
+  stopWaiting(): void {
+    this.races.releaseAll();
+    this.order.stopWaiting();
+  }
+
   /** Call when a step returns or throws. */
   returned(key: string, hasFailed: boolean): void {
+    this.races.returned(key);
     if (hasFailed || this.#mayDiverge || this.after !== undefined) this.after = key;
   }
 

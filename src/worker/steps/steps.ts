@@ -15,6 +15,7 @@ import type { SavedWork } from "../saved_work.ts";
 import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";
 import { Scope } from "./scope.ts";
+import type { StepPromise } from "./step_promise.ts";
 
 /** How long a job waits for steps that its handler left behind, as in a race, in milliseconds. */
 const LEFT_BEHIND_MS = 30_000;
@@ -51,6 +52,10 @@ export class Steps {
   readonly #untilStopped = Promise.withResolvers<void>();
   /** Makes the job a dead letter, even if the handler catches it. */
   #fatal: Error | undefined;
+  /** The calls that have failed, other than by an interruption. */
+  readonly #rejected: { readonly promise: StepPromise<unknown>; readonly error: unknown }[] = [];
+  /** Fails the attempt, because the handler returned without awaiting this step. */
+  #unseen: { readonly error: unknown } | undefined;
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -79,7 +84,6 @@ export class Steps {
     const scope = this.#scope;
     const { pending } = scope;
     this.#checkOrder(scope, name);
-    scope.order.prolongTurn();
     pending.set(name, (pending.get(name) ?? 0) + 1);
     const call = this.#call(scope, name, run);
     scope.calls.add(call);
@@ -103,6 +107,10 @@ export class Steps {
   async #call(scope: Scope, name: string, run: () => unknown): Promise<unknown> {
     const { work, followUps } = this.#deps;
     const key = scope.nextKey(name);
+    // Some of them may have ended, and wait for the broker.
+    for (const one of scope.races.called(key, scope.order.isInTurn))
+      if (work.records.has(one)) work.amendStep(one, { overtaken: scope.races.overtaken.get(one) });
+    scope.order.prolongTurn();
     if (scope.isShifted(name, key)) throw this.#fail(new PermanentError(ambiguous(name)));
     const site = siteOf(name, run);
     this.#calledKeys.add(key);
@@ -114,6 +122,7 @@ export class Steps {
     const namesakes = scope.order.countInTurn(name);
     const saved = work.records.get(key);
     const isReplayed = saved !== undefined && isFinal(saved);
+    if (isReplayed && saved.overtaken) await scope.races.untilOvertaken(saved.overtaken);
     const ended = isReplayed ? this.#replay(key, saved) : await this.#run(scope, key, run, namesakes);
     const [together] = await Promise.all([namesakes, scope.order.turnOf(key)]);
     if (this.#stopped !== undefined) throw this.#stopped;
@@ -134,6 +143,7 @@ export class Steps {
   async #run(outer: Scope, key: string, run: () => unknown, namesakes: Promise<number>): Promise<Ended> {
     const { platform, work, followUps, store, mayBeLost } = this.#deps;
     const { after } = outer;
+    outer.races.started(key);
     if (this.#hasNewCatch || mayBeLost()) {
       if (this.#hasNewCatch) work.markProgress();
       await work.assertHeld(store);
@@ -166,14 +176,19 @@ export class Steps {
       // The function may not have awaited `job.enqueue`.
       for (const call of scope.enqueuer.calls) await call;
       this.#running.delete(scope);
-      scope.order.stopWaiting();
+      scope.stopWaiting();
     }
   }
 
   #record(outer: Scope, scope: Scope, ended: Ended, call: Pick<StepRecord, "after" | "namesakes">): void {
     const { work } = this.#deps;
     const key = scope.key as string;
-    const record = { ...call, outer: outer.key, followUps: scope.enqueuer.toSaved() };
+    const record = {
+      ...call,
+      overtaken: outer.races.overtaken.get(key),
+      outer: outer.key,
+      followUps: scope.enqueuer.toSaved(),
+    };
     try {
       if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
       else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
@@ -206,9 +221,9 @@ export class Steps {
   }
 
   /** Call in the async context of a `job.step` that has thrown. */
-  stepThrew(): void {
-    if (this.#interruption === undefined) return;
-    if (this.#deps.platform.asyncContext === undefined) this.spoilResult();
+  stepThrew(promise: StepPromise<unknown>, error: unknown): void {
+    if (this.#interruption === undefined) this.#rejected.push({ promise, error });
+    else if (this.#deps.platform.asyncContext === undefined) this.spoilResult();
     else this.#scope.isSpoiled = true;
   }
 
@@ -216,7 +231,7 @@ export class Steps {
   stop(reason: Error): void {
     this.#stopped ??= reason;
     this.#deps.work.stop(reason);
-    for (const { order } of [this.#handler, ...this.#running]) order.stopWaiting();
+    for (const scope of [this.#handler, ...this.#running]) scope.stopWaiting();
     this.#untilStopped.resolve();
   }
 
@@ -227,15 +242,17 @@ export class Steps {
       this.#threw(this.#handler, new Error(` ${decision.reason ?? ""}`));
     if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();
     await this.#close(this.#handler, { value: undefined });
+    this.#unseen = this.#rejected.find(({ promise }) => decision === undefined && !promise.isAwaited);
+    if (this.#unseen !== undefined) this.#threw(this.#handler, this.#unseen.error);
   }
 
   /** Lets a scope start nothing new, and waits for its steps. */
   async #close(scope: Scope, ended: Ended): Promise<void> {
     scope.isClosed = true;
     if ("error" in ended) this.#threw(scope, ended.error);
-    scope.order.stopWaiting();
+    scope.stopWaiting();
     if (scope.calls.size === 0) return;
-    const siblings = Promise.allSettled(scope.calls);
+    const siblings = Promise.allSettled(scope.calls).then(() => scope.order.endOfTurn());
     // Without this error, the code would have waited for them too.
     if ("error" in ended && (this.#interruption || scope.failures.explain(ended.error))) {
       await siblings;
@@ -266,6 +283,7 @@ export class Steps {
   /** Returns the outcome that replaces the handler's own, if there is one. */
   get outcome(): Outcome | undefined {
     if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal };
+    if (this.#unseen !== undefined) return { kind: "threw", error: this.#unseen.error };
     return this.#restart && { kind: "retry", delayMs: 0, reason: NEEDS_REAL_ERROR, isFree: true };
   }
 }
