@@ -58,7 +58,7 @@ export class Scratch {
   }
 }
 
-/** Eddy always claims and acks with `off`. The other queues follow the database. */
+/** Eddy claims and acks plain jobs with `off`. The other queues follow the database. */
 export type SynchronousCommit = "on" | "off";
 
 /** Creates an empty database, so that no run inherits dead rows. Returns its URL. */
