@@ -5,7 +5,8 @@
  * no enqueue would be served and no timer would fire until the queue is empty.
  *
  * After each claim it waits until the claim is on disk. Otherwise a job that crashes the object at once would
- * undo its own claim, never use up an attempt, and crash the object forever.
+ * undo its own claim, never use up an attempt, and crash the object forever. It waits after verdicts too,
+ * because such a job would undo the release of the jobs beside it, and take them along.
  *
  * @module
  */
@@ -47,7 +48,7 @@ export class DrainingBroker implements Broker {
       exchange: async (request) => {
         await turn();
         const reply = await queue.exchange(request);
-        if (reply.claimed !== undefined && reply.claimed.deliveries.length > 0) await this.#confirm();
+        if (request.settle.length > 0 || reply.claimed?.deliveries.length) await this.#confirm();
         return reply;
       },
     }));

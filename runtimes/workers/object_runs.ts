@@ -3,8 +3,8 @@
  *
  * An enqueue or the alarm starts a run, which drains the queues that are due. Only one run is in flight at a
  * time. The alarm is always set:
- * - to now when a call starts a run, so that the run continues in an event of its own,
- * - a little ahead when it starts a run, so that the runtime wakes an object that was ended in the middle,
+ * - a little ahead during a run, so that the runtime wakes an object that was ended in the middle. A run that
+ *   a call began then continues in the alarm's event. A short one has ended before, which saves a write.
  * - to the next due time after a run, if there is one.
  *
  * @module
@@ -56,7 +56,7 @@ export class ObjectRuns {
     }
     if (soonest === Number.POSITIVE_INFINITY) return;
     if (soonest > 0) return alarm.setBy(wallNow() + soonest);
-    alarm.set(wallNow());
+    alarm.set(wallNow() + BACKSTOP_MS);
     void this.#begin();
   }
 
@@ -67,9 +67,7 @@ export class ObjectRuns {
   alarmed(): Promise<void> {
     const { alarm, wallNow } = this.#options;
     alarm.fired();
-    // The runtime repeats an alarm whose object was ended, though only six times. So an alarm that joins a
-    // run saves this write, and leaves it to its repeat.
-    if (this.#running === undefined) alarm.set(wallNow() + BACKSTOP_MS);
+    alarm.set(wallNow() + BACKSTOP_MS);
     return this.#begin();
   }
 

@@ -72,6 +72,15 @@ async function untilEmpty(queue: string): Promise<void> {
   }
 }
 
+/** Adds jobs during a pause, so that none can end the object before all are there. */
+async function runBatch(bodies: readonly unknown[]): Promise<string[]> {
+  await workerd.json("/v1/queues/one/pause", { method: "POST", headers: HEADERS });
+  const ids = [];
+  for (const body of bodies) ids.push(await enqueue("one", body));
+  await (await workerd.fetch("/v1/queues/one/resume", { method: "POST", headers: HEADERS })).text();
+  return ids;
+}
+
 const runsOf = (id: string) => noted.filter((one) => one.id === id);
 
 describe("a queue in an object", () => {
@@ -171,8 +180,10 @@ describe("a queue in an object", () => {
 
   test("makes a dead letter of a job that ends its object each time, and of no other job", async () => {
     noted = [];
-    const killer = await enqueue("one", { kills: true });
-    const rest = [await enqueue("one", {}), await enqueue("one", {}), await enqueue("one", {})];
+    // Claims grow with these jobs, so that the next four share one.
+    await runBatch(Array(64).fill({}));
+    await untilEmpty("one");
+    const [killer, ...rest] = await runBatch([{ kills: true }, {}, {}, {}]);
     await until("the neighbours ran", () => rest.every((id) => runsOf(id).length >= 1));
     const deadline = performance.now() + 90_000;
     while ((await sizes("one")).dead !== 1) {
@@ -182,7 +193,7 @@ describe("a queue in an object", () => {
     const { jobs } = await workerd.json<{ jobs: { id: string }[] }>("/v1/queues/one/dead", {
       headers: HEADERS,
     });
-    expect(jobs.map((one) => one.id)).toEqual([killer]);
+    expect(jobs.map((one) => one.id)).toEqual([killer!]);
     await untilEmpty("one");
     await workerd.json("/v1/queues/one/clear", {
       method: "POST",

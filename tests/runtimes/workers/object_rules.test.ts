@@ -77,13 +77,10 @@ describe("a queue's object", () => {
     const { runs, world, sets } = worldOf();
     world.due.set("a", 0).set("b", 5_000);
     runs.touched();
-    expect(sets).toEqual([world.now]);
+    expect(sets).toEqual([world.now + 1_000]);
     await runs.alarmed();
     expect(world.drained).toEqual([["a"]]);
-    expect(sets).toEqual([world.now]);
-    world.due.set("a", 0);
-    await runs.alarmed();
-    expect(sets).toEqual([world.now, world.now + 1_000, null]);
+    expect(sets).toEqual([world.now + 1_000, world.now + 1_000, null]);
   });
 
   test("sets the alarm for jobs that are due later, and never moves it to a later time", () => {
