@@ -48,9 +48,11 @@ async function run(count: number): Promise<void> {
       );
       return runAll(count, () => {}, { limits: { perKey: { ordered: true } } });
     case "schedules": {
-      // They were set a day ago, so each is due once.
-      const editor = new Schedules({ broker, platform: { ...platform, wallNow: () => Date.now() - DAY_MS } });
+      // The editor's clock stands just before the last midnight, so each schedule is due once.
+      const setAt = Date.now() - (Date.now() % DAY_MS) - 1;
+      const editor = new Schedules({ broker, platform: { ...platform, wallNow: () => setAt } });
       for (const n of numbers) await editor.set(every(`daily-${n}`, "24h", jobs, n));
+      await Bun.sleep(2);
       await editor.list(jobs);
       return runAll(count, () => {});
     }
