@@ -173,8 +173,10 @@ export class QueueConsumer {
     const canRide = this.#failures === 0 && (state.can.exchanges || verdicts.length > 0);
     const isForSaves = verdicts.length === 0 && claim === undefined;
     const saves = canRide || isForSaves ? state.takeSaves(verdicts) : [];
-    if (state.can.exchanges)
+    if (state.can.exchanges) {
+      state.renewWithSteps(saves, now);
       return this.#send({ verdicts, saves, renew: state.takeRenewals(now, true), claim }, now);
+    }
     if (verdicts.length + saves.length > 0) this.#send({ verdicts, saves }, now);
     if (claim !== undefined) this.#send({ claim }, now);
   }

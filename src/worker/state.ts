@@ -562,6 +562,16 @@ export class QueueState {
     return taken;
   }
 
+  /** Makes the renewals of these jobs due. A drain learns of a cancel only from them. */
+  renewWithSteps(saves: readonly OutgoingSave[], now: number): void {
+    if (!this.worker.isDrain || !this.options.renew) return;
+    for (const { job } of saves) {
+      const lease = this.leases.find(({ id }) => id === job.leaseId);
+      if (lease === undefined || lease.isRenewing || !job.work.hasWaitingStep) continue;
+      if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
+    }
+  }
+
   /**
    * Takes the leases to renew: those that are due or, in a request that is sent anyway, those that soon will
    * be.
@@ -617,6 +627,9 @@ export class QueueState {
     return verdicts.filter(({ job }) => job.lease.isLost).map(({ job }) => job);
   }
 }
+
+/** The shortest time between two renewals that travel with steps, in milliseconds. Each costs commands. */
+const CANCEL_CHECK_MS = 250;
 
 const NO_SAVES: readonly OutgoingSave[] = [];
 

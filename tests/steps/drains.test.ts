@@ -46,3 +46,19 @@ test.each([
   expect(results).toEqual(numbers);
   expect(sent).toHaveLength(numbers.length);
 });
+
+test("a job that is cancelled in a drain starts no further step", async () => {
+  const world = new World({ roundTripMs: 4, lacks: ["wake"] });
+  await world.add(1);
+  const started: number[] = [];
+  const definition = define(async (job) => {
+    for (const n of [1, 2, 3, 4])
+      await job.step("part", async () => {
+        started.push(n);
+        if (n === 2) await (await world.engineQueue()).cancel?.(job.id);
+        await world.platform.sleep(700);
+      });
+  });
+  expect(await drained(world, definition)).toMatchObject({ cancelled: 1 });
+  expect(started).toEqual([1, 2]);
+});
