@@ -49,6 +49,7 @@ export {
   MAX_ERROR_LENGTH,
 } from "../../src/broker.ts";
 export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
+export { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../src/port/history.ts";
 export { fromBase64, toBase64 } from "../../src/util/base64.ts";
 export { type BrokerState, checkedQueue, closedError } from "./checked_queue.ts";
 export { writeHistory } from "./history.ts";

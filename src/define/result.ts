@@ -16,7 +16,7 @@ const LOST = "eddy:lost";
 /** Classes that JSON writes as `{}`, whatever they hold. */
 const OPAQUE = /^\[object (Map|Set|RegExp|Promise|ArrayBuffer|Blob|File|Response|ReadableStream)\]$/;
 
-/** Returns a handler's result as JSON. If it cannot be kept, logs why and returns that reason in its place. */
+/** Returns a handler's result as JSON. If it cannot be kept, logs and returns the reason instead. */
 export function writeResult(job: Pick<Job, "log">, value: unknown): string | undefined {
   let why: string | undefined;
   try {

@@ -1,6 +1,6 @@
 /**
- * Deals with jobs that need a drain's whole budget: chooses the one that runs alone, and fails those for which
- * even that is too little.
+ * Deals with jobs that need a drain's whole budget: chooses the one that runs alone, and fails those for
+ * which even that is too little.
  *
  * @module
  */

@@ -3,6 +3,8 @@ import type { StoredSchedule } from "../define/schedule.ts";
 /** A schedule as it is in its queue. Times are Unix milliseconds. */
 export interface ScheduleDetails
   extends Pick<StoredSchedule, "name" | "every" | "cron" | "timeZone" | "missed"> {
+  /** Set if it leaves out a run while the last one is unfinished. */
+  readonly overlap?: "skip";
   readonly paused: boolean;
   /** When its next job is due. Unknown while it is paused, and for a moment after that. */
   readonly nextAt?: number | undefined;
@@ -30,6 +32,7 @@ export function detailsOf(
     cron,
     timeZone,
     missed,
+    ...("skipsOverlap" in schedule && schedule.skipsOverlap === true && { overlap: "skip" as const }),
     paused: isPaused,
     nextAt: isPaused || isResumed ? undefined : at,
     lastAt: last,

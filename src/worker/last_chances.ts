@@ -4,8 +4,8 @@
  * Such a job may be the one that kills its workers. So it runs with nothing else in hand. Then it takes no
  * other job with it, and no other job can use up its last attempt.
  *
- * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a healthy
- * one would otherwise die of a single crash that it did not cause.
+ * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a
+ * healthy one would otherwise die of a single crash that it did not cause.
  *
  * A queue that claims a last chance joins a line, and the first queue in the line has the worker to itself.
  * Other queues release the jobs that wait, and claim nothing. A last chance that has other jobs beside it is

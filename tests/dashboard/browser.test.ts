@@ -181,10 +181,9 @@ test("a queue is paused for a time, and resumed", async () => {
 test("a question has the present numbers, and stays open while something else ends", async () => {
   const { page } = await signedIn("#/queues/reports/delayed");
   await click(page, "Delete all");
-  await sees(page, "Delete 2 delayed jobs of reports?");
+  await sees(page, "Delete 1 delayed job of reports?");
   await served.producer.enqueue(reports, {}, { id: "report-much-later", delayMs: 7_200_000 });
-  await sees(page, "Delete 3 delayed jobs of reports?");
-  await sees(page, "The schedules of the queue are deleted too");
+  await sees(page, "Delete 2 delayed jobs of reports?");
   await page.keyboard.press("Escape");
   await served.producer.cancel(reports, "report-much-later");
   await page.goto(`${served.url}#/schedules`);

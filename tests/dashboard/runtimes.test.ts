@@ -25,7 +25,7 @@ test.each([
   expect({ out, errors }).toEqual({ out: "200 <!doctype html>\n", errors: "" });
 });
 
-test("a Worker serves it, and shows sizes without a worker's rates", async () => {
+test("a Worker serves it, and shows sizes and rates", async () => {
   const entry = join(import.meta.dir, "worker.ts");
   const [workerd, browser] = await Promise.all([
     Workerd.start({ entry, objects: { EDDY_QUEUE: "EddyQueue" } }),
@@ -42,7 +42,18 @@ test("a Worker serves it, and shows sizes without a worker's rates", async () =>
     });
     await page.waitForSelector("tbody tr");
     const headings = await page.$$eval("thead th", (cells) => cells.map(({ textContent }) => textContent));
-    expect(headings).toEqual(["Queue", "Ready", "Oldest", "With workers", "Delayed", "Dead"]);
+    expect(headings).toEqual([
+      "Queue",
+      "Done/min",
+      "Failed/min",
+      "Ready",
+      "Waited",
+      "Oldest",
+      "With workers",
+      "Delayed",
+      "Dead",
+      "Job time",
+    ]);
     expect(faults).toEqual([]);
   } finally {
     await Promise.all([browser.close(), server.stop(true), workerd.stop()]);

@@ -139,6 +139,7 @@ export const recordCases: readonly ScheduleCase[] = [
       }
       const opened = await station.open();
       same([ran, (await opened.sizes!()).ready], [["a@12:01"], 1], "the jobs that ran, and that wait");
+      same((await station.schedules.list(station.work))[0]?.overlap, "skip", "the listed option");
       await opened.clear!(["ready"]);
       same(await station.drain(own), ["a@12:06"], "once the last job is gone");
     },

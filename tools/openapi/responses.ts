@@ -199,6 +199,7 @@ const SCHEDULE = shape<ScheduleDetails>({
   every: v.optional(described(text, "The interval, such as `5m`. Either this or `cron` is set")),
   cron: v.optional(text),
   timeZone: v.optional(text),
+  overlap: v.optional(v.literal("skip")),
   missed: v.picklist(["skip", "once", "all"]),
   paused: flag,
   nextAt: v.optional(time),

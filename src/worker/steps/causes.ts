@@ -1,5 +1,6 @@
 /**
- * Finds out whether code that throws passes on the error of a step. Nothing here throws, whatever it is given.
+ * Finds out whether code that throws passes on the error of a step. Nothing here throws, whatever it is
+ * given.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * Decides which failed steps run again in the next attempt, and which throw their saved error.
  *
- * A failure counts as caught when the handler calls another step after it. That step may be a fallback, so the
- * failed one must not run again, unless the handler passes its error on.
+ * A failure counts as caught when the handler calls another step after it. That step may be a fallback, so
+ * the failed one must not run again, unless the handler passes its error on.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Replays a race that a step lost against something else, such as a timer. Its saved result would win at once,
- * so it is held back until the code has gone on as it did before.
+ * Replays a race that a step lost against something else, such as a timer. Its saved result would win at
+ * once, so it is held back until the code has gone on as it did before.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * The promise that `job.step` returns. A handler may start several steps and await them one by one. If a later
- * one fails first, an ordinary promise would end the process with an unhandled rejection.
+ * The promise that `job.step` returns. A handler may start several steps and await them one by one. If a
+ * later one fails first, an ordinary promise would end the process with an unhandled rejection.
  *
  * @module
  */
