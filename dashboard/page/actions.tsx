@@ -131,7 +131,6 @@ function clearQuestion({ queue, sizes }: Queue, state: ClearedState): Question {
         {many === undefined ? <strong>All {noun}s</strong> : <Many value={many} noun={noun} />} will be
         deleted with their bodies{state === "done" ? " and results" : ", and never run"}. This cannot be
         undone.
-        {state === "delayed" && " The schedules of the queue are deleted too, until a worker starts again."}
       </p>
     ),
     verb: `Delete ${what}`,
