@@ -29,6 +29,10 @@ begin
   if _rules->'rate' is not null then
     _at := nullif(greatest(ceil(eddy.paced_until(_queue, _key)), _now), _now);
   end if;
+  -- It must stay behind the running jobs of its key, which may come back.
+  if _is_new and _most is distinct from 1 then
+    _is_new := (${placesOfKey(2, "_next")} limit 1) is null;
+  end if;
   update eddy.jobs set turn = 0, due_at = _at, is_paced = _at is not null,
     state = case when _at is null then 'ready' else 'delayed' end,
     place = case when _is_new and place >= greatest(_queue.floor, _floors.in_turn) then place
