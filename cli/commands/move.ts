@@ -21,7 +21,7 @@ import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
 import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
-import { hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
+import { countDoubled, hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
@@ -51,7 +51,8 @@ export default defineCommand({
   args: "[QUEUE…] --to BROKER",
   summary: "Move jobs to another broker",
   about: `Moves the jobs of each QUEUE, or of all queues: ready and delayed ones, and dead letters. Schedules move too, and
-stop at the old broker. Workers may run at both brokers.
+stop at the old broker. Workers may run at both brokers. With schedules, run this command once before you
+start the new workers: until then, each broker runs them.
 If the command is interrupted, run it again: no job is lost, and none runs twice.
 
 The credentials for --from are in the usual variables. Those for --to are in the same variables with TO_ in front, such as
@@ -265,6 +266,13 @@ async function moveOwnSchedules({ io, platform }: Context, { to, source, target 
     return 0;
   }
   if (await isSameStore(other, own)) throw sameBroker();
+  const doubled = await countDoubled(own, other);
+  if (doubled > 0) {
+    io.err(
+      `${counted(doubled, "schedule")} of ${source.name} already ran at the new broker. ` +
+        "Times that were due while both brokers had workers got a job at each",
+    );
+  }
   return await moveSchedules(own, other);
 }
 

@@ -6,13 +6,24 @@
  */
 import type { QueueRecord } from "../broker.ts";
 import { merge, readUpgraded } from "./adopt.ts";
-import { deleted, type Entry, readEntry, recordName } from "./entry.ts";
+import { deleted, dueAtOf, type Entry, readEntry, recordName } from "./entry.ts";
 import type { Change, ScheduleStore } from "./store.ts";
 
 /** True if the queue has schedules to move. */
 export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
   for await (const page of store.pages()) if (page.map(readEntry).some(isPresent)) return true;
   return false;
+}
+
+/** Returns how many schedules are active at the old broker, and have enqueued jobs at the new one too. */
+export async function countDoubled(from: ScheduleStore, to: ScheduleStore): Promise<number> {
+  let count = 0;
+  for await (const page of from.pages()) {
+    const active = page.map(readEntry).filter((entry) => dueAtOf(entry) !== undefined);
+    const copies = [...(await to.named(active.map(recordName))).values()].map(readEntry);
+    count += copies.filter((copy) => isPresent(copy) && copy.last !== undefined).length;
+  }
+  return count;
 }
 
 /** Returns how many schedules were moved. */

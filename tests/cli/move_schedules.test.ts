@@ -76,3 +76,20 @@ test.each([1, 2, 3, 4])(
     expect([ran.length, new Set(ran).size]).toEqual([22, 22]);
   },
 );
+
+test.each([true, false])("the command warns only if both brokers ran a schedule: %p", async (isLate) => {
+  await using folder = await scratch();
+  const [a, b] = [folder.file("a.sqlite"), folder.file("b.sqlite")];
+  await using from = stationAt(a);
+  await using to = stationAt(b);
+  const own = [every("a", "1m", from.work, 1)];
+  const move = async () => (await eddy(["move", "--from", `sqlite:${a}`, "--to", `sqlite:${b}`])).err;
+  const both = async () => [...(await from.drains(2, MINUTE, own)), ...(await to.drains(2, MINUTE, own))];
+  await from.drain(own);
+  // The first step of docs/moving.md.
+  if (!isLate) expect(await move()).toBe("");
+  await to.drain(own);
+  expect(await both()).toHaveLength(isLate ? 4 : 2);
+  expect((await move()).includes("1 schedule of work already ran at the new broker")).toBe(isLate);
+  expect(short(await both())).toEqual(["a@12:03", "a@12:04"]);
+});
