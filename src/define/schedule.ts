@@ -82,17 +82,23 @@ export interface ScheduleKeeper {
   adopt(job: Delivery, settle: (verdict: Verdict) => void): void;
   /** Call after each claim. Returns in how many milliseconds it needs another one, or `Infinity`. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number;
+  close(): void;
 }
 
 /** The consumer, as its keeper sees it. */
 export interface ScheduleHost {
   isStopping(): boolean;
+  hasJobs(): boolean;
+  /** True if all slots are taken, so that the next claim may be far off. */
+  isFull(): boolean;
   failed(error: Error, retryInMs: number | undefined): void;
   /** Called when the keeper is no longer busy. The consumer then claims again. */
   done(): void;
 }
 
 export interface ScheduleBudget {
+  /** True if calls to the broker count as requests. */
+  readonly isRemote: boolean;
   /**
    * Keeps requests back during one call. Returns a function that ends this, or undefined if none are left.
    *

@@ -1,22 +1,27 @@
 /**
  * Carries out the schedules of one queue for a worker or a drain. It acts only when a claim's reply shows
  * that a record is due, or that the queue follows other declarations. Otherwise it makes no request.
+ * A worker whose slots are all taken sends no claims, so a timer stands in for them.
  *
  * @module
  */
 import type { BrokerQueue, Delivery, RecordSummary, Verdict } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
+import type { CancelTimer } from "../platform.ts";
 import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
 import { adopt } from "./adopt.ts";
 import { Declarations, type Declared } from "./declarations.ts";
 import { ScheduleStore, type Send } from "./store.ts";
-import { type ScheduleLog, tickAll } from "./tick.ts";
+import { type ScheduleLog, tickAll, tickUnlessPaused } from "./tick.ts";
 
 /** Sends back a schedule that is stored as a job. */
 export const LATER: Verdict = { kind: "retry", delayMs: 10_000, isFree: true };
 
 /** A drain tries again at once, this often in all. Then it leaves the schedules to the next drain. */
 const MOST_DRAIN_FAILURES = 3;
+
+/** How often a worker without a free slot checks its schedules. Well below `LATE_MS`. */
+const FULL_CHECK_MS = 15_000;
 
 /** Ends the work when the worker stops or has no request left. */
 class Stopped extends Error {}
@@ -33,6 +38,9 @@ export class Keeper implements ScheduleKeeper {
   #retryAt = Number.NEGATIVE_INFINITY;
   /** True once it has written. A drain's share for schedules applies from then on, so each gets somewhere. */
   #hasWritten = false;
+  /** No known schedule is due before this time, on the platform's clock. */
+  #dueAt = Infinity;
+  #cancelCheck: CancelTimer | undefined;
   isBusy = false;
   isCutShort = false;
 
@@ -69,10 +77,13 @@ export class Keeper implements ScheduleKeeper {
   }
 
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number {
+    this.#host = host;
+    this.#planCheck(host);
     if (this.isBusy) return Infinity;
     const { version, dueInMs = Infinity } = records ?? {};
     const { platform, budget } = this.#context;
     const needsSync = this.#declarations.notice(version);
+    this.#dueAt = platform.now() + (needsSync ? 0 : dueInMs);
     if (!needsSync && dueInMs > 0 && this.#claimedJobs.length === 0)
       return budget ? dueInMs : Math.min(dueInMs, this.#declarations.syncAt - platform.wallNow());
     const pauseMs = this.#retryAt - platform.now();
@@ -80,12 +91,28 @@ export class Keeper implements ScheduleKeeper {
       this.#sendBack();
       return pauseMs;
     }
-    this.#host = host;
     void this.#work(host, async () => {
       if (needsSync) await this.#declarations.sync(version === undefined);
       if (dueInMs === 0) await tickAll(this.#store, this.#log);
     });
     return Infinity;
+  }
+
+  close(): void {
+    this.#cancelCheck?.();
+  }
+
+  #planCheck(host: ScheduleHost): void {
+    const { platform, budget } = this.#context;
+    // A drain needs its requests to renew leases. The next cron carries out the schedules.
+    if (this.#cancelCheck !== undefined || budget?.isRemote || !host.hasJobs()) return;
+    this.#cancelCheck = platform.setTimer(FULL_CHECK_MS, () => {
+      this.#cancelCheck = undefined;
+      if (host.isStopping()) return;
+      this.#planCheck(host);
+      if (!this.isBusy && host.isFull() && platform.now() >= Math.max(this.#dueAt, this.#retryAt))
+        void this.#work(host, () => tickUnlessPaused(this.#store, this.#log));
+    });
   }
 
   /** Never rejects. */

@@ -33,6 +33,13 @@ export async function tickAll(store: ScheduleStore, log: ScheduleLog): Promise<v
   }
 }
 
+/** Like `tickAll`, for a caller without a claim's reply, which would account for a pause of the queue. */
+export async function tickUnlessPaused(store: ScheduleStore, log: ScheduleLog): Promise<void> {
+  if ((await store.read({ kind: "due" })).records.length === 0) return;
+  const sizes = await store.send("sizes", async () => store.queue.sizes?.());
+  if (!sizes?.paused) await tickAll(store, log);
+}
+
 function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Tick {
   const { name, version, value } = record;
   if (name === MAIN_RECORD) return store.manifestChange(version, JSON.parse(value));

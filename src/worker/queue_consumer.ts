@@ -475,6 +475,7 @@ export class QueueConsumer {
   async close(): Promise<void> {
     const { state } = this;
     const { unansweredClaim, worker } = state;
+    state.schedules?.close();
     this.#loseAll("the worker has stopped");
     if (unansweredClaim === undefined || state.isRefused || !worker.canAfford("verdicts", state)) return;
     try {

@@ -49,6 +49,14 @@ export class ScheduleLink implements ScheduleHost {
     return worker.phase !== "running" || isRefused;
   }
 
+  hasJobs(): boolean {
+    return this.#deps.state.heldCount > 0;
+  }
+
+  isFull(): boolean {
+    return this.#deps.state.freeSlots === 0;
+  }
+
   failed(error: Error, retryInMs: number | undefined): void {
     const { events, state } = this.#deps;
     events.emit({ type: "brokerError", queue: state.name, verb: "schedules", error, retryInMs });
