@@ -127,9 +127,16 @@ export class Claims {
     await this.#publisher.declare(this.#queue);
     const channel = await this.#connection.channel();
     const canGet = this.#canGet;
+    const getMs = Math.min(timeoutMs, leaseMs) / 2;
     const isOver = () => this.#isClosing || request.signal?.aborted === true;
     try {
-      const received = await receive(channel, this.#queue, { max: request.max, waitMs, canGet, isOver });
+      const received = await receive(channel, this.#queue, {
+        max: request.max,
+        waitMs,
+        canGet,
+        getMs,
+        isOver,
+      });
       this.#canGet ??= true;
       if (received.messages[0]?.properties.headers?.["x-stream-offset"] !== undefined)
         throw streamError(this.#queue);

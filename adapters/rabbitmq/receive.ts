@@ -15,7 +15,7 @@ import { pause } from "./connection.ts";
 const BACKLOG = 1_000;
 /** The longest pause between two polls, in milliseconds. */
 const POLL_MS = 100;
-/** How long a claim goes on filling its batch, in milliseconds. Each `basic.get` waits for the disk. */
+/** How long a consumer waits for its batch to fill, in milliseconds. */
 const FILL_MS = 1_000;
 const GETS_AT_ONCE = 16;
 
@@ -27,6 +27,8 @@ export interface Received {
 interface Wanted extends Pick<ClaimRequest, "max" | "waitMs"> {
   /** False if the queue refuses `basic.get`. Undefined before the first claim. */
   readonly canGet: boolean | undefined;
+  /** How long to go on with `basic.get`, in milliseconds. Each one waits for the disk. */
+  readonly getMs: number;
   /** Returns true to end the wait. */
   readonly isOver: () => boolean;
 }
@@ -35,7 +37,7 @@ interface Wanted extends Pick<ClaimRequest, "max" | "waitMs"> {
 export async function receive(
   channel: AMQPChannel,
   queue: string,
-  { max, waitMs, canGet, isOver }: Wanted,
+  { max, waitMs, canGet, getMs, isOver }: Wanted,
 ): Promise<Received> {
   const until = performance.now() + waitMs;
   // The first claim also reads an empty queue, so that a missing permission is noticed at the start.
@@ -45,9 +47,9 @@ export async function receive(
     const ready = Math.max(messageCount, isFirst ? 1 : 0);
     // `basic.get` would ignore that another program has the queue for itself.
     const mayBeExclusive = isFirst && consumerCount === 1;
-    const take = ready >= BACKLOG || canGet === false || mayBeExclusive ? consume : get;
+    const take: typeof get = ready >= BACKLOG || canGet === false || mayBeExclusive ? consume : get;
     isFirst = false;
-    const messages = ready === 0 ? [] : await take(channel, queue, Math.min(ready, max));
+    const messages = ready === 0 ? [] : await take(channel, queue, Math.min(ready, max), getMs);
     if (messages.length > 0) return { messages, hasMore: ready > messages.length };
     const leftMs = until - performance.now();
     if (leftMs > 0 && !isOver()) await pause(Math.min(pauseMs, leftMs));
@@ -59,9 +61,14 @@ export async function countReady(channel: AMQPChannel, queue: string): Promise<n
   return (await channel.queueDeclare(queue, { passive: true })).messageCount;
 }
 
-async function get(channel: AMQPChannel, queue: string, count: number): Promise<AMQPMessage[]> {
+async function get(
+  channel: AMQPChannel,
+  queue: string,
+  count: number,
+  forMs: number,
+): Promise<AMQPMessage[]> {
   const messages: AMQPMessage[] = [];
-  const until = performance.now() + FILL_MS;
+  const until = performance.now() + forMs;
   while (messages.length < count && performance.now() < until) {
     const length = Math.min(GETS_AT_ONCE, count - messages.length);
     const some = await Promise.all(Array.from({ length }, () => channel.basicGet(queue, { noAck: false })));
