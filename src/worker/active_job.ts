@@ -212,7 +212,7 @@ export class ActiveJob implements Job<unknown> {
   #step(name: string, run: () => unknown): Promise<unknown> {
     this.#mustSupport("save", "job.step");
     if (typeof run !== "function")
-      throw invalid("run", typeof run, `for step ${name}`, "expected a function");
+      throw invalid("run", typeof run, `for step ${name}`, "expected a function, such as () => send()");
     if (this.#abortReason !== undefined) throw this.#abortReason;
     this.#assertInTime("job.step");
     this.#steps ??= new Steps({
