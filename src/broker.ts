@@ -445,7 +445,15 @@ export interface QueueSizes {
   readonly rules?: QueueRules;
 }
 
-export interface QueueOverview {
+/** For how long work has been due, in milliseconds. An adapter may leave these out. */
+export interface Overdue {
+  /** Set if the job of `oldestAt` was delayed, and no claim has seen it since it came due. */
+  readonly jobOverdueMs?: number | undefined;
+  /** Set if a record is due. It is the time of the first one. */
+  readonly recordOverdueMs?: number | undefined;
+}
+
+export interface QueueOverview extends Overdue {
   readonly sizes: QueueSizes;
   /** The entries of the history, oldest first. `clear` leaves them. */
   readonly history: readonly string[];

@@ -123,7 +123,11 @@ export class MemoryQueue implements BrokerQueue {
   }
 
   async overview(): Promise<QueueOverview> {
-    return { sizes: await this.sizes(), history: [...this.#store.history] };
+    return {
+      sizes: await this.sizes(),
+      history: [...this.#store.history],
+      ...this.#store.overdue(this.#connection.at().now),
+    };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

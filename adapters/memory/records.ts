@@ -45,15 +45,17 @@ export class Records {
     return true;
   }
 
-  summary(pausedUntil: number, now: number): RecordSummary | undefined {
-    if (this.#entries.size === 0) return undefined;
+  /** When the first record is due. */
+  get dueAt(): number {
     this.#dueAt ??= [...this.#entries.values()].reduce(
       (first, { dueAt }) => Math.min(first, dueAt),
       Infinity,
     );
-    return summaryOf(
-      this.#entries.get(MAIN_RECORD)?.record.version,
-      Math.max(this.#dueAt, pausedUntil) - now,
-    );
+    return this.#dueAt;
+  }
+
+  summary(pausedUntil: number, now: number): RecordSummary | undefined {
+    if (this.#entries.size === 0) return undefined;
+    return summaryOf(this.#entries.get(MAIN_RECORD)?.record.version, Math.max(this.dueAt, pausedUntil) - now);
   }
 }

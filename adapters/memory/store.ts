@@ -7,6 +7,7 @@ import type {
   FollowUp,
   JobState,
   NewJob,
+  Overdue,
   PeekedJob,
   PeekOptions,
   QueueRules,
@@ -17,6 +18,7 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { messagesOfNew } from "../kit/groups.ts";
+import { overdueOf } from "../kit/overdue.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
@@ -204,6 +206,10 @@ export class QueueStore {
       ...(waiting > 0 && { waiting }),
       ...(Object.values(this.#rules).some((rule) => rule !== undefined) && { rules: this.#rules }),
     };
+  }
+
+  overdue(now: number): Overdue {
+    return overdueOf(now, this.#ready.size > 0 ? undefined : this.#delayed.peek()?.dueAt, this.records.dueAt);
   }
 
   peek(state: JobState, limit: number, { search = "", newestFirst }: PeekOptions, at: Instant): PeekedJob[] {

@@ -70,7 +70,7 @@ import {
 } from "./scripts/mod.ts";
 import { searchById } from "./search.ts";
 import { HOLDS_ID, planSettlements, tokensOf } from "./settlements.ts";
-import { readSizes } from "./sizes.ts";
+import { readOverdue, readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
 import { subscribe, watchSource } from "./watch.ts";
 
@@ -227,7 +227,7 @@ export class RedisQueue implements BrokerQueue {
     const reply = await this.#run("overview", SIZES, ["1"]);
     const history = reply.at(-1);
     if (!Array.isArray(history)) throw this.#unexpectedReply("overview");
-    return { sizes: readSizes(reply), history };
+    return { sizes: readSizes(reply), history, ...readOverdue(reply) };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

@@ -1,4 +1,4 @@
-import type { QueueSizes } from "../../src/broker.ts";
+import type { Overdue, QueueSizes } from "../../src/broker.ts";
 
 /** Reads the reply of the script in `scripts/sizes.ts`. */
 export function readSizes(reply: readonly unknown[]): QueueSizes {
@@ -13,5 +13,13 @@ export function readSizes(reply: readonly unknown[]): QueueSizes {
     ...(Number(pauseMs) > 0 && { pauseEndsInMs: Number(pauseMs) }),
     ...(Number(waiting) > 0 && { waiting: Number(waiting) }),
     ...(rules !== "" && { rules: JSON.parse(String(rules)) }),
+  };
+}
+
+export function readOverdue(reply: readonly unknown[]): Overdue {
+  const [jobMs, recordMs] = reply.slice(-3);
+  return {
+    ...(jobMs !== "" && { jobOverdueMs: Number(jobMs) }),
+    ...(recordMs !== "" && { recordOverdueMs: Number(recordMs) }),
   };
 }

@@ -1,9 +1,11 @@
-import type { JobState, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
+import type { JobState, Overdue, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
+import { overdueOf } from "../kit/overdue.ts";
 import { searchFor } from "../kit/search.ts";
 import { withAppended } from "./appends.ts";
 import type { SqlRow } from "./driver.ts";
 import type { Found } from "./find.ts";
 import { heldRows, waitingRows } from "./leases.ts";
+import { recordsDueAt } from "./records.ts";
 import { peekedOf, wantedOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
 
@@ -30,6 +32,12 @@ export function sizesOf({ sql, queue, state }: Tables, now: number): QueueSizes 
     ...(waiting > 0 && { waiting }),
     ...(Object.keys(rules).length > 0 && { rules }),
   };
+}
+
+export function overdueIn(tables: Tables, { ready }: QueueSizes, now: number): Overdue {
+  const { sql, queue } = tables;
+  const delayed = ready > 0 && !sql.nextReady.get(queue, 1) ? sql.nextDue.get(queue) : undefined;
+  return overdueOf(now, delayed && Number(delayed.due_at), recordsDueAt(tables));
 }
 
 /**

@@ -39,7 +39,7 @@ import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./en
 import { type Found, findJob } from "./find.ts";
 import { changeGroup, groupHolding, listGroups, updateGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
-import { peekJobs, shown, sizesOf } from "./inspect.ts";
+import { overdueIn, peekJobs, shown, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
 import { pause, setRules } from "./limits.ts";
 import { moveIn, moveOut } from "./moving.ts";
@@ -165,7 +165,8 @@ export class SqliteQueue implements BrokerQueue {
       const n = sql.queueNumber.get(this.name)?.n;
       if (typeof n !== "number") return { sizes: NO_JOBS, history: [] };
       const tables = new Tables(sql, n);
-      return { sizes: sizesOf(tables, now), history: historyOf(tables) };
+      const sizes = sizesOf(tables, now);
+      return { sizes, history: historyOf(tables), ...overdueIn(tables, sizes, now) };
     });
   }
 

@@ -42,3 +42,8 @@ export function recordSummary({ state }: Tables, now: number): RecordSummary | u
   const [version, dueAt] = JSON.parse(state.records) as [string | null, number | null];
   return summaryOf(version ?? undefined, Math.max(dueAt ?? Infinity, state.pausedUntil) - now);
 }
+
+/** Returns when the first record is due. */
+export function recordsDueAt({ state }: Tables): number | undefined {
+  return JSON.parse(state.records ?? "[]")[1] ?? undefined;
+}

@@ -169,11 +169,13 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
 export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
   const concerns = queues.flatMap(({ queue, sizes, activity, history, oldestMs = 0 }) => {
     const { dead = 0, ready = 0, paused = false } = sizes ?? {};
+    const behindMs = activity?.overdueMs ?? oldestMs;
+    const work = ready === 0 ? "a schedule is due" : waiting(ready, "job");
     const reasons: string[] = [];
     if (paused) reasons.push(ready === 0 ? "paused" : `paused, ${waiting(ready, "job")}`);
     else if (activity?.undrainedMs !== undefined)
-      reasons.push(`not drained for ${duration(activity.undrainedMs)}, ${waiting(ready, "job")}`);
-    else if (oldestMs > LATE_MS) reasons.push(`${duration(oldestMs)} behind`);
+      reasons.push(`not drained for ${duration(activity.undrainedMs)}, ${work}`);
+    else if (behindMs > LATE_MS) reasons.push(`${duration(behindMs)} behind`);
     const failing = failingOf(history);
     if (failing !== undefined) reasons.push(failing);
     const urgency = reasons.length * 1e9 + dead;

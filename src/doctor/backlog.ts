@@ -25,20 +25,27 @@ export async function checkBacklog(
 ): Promise<Finding> {
   try {
     await queue.open();
-    const sizes = await queue.sizes?.();
+    const overview = await queue.overview?.();
+    const sizes = overview?.sizes ?? (await queue.sizes?.());
     if (sizes === undefined) return skipped(CHECK, `The broker cannot count the jobs of queue ${queue.name}`);
-    return judge(queue.name, sizes, isUnhandled, wallNow);
+    return judge(queue.name, sizes, isUnhandled, wallNow, overview?.jobOverdueMs);
   } catch (error) {
     if (error instanceof QueueAbsentError) return ok(CHECK, `Queue ${queue.name} is not created yet`);
     return failureOf(CHECK, error);
   }
 }
 
-function judge(name: string, sizes: QueueSizes, isUnhandled: boolean, wallNow: number): Finding {
+function judge(
+  name: string,
+  sizes: QueueSizes,
+  isUnhandled: boolean,
+  wallNow: number,
+  overdueMs = Infinity,
+): Finding {
   const { ready, held, paused, rules, oldestAt = wallNow } = sizes;
   const counts = `Queue ${name}: ${ready} ready, ${held} running`;
   const minutes = Math.floor((wallNow - oldestAt) / 60_000);
-  if (minutes < OLD_MINUTES) return ok(CHECK, counts);
+  if (Math.min(minutes, overdueMs / 60_000) < OLD_MINUTES) return ok(CHECK, counts);
   const warn = (fix: string): Finding =>
     warning(CHECK, `${counts}. The next job was enqueued ${minutes} minutes ago`, fix);
   if (paused) return warn(`The queue is paused. Resume it, for example with \`eddy resume ${name}\``);

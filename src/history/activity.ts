@@ -3,13 +3,13 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, QueueSizes } from "../broker.ts";
+import type { Broker, BrokerQueue, Overdue, QueueSizes } from "../broker.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
 
 /** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
 const UNDRAINED_MS = 5 * MINUTE_MS;
 
-export interface QueueReading {
+export interface QueueReading extends Overdue {
   /** `null` if the broker cannot count jobs. */
   readonly sizes: QueueSizes | null;
   /** Undefined if the broker keeps no history. */
@@ -26,8 +26,10 @@ export interface QueueActivity {
   readonly failedPerMinute: number;
   /** The average time of a job in these two minutes. `null` if none ended. */
   readonly runMs: number | null;
-  /** For how long jobs have waited while nothing drained the queue. Left out below five minutes. */
+  /** For how long jobs or schedules have waited without a worker or a drain. Left out below five minutes. */
   readonly undrainedMs?: number;
+  /** For how long the next job has been due, if it was delayed. */
+  readonly overdueMs?: number;
 }
 
 /** True if the queue keeps a history. A wrapper may copy the capabilities of a broker, but not the method. */
@@ -39,14 +41,16 @@ export function hasHistory({ capabilities }: Broker, queue: BrokerQueue): boolea
 export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
   const overview = hasHistory(broker, queue) ? await queue.overview?.() : undefined;
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
-  return { sizes: overview.sizes, stored: readEntries(overview.history) };
+  const { history, ...reading } = overview;
+  return { ...reading, stored: readEntries(history) };
 }
 
 /** Returns the field `activity` of a queue's report. It is left out while there is nothing to report. */
-export function activityOf({ sizes, stored }: QueueReading, wallNow: number): { activity?: QueueActivity } {
+export function activityOf(reading: QueueReading, wallNow: number): { activity?: QueueActivity } {
+  const { sizes, stored, jobOverdueMs } = reading;
   if (sizes === null || stored === undefined) return {};
-  const undrainedMs = undrainedFor(sizes, stored.lastAt, wallNow);
-  if (stored.writers.size === 0 && undrainedMs === undefined) return {};
+  const undrainedMs = undrainedFor(sizes, reading, stored.lastAt, wallNow);
+  if (stored.writers.size === 0 && undrainedMs === undefined && jobOverdueMs === undefined) return {};
   const current = named(COUNTS, stored.minutes.get(minuteAt(wallNow)));
   const last = named(COUNTS, stored.minutes.get(minuteAt(wallNow) - 1));
   return {
@@ -56,6 +60,7 @@ export function activityOf({ sizes, stored }: QueueReading, wallNow: number): { 
       failedPerMinute: Math.max(last.retried + last.dead, current.retried + current.dead),
       runMs: averageOf(last.runMs + current.runMs, last.runs + current.runs),
       ...(undrainedMs !== undefined && { undrainedMs }),
+      ...(jobOverdueMs !== undefined && { overdueMs: Math.round(jobOverdueMs) }),
     },
   };
 }
@@ -65,10 +70,16 @@ export function averageOf(sum: number, count: number): number | null {
   return count === 0 ? null : Math.round((sum / count) * 100) / 100;
 }
 
-function undrainedFor(sizes: QueueSizes, lastAt: number, wallNow: number): number | undefined {
+function undrainedFor(
+  sizes: QueueSizes,
+  overdue: Overdue,
+  lastAt: number,
+  wallNow: number,
+): number | undefined {
   const { ready, held, waiting = 0, paused, oldestAt, rules } = sizes;
   // Held jobs prove nothing, because their worker may have crashed. Without any, keys wait for a due time.
-  if (paused || oldestAt === undefined || (ready === waiting && held === 0)) return undefined;
-  const ms = Math.round(wallNow - Math.max(oldestAt, lastAt));
-  return ms >= UNDRAINED_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
+  const hasJob = oldestAt !== undefined && (ready !== waiting || held > 0);
+  const jobMs = hasJob ? (overdue.jobOverdueMs ?? wallNow - oldestAt) : 0;
+  const ms = Math.round(Math.min(Math.max(jobMs, overdue.recordOverdueMs ?? 0), wallNow - lastAt));
+  return !paused && ms >= UNDRAINED_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
 }

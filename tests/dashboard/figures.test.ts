@@ -170,3 +170,13 @@ test("schemas of the API's description are shown like types, also if they contai
   expect(text).toContain("next?: …");
   expect(text).toEndWith("}[]");
 });
+
+test("a delayed job that has just come due is no concern, but a schedule that nothing runs is", () => {
+  const idle = { lastAt: null, donePerMinute: 0, failedPerMinute: 0, runMs: null };
+  const delayed = { ...queueWith({}, { ready: 1, oldestAt: 0 }), activity: { ...idle, overdueMs: 1_000 } };
+  const stopped = { ...queueWith({}), queue: "stopped", activity: { ...idle, undrainedMs: 600_000 } };
+  const { queues } = boardOf([delayed, stopped], [], undefined, 1_000_000);
+  expect(concernsOf(queues).flatMap(({ reasons }) => reasons)).toEqual([
+    "not drained for 10 min, a schedule is due",
+  ]);
+});

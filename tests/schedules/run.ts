@@ -3,6 +3,7 @@ import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 import { scheduleCases } from "./cases.ts";
 import { recordCases } from "./record_cases.ts";
 import { Station } from "./station.ts";
+import { undrainedCases } from "./undrained_cases.ts";
 
 /** Registers the cases for a broker. */
 export function testSchedules(harness: Harness, asJobs = false): void {
@@ -13,7 +14,10 @@ export function testSchedules(harness: Harness, asJobs = false): void {
     });
     afterAll(() => engine.stop());
 
-    for (const [index, one] of [...scheduleCases, ...(asJobs ? [] : recordCases)].entries()) {
+    for (const [index, one] of [
+      ...scheduleCases,
+      ...(asJobs ? [] : [...recordCases, ...undrainedCases]),
+    ].entries()) {
       test(one.name, async () => {
         const station = new Station(engine, `case-${index}`, asJobs);
         try {

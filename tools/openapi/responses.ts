@@ -108,7 +108,8 @@ const ACTIVITY = shape<QueueActivity>({
   ),
   failedPerMinute: count,
   runMs: described(v.nullable(ms), "The average time of a job in these two minutes"),
-  undrainedMs: v.optional(described(ms, "For how long jobs have waited while nothing drained the queue")),
+  undrainedMs: v.optional(described(ms, "For how long jobs or schedules have waited without a worker")),
+  overdueMs: v.optional(described(ms, "For how long the next job has been due, if it was delayed")),
 });
 
 const QUEUE = shape<QueueReport>({

@@ -1,4 +1,5 @@
 import { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../../src/broker.ts";
+import { PLANS } from "./constants.ts";
 
 /** A table of its own, because every call reads a queue's row in `queues`. */
 export const HISTORY_TABLE = `
@@ -23,14 +24,23 @@ begin
   return case when cardinality(_entries) % ${SUMMARIZE_EVERY} = 0 then _entries end;
 end $$;
 
-create or replace function eddy.overview(_name text, _args jsonb, out reply text) language plpgsql as $$
-declare _queue int := (select n from eddy.queues where name = _name);
+create or replace function eddy.overview(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+declare
+  _queue int := (select n from eddy.queues where name = _name);
+  _now bigint := eddy.clock();
 begin
   if _queue is null then
     reply := '{"sizes":{"ready":0,"delayed":0,"held":0,"dead":0,"paused":false},"history":[]}';
     return;
   end if;
-  reply := json_build_object('sizes', eddy.sizes(_name, _args)::json, 'history', coalesce(
-    (select entries from eddy.history where queue = _queue), '{}'));
+  reply := json_strip_nulls(json_build_object(
+    'sizes', eddy.sizes(_name, _args)::json,
+    'history', coalesce((select entries from eddy.history where queue = _queue), '{}'),
+    'jobOverdueMs', (select _now - min(due_at) from eddy.jobs
+      where queue = _queue and state = 'delayed' and due_at <= _now
+        and not exists (select from eddy.jobs where queue = _queue and state = 'ready')),
+    'recordOverdueMs', (select _now - min(due_at) from eddy.records where queue = _queue and due_at <= _now)
+  ));
 end $$;
 `;

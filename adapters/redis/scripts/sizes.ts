@@ -6,8 +6,8 @@ import { script } from "./script.ts";
  *
  * Reply: `ok`, the numbers of ready, delayed, held and dead jobs, the milliseconds until a pause ends, how
  * many of the ready jobs wait for their key, the rules as JSON or `''`, when the next job was enqueued or
- * `''`, and the history. A pause with no end is -1, and none is 0. Bodies in the inbox and in the source have
- * no time.
+ * `''`, the two times of `Overdue` or `''`, and the history. A pause with no end is -1, and none is 0. Bodies
+ * in the inbox and in the source have no time.
  */
 export const SIZES = script(
   [],
@@ -28,7 +28,8 @@ for level = 0, 2 do
   if not first and returned > 0 then first = first_of(RETURNED, scores_of(level)) end
   if not first and length > 0 then first = call('LINDEX', ready(level), 0) end
 end
-if not first and due > 0 then first = first_of(DELAYED, '-inf', whole(now)) end
+local job_due
+if not first and due > 0 then first, job_due = unpack(call('ZRANGE', DELAYED, 0, 0, 'WITHSCORES')) end
 if not first and waiting > 0 then first = in_line(state, 0, 0)[1] end
 local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
 
@@ -36,6 +37,8 @@ local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', B
 local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
 local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now or 0
 local history = arg() == '1' and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
-return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest, history}
+local function overdue(time) return time and tonumber(time) <= now and whole(now - tonumber(time)) or '' end
+return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest,
+  overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}
 `,
 );
