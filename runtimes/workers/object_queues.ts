@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { SqlSource } from "../../adapters/sqlite/driver.ts";
 import {
   durableObjectSqlite,
@@ -17,9 +18,17 @@ import { recordSummary } from "../../adapters/sqlite/records.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
-import type { BrokerQueue, QueueOverview, QueueSettings, QueueSizes } from "../../src/broker.ts";
+import type {
+  BrokerQueue,
+  QueueOverview,
+  QueueSettings,
+  QueueSizes,
+  RecordSummary,
+} from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
 import type { AlarmStorage } from "./types.ts";
+
+type SchedulesDueMs = (queue: string, records: RecordSummary) => number | undefined;
 
 /** The most queues that are kept open. Each combination of name and settings counts. */
 const MOST_HANDLES = 100;
@@ -101,21 +110,21 @@ export class ObjectQueues {
    * Returns in how many milliseconds a claim would return a job, for each of the named queues. Queues that
    * are paused until a resume, or have neither waiting nor held jobs, are left out.
    *
-   * @param withSchedules True if a due schedule counts like a job.
+   * @param schedulesDueMs Pass it if a due schedule counts like a job.
    */
-  dueMs(names: readonly string[], withSchedules = false): Map<string, number> {
+  dueMs(names: readonly string[], schedulesDueMs?: SchedulesDueMs): Map<string, number> {
     const sql = this.#statements();
-    return this.#driver.snapshot(() => this.#dueMs(sql, names, withSchedules));
+    return this.#driver.snapshot(() => this.#dueMs(sql, names, schedulesDueMs));
   }
 
-  #dueMs(sql: Statements, names: readonly string[], withSchedules: boolean): Map<string, number> {
+  #dueMs(sql: Statements, names: readonly string[], schedulesDueMs?: SchedulesDueMs): Map<string, number> {
     const now = this.#wallNow();
     const due = new Map<string, number>();
     for (const name of names) {
       const n = sql.queueNumber.get(name)?.n;
       if (typeof n !== "number") continue;
       const tables = new Tables(sql, n);
-      const scheduleMs = withSchedules ? recordSummary(tables, now)?.dueInMs : undefined;
+      const scheduleMs = schedulesDueMs?.(name, recordSummary(tables, now) ?? {});
       const ms = Math.min((nextClaimAt(tables, now) ?? Infinity) - now, scheduleMs ?? Infinity);
       if (ms !== Infinity) due.set(name, Math.max(0, ms));
     }

@@ -3,10 +3,26 @@
  *
  * @module
  */
+import type { RecordSummary } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 
 export class SchedulesOnce {
   readonly #added = new Set<string>();
+
+  /**
+   * Returns in how many milliseconds a queue's schedules need a drain. After a deploy, the Worker only updates
+   * the queues that declare some. So the object has to remove the last ones itself.
+   */
+  dueMs(
+    { schedules }: WorkerDefinition,
+    queue: string,
+    { version, dueInMs }: RecordSummary,
+  ): number | undefined {
+    if (schedules === undefined) return undefined;
+    return version !== undefined && !this.#added.has(queue) && schedules.hasLeftovers(queue, version)
+      ? 0
+      : dueInMs;
+  }
 
   /** Returns the worker. In queues that have their schedules, it restores none that a user deleted. */
   of(definition: WorkerDefinition): WorkerDefinition {

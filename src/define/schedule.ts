@@ -66,6 +66,8 @@ export interface WorkerSchedules {
     context: ScheduleContext,
     requestTimeoutMs: number,
   ): Promise<TakeSchedule>;
+  /** True if it declares none for the queue, but a main record of this version may stand for some. */
+  hasLeftovers(queue: string, version: string): boolean;
   /** Returns the keeper for an open queue with records. For a worker, it stores the declarations first. */
   keep(queue: BrokerQueue, context: ScheduleContext, requestTimeoutMs: number): Promise<ScheduleKeeper>;
 }
