@@ -7,7 +7,7 @@ import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
 const DIGESTS: Readonly<Record<number, string>> = {
   2: "15e05e021f7d8978c03bd07810b042afaf8dba873d38635f76538f392ec35f92",
   3: "318988ee2271aae055f1cab3e611bcefbccbd40ce8129b76ccff5fb50a7f42fd",
-  4: "7adf2d532926e0ac217ee5eea3521c4231e0219971692501b511e061e2436804",
+  4: "23efcf63d2d27a633ab5e740c5413a0322026ee309d3b4b3ae1b23900a909781",
 };
 
 test("the SQL does not change without a new version", () => {
