@@ -2,8 +2,8 @@
  * Finds a single job by its id.
  *
  * Generated ids are random. In a plain index, each job of a batch would change a page of its own. So their
- * index is sorted by block first: 1,024 neighbours in the queue share a block, and so do all delayed jobs. A
- * lookup searches each block once, and reads no other job.
+ * index is sorted by block first: 512 neighbours in the queue share a block, and so do all delayed jobs. A
+ * lookup searches each block once. The index has only the end of each id, so that a block takes few pages.
  *
  * @module
  */

@@ -8,7 +8,7 @@ import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import { GROUP_TABLES } from "./group_rows.ts";
 import { RECORD_TABLE } from "./record_table.ts";
-import { HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
+import { endOf, HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
 const SCHEMA_VERSION = 5;
@@ -64,7 +64,8 @@ CREATE INDEX IF NOT EXISTS eddy_dead ON eddy_jobs (queue) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_dead_ids ON eddy_jobs (queue, id) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_ids ON eddy_jobs (queue, id) WHERE dedupe_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS eddy_turns ON eddy_jobs (queue, turn, key) WHERE turn IS NOT NULL;
-CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, id) WHERE ${HAS_GENERATED_ID};
+CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, ${endOf("id")})
+  WHERE ${HAS_GENERATED_ID};
 
 CREATE TABLE IF NOT EXISTS eddy_appends (
   seq INTEGER NOT NULL,

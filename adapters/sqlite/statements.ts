@@ -15,7 +15,9 @@ export const RUNS = 2;
 
 /** The rows of the index `eddy_generated_ids`, and the block that each is in. See `find.ts`. */
 export const HAS_GENERATED_ID = "dedupe_ms IS NULL AND died_at IS NULL";
-export const ID_BLOCK = "CASE WHEN due_at IS NULL THEN seq >> 10 ELSE -1 END";
+export const ID_BLOCK = "CASE WHEN due_at IS NULL THEN seq >> 9 ELSE -1 END";
+/** Returns the part of an id that this index holds. */
+export const endOf = (id: string): string => `substr(${id}, -5)`;
 
 /**
  * All statements of the adapter, prepared once per connection. Each uses one row's key, or names its index.
@@ -240,13 +242,14 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     // Jumps from block to block.
     withGeneratedId: prepare(
-      `WITH RECURSIVE blocks (n, block) AS (
-          SELECT ?, -1 UNION ALL SELECT n, (
+      `WITH RECURSIVE blocks (n, wanted, block) AS (
+          SELECT ?, ?, -1 UNION ALL SELECT n, wanted, (
             SELECT min(${ID_BLOCK}) FROM eddy_jobs INDEXED BY eddy_generated_ids
             WHERE queue = n AND ${ID_BLOCK} > block AND ${HAS_GENERATED_ID}
           ) FROM blocks WHERE block IS NOT NULL
         ) SELECT seq FROM blocks CROSS JOIN eddy_jobs INDEXED BY eddy_generated_ids
-        WHERE queue = n AND ${ID_BLOCK} = block AND id = ? AND ${HAS_GENERATED_ID}`,
+        WHERE queue = n AND ${ID_BLOCK} = block AND ${endOf("id")} = ${endOf("wanted")}
+          AND +id = wanted AND ${HAS_GENERATED_ID}`,
     ),
 
     keepDone: prepare(
