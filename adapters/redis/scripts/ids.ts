@@ -26,7 +26,10 @@ end
 -- Counts one holder less. After the last one, the id stays taken for the window. Returns how many are left.
 local function release_id(id, window)
   local key = id_key(state, id)
-  local holders, refusal = write({'DECR', key})
+  -- Most acks end here, without the bookkeeping of write.
+  local holders, refusal = try('DECR', key), nil
+  if holders == 0 and try('PEXPIRE', key, window or 0) == 1 then return 0 end
+  if error_in(holders) then holders, refusal = write({'DECR', key}) end
   if refusal and contains(refusal, 'WRONGTYPE') then return end
   if refusal or holders < 1 and insist({'PEXPIRE', key, window or 0}) then insist({'UNLINK', key}) end
   return not refusal and holders
