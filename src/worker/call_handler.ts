@@ -64,25 +64,12 @@ function callWith(
       around === undefined
         ? handle(callback, jobs)
         : around(async () => handle(callback, jobs), jobs as readonly Job[] as [Job, ...Job[]]);
-    if (!isPromise(result)) return afterSteps(jobs, returned(result));
+    if (!isPromise(result)) return returned(result);
     // A thenable need not be a promise. It may throw, or call back twice.
-    return Promise.resolve(result).then(
-      (value) => afterSteps(jobs, returned(value)),
-      (error: unknown) => afterSteps(jobs, threw(error)),
-    );
+    return Promise.resolve(result).then(returned, threw);
   } catch (error) {
-    return afterSteps(jobs, threw(error));
+    return threw(error);
   }
-}
-
-/** Waits for steps that still run. They would otherwise run again in the next attempt. */
-function afterSteps(jobs: readonly ActiveJob[], ended: Outcome): Outcome | Promise<Outcome> {
-  if (!jobs.some(hasSteps)) return ended;
-  return Promise.all(jobs.map(({ steps, decision }) => steps?.finish(ended, decision))).then(() => ended);
-}
-
-function hasSteps({ steps }: ActiveJob): boolean {
-  return steps !== undefined;
 }
 
 function handle(callback: QueueHandler["callback"], jobs: readonly Job[]): unknown {

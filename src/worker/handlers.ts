@@ -86,8 +86,8 @@ export class HandlerRunner {
     const ended = this.#call(run);
     const later = platform.now();
     state.worker.isComputing = later - now >= COMPUTES_MS;
-    if (isPromise(ended)) void ended.then((outcome) => this.#endRun(run, outcome, platform.now()));
-    else this.#endRun(run, ended, later);
+    if (isPromise(ended)) void ended.then((outcome) => this.#handlerEnded(run, outcome, platform.now()));
+    else this.#handlerEnded(run, ended, later);
     return later;
   }
 
@@ -171,6 +171,13 @@ export class HandlerRunner {
       events.emit({ type: "started", queue, jobId, leaseId, attempt, waitedMs });
     }
   };
+
+  /** Waits for steps that still run. They would otherwise run again in the next attempt. */
+  #handlerEnded(run: Run, ended: Outcome, now: number): void {
+    if (!run.jobs.some(hasSteps)) return this.#endRun(run, ended, now);
+    const finished = run.jobs.map(({ steps, decision }) => steps?.finish(ended, decision));
+    void Promise.all(finished).then(() => this.#endRun(run, ended, this.#deps.platform.now()));
+  }
 
   /** Call when a handler has ended, or when the worker no longer waits for it. */
   #endRun(run: Run, ended: Outcome, now: number): void {
@@ -307,4 +314,8 @@ export class HandlerRunner {
     for (const run of this.#deps.state.runs.all())
       this.#endRun(run, { kind: "ignored", delayMs: undefined, timeout: undefined }, now);
   }
+}
+
+function hasSteps({ steps }: ActiveJob): boolean {
+  return steps !== undefined;
 }
