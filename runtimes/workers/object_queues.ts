@@ -112,13 +112,17 @@ export class ObjectQueues {
    *
    * @param schedulesDueMs Pass it if a due schedule counts like a job.
    */
-  dueMs(names: readonly string[], schedulesDueMs?: SchedulesDueMs): Map<string, number> {
+  dueMs(names: readonly string[], now: number, schedulesDueMs?: SchedulesDueMs): Map<string, number> {
     const sql = this.#statements();
-    return this.#driver.snapshot(() => this.#dueMs(sql, names, schedulesDueMs));
+    return this.#driver.snapshot(() => this.#dueMs(sql, names, now, schedulesDueMs));
   }
 
-  #dueMs(sql: Statements, names: readonly string[], schedulesDueMs?: SchedulesDueMs): Map<string, number> {
-    const now = this.#wallNow();
+  #dueMs(
+    sql: Statements,
+    names: readonly string[],
+    now: number,
+    schedulesDueMs?: SchedulesDueMs,
+  ): Map<string, number> {
     const due = new Map<string, number>();
     for (const name of names) {
       const n = sql.queueNumber.get(name)?.n;

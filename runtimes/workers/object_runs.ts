@@ -17,8 +17,8 @@ export interface ObjectRunsOptions {
   readonly alarm: ObjectAlarm;
   /** Unix milliseconds. */
   readonly wallNow: () => number;
-  /** Returns in how many milliseconds each queue is due. Queues without jobs are left out. */
-  readonly dueMs: () => ReadonlyMap<string, number>;
+  /** Returns how many milliseconds after `now` each queue is due. Queues without jobs are left out. */
+  readonly dueMs: (now: number) => ReadonlyMap<string, number>;
   /** Drains the named queues. */
   readonly drain: (queues: readonly string[]) => Promise<DrainReport>;
   /** Called when a drain failed, with the pause before the next one. */
@@ -46,16 +46,18 @@ export class ObjectRuns {
   touched(): void {
     if (this.#running !== undefined) return;
     const { alarm, wallNow, dueMs, failed } = this.#options;
+    // A second reading of the clock could move the alarm by a millisecond, which is a billed write.
+    const now = wallNow();
     // After a failure, no run starts before the pause is over.
     let soonest = this.#retryMs();
     try {
-      soonest = Math.max(soonest, Math.min(...dueMs().values()));
+      soonest = Math.max(soonest, Math.min(...dueMs(now).values()));
     } catch (error) {
       soonest = RETRY_MS.first;
       failed(error, soonest);
     }
     if (soonest === Number.POSITIVE_INFINITY) return;
-    if (soonest > 0) return alarm.setBy(wallNow() + soonest);
+    if (soonest > 0) return alarm.setBy(now + soonest);
     alarm.set(wallNow() + BACKSTOP_MS);
     void this.#begin();
   }
@@ -80,37 +82,39 @@ export class ObjectRuns {
 
   async #run(): Promise<void> {
     const { alarm, wallNow, failed } = this.#options;
-    let inMs: number | undefined;
+    let at: number | undefined;
     try {
-      inMs = await this.#work();
+      at = await this.#work();
       this.#failures = 0;
     } catch (error) {
       this.#failures += 1;
-      inMs = this.#retryMs();
-      failed(error, inMs);
+      at = wallNow() + this.#retryMs();
+      failed(error, this.#retryMs());
     }
-    if (inMs === undefined) alarm.clear();
-    else alarm.set(wallNow() + inMs);
+    if (at === undefined) alarm.clear();
+    else alarm.set(at);
   }
 
   /**
-   * Drains once, because an event has one budget. Returns in how many milliseconds the next event has to
+   * Drains once, because an event has one budget. Returns the Unix time at which the next event has to
    * continue, if at all.
    */
   async #work(): Promise<number | undefined> {
-    const { dueMs, drain } = this.#options;
-    let due = dueMs();
+    const { dueMs, drain, wallNow } = this.#options;
+    let readAt = wallNow();
+    let due = dueMs(readAt);
     const now = [...due].filter(([, ms]) => ms === 0).map(([name]) => name);
     let foundNothing = false;
     if (now.length > 0) {
       const report = await drain(now);
-      if (goesOn(report)) return 0;
+      if (goesOn(report)) return wallNow();
       foundNothing = report.jobs + report.acked + report.dead + report.released === 0;
-      due = dueMs();
+      readAt = wallNow();
+      due = dueMs(readAt);
     }
     if (due.size === 0) return undefined;
     const soonest = Math.min(...due.values());
-    return soonest === 0 && foundNothing ? NOTHING_FOUND_MS : soonest;
+    return readAt + (soonest === 0 && foundNothing ? NOTHING_FOUND_MS : soonest);
   }
 
   #retryMs(): number {

@@ -170,7 +170,7 @@ function makeRuns<Env>(
   return new ObjectRuns({
     alarm,
     wallNow: () => Date.now(),
-    dueMs: () => queues.dueMs(names, (queue, records) => once.dueMs(definition, queue, records)),
+    dueMs: (now) => queues.dueMs(names, now, (queue, records) => once.dueMs(definition, queue, records)),
     drain: (due) => {
       // The alarm waits for later jobs, and the object sleeps meanwhile.
       const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
