@@ -54,7 +54,7 @@ export class Enqueuer {
 }
 
 export class FollowUps {
-  /** Those that the handler enqueues outside of steps. */
+  /** The jobs that the handler enqueues outside of steps. */
   readonly ofHandler: Enqueuer;
   /** The highest `order` of the steps that have returned. */
   lastStep = 0;

@@ -31,7 +31,7 @@ export interface Failure {
 export class Failures {
   readonly #work: SavedWork;
   readonly #all: Failure[] = [];
-  /** Those after which no step was called yet. */
+  /** The failures after which no step was called yet. */
   #latest: Failure[] = [];
   readonly #callsBySite = new Map<string, number>();
   #calls = 0;
