@@ -24,6 +24,7 @@ import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
 import type { QueueRules } from "./port/rules.ts";
+import type { JobMessage, Signal, SignalMethods, Wait } from "./port/signals.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
 /**
@@ -66,6 +67,7 @@ export type Priority = "high" | "normal" | "low";
  * - `followUps`: an ack can add jobs to its queue, in the same step.
  * - `otherQueues`: and to other queues of the broker.
  * - `groups`: the queue stores groups of jobs. See `port/groups.ts`.
+ * - `signals`: jobs can wait for signals and for other jobs. See `port/signals.ts`.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `keys`: {@linkcode NewJob.key} and the rules in `perKey` work.
@@ -91,6 +93,7 @@ export type Capability =
   | "followUps"
   | "otherQueues"
   | "groups"
+  | "signals"
   | "unique"
   | "limits"
   | "keys"
@@ -249,6 +252,8 @@ export interface Delivery {
   readonly key?: string | undefined;
   /** The text that was last saved with the job. See {@linkcode Save}. */
   readonly saved?: string | undefined;
+  /** Oldest first. Left out if the job has none. */
+  readonly signals?: readonly Signal[] | undefined;
   /**
    * Why the stored job cannot be read. The worker then dead-letters it, with the part of its body that is
    * left.
@@ -318,6 +323,8 @@ export type Verdict =
       readonly enqueue?: readonly FollowUp[] | undefined;
       /** Set if and only if the job is a member of a group. Needs `groups`. */
       readonly member?: MemberAck | undefined;
+      /** Needs `signals`. */
+      readonly messages?: readonly JobMessage[] | undefined;
     }
   /** The job runs again after `delayMs`, behind the jobs that are ready then. It is no longer suspect. */
   | {
@@ -327,6 +334,12 @@ export type Verdict =
       readonly saved?: string | undefined;
       /** True if the delivery does not count as an attempt. Needs `save`. */
       readonly isFree?: boolean | undefined;
+      /** Needs `signals`. */
+      readonly wait?: Wait | undefined;
+      /** Like the jobs of an ack. They have no `dedupe` and no group. Only with `wait`. */
+      readonly enqueue?: readonly FollowUp[] | undefined;
+      /** Needs `signals`. */
+      readonly messages?: readonly JobMessage[] | undefined;
     }
   /**
    * The job becomes a dead letter, with the reason. `attempts` replaces its number of attempts, for a job
@@ -337,6 +350,8 @@ export type Verdict =
       readonly error: string;
       readonly attempts?: number;
       readonly saved?: string | undefined;
+      /** Needs `signals`. */
+      readonly messages?: readonly JobMessage[] | undefined;
     }
   /** The job did not finish. It returns to its old place, and the delivery does not count as an attempt. */
   | { readonly kind: "release"; readonly saved?: string | undefined };
@@ -488,6 +503,8 @@ export interface PeekedJob {
   readonly result?: string;
   /** The text that was last saved with the job. */
   readonly saved?: string;
+  /** Oldest first. Left out if the job has none. `peek` may leave them out. */
+  readonly signals?: readonly Signal[] | undefined;
 }
 
 /**
@@ -496,7 +513,10 @@ export interface PeekedJob {
  */
 export interface MovedJob
   extends Omit<NewJob, "delayMs">,
-    Pick<PeekedJob, "attempts" | "enqueuedAt" | "dueAt" | "error" | "diedAt"> {}
+    Pick<PeekedJob, "attempts" | "enqueuedAt" | "dueAt" | "error" | "diedAt" | "signals"> {
+  /** What is still in force of the job's last wait. Left out if both lists would be empty. */
+  readonly wait?: Omit<Wait, "seen"> | undefined;
+}
 
 /** Jobs that travel together. */
 export interface MovedBatch {
@@ -611,7 +631,7 @@ interface ConsumingMethods {
 }
 
 /** Optional methods that inspect and change jobs, for commands, the HTTP API and the dashboard. */
-interface ManagingMethods extends GroupMethods {
+interface ManagingMethods extends GroupMethods, SignalMethods {
   /** Counts the jobs. Needs the capability `sizes`. */
   sizes?(): Promise<QueueSizes>;
 
@@ -713,3 +733,4 @@ export type { QueueOutlook, SurveyedQueue, SurveyMethods } from "./port/survey.t
 
 /** The longest error that is stored with a dead letter or a retry, in characters. */
 export const MAX_ERROR_LENGTH = 1000;
+export * from "./port/signals.ts";

@@ -133,6 +133,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     find: (id, states) => queue.find(checkedId("find", id), states),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
     runNow: (id) => queue.runNow(checkedId("runNow", id)),
+    signal: (id, name, value) => queue.signal(checkedId("signal", id), checkedId("signal", name), value),
     writeRecords: (writes, jobs) => {
       checkRecordWrites(writes);
       checkEnqueue("records", jobs, queue.limits);
@@ -154,7 +155,7 @@ function isPlain(verdict: Settlement["verdict"]): boolean {
 
 function cleanVerdict<V extends Settlement["verdict"]>(verdict: V): V {
   if (verdict.kind === "retry") checkRetryDelay(verdict.delayMs);
-  if (verdict.kind === "ack") for (const { queue, job } of verdict.enqueue ?? []) checkFollowUp(queue, job);
+  if ("enqueue" in verdict) for (const { queue, job } of verdict.enqueue ?? []) checkFollowUp(queue, job);
   if (!("error" in verdict) || verdict.error === undefined) return verdict;
   return { ...verdict, error: verdict.error.slice(0, MAX_ERROR_LENGTH).toWellFormed() };
 }

@@ -33,6 +33,7 @@ export const PURPOSE_OF = {
   find: "managing",
   cancel: "managing",
   runNow: "managing",
+  signal: "managing",
   groups: "managing",
   changeGroup: "managing",
   pause: "managing",
