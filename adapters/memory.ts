@@ -43,7 +43,13 @@ const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof MemoryBrokerOptions>(["
 /** A connection to queues in the memory of this process. */
 export class MemoryBroker implements Broker {
   readonly name = "memory";
-  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set([
+    ...ALL_BUT_WAITS,
+    "append",
+    "groups",
+    "history",
+    "signals",
+  ]);
   /** Always 0: the engine needs no requests. */
   readonly requests = 0;
   #engine: Engine;
@@ -89,7 +95,8 @@ export class MemoryBroker implements Broker {
 
   #store(name: string): QueueStore {
     const { queues } = this.#engine;
-    const store = queues.get(name) ?? new QueueStore((other) => this.#store(other), this.#connection.at);
+    const store =
+      queues.get(name) ?? new QueueStore(name, (other) => this.#store(other), this.#connection.at);
     queues.set(name, store);
     return store;
   }

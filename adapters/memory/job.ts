@@ -1,4 +1,4 @@
-import type { JobState, RawBody } from "../../src/broker.ts";
+import type { JobState, RawBody, Signal, Wait } from "../../src/broker.ts";
 import type { IdHolder } from "./ids.ts";
 import { Lease } from "./leases.ts";
 import type { Level, Placed } from "./levels.ts";
@@ -23,6 +23,9 @@ export interface Job extends Placed, IdHolder, Keyed {
   diedAt: number;
   /** The text that was last saved with it. */
   saved: string | undefined;
+  signals?: readonly Signal[];
+  /** What is still in force of its last wait. */
+  wait?: Wait;
 }
 
 /** Returns the state that lookups show. */

@@ -23,6 +23,7 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  SignalResult,
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
@@ -153,6 +154,10 @@ export class MemoryQueue implements BrokerQueue {
 
   async runNow(id: string): Promise<JobState | undefined> {
     return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
+  }
+
+  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+    return this.#groupHolding(id) ? "unknown" : this.#store.signals.signal(id, [name, value]);
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {

@@ -33,6 +33,7 @@ import { JobIndex } from "./job_index.ts";
 import { Lease, Leases } from "./leases.ts";
 import { levelOf, priorityOf, ReadyJobs, sizeOf } from "./levels.ts";
 import { Records } from "./records.ts";
+import { MemorySignals } from "./signals.ts";
 import { Turns } from "./turns.ts";
 
 /**
@@ -74,6 +75,7 @@ export class QueueStore {
   readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
   readonly groups: MemoryGroups;
+  readonly signals: MemorySignals;
   /** The counters of {@linkcode FollowUp.group}. */
   readonly #acks = new Remembered<number>(REMEMBER_GROUP_MS);
   /** Returns another queue of the broker. */
@@ -91,12 +93,21 @@ export class QueueStore {
   readonly records = new Records();
   #memo: string | undefined;
 
-  constructor(queue: (name: string) => QueueStore, at: () => Instant) {
+  constructor(ownName: string, queue: (name: string) => QueueStore, at: () => Instant) {
     this.#queue = queue;
     this.groups = new MemoryGroups({
       groupsOf: (name) => queue(name).groups,
       add: (followUp) => queue(followUp.queue).#follow(followUp, at()),
       wallNow: () => at().wall,
+    });
+    this.signals = new MemorySignals({
+      queue: ownName,
+      signalsOf: (name) => queue(name).signals,
+      now: () => at().now,
+      find: (id) => this.#findIn(["held", "ready", "delayed", "dead"], id, at().now),
+      isKept: (id) => this.#done.get(id, at().now) !== undefined,
+      cancel: (id) => this.cancel(id, at().now),
+      makeReady: (job) => this.#makeReady(job, at().now),
     });
   }
 
@@ -249,6 +260,7 @@ export class QueueStore {
     for (const job of [...cleared, ...dead]) this.#index.delete(job);
     for (const job of cleared) this.groups.count(job, "cancelled");
     for (const job of dead) this.groups.count(job, "discarded");
+    for (const job of [...cleared, ...dead]) this.signals.deleted(job);
     return (states.includes("done") ? this.#done.clear(now) : 0) + cleared.length + dead.length;
   }
 
@@ -281,12 +293,18 @@ export class QueueStore {
       } else this.#dead.delete(job);
     }
     this.groups.count(job, state === "dead" ? "discarded" : "cancelled");
+    this.signals.deleted(job);
     return state;
   }
 
   runNow(id: string, now: number): JobState | undefined {
     const job = this.#findIn(["delayed", "dead", "ready", "held"], id, now);
     if (job === undefined) return this.#done.get(id, now) && "done";
+    return this.#makeReady(job, now);
+  }
+
+  /** Returns the state that the job was in. */
+  #makeReady(job: Job, now: number): JobState {
     const state = stateOf(job, now);
     if (state === "delayed") {
       this.#delayed.delete(job);
@@ -349,8 +367,9 @@ export class QueueStore {
   #replace(id: string, now: number): void {
     for (const job of this.#index.get(id)) {
       const state = stateOf(job, now);
-      if (job.unique !== undefined && (state === "ready" || state === "delayed"))
-        this.#deleteWaiting(job, now);
+      if (job.unique === undefined || (state !== "ready" && state !== "delayed")) continue;
+      this.#deleteWaiting(job, now);
+      this.signals.deleted(job);
     }
   }
 
@@ -570,6 +589,7 @@ export class QueueStore {
       case "ack": {
         const { keep, enqueue = NO_FOLLOW_UPS } = verdict;
         this.#index.delete(job);
+        this.signals.acked(job);
         this.#ids.end(job, now);
         this.#endTurn(job, true, now);
         if (keep !== undefined) {
@@ -583,7 +603,7 @@ export class QueueStore {
       }
       case "release":
         this.#release(job);
-        break;
+        return "done";
       case "retry":
         job.suspect = false;
         if (verdict.isFree) job.attempts -= 1;
@@ -592,8 +612,10 @@ export class QueueStore {
         else this.#endTurn(job, true, now);
         this.#position += 1;
         job.position = this.#position;
-        if (verdict.delayMs > 0) this.#delay(job, "delayed", now + verdict.delayMs);
+        if (!this.signals.retried(job, verdict.wait) && verdict.delayMs > 0)
+          this.#delay(job, "delayed", now + verdict.delayMs);
         else this.#append(job, now);
+        for (const child of verdict.enqueue ?? NO_FOLLOW_UPS) this.#queue(child.queue).#follow(child, at);
         break;
       case "dead":
         job.error = verdict.error;
@@ -606,6 +628,7 @@ export class QueueStore {
         this.groups.count(job, "dead");
         break;
     }
+    if (verdict.messages !== undefined) this.signals.send(job.id, verdict.messages);
     return "done";
   }
 
@@ -626,6 +649,7 @@ export class QueueStore {
         priority: priorityOf(job.level),
         key: job.key,
         saved: job.saved,
+        signals: job.signals,
       });
     }
     return deliveries;
@@ -671,6 +695,7 @@ export class QueueStore {
       ...(state === "dead" ? { error: job.error, diedAt: job.diedAt + toWall } : {}),
       ...(state === "done" ? { doneAt: at.wall } : {}),
       ...(job.saved === undefined ? {} : { saved: job.saved }),
+      ...(job.signals === undefined || state === "done" ? {} : { signals: job.signals }),
     };
   }
 

@@ -1,0 +1,75 @@
+/**
+ * Signals and messages between jobs, for engines that are written in TypeScript. See `port/signals.ts`.
+ *
+ * @module
+ */
+import {
+  GONE,
+  type JobMessage,
+  type JobRef,
+  type JobState,
+  MOST_SIGNALS_LENGTH,
+  PARENT_HEADER,
+  type Signal,
+  type SignalResult,
+  TOO_LARGE,
+  type Wait,
+} from "../../src/broker.ts";
+
+export type SentMessage = JobMessage & { readonly sender: JobRef };
+
+/** The access to an engine's jobs that messages need. */
+export interface MessageTarget {
+  stateOf(job: JobRef): JobState | undefined;
+  /** Adds the signal, unless the job is absent or done. See {@linkcode fittedAnswer}. */
+  answer(job: JobRef, signal: Signal): void;
+  /** Deletes the job, and sends its {@linkcode messagesOfDeleted}. */
+  cancel(job: JobRef): void;
+  runNow(job: JobRef): void;
+}
+
+/** Carries out a message. Returns the reply to send, if there is one. */
+export function deliver(target: MessageTarget, message: SentMessage): SentMessage | undefined {
+  const { sender, queue, id } = message;
+  if (message.kind === "answer") target.answer(message, [sender.id, message.value]);
+  else if (message.kind === "cancel") target.cancel(message);
+  else {
+    const state = target.stateOf(message) ?? "done";
+    if (state === "dead" && message.kind === "revive") target.runNow(message);
+    else if (state === "dead" || state === "done")
+      return { ...sender, kind: "answer", value: GONE, sender: { queue, id } };
+  }
+  return undefined;
+}
+
+/** Returns the messages for the parent and the children of a job that was cancelled, cleared or replaced. */
+export function messagesOfDeleted(
+  sender: JobRef,
+  headers: Readonly<Record<string, string>>,
+  children: readonly JobRef[] = [],
+): SentMessage[] {
+  const messages = children.map((child): SentMessage => ({ ...child, kind: "cancel", sender }));
+  const [queue, id] = headers[PARENT_HEADER]?.split("|") ?? [];
+  if (queue && id) messages.push({ queue, id, kind: "answer", value: GONE, sender });
+  return messages;
+}
+
+/** Returns the result of `signal` for a job with these signals. */
+export function resultOfSignal(signals: readonly Signal[], added: Signal): SignalResult {
+  if (signals.some(([name]) => name === added[0])) return "repeated";
+  return lengthOf([...signals, added]) > MOST_SIGNALS_LENGTH ? "full" : "delivered";
+}
+
+/** Returns an answer as it is stored for a job with these signals. */
+export function fittedAnswer(signals: readonly Signal[], answer: Signal): Signal {
+  return lengthOf([...signals, answer]) > 2 * MOST_SIGNALS_LENGTH ? [answer[0], TOO_LARGE] : answer;
+}
+
+/** True if a signal that ends this wait arrived while the job was held. */
+export function isOverAlready({ names, seen }: Wait, signals: readonly Signal[]): boolean {
+  return signals.slice(seen).some(([name]) => names.includes(name));
+}
+
+function lengthOf(signals: readonly Signal[]): number {
+  return signals.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+}
