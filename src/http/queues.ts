@@ -252,7 +252,7 @@ export function supported<Args extends unknown[], Result>(
  * saved may be long, so only the lookup of a single job returns them.
  */
 export function shown(
-  { result: _result, saved: _saved, ...job }: PeekedJob,
+  { result: _result, saved: _saved, signals: _signals, ...job }: PeekedJob,
   withBody: boolean,
 ): Record<string, unknown> {
   return shownWithBody(job, withBody);

@@ -131,7 +131,7 @@ const body: Fields<ShownBody> = {
   bodyBase64: v.optional(described(text, "The same for a body that is not text")),
 };
 
-type ListedJob = Omit<PeekedJob, "body" | "result" | "saved">;
+type ListedJob = Omit<PeekedJob, "body" | "result" | "saved" | "signals">;
 const job: Fields<Omit<ListedJob, "error">> = {
   id: text,
   state: STATE,
@@ -179,7 +179,7 @@ export const GROUP = shape<GroupDetails>({
 });
 export const GROUPS = v.object({ queue: text, groups: v.array(GROUP) });
 
-const JOB = shape<Omit<JobDetails, "body"> & ShownBody>({
+const JOB = shape<Omit<JobDetails, "body" | "signals"> & ShownBody>({
   queue: text,
   ...job,
   memberOf: v.optional(described(GROUP_REF, "The group that the job is a member of")),

@@ -25,7 +25,7 @@ import { SearchField } from "../parts/search_field.tsx";
 import { linkTo, replaceSearch } from "../route.ts";
 
 /** A job of a list. Its body is not asked for. */
-export type ListedJob = Omit<PeekedJob, "body" | "result" | "saved">;
+export type ListedJob = Omit<PeekedJob, "body" | "result" | "saved" | "signals">;
 
 /** How many jobs are shown at first, and after each "Show more". */
 const STEPS = [50, 200, 1_000] as const;
