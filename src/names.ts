@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { fromBase64, toBase64 } from "./util/base64.ts";
 
 /** See {@linkcode isJobId}. */
 export const JOB_ID = /^[!-{}~]{1,200}$/;
@@ -14,6 +15,36 @@ export const JOB_ID = /^[!-{}~]{1,200}$/;
 export function isJobId(id: string): boolean {
   // Callers without types may have forgotten it, and a pattern fits the word "undefined".
   return typeof id === "string" && JOB_ID.test(id);
+}
+
+/** Begins a stored id whose rest is the user's id, as UTF-8 in base64. That leaves room for 144 bytes. */
+const ENCODED = "~eddy64~";
+
+/** Control characters would break lines in logs, and UTF-8 cannot hold half a surrogate pair. */
+const TEXT = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
+
+/**
+ * Returns a user's id or key as brokers store it. Different ids give different results. An id that brokers
+ * accept stays as it is, unless it is exactly the encoding of another one.
+ *
+ * Never throws. For a text that cannot be an id, the result fails {@linkcode isJobId}.
+ */
+export function storedId(text: string): string {
+  const stays = isJobId(text) ? shownId(text) === text : typeof text !== "string" || !TEXT.test(text);
+  return stays ? text : ENCODED + toBase64(new TextEncoder().encode(text));
+}
+
+/** Returns a stored id or key as the user gave it. The reverse of {@linkcode storedId}. */
+export function shownId(stored: string): string {
+  if (!stored.startsWith(ENCODED)) return stored;
+  try {
+    const bytes = fromBase64(stored.slice(ENCODED.length));
+    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return storedId(text) === stored ? text : stored;
+  } catch {
+    // The id only begins like an encoded one.
+    return stored;
+  }
 }
 
 /** See {@linkcode isQueueName}. */
