@@ -19,6 +19,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "849d2178": { sqlite: 12, objects: 12, redis: 12, nats: 11 },
   e183adf3: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "778cd2f7": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
+  dfa0cc12: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
 };
 
 export const ROOT: string = resolve(import.meta.dir, "../../..");
