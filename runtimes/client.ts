@@ -8,6 +8,7 @@
 import type { Enqueued, JobState } from "../src/broker.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enqueue_options.ts";
 import { whyNotJson } from "../src/define/json.ts";
+import type { JobResult, Returning } from "../src/define/result_type.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
@@ -46,7 +47,11 @@ export interface Client {
   /** Returns a job without its body, or undefined if it is not in the queue. */
   job(queue: AnyQueue, id: string): Promise<Omit<JobDetails, "body"> | undefined>;
   /** Waits until a job is done and returns what its handler returned. The handler needs `keepDone`. */
-  result(queue: AnyQueue, id: string, options?: ResultOptions): Promise<unknown>;
+  result<Result>(
+    queue: string | (Pick<QueueRef, "name"> & Returning<Result>),
+    id: string,
+    options?: ResultOptions,
+  ): Promise<JobResult<Result>>;
   /** Cancels a job. Returns the state that it was in, or undefined if it was not found. */
   cancel(queue: AnyQueue, id: string): Promise<JobState | undefined>;
   /**
@@ -211,7 +216,8 @@ export function createClient(options: ClientOptions): Client & GroupClient {
         const holdMs = Math.min(leftMs, RESULT_MS);
         const path = `${pathOf(queue, id)}/result?timeoutMs=${holdMs}`;
         try {
-          return (await call(path, { expects: "result", signal, holdMs, retryForMs: leftMs })).result;
+          return (await call(path, { expects: "result", signal, holdMs, retryForMs: leftMs }))
+            .result as never;
         } catch (error) {
           if ((error as ClientError).code !== "result-timeout" || leftMs <= holdMs) throw error;
         }

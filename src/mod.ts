@@ -71,12 +71,14 @@ export {
 export {
   type BatchHandler,
   type BatchOptions,
+  type HandledQueue,
   type Handler,
   type QueueDefinition,
   type QueueHandler,
   type QueueOptions,
   queue,
 } from "./define/queue.ts";
+export type { JobResult, Returning } from "./define/result_type.ts";
 export type { JobNote } from "./define/saved.ts";
 export type { StepResult } from "./define/step_result.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";

@@ -16,8 +16,10 @@ import {
   whole,
 } from "../util/validate.ts";
 import type { Codec, StandardSchema } from "./body.ts";
+import type { QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
+import type { HandlerReturn, Returning, SomeResult } from "./result_type.ts";
 
 /**
  * Runs one job. If it returns, the job is done. If it throws, the job is retried, unless it throws a
@@ -48,15 +50,27 @@ export interface QueueOptions<Body, Input = Body> {
 }
 
 /** A queue's name with the types of its bodies: as handlers receive them, and as they are enqueued. */
-export interface QueueDefinition<Body = unknown, Input = Body> {
+export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown> extends Returning<Result> {
   readonly name: string;
   readonly codec: Codec;
   readonly schema: StandardSchema<Input, Body> | undefined;
   readonly dedupeWindowMs: number;
+  /**
+   * Returns the same queue with the type of its handler's result. The compiler checks the handler against it.
+   *
+   * @example
+   * ```ts
+   * const images = queue<{ file: string }>("images").returns<{ thumbnail: string }>();
+   * ```
+   */
+  returns<Declared>(): QueueDefinition<Body, Input, Declared>;
   /** Gives the queue a handler that runs one job at a time in each slot. */
-  handle(handler: Handler<Body>, options?: HandlerOptions): QueueHandler;
+  handle<Returned extends HandlerReturn<Result>>(
+    handler: ((job: Job<Body>) => Returned) & SomeResult<Result, Returned>,
+    options?: HandlerOptions,
+  ): HandledQueue<Input, unknown extends Result ? Awaited<Returned> : Result>;
   /** Gives the queue a handler that runs several jobs at a time in each slot. */
-  handleBatch(handler: BatchHandler<Body>, options?: HandlerOptions & BatchOptions): QueueHandler;
+  handleBatch(handler: BatchHandler<Body>, options?: HandlerOptions & BatchOptions): HandledQueue<Input>;
 }
 
 export interface BatchOptions {
@@ -87,6 +101,12 @@ export interface QueueHandler {
     | { readonly kind: "batch"; readonly handler: BatchHandler<unknown>; readonly batchSize: number };
   readonly options: HandlerOptions;
 }
+
+/** A queue with its handler. It also stands for the queue, to enqueue jobs and to read their results. */
+export interface HandledQueue<Input = unknown, Result = unknown>
+  extends QueueHandler,
+    QueueRef<Input>,
+    Returning<Result> {}
 
 /** A {@linkcode QueueHandler} that has its function under at least one of the two names. */
 export type HandlerParts = Omit<QueueHandler, "run"> | Omit<QueueHandler, "callback">;
@@ -141,28 +161,26 @@ export function queue<Body = unknown, Input = Body>(
   validateValue("name", NAME, name, "for a queue");
   const purpose = `for queue ${name}`;
   const { codec, dedupeWindowMs } = validate(QUEUE, options, purpose);
+  const ref: QueueRef<Input> = { name, codec, schema: options.body, dedupeWindowMs };
+  const handled = <Result>(callback: QueueHandler["callback"], options: HandlerOptions) =>
+    queueHandler({ ...ref, queue: definition as QueueDefinition, callback, options }) as HandledQueue<
+      Input,
+      Result
+    >;
   const definition: QueueDefinition<Body, Input> = {
-    name,
-    codec,
+    ...ref,
     schema: options.body,
-    dedupeWindowMs,
+    returns: <Declared>() => definition as QueueDefinition<Body, Input, Declared>,
     handle(handler, handlerOptions = {}) {
       validateValue("handler", callable(), handler, purpose);
-      return queueHandler({
-        queue: definition as unknown as QueueDefinition<unknown>,
-        callback: { kind: "single", handler: handler as unknown as Handler<unknown> },
-        options: handlerOptions,
-      });
+      return handled({ kind: "single", handler: handler as unknown as Handler<unknown> }, handlerOptions);
     },
-    handleBatch(handler, options = {}) {
+    handleBatch(given, options = {}) {
+      const handler = given as unknown as BatchHandler<unknown>;
       validateValue("handler", callable(), handler, purpose);
       const { batchSize, waitMs } = validate(BATCH, options, purpose);
       const { batchSize: _, waitMs: __, ...handlerOptions } = options;
-      return queueHandler({
-        queue: definition as unknown as QueueDefinition<unknown>,
-        callback: { kind: "batch", handler: handler as unknown as BatchHandler<unknown>, batchSize, waitMs },
-        options: handlerOptions,
-      });
+      return handled({ kind: "batch", handler, batchSize, waitMs }, handlerOptions);
     },
   };
   return Object.freeze(definition);

@@ -15,6 +15,7 @@ import type {
   QueueRef,
 } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
+import type { JobResult, Returning } from "../define/result_type.ts";
 import { BrokerError, BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
 import {
   cancelGroup,
@@ -231,8 +232,12 @@ export class Producer {
    * @throws {UnknownJobError} when the job is not there: it was cancelled, or it is done and was not kept.
    * @throws {ResultTimeoutError} when it did not end in time.
    */
-  result(queue: QueueName, id: string, options: ResultOptions = {}): Promise<unknown> {
-    return this.#jobs.result(queue, id, options);
+  result<Result>(
+    queue: QueueName & Returning<Result>,
+    id: string,
+    options: ResultOptions = {},
+  ): Promise<JobResult<Result>> {
+    return this.#jobs.result(queue, id, options) as Promise<JobResult<Result>>;
   }
 
   /**
