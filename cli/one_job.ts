@@ -3,8 +3,11 @@
  *
  * @module
  */
+
 import { isJobId, type JobState } from "../src/broker.ts";
+import { expectedId } from "../src/enqueue/new_jobs.ts";
 import { UnknownJobError } from "../src/errors.ts";
+import { storedId } from "../src/names.ts";
 import { FAILED_HELP } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 
@@ -15,8 +18,8 @@ export const ONE_ID = {
     const [id, ...others] = rest;
     if (id === undefined) throw new UsageError("Missing argument: ID");
     if (others.length > 0) throw new UsageError("Too many arguments: expected one QUEUE and one ID");
-    if (isJobId(id)) return;
-    throw new UsageError("Invalid ID: expected 1 to 200 printable ASCII characters, without spaces or |");
+    if (isJobId(storedId(id))) return;
+    throw new UsageError(`Invalid ID: expected ${expectedId(id)}`);
   },
 } as const;
 

@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { JobState, PeekedJob } from "../src/broker.ts";
+import { peekJobs } from "../src/enqueue/peek.ts";
 import { shown } from "../src/http/queues.ts";
 import { printable, shownMoment } from "./printable.ts";
 import type { AtQueue } from "./queue_command.ts";
@@ -30,7 +32,7 @@ export async function peekAt(
   { limit, search, newest, bodies, json }: PeekFlags,
 ): Promise<number> {
   const options = { withBodies: bodies, search, newestFirst: newest };
-  const jobs = await able("peek", queue.peek)(state, limit, options);
+  const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
   for (const job of jobs) {
     const fields = shown(job, bodies);
     if (json) {

@@ -12,6 +12,7 @@ import type { JobResult, Returning } from "../src/define/result_type.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
+import { idToSegment } from "../src/util/id_paths.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -291,7 +292,7 @@ function rootOf(url: string): string {
 function pathOf(queue: AnyQueue, id?: string, kind: "jobs" | "groups" = "jobs"): string {
   const name = typeof queue === "string" ? queue : queue.name;
   const path = `/v1/queues/${encodeURIComponent(name)}`;
-  return id === undefined ? path : `${path}/${kind}/${encodeURIComponent(id)}`;
+  return id === undefined ? path : `${path}/${kind}/${idToSegment(id)}`;
 }
 
 /** Returns undefined for a job or a group that is not in the queue. */

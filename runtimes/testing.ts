@@ -28,6 +28,7 @@ import {
   type RawBody,
   type WorkerDefinition,
 } from "../src/mod.ts";
+import { shownId } from "../src/names.ts";
 import { scheduleEditor } from "../src/schedules/editor.ts";
 import { asyncContext } from "./async_context.ts";
 import { setTimer } from "./long_timer.ts";
@@ -132,7 +133,13 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
     for (const state of ["ready", "delayed"] as const) {
       for (const { id, body, headers, dueAt, enqueuedAt } of (await queue.peek?.(state, MOST_JOBS)) ?? []) {
         const delayMs = dueAt === undefined ? 0 : Math.round(dueAt - enqueuedAt);
-        jobs.push({ id, queue: name, body: parsed(body), delayMs, headers: withoutTies(headers) });
+        jobs.push({
+          id: shownId(id),
+          queue: name,
+          body: parsed(body),
+          delayMs,
+          headers: withoutTies(headers),
+        });
       }
     }
   }

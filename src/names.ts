@@ -1,9 +1,9 @@
 /**
- * The ids, queue names and headers that every broker accepts. Part of the contract in `broker.ts`.
+ * The ids, queue names and headers that every broker accepts. Part of the contract in `broker.ts`. Users may
+ * give other ids and keys, which {@linkcode storedId} encodes.
  *
  * @module
  */
-import { fromBase64, toBase64 } from "./util/base64.ts";
 
 /** See {@linkcode isJobId}. */
 export const JOB_ID = /^[!-{}~]{1,200}$/;
@@ -17,8 +17,10 @@ export function isJobId(id: string): boolean {
   return typeof id === "string" && JOB_ID.test(id);
 }
 
-/** Begins a stored id whose rest is the user's id, as UTF-8 in base64. That leaves room for 144 bytes. */
-const ENCODED = "~eddy64~";
+/** Begins a stored id whose rest is escaped. */
+const ENCODED = "~eddy~";
+/** The code of the character `0`. */
+const ZERO = 48;
 
 /** Control characters would break lines in logs, and UTF-8 cannot hold half a surrogate pair. */
 const TEXT = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
@@ -31,20 +33,36 @@ const TEXT = /^[^\p{Cc}\p{Cs}]{1,200}$/u;
  */
 export function storedId(text: string): string {
   const stays = isJobId(text) ? shownId(text) === text : typeof text !== "string" || !TEXT.test(text);
-  return stays ? text : ENCODED + toBase64(new TextEncoder().encode(text));
+  return stays ? text : ENCODED + escapeId(text);
 }
 
 /** Returns a stored id or key as the user gave it. The reverse of {@linkcode storedId}. */
 export function shownId(stored: string): string {
   if (!stored.startsWith(ENCODED)) return stored;
-  try {
-    const bytes = fromBase64(stored.slice(ENCODED.length));
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-    return storedId(text) === stored ? text : stored;
-  } catch {
-    // The id only begins like an encoded one.
-    return stored;
-  }
+  const text = stored.slice(ENCODED.length).replace(/%[\dA-F]{2}|\^[0-o]{3}/g, unescaped);
+  // Otherwise the id only begins like an encoded one.
+  return storedId(text) === stored ? text : stored;
+}
+
+/**
+ * Escapes each UTF-16 unit by itself, so that brokers can search for a part of an id. Space, `|`, `%` and `^`
+ * are percent-encoded. A unit outside ASCII becomes `^` and three digits of base 64, from `0` to `o`.
+ * Percent-encoding would take up to nine of the 200 characters for it.
+ */
+export function escapeId(text: string): string {
+  return text.replace(/[ |%^\u0080-\uffff]/g, (unit) => {
+    const code = unit.charCodeAt(0);
+    if (code < 128) return encodeURIComponent(unit);
+    return `^${String.fromCharCode(...[12, 6, 0].map((shift) => ZERO + ((code >> shift) & 63)))}`;
+  });
+}
+
+function unescaped([mark, ...digits]: string): string {
+  return String.fromCharCode(
+    mark === "%"
+      ? Number.parseInt(digits.join(""), 16)
+      : digits.reduce((code, digit) => code * 64 + digit.charCodeAt(0) - ZERO, 0),
+  );
 }
 
 /** See {@linkcode isQueueName}. */

@@ -4,10 +4,12 @@
  *
  * @module
  */
+
 import type { Enqueued } from "../../src/broker.ts";
 import type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 import { checkAndEncodeSync, sizesWithin } from "../../src/enqueue/new_jobs.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
+import { shownId } from "../../src/names.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { CallersDriver, type OpenDatabase } from "./callers_driver.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
@@ -73,7 +75,7 @@ export function enqueueSync<Input>(
   );
   // The alarm is a part of the transaction, too.
   if (isAdded && isObjectStorage(db)) void db.setAlarm(Date.now());
-  return { id: job.id, duplicate: !isAdded };
+  return { id: shownId(job.id), duplicate: !isAdded };
 }
 
 function preparedFor(db: OpenDatabase | ObjectStorageWithAlarm): Prepared {

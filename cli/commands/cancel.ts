@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { storedId } from "../../src/names.ts";
 import { changedFrom, ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
@@ -14,7 +15,7 @@ export default defineQueueCommand({
 result.`,
   async run({ queue, able, print }, { rest }) {
     const [id = ""] = rest;
-    const was = changedFrom(await able("cancel", queue.cancel)(id), queue.name, id);
+    const was = changedFrom(await able("cancel", queue.cancel)(storedId(id)), queue.name, id);
     print(`Cancelled ${id}, which was ${was}`, { id, was });
     return 0;
   },

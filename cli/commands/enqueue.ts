@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import { isJobId, type Priority } from "../../src/broker.ts";
@@ -12,6 +13,7 @@ import type { QueueDefinition } from "../../src/define/queue.ts";
 import { ingestLines, lineId } from "../../src/enqueue/ndjson.ts";
 import { ID, JOB_OPTIONS } from "../../src/enqueue/new_jobs.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
+import { storedId } from "../../src/names.ts";
 import {
   ANY_QUEUE_FLAG,
   BROKER_FLAG,
@@ -297,8 +299,8 @@ function summarise(
 
 /** The prefix must leave room for the highest line number. */
 const PREFIX = v.custom<string>(
-  (ids) => isJobId(lineId(String(ids), Number.MAX_SAFE_INTEGER)),
-  "1 to 183 printable ASCII characters, without spaces or |",
+  (ids) => isJobId(storedId(lineId(String(ids), Number.MAX_SAFE_INTEGER))),
+  "1 to 183 characters, or fewer with spaces, | or letters outside ASCII",
 );
 
 /** Checks the value of `--ids`. */

@@ -3,10 +3,12 @@
  *
  * @module
  */
+
 import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
 import { detailsOf, type JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
 import { shownWithBody } from "../../src/http/queues.ts";
+import { storedId } from "../../src/names.ts";
 import { shownDuration } from "../duration.ts";
 import { withoutOwnCode } from "../log.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
@@ -23,7 +25,7 @@ is only there if its handler has the option keepDone.`,
   flags: { bodies: PEEK_FLAGS.bodies },
   async run({ queue, io, platform, able, maxAttempts }, { flags, rest }) {
     const [id = ""] = rest;
-    const found = await able("looking up single jobs", queue.find)(id);
+    const found = await able("looking up single jobs", queue.find)(storedId(id));
     if (found === undefined) throw noSuchJob(queue.name, id);
     const job = detailsOf(queue.name, found);
     const fields = shownWithBody(job, flags.bodies);

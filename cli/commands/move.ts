@@ -20,6 +20,7 @@ import { isSchedule } from "../../src/define/schedule.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
+import { shownId } from "../../src/names.ts";
 import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
 import { countDoubled, hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
@@ -235,7 +236,7 @@ async function faultOf({ id, jobs }: MovedBatch, { to, source, target }: Move): 
   // A broker can have several addresses.
   if ((await target.moveOut?.(0))?.id === id) return sameBroker();
   try {
-    for (const job of jobs) assertFits(job, to, target, `for job ${job.id} of queue ${source.name}`);
+    for (const job of jobs) assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
     return undefined;
   } catch (error) {
     return error as Error;

@@ -9,6 +9,7 @@ import type { QueueRules, QueueSizes } from "../../src/broker.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
 import { joinDrains, type PastDrain } from "../../src/history/drains.ts";
+import { idToSegment } from "../../src/util/id_paths.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import { afterPause } from "./attention.ts";
 
@@ -171,9 +172,7 @@ export function queuesWithHistory(minutes: number): Read<QueuePage> {
 
 /** Returns the path of a queue, or of something in it. */
 export function queuePath(queue: string, ...rest: readonly string[]): string {
-  return ["v1/queues", queue, ...rest]
-    .map((part, i) => (i === 0 ? part : encodeURIComponent(part)))
-    .join("/");
+  return ["v1/queues", queue, ...rest].map((part, i) => (i === 0 ? part : idToSegment(part))).join("/");
 }
 
 const changes = new EventTarget();

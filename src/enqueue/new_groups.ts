@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import {
   AFTER_HEADER,
@@ -16,6 +17,7 @@ import type { GroupOptions, QueueRef } from "../define/enqueue_options.ts";
 import { changeSaved, toSavedFollowUp } from "../define/saved.ts";
 import { TooLargeError } from "../errors.ts";
 import { NO_MEMBERS, withHeader, writeCounts, writeMembership } from "../groups/headers.ts";
+import { shownId } from "../names.ts";
 import { invalid, oneOf, options, validate } from "../util/validate.ts";
 import { assertQueue, checkAndEncode, mustSupport, type Target } from "./new_jobs.ts";
 
@@ -82,7 +84,7 @@ export async function planFollowUps(
   const { name, dedupeWindowMs } = planned.queue;
   return {
     followUps: planned.jobs.map((job) => ({ queue: name, job, dedupeWindowMs })),
-    ids: isEmpty ? [] : planned.jobs.map(({ id }) => id),
+    ids: isEmpty ? [] : planned.jobs.map(({ id }) => shownId(id)),
   };
 }
 
@@ -98,7 +100,7 @@ function assertCanGroup(
   const own = members.find(({ dedupe }) => dedupe);
   if (own !== undefined) {
     const why = "a duplicate would never be done. Leave out the ids, or leave out whenDone";
-    throw invalid("id", own.id, `${purpose}, with whenDone`, why);
+    throw invalid("id", shownId(own.id), `${purpose}, with whenDone`, why);
   }
   const { length } = JSON.stringify(pending);
   if (length <= MOST_PENDING_LENGTH) return;

@@ -3,20 +3,22 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import {
   type Broker,
   type Capability,
   isHeaderName,
   isHeaderValue,
+  isJobId,
   isQueueName,
-  JOB_ID,
   type NewJob,
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
+import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
 import { invalid, isRecord, oneOf, options, validate, whole } from "../util/validate.ts";
@@ -49,9 +51,22 @@ function areHeadersSmall(headers: Record<string, string>): boolean {
   );
 }
 
-const ID_HELP = "1 to 200 printable ASCII characters, without spaces or |";
-/** The schema of an id, and of a key. */
-export const ID = v.pipe(v.string(ID_HELP), v.regex(JOB_ID, ID_HELP));
+/** Returns what stands after "expected" in the error for an id or a key. */
+export function expectedId(given: unknown): string {
+  const stored = storedId(given as string);
+  return typeof given !== "string" || stored === given
+    ? "a text of 1 to 200 characters, without control characters"
+    : `at most 200 characters when encoded, but it has ${stored.length}. A space or | takes 3, and a letter outside ASCII 4. Shorten or hash it`;
+}
+
+/** The schema of an id, and of a key, as users give them. */
+export const ID = v.pipe(
+  v.string(expectedId(undefined)),
+  v.check(
+    (id) => isJobId(storedId(id)),
+    ({ input }) => expectedId(input),
+  ),
+);
 
 /** Schemas of the options that every job can have. */
 export const JOB_OPTIONS = {
@@ -117,14 +132,14 @@ export function toNewJobs(
       throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
     }
     return {
-      id: id ?? platform.randomId(),
+      id: id === undefined ? platform.randomId() : storedId(id),
       body: typeof raw === "string" ? raw : copied(raw, purpose),
       headers: expiresMs === undefined ? headers : { ...headers, [EXPIRES_HEADER]: String(expiresMs) },
       priority,
       delayMs,
       dedupe: id !== undefined,
       ...(unique !== "untilDone" && { unique }),
-      ...(key !== undefined && { key }),
+      ...(key !== undefined && { key: storedId(key) }),
     };
   });
 }

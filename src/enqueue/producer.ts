@@ -24,6 +24,7 @@ import {
   type ListGroupsOptions,
   listGroups,
 } from "../groups/lookup.ts";
+import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
@@ -272,8 +273,9 @@ export class Producer {
       const chunkId = requestId === undefined ? this.#requestIds.next() : `${requestId}:${done.length}`;
       const sent = await this.#sendChunk(queue, chunkId, chunk);
       if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);
-      done.push(...sent);
-      warnOfOwnSuccessor(queue.name, chunk, sent);
+      const shown = sent.map((one, index) => (chunk[index]?.dedupe ? { ...one, id: shownId(one.id) } : one));
+      done.push(...shown);
+      warnOfOwnSuccessor(queue.name, chunk, shown);
     }
     return done;
   }

@@ -17,9 +17,11 @@ import {
   UnknownJobError,
 } from "../errors.ts";
 import { type GroupTies, tiesOf, withoutTies } from "../groups/headers.ts";
+import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
+import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
@@ -72,16 +74,16 @@ export class SingleJobs {
   }
 
   async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
-    const found = await this.#call(queue, "find", (opened) => opened.find?.(id));
+    const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
     return found && detailsOf(queue.name, found);
   }
 
   cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(queue, "cancel", (opened) => opened.cancel?.(id));
+    return this.#call(queue, "cancel", (opened) => opened.cancel?.(storedId(id)));
   }
 
   runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(queue, "runNow", (opened) => opened.runNow?.(id));
+    return this.#call(queue, "runNow", (opened) => opened.runNow?.(storedId(id)));
   }
 
   async result(queue: QueueName, id: string, given: ResultOptions): Promise<unknown> {
@@ -89,7 +91,7 @@ export class SingleJobs {
     if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
     const job = await waitForEnd(
       { broker: this.#broker, platform: this.#platform, id, timeoutMs, signal },
-      (states) => this.#call(queue, "find", (opened) => opened.find?.(id, states)),
+      (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);
     const { failure, result = null, resultLost } = detailsOf(queue.name, job);
@@ -117,7 +119,7 @@ function notSupported(broker: string, verb: string): NotSupportedError {
 
 /** Returns a job with what its handler saved. */
 export function detailsOf(queue: string, job: PeekedJob): JobDetails {
-  const { error, result, saved, ...rest } = job;
+  const { error, result, saved, ...rest } = withShownIds(job);
   const { steps = {}, notes = [], progress, failure, failures } = readSaved(saved);
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import {
   type BrokerQueue,
@@ -14,6 +15,7 @@ import {
   type StoredGroup,
 } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
+import { shownId } from "../names.ts";
 import { options, validate, whole } from "../util/validate.ts";
 import { readMembership } from "./headers.ts";
 
@@ -94,7 +96,7 @@ export function groupDetailsOf(queue: string, group: StoredGroup): GroupDetails 
     unfinished: Math.max(0, counts.size - counts.done - counts.dead - counts.cancelled - counts.expired),
     onDead,
     onCancelled,
-    whenDone: { queue: whenDone.queue, id: whenDone.job.id },
+    whenDone: { queue: whenDone.queue, id: shownId(whenDone.job.id) },
     ...(outer !== undefined && { outer: { queue: outer.queue, id: outer.id } }),
     ...(moving !== undefined && { moving }),
   };

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import { isJobId } from "../broker.ts";
@@ -10,6 +11,7 @@ import type { QueueDefinition } from "../define/queue.ts";
 import { type AcceptedLine, ingestLines, lineId, type RejectedLine } from "../enqueue/ndjson.ts";
 import type { Producer } from "../enqueue/producer.ts";
 import { BrokerError } from "../errors.ts";
+import { storedId } from "../names.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
@@ -72,7 +74,7 @@ async function enqueueMany(
   { producer, maxBodyBytes, maxRequestBytes, maxLines }: EnqueueRouteOptions,
 ): Promise<Response> {
   const { id: ids, ...job } = jobOptionsOf(c.req.raw.headers);
-  if (ids !== undefined && !isJobId(lineId(ids, maxLines))) {
+  if (ids !== undefined && !isJobId(storedId(lineId(ids, maxLines)))) {
     const message = "Invalid eddy-id: each line's number is added to it, which makes it too long. Shorten it";
     throw new Refusal(400, "invalid-option", message);
   }

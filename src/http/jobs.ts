@@ -3,12 +3,15 @@
  *
  * @module
  */
+
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId } from "../broker.ts";
 import type { Producer } from "../enqueue/producer.ts";
 import { detailsOf, type JobDetails } from "../enqueue/single_jobs.ts";
+import { storedId } from "../names.ts";
+import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import { BODIES, shownWithBody, supported } from "./queues.ts";
@@ -75,7 +78,7 @@ function withoutData({ result: _result, progress: _progress, notes: _notes, step
 
 async function find(c: Context, registry: QueueRegistry): Promise<JobDetails> {
   const queue = await registry.open(c.req.param("queue") ?? "");
-  const found = await supported(queue, "looking up single jobs", queue.find)(idOf(c));
+  const found = await supported(queue, "looking up single jobs", queue.find)(storedId(idOf(c)));
   if (found === undefined) throw unknownJob();
   return detailsOf(queue.name, found);
 }
@@ -84,14 +87,15 @@ async function change(c: Context, registry: QueueRegistry, verb: "cancel" | "run
   assertNoParameters(c);
   const queue = await registry.open(c.req.param("queue") ?? "");
   const id = idOf(c);
-  const was = await supported(queue, verb, queue[verb])(id);
+  const was = await supported(queue, verb, queue[verb])(storedId(id));
   if (was === undefined) throw unknownJob();
   if (was === "done") throw new Refusal(409, "job-done", "The job is done already, so nothing was changed");
   return c.json({ queue: queue.name, id, was });
 }
 
+/** Returns the id in the path, as the user gave it. */
 function idOf(c: Context): string {
-  const id = c.req.param("id") ?? "";
-  if (isJobId(id)) return id;
+  const id = idFromSegment(c.req.param("id") ?? "");
+  if (isJobId(storedId(id))) return id;
   throw unknownJob();
 }

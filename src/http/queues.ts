@@ -10,9 +10,11 @@ import type { BrokerQueue, JobState, PeekedJob, QueueSizes, RawBody } from "../b
 import { toText } from "../define/body.ts";
 import { LIMITS } from "../define/options.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
+import { peekJobs } from "../enqueue/peek.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
 import { activityOf, type QueueActivity, type QueueReading } from "../history/activity.ts";
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
+import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
@@ -148,7 +150,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     const withBodies = bodies === "true";
     if (withBodies) assertFullAccess(c);
     const peek = supported(queue, "peek", queue.peek);
-    const jobs = await peek(state, limit, { withBodies, search, newestFirst: newest === "true" });
+    const jobs = await peekJobs(peek, state, limit, { withBodies, search, newestFirst: newest === "true" });
     return c.json({ queue: queue.name, state, jobs: jobs.map((job) => shown(job, withBodies)) });
   });
   refuseOtherMethods(routes, peekPath, READ);
@@ -304,7 +306,7 @@ export async function redriveByIds(
   done: Redriven = { redriven: 0, absent: [] },
 ): Promise<Redriven> {
   for (const id of new Set(ids)) {
-    const count = await redrive({ ids: [id], limit: MOST_REDRIVEN });
+    const count = await redrive({ ids: [storedId(id)], limit: MOST_REDRIVEN });
     done.redriven += count;
     if (count === 0) done.absent.push(id);
   }

@@ -15,6 +15,7 @@ import type { StepResult } from "../define/step_result.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { tiesOf, withoutTies } from "../groups/headers.ts";
+import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
@@ -81,7 +82,7 @@ export class ActiveJob implements Job<unknown> {
   }
 
   get id(): string {
-    return this.#delivery.id;
+    return shownId(this.#delivery.id);
   }
   get queue(): string {
     return this.#context.queue.name;
@@ -120,7 +121,7 @@ export class ActiveJob implements Job<unknown> {
     return this.#delivery.priority;
   }
   get key(): string | undefined {
-    return this.#delivery.key;
+    return this.#delivery.key && shownId(this.#delivery.key);
   }
 
   get signal(): AbortSignal {

@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { Verdict } from "../broker.ts";
+import { shownId } from "../names.ts";
 import { ignoreRejection } from "../util/async.ts";
 
 /** An event of one queue. */
@@ -237,9 +239,12 @@ export class QueueEvents {
     return this.#counters;
   }
 
+  /** Takes an event with the job's stored id. Listeners get the id that the user gave. */
   emit(event: QueueEvent): void {
     this.#count(event);
-    this.#events.emit(event);
+    const { jobId: stored } = event as { readonly jobId?: string };
+    const jobId = stored && shownId(stored);
+    this.#events.emit(jobId === stored ? event : ({ ...event, jobId } as QueueEvent));
   }
 
   #count(event: QueueEvent): void {

@@ -250,7 +250,7 @@ export class HandlerRunner {
     const { blockedMs } = worker;
     worker.blockedMs = 0;
     if (blockedMs < leaseMs * FIRST_RENEWAL_SHARE) return;
-    const { id: jobId } = run.jobs[0] as ActiveJob;
+    const { id: jobId } = (run.held[0] as HeldJob).delivery;
     this.#deps.events.emit({ type: "blocked", queue, jobId, blockedMs, leaseMs });
   }
 

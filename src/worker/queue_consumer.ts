@@ -21,6 +21,7 @@ import { isSchedule } from "../define/schedule.ts";
 import { BrokerError, BrokerRefusedError, JobCancelledError, LeaseLostError } from "../errors.ts";
 import { readMembership } from "../groups/headers.ts";
 import type { HistoryRecorder } from "../history/recorder.ts";
+import { shownId } from "../names.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -432,7 +433,11 @@ export class QueueConsumer {
     if (run === undefined) {
       state.unqueue([job]);
       state.addVerdict(job, { kind: "release" }, this.#deps.platform.now());
-    } else this.handlers.abort(run.jobs[run.held.indexOf(job)] as ActiveJob, new JobCancelledError(jobId));
+    } else
+      this.handlers.abort(
+        run.jobs[run.held.indexOf(job)] as ActiveJob,
+        new JobCancelledError(shownId(jobId)),
+      );
     this.#deps.events.emit({ type: "cancelled", queue: state.name, jobId, started: job.isStarted });
   }
 
@@ -451,7 +456,7 @@ export class QueueConsumer {
     for (const run of state.runs.all()) {
       for (const [index, { delivery }] of run.held.entries())
         if (run.held[index]?.lease === lease)
-          this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(delivery.id, why));
+          this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(shownId(delivery.id), why));
     }
     for (const held of lost) this.#loseJob(held);
     state.pollNow();
