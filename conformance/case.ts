@@ -32,7 +32,13 @@ export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simul
  * Abilities that a harness need not list in `lacks`, so that one for an earlier release still passes. Their
  * cases check nothing on an adapter without them.
  */
-const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set(["append", "groups", "history", "writeRecords"]);
+const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
+  "append",
+  "groups",
+  "history",
+  "signals",
+  "writeRecords",
+]);
 
 /** One promise of the contract, as a test. */
 export interface ConformanceCase {
@@ -116,6 +122,7 @@ const METHOD_OF = [
   ["sizes", "sizes"],
   ["groups", "groups"],
   ["history", "overview"],
+  ["signals", "signal"],
   ["wake", "watch"],
 ] as const;
 

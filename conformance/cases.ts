@@ -10,6 +10,7 @@ import { appendCases } from "./cases/append.ts";
 import { bodyCases } from "./cases/bodies.ts";
 import { cancelCases } from "./cases/cancel.ts";
 import { changedRateCases } from "./cases/changed_rates.ts";
+import { childCases } from "./cases/children.ts";
 import { claimCases } from "./cases/claim.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
@@ -25,6 +26,7 @@ import { movingCases } from "./cases/moving.ts";
 import { orderCases } from "./cases/order.ts";
 import { recordCases } from "./cases/records.ts";
 import { settleCases } from "./cases/settle.ts";
+import { signalCases } from "./cases/signals.ts";
 
 export const cases: readonly ConformanceCase[] = [
   ...claimCases,
@@ -46,6 +48,8 @@ export const cases: readonly ConformanceCase[] = [
   ...cancelCases,
   ...changedRateCases,
   ...groupCases,
+  ...signalCases,
+  ...childCases,
   ...lifeCases,
   ...movingCases,
 ];

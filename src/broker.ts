@@ -336,7 +336,7 @@ export type Verdict =
       readonly isFree?: boolean | undefined;
       /** Needs `signals`. */
       readonly wait?: Wait | undefined;
-      /** Like the jobs of an ack. They have no `dedupe` and no group. Only with `wait`. */
+      /** Like the jobs of an ack. Only with `wait`. */
       readonly enqueue?: readonly FollowUp[] | undefined;
       /** Needs `signals`. */
       readonly messages?: readonly JobMessage[] | undefined;

@@ -13,10 +13,10 @@ import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 272,
-  sqlite: 284,
-  redis: 284,
-  postgres: 284,
+  memory: 286,
+  sqlite: 299,
+  redis: 299,
+  postgres: 299,
   nats: 152,
   rabbitmq: 97,
 } as const;
@@ -96,6 +96,7 @@ export function natsHarness(start: () => Promise<EngineUnderTest>): Harness {
       save: "JetStream cannot change a message",
       append: "JetStream cannot change a message",
       groups: "the adapter stores only jobs",
+      signals: "the adapter stores only jobs",
       history: "the adapter stores only jobs",
       writeRecords: "the adapter stores only jobs",
       keepDone: "JetStream deletes a message with its ack",
@@ -151,6 +152,7 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       save: fixed,
       append: fixed,
       groups: "the adapter stores only jobs",
+      signals: "the adapter stores only jobs",
       history: "the adapter stores only jobs",
       writeRecords: "the adapter stores only jobs",
       simulatedTime: "a real server's clock cannot be moved",
