@@ -49,7 +49,7 @@ export async function withBroker<T>(
 
 /** @throws {UsageError} if the broker's address has a source for a queue that the worker does not have. */
 export function checkSources(spec: BrokerSpec, worker: WorkerDefinition): void {
-  if (spec.kind === "redis") for (const name of Object.keys(spec.sources ?? {})) defineQueue(name, worker);
+  if ("sources" in spec) for (const name of Object.keys(spec.sources ?? {})) defineQueue(name, worker);
 }
 
 function isLoginRefused(error: unknown): error is BrokerRefusedError {

@@ -5,6 +5,7 @@
  */
 
 import type { RedisSource, RedisSources } from "../adapters/redis/sources.ts";
+import { readAddress, URL_FORM } from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 
 /** The kind of a broker, and how to reach it. */
@@ -12,6 +13,7 @@ export type BrokerSpec =
   | { readonly kind: "memory" }
   | { readonly kind: "sqlite"; readonly file: string }
   | { readonly kind: "redis"; readonly url: string; readonly token: string; readonly sources?: RedisSources }
+  | { readonly kind: "redis-tcp"; readonly url: string; readonly sources?: RedisSources }
   | { readonly kind: "postgres"; readonly url: string }
   | { readonly kind: "rabbitmq"; readonly url: string }
   | NatsSpec;
@@ -121,12 +123,7 @@ export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
     }
     return { kind: "rabbitmq", url: text };
   }
-  if (/^rediss?:/i.test(text)) {
-    refuse(
-      "Eddy connects to Redis over HTTP",
-      "Start `npm run redis-http` in Eddy's checkout and use its URL",
-    );
-  }
+  if (/^rediss?:/i.test(text)) return overTcp(text, refuse);
   if (/^wss?:/i.test(text)) {
     const cluster = natsCluster(text, refuse);
     return { kind: "nats", ...cluster, url: cluster.urls[0] as string, login: natsLogin(env) };
@@ -141,7 +138,7 @@ export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
     refuse("unknown kind of broker", `Did you mean sqlite:${text}?`);
   refuse(
     "unknown kind of broker",
-    "Use sqlite:FILE, memory:, or a URL: postgres://, https:// (Redis), wss:// (NATS) or amqp:// (RabbitMQ)",
+    "Use sqlite:FILE, memory:, postgres://, redis://, https:// (Redis), wss:// (NATS) or amqp:// (RabbitMQ)",
   );
 }
 
@@ -170,6 +167,14 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
   }
   const sources = takeSources(url.searchParams, refuse);
   return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...(sources && { sources }) };
+}
+
+function overTcp(text: string, refuse: Refuse): ChosenBroker {
+  if (!URL.canParse(text)) refuse("malformed URL", URL_FORM);
+  const url = new URL(text);
+  const sources = takeSources(url.searchParams, refuse);
+  readAddress(url.href, refuse);
+  return { kind: "redis-tcp", url: url.href, ...(sources && { sources }) };
 }
 
 /**
@@ -304,7 +309,7 @@ function sameUrl(a: string, b: string): boolean {
   }
 }
 
-/** Returns a broker as text that is safe to show: without credentials, path or query. */
+/** Returns a broker as text that is safe to show: without credentials or parameters. */
 export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
   switch (spec.kind) {
     case "memory":
@@ -313,6 +318,10 @@ export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
       return `sqlite:${spec.file}`;
     case "redis":
       return new URL(spec.url).origin;
+    case "redis-tcp": {
+      const { protocol, host, pathname } = new URL(spec.url);
+      return `${protocol}//${host}${/^\/\d+$/.test(pathname) ? pathname : ""}`;
+    }
     case "postgres":
       return `postgres://${new URL(spec.url).host}`;
     case "rabbitmq":

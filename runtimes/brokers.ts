@@ -63,6 +63,13 @@ export async function connectBroker(
       const { kind: _, ...options } = spec;
       return new RedisBroker({ ...options, onWarning });
     }
+    case "redis-tcp": {
+      const { RedisTcpBroker } = await import("../adapters/redis/tcp/mod.ts").catch((error) =>
+        refuseMissingPackage("@redis/client", error, platform.name),
+      );
+      const { kind: _, ...options } = spec;
+      return new RedisTcpBroker({ ...options, onWarning });
+    }
     case "postgres": {
       const { PostgresBroker } = await import("../adapters/postgres/mod.ts");
       const { default: postgres } = await import("postgres").catch((error) =>

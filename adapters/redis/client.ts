@@ -1,136 +1,26 @@
 /**
- * Sends scripts and commands to Redis through `@upstash/redis`.
- *
- * The library builds the commands, and sends a script's text when Redis does not know its digest. The HTTP
- * requests are ours: the library's own follow redirects, are resent without being counted, and put the whole
- * command into error messages.
+ * What the adapter needs of a way to Redis. `http_client.ts` and `tcp/` each provide one.
  *
  * @module
  */
-import { Redis, type Requester, type UpstashRequest, type UpstashResponse } from "@upstash/redis";
-import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
+import type { WatchOptions } from "./watch.ts";
 
-export interface ClientOptions {
-  readonly url: string;
-  readonly token: string;
-  readonly timeoutMs: number;
-  /** Called for each HTTP request. */
-  readonly onRequest: () => void;
-}
-
-interface Post {
-  /** Default none. */
-  readonly body?: string;
-  /** The media type of the response. Default `application/json`. */
-  readonly accept?: string;
-  readonly signal: AbortSignal;
-}
-
-type Script = ReturnType<Redis["createScript"]>;
-
-/** The library's client, but the text `"123"` in a reply stays a text. */
-class PlainRedis extends Redis {
-  constructor(requester: Requester) {
-    super(requester);
-    this.opts = { automaticDeserialization: false };
-  }
-}
-
-export class RedisClient {
+/** Sends each request once. Methods reject with a `BrokerError`, which names the broker's `verb`. */
+export interface RedisClient {
   /** Scheme, host and port. */
   readonly origin: string;
-  readonly timeoutMs: number;
-  readonly #options: ClientOptions;
-  readonly #redis: Redis;
-  readonly #scripts = new Map<string, Script>();
-
-  constructor(options: ClientOptions) {
-    this.origin = new URL(options.url).origin;
-    this.timeoutMs = options.timeoutMs;
-    this.#options = options;
-    this.#redis = new PlainRedis({ request: (request) => this.#request(request) });
-  }
-
-  /**
-   * Runs a Lua script.
-   *
-   * @param verb the broker's verb, for the error.
-   * @throws {BrokerError}
-   */
-  async run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown> {
-    let script = this.#scripts.get(text);
-    if (script === undefined) {
-      script = this.#redis.createScript(text);
-      this.#scripts.set(text, script);
-    }
-    return await this.#replyTo(verb, script.exec(keys, args));
-  }
-
-  /**
-   * Sends one command.
-   *
-   * @throws {BrokerError}
-   */
-  async command(verb: string, ...command: [string, ...string[]]): Promise<unknown> {
-    return await this.#replyTo(verb, this.#redis.exec(command));
-  }
-
-  /**
-   * Sends one HTTP request, without following a redirect.
-   *
-   * @throws {RequestFailure} when the server redirects or refuses the token.
-   */
-  async post(path: string, { body = "", accept = "application/json", signal }: Post): Promise<Response> {
-    const { url, token, onRequest } = this.#options;
-    onRequest();
-    const response = await fetch(url + path, {
-      method: "POST",
-      redirect: "manual",
-      headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept },
-      body,
-      signal,
-    });
-    const isRedirect = response.status >= 300 && response.status < 400;
-    if (!isRedirect && response.status !== 401) return response;
-    await response.body?.cancel();
-    if (!isRedirect) throw refusedToken();
-    // The new address is not shown, because it may contain a secret.
-    throw new RequestFailure("redirects to another address; set url to that one if you trust it");
-  }
-
-  async #replyTo(verb: string, reply: Promise<unknown>): Promise<unknown> {
-    try {
-      return await reply;
-    } catch (error) {
-      // Anything but our own failure is an error reply. The library throws it with Redis' text.
-      const failure = error instanceof RequestFailure ? error : errorReply(verb, (error as Error).message);
-      throw failure.during(verb, this.origin);
-    }
-  }
-
-  /** Sends a command of the library's. */
-  async #request<T>(request: UpstashRequest): Promise<UpstashResponse<T>> {
-    const deadline = new AbortController();
-    const timer = setTimeout(() => deadline.abort(), this.timeoutMs);
-    try {
-      const response = await this.post("", { body: JSON.stringify(request.body), signal: deadline.signal });
-      return readReply(await response.text(), response);
-    } catch (error) {
-      throw connectionFailure(error, deadline.signal.aborted ? this.timeoutMs : undefined);
-    } finally {
-      clearTimeout(timer);
-    }
-  }
+  /** The word in messages for whoever has the permissions. */
+  readonly login: "token" | "user";
+  /** Runs a Lua script. */
+  run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown>;
+  /** Sends one command. */
+  command(verb: string, ...command: [string, ...string[]]): Promise<unknown>;
+  /** Resolves when Redis has confirmed the subscription. Returns a function that unsubscribes. */
+  subscribe(options: WatchOptions): Promise<() => void>;
 }
 
-/** @throws {RequestFailure} when the reply is not in Upstash's format. */
-function readReply<T>(text: string, { ok, status }: Response): UpstashResponse<T> {
-  let reply: { readonly result?: T; readonly error?: unknown };
-  try {
-    reply = Object(JSON.parse(text));
-  } catch {
-    throw badResponse(status, `did not answer with JSON (HTTP ${status}); set url to the REST address`);
-  }
-  if (typeof reply.error === "string") return { error: reply.error };
-  return ok ? { result: reply.result ?? (null as T) } : { error: `HTTP ${status}` };
+export interface Transport {
+  /** Returns a client that calls `onRequest` for each request, and gives it up after `timeoutMs`. */
+  client(timeoutMs: number, onRequest: () => void): RedisClient;
+  close?(): void;
 }

@@ -1,15 +1,17 @@
-import { RedisClient } from "./client.ts";
-import type { ResolvedRedisOptions } from "./options.ts";
+import type { RedisClient, Transport } from "./client.ts";
+import type { ResolvedRedisOptions } from "./settings.ts";
 
 /** The state that all queues of a broker share. */
 export class Connection {
   readonly options: ResolvedRedisOptions;
   requests = 0;
   #isClosed = false;
+  readonly #transport: Transport;
   readonly #warnings = new Set<string>();
   readonly #watches = new Set<() => void>();
 
-  constructor(options: ResolvedRedisOptions) {
+  constructor(options: ResolvedRedisOptions, transport: Transport) {
+    this.#transport = transport;
     this.options = options;
   }
 
@@ -19,14 +21,8 @@ export class Connection {
 
   /** Returns a client that gives up a request after `timeoutMs`. */
   client(timeoutMs: number): RedisClient {
-    const { url, token } = this.options;
-    return new RedisClient({
-      url,
-      token,
-      timeoutMs,
-      onRequest: () => {
-        this.requests += 1;
-      },
+    return this.#transport.client(timeoutMs, () => {
+      this.requests += 1;
     });
   }
 
@@ -50,5 +46,6 @@ export class Connection {
     this.#isClosed = true;
     for (const end of this.#watches) end();
     this.#watches.clear();
+    this.#transport.close?.();
   }
 }

@@ -34,7 +34,7 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
   const { prefix, onEvictions } = connection.options;
   return {
     fixes: {
-      wake: "Allow the token to SUBSCRIBE, and turn off response buffering in any proxy before Redis",
+      wake: `Allow the ${client.login} to SUBSCRIBE, and turn off response buffering in any proxy before Redis`,
     },
     async inspect() {
       const info = await client.command("read the settings", "EVAL", READ_INFO, "0");

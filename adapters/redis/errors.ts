@@ -34,7 +34,7 @@ export class RequestFailure extends Error {
 }
 
 /**
- * Returns the failure for an error that `fetch` threw.
+ * Returns the failure for an error of `fetch` or of a socket.
  *
  * @param timeoutMs the request's time limit, if the error came from exceeding it.
  */
@@ -65,9 +65,9 @@ export function refusedToken(): RequestFailure {
   return new RequestFailure("refuses the token; set the option token (EDDY_BROKER_TOKEN)", "refused");
 }
 
-/** @param missing the commands or rights that the token lacks. */
-export function missingRights(missing: string): RequestFailure {
-  const why = `does not allow the token all that Eddy needs (${missing}); grant it, or use another token`;
+/** @param missing the commands or rights that the token or user lacks. */
+export function missingRights(missing: string, login: string): RequestFailure {
+  const why = `does not allow the ${login} all that Eddy needs (${missing}); grant it, or use another ${login}`;
   return new RequestFailure(why, "refused");
 }
 
@@ -115,7 +115,7 @@ export function harmless(text: string): string {
  *
  * @param verb the verb that sent the command.
  */
-export function errorReply(verb: string, text: string): RequestFailure {
+export function errorReply(verb: string, text: string, login = "token"): RequestFailure {
   if (/^(?:WRONGPASS|unauthorized)/i.test(text)) return refusedToken();
   if (text.startsWith("NOAUTH")) {
     const why =
@@ -132,11 +132,11 @@ export function errorReply(verb: string, text: string): RequestFailure {
     const why = `has a queue in format ${format[1] ?? "unknown"}, but this Eddy only knows format ${FORMAT}`;
     return new RequestFailure(`${why}; upgrade Eddy`, "refused");
   }
-  if (text.startsWith("NOPERM")) return missingRights("NOPERM");
+  if (text.startsWith("NOPERM")) return missingRights("NOPERM", login);
   // A denied command ends a script in the middle. An enqueue may have stored its jobs by then, so it must be
   // sent again.
   if (verb !== "enqueue" && DENIED.some((words) => text.includes(words))) {
-    return missingRights("NOPERM in a script");
+    return missingRights("NOPERM in a script", login);
   }
   for (const [quota, advice] of Object.entries(QUOTAS)) {
     if (text.includes(quota)) return new RequestFailure(`has reached a quota (${quota}); ${advice}`);

@@ -1,6 +1,6 @@
 /**
  * The Redis broker. It needs Redis 6.2 or later behind Upstash's REST protocol, so it works wherever `fetch`
- * does.
+ * does. `tcp/mod.ts` reaches the same data at a `redis://` address.
  *
  * **Keys.** For the queue `emails` and the prefix `eddy`, every key begins with `eddy:{emails}:`. A cluster
  * keeps such keys together.
@@ -70,25 +70,13 @@
  * @module
  */
 
-import type {
-  Broker,
-  BrokerQueue,
-  Capability,
-  QueueOutlook,
-  QueueSettings,
-  SurveyedQueue,
-} from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { checkedQueue } from "../kit/checked_queue.ts";
-import { ALL_BUT_WAITS } from "../kit/offers.ts";
+import { BaseRedisBroker } from "./broker.ts";
 import { Connection } from "./connection.ts";
-import { redisDiagnostics } from "./diagnostics.ts";
-import { listQueues } from "./list_queues.ts";
+import { HttpClient } from "./http_client.ts";
 import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
-import { RedisQueue } from "./queue.ts";
-import { surveyQueues } from "./survey.ts";
 
-export type { RedisBrokerOptions, RedisSettings, UpstashRedis } from "./options.ts";
+export type { RedisBrokerOptions, UpstashRedis } from "./options.ts";
+export type { RedisSettings } from "./settings.ts";
 export type { RedisSource, RedisSources } from "./sources.ts";
 
 /**
@@ -100,11 +88,7 @@ export type { RedisSource, RedisSources } from "./sources.ts";
  * const other = new RedisBroker({ url: "https://example.upstash.io", token });
  * ```
  */
-export class RedisBroker implements Broker {
-  readonly name = "redis";
-  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
-  readonly #connection: Connection;
-
+export class RedisBroker extends BaseRedisBroker {
   /**
    * Sends nothing yet.
    *
@@ -112,34 +96,10 @@ export class RedisBroker implements Broker {
    * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisBrokerOptions) {
-    this.#connection = new Connection(resolveRedisOptions(options));
-  }
-
-  get requests(): number {
-    return this.#connection.requests;
-  }
-
-  get isClosed(): boolean {
-    return this.#connection.isClosed;
-  }
-
-  queue(name: string, settings: QueueSettings): BrokerQueue {
-    return checkedQueue(this, name, settings, () => new RedisQueue(name, settings, this.#connection));
-  }
-
-  queues(requestTimeoutMs: number): Promise<readonly string[]> {
-    return listQueues(this.#connection, requestTimeoutMs);
-  }
-
-  survey(queues: readonly SurveyedQueue[], requestTimeoutMs: number): Promise<readonly QueueOutlook[]> {
-    return surveyQueues(this.#connection, queues, requestTimeoutMs);
-  }
-
-  diagnostics(requestTimeoutMs: number): Diagnostics {
-    return redisDiagnostics(this.#connection, requestTimeoutMs);
-  }
-
-  async close(): Promise<void> {
-    this.#connection.close();
+    const resolved = resolveRedisOptions(options);
+    const { url, token } = resolved;
+    const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
+      new HttpClient({ url, token, timeoutMs, onRequest });
+    super(new Connection(resolved, { client }));
   }
 }

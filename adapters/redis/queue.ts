@@ -46,7 +46,6 @@ import { exceedsRequest, splitIntoParts } from "./enqueue_parts.ts";
 import { missingRights, RequestFailure } from "./errors.ts";
 import { changeGroup, listGroups } from "./groups.ts";
 import { movedArgs, readBatch } from "./moving.ts";
-import type { ResolvedRedisOptions } from "./options.ts";
 import { readPeeked } from "./peek.ts";
 import { PermissionCheck } from "./permissions.ts";
 import { queryArgs, readPage, readSummary, writeArgs } from "./queue_records.ts";
@@ -69,10 +68,11 @@ import {
   STAGE,
 } from "./scripts/mod.ts";
 import { searchById } from "./search.ts";
+import type { ResolvedRedisOptions } from "./settings.ts";
 import { HOLDS_ID, planSettlements, tokensOf } from "./settlements.ts";
 import { readOverdue, readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
-import { subscribe, watchSource } from "./watch.ts";
+import { watchSource } from "./watch.ts";
 
 /** One script moves at most this many dead letters, so that it does not block Redis for long. */
 const MAX_REDRIVEN_AT_ONCE = 1000;
@@ -136,7 +136,7 @@ export class RedisQueue implements BrokerQueue {
     const [, generation, stats, memory, memo, persistence, denied] = reply;
     if (typeof generation !== "string") throw this.#unexpectedReply("open");
     if (typeof denied === "string" && denied !== "")
-      throw missingRights(denied).during("open", this.#client.origin);
+      throw missingRights(denied, this.#client.login).during("open", this.#client.origin);
     this.#permissions.pass();
     let signs = readEvictionInfo(String(stats), String(memory));
     if (signs.policy === undefined) signs = { ...signs, policy: await this.#askPolicy() };
@@ -205,7 +205,7 @@ export class RedisQueue implements BrokerQueue {
   ): Promise<Watch> {
     const silenceMs = this.#connection.options.watchSilenceMs;
     const options = { channel: this.#channel, silenceMs, onWake, onCancel, onEnd };
-    const unsubscribe = await subscribe(this.#client, options);
+    const unsubscribe = await this.#client.subscribe(options);
     const unwatch = this.#source && watchSource(this.#client, this.#source.list, onWake);
     const close = () => {
       unsubscribe();
@@ -436,7 +436,7 @@ export class RedisQueue implements BrokerQueue {
     if (reply[0] === "absent") throw absentError("redis", this.name);
     if (reply[0] === "unsafe") {
       const [, memory = "", denied = ""] = reply.map(String);
-      if (denied !== "") throw missingRights(denied).during(verb, this.#client.origin);
+      if (denied !== "") throw missingRights(denied, this.#client.login).during(verb, this.#client.origin);
       // Nothing was enqueued, so the handle can be used once Redis is set up well.
       throw this.#refusal(verb, evictionProblem(readEvictionInfo("", memory), 0) ?? VANISHED);
     }

@@ -1,9 +1,9 @@
 // needs: nothing
 /** Tests that the client sends each request once, and only to its address. Retries are up to the loop. */
 import { expect, test } from "bun:test";
-import { RedisClient } from "../../adapters/redis/client.ts";
+import { HttpClient } from "../../adapters/redis/http_client.ts";
+import { subscribe } from "../../adapters/redis/http_watch.ts";
 import { RedisBroker } from "../../adapters/redis/mod.ts";
-import { subscribe } from "../../adapters/redis/watch.ts";
 import { BrokerError } from "../../src/errors.ts";
 
 const SETTINGS = { leaseMs: 1_000, requestTimeoutMs: 5_000, dedupeWindowMs: 1_000 };
@@ -52,7 +52,7 @@ test("a redirect is refused, and nothing is sent to its target", async () => {
   try {
     const url = `http://127.0.0.1:${server.port}`;
     const queue = new RedisBroker({ url, token: "any" }).queue("once", SETTINGS);
-    const client = new RedisClient({ url, token: "any", timeoutMs: 5_000, onRequest: () => {} });
+    const client = new HttpClient({ url, token: "any", timeoutMs: 5_000, onRequest: () => {} });
     const ignore = () => {};
     const watching = {
       channel: "wake",

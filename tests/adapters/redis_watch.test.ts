@@ -1,7 +1,7 @@
 /** Tests subscriptions that are missing, broken or dead. */
 import { expect, test } from "bun:test";
+import { allowedSilenceMs } from "../../adapters/redis/http_watch.ts";
 import { RedisBroker, type RedisBrokerOptions } from "../../adapters/redis/mod.ts";
-import { allowedSilenceMs } from "../../adapters/redis/watch.ts";
 import { put, take } from "../../conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";

@@ -2,7 +2,7 @@
 /** Tests that requests look like those of Upstash's own client, so any server for that client works. */
 import { expect, test } from "bun:test";
 import { Redis } from "@upstash/redis/cloudflare";
-import { RedisClient } from "../../adapters/redis/client.ts";
+import { HttpClient } from "../../adapters/redis/http_client.ts";
 
 interface Sent {
   readonly method: string;
@@ -57,7 +57,7 @@ function upstash(url: string): Redis {
   });
 }
 
-const own = (url: string) => new RedisClient({ url, token: "secret", timeoutMs: 5_000, onRequest: () => {} });
+const own = (url: string) => new HttpClient({ url, token: "secret", timeoutMs: 5_000, onRequest: () => {} });
 
 test("a script, by its digest and then by its text", async () => {
   const theirs = await sentBy((url) => upstash(url).createScript(SCRIPT).exec(KEYS, ARGS));

@@ -286,7 +286,7 @@ describe("an invalid broker is reported without its secrets", () => {
     ["https://", "malformed URL", { EDDY_BROKER_TOKEN: "hush" }],
     ["wss://user:hush@example.com", "the URL contains credentials. Put them into EDDY_NATS_USER", {}],
     ["wss://a,wss://b?replicas=9", "replicas=9. Use a number from 1 to 5, such as ?replicas=3", {}],
-    ["redis://:hush@127.0.0.1:6379", "Start `npm run redis-http` in Eddy's checkout", {}],
+    ["redis://:hush@127.0.0.1:6379/jobs", "not a database number", {}],
     ["amqp:hush", "malformed URL. Write amqp://HOST or amqps://HOST", {}],
     ["nats://hush@127.0.0.1", "Use the address of the server's WebSocket listener", {}],
     ["hush", "unknown kind of broker", {}],
@@ -333,7 +333,7 @@ describe("an invalid broker is reported without its secrets", () => {
 
 describe("a worker that cannot be loaded", () => {
   test("because it is a broker's URL, which is not printed", async () => {
-    for (const url of ["https://user:hush@host/?token=hush", "redis://:hush@host", "wss:user:hush@host"]) {
+    for (const url of ["https://user:hush@host/?token=hush", "redis://:hush@", "wss:user:hush@host"]) {
       for (const [named, ...args] of [
         ["FILE", "worker", url],
         ["FILE", "drain", url],

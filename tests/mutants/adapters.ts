@@ -394,7 +394,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-request-deadline",
     loses: "every request ends",
-    file: "adapters/redis/client.ts",
+    file: "adapters/redis/http_client.ts",
     search: "const timer = setTimeout(() => deadline.abort(), this.timeoutMs);",
     replace: "const timer = setTimeout(() => {}, this.timeoutMs);",
     tests: ["tests/adapters/redis_requests.test.ts"],
@@ -402,7 +402,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-plain-replies",
     loses: "the library leaves texts in replies as they are",
-    file: "adapters/redis/client.ts",
+    file: "adapters/redis/http_client.ts",
     search: "this.opts = { automaticDeserialization: false };",
     replace: "this.opts = {};",
     tests: ["tests/adapters/redis_user_client.test.ts"],
@@ -410,7 +410,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-sends-once",
     loses: "the client sends nothing twice by itself",
-    file: "adapters/redis/client.ts",
+    file: "adapters/redis/http_client.ts",
     search: "const response = await fetch(url + path, {",
     replace:
       "const send = (to: string, init: RequestInit) => fetch(to, init).catch(() => fetch(to, init)); const response = await send(url + path, {",
@@ -419,7 +419,7 @@ export const ADAPTERS: readonly Mutant[] = [
   {
     name: "redis-redirect",
     loses: "neither the token nor a job follows a redirect",
-    file: "adapters/redis/client.ts",
+    file: "adapters/redis/http_client.ts",
     search: `redirect: "manual",`,
     replace: `redirect: "follow",`,
     tests: ["tests/adapters/redis_once.test.ts"],

@@ -5,11 +5,13 @@
  *
  * @module
  */
+
 import postgres from "postgres";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { RabbitMqBroker } from "../../../adapters/rabbitmq/mod.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
+import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
 import { nodeSqlite } from "../../../adapters/sqlite/node_driver.ts";
 import { same } from "../../../conformance/assert.ts";
 import {
@@ -114,14 +116,14 @@ export function registerConformance(runner: Runner): void {
     { leavesNothing: true, atOnce: 1 },
   );
 
-  // A Redis over HTTP, and the address of a server that moves its clock.
+  // A Redis, over HTTP if it has a token, and the address of a server that moves its clock.
   const redis = runner.env("EDDY_TEST_REDIS");
   if (redis !== undefined) {
-    const { url, token, clock } = JSON.parse(redis) as { url: string; token: string; clock: string };
+    const { url, token, clock } = JSON.parse(redis) as { url: string; token?: string; clock: string };
     registerCases(
       runner,
       redisHarness(async () => ({
-        connect: () => new RedisBroker({ url, token }),
+        connect: () => (token === undefined ? new RedisTcpBroker({ url }) : new RedisBroker({ url, token })),
         passMs: (ms) => moveClock(clock, ms),
         async stop() {},
       })),

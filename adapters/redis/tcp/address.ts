@@ -1,0 +1,53 @@
+/**
+ * Reads a `redis://` or `rediss://` URL.
+ *
+ * @module
+ */
+
+export interface RedisAddress {
+  /** Scheme, host and port. Safe to show. */
+  readonly origin: string;
+  readonly host: string;
+  readonly port: number;
+  readonly isTls: boolean;
+  /** Empty for the default user. */
+  readonly username: string;
+  readonly password: string;
+  readonly database: number;
+  /** The paths of PEM files, by the name of their TLS option. */
+  readonly files: Readonly<Record<string, string>>;
+}
+
+export const URL_FORM = "Write redis://USER:PASSWORD@HOST:PORT/0, and percent-encode % / ? # in the password";
+const FILES: readonly string[] = ["ca", "cert", "key"];
+
+/** @param refuse throws. It gets no part of the URL, because any part may belong to a password. */
+export function readAddress(text: string, refuse: (fault: string, fix: string) => never): RedisAddress {
+  if (!URL.canParse(text)) refuse("malformed URL", URL_FORM);
+  const url = new URL(text);
+  const isTls = url.protocol === "rediss:";
+  if (!isTls && url.protocol !== "redis:") refuse("not a redis:// or rediss:// URL", URL_FORM);
+  if (url.hostname === "" || url.hash !== "") refuse("malformed URL", URL_FORM);
+  if (!/^\/?\d{0,9}$/.test(url.pathname)) refuse("the URL's path is not a database number", URL_FORM);
+  for (const name of url.searchParams.keys()) {
+    if (!FILES.includes(name)) refuse("unknown parameter in the URL", "Remove it, or use ca, cert or key");
+    if (!isTls) refuse(`${name} needs TLS`, "Begin the URL with rediss://");
+  }
+  const decode = (part: string): string => {
+    try {
+      return decodeURIComponent(part);
+    } catch {
+      return refuse("malformed URL", URL_FORM);
+    }
+  };
+  return {
+    origin: `${url.protocol}//${url.host}`,
+    host: url.hostname.replace(/^\[|\]$/g, ""),
+    port: Number(url.port || 6379),
+    isTls,
+    username: decode(url.username),
+    password: decode(url.password),
+    database: Number(url.pathname.slice(1)),
+    files: Object.fromEntries(url.searchParams),
+  };
+}

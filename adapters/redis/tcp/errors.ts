@@ -1,0 +1,48 @@
+/**
+ * Explains the failures that only a direct connection meets. No message repeats a text of the server.
+ *
+ * @module
+ */
+import { connectionFailure, errorReply, RequestFailure } from "../errors.ts";
+
+/** Error replies that a retry cannot fix, and what to say about the server. */
+const REFUSALS: readonly (readonly [RegExp, string])[] = [
+  [/^(?:WRONGPASS|ERR invalid password)/, "refuses the user or the password; correct them in the URL"],
+  [/^NOAUTH/, "asks for a password; put it into the URL, as in redis://:PASSWORD@HOST"],
+  [/^ERR AUTH .* without any password/, "has no password; remove the one in the URL"],
+  [/^ERR DB index is out of range/, "has no database with the number in the URL; use a lower one"],
+  [/^DENIED/, "is in protected mode; give it a password, and put that into the URL"],
+  [
+    /^(?:MOVED |ASK |ERR SELECT is not allowed in cluster mode)/,
+    "is a node of a Redis Cluster, which Eddy does not support over TCP; use a Redis without cluster mode",
+  ],
+  [/^ERR unknown command .eval/i, "runs no scripts; if it is a Sentinel, use the address of the primary"],
+];
+
+/** Returns the failure for an error reply of Redis. */
+export function replyFailure(verb: string, text: string): RequestFailure {
+  const why = REFUSALS.find(([pattern]) => pattern.test(text))?.[1];
+  return why === undefined ? errorReply(verb, text, "user") : new RequestFailure(why, "refused");
+}
+
+/** True if an error reply comes from a replica. Redis 6.2 puts a script's error after a text of its own. */
+export function isFromReplica(text: string): boolean {
+  return /\b(?:READONLY|MASTERDOWN) /.test(text);
+}
+
+/** Returns the failure for an error of the socket. */
+export function socketFailure(error: unknown): RequestFailure {
+  const code = String((error as { code?: unknown } | null)?.code);
+  if (/^ERR_SSL_\w+$/.test(code)) {
+    const fix = "check that the port uses TLS, and whether it needs a client certificate";
+    return new RequestFailure(`did not complete the TLS handshake (${code}); ${fix}`);
+  }
+  if (/^\w*(?:CERT|SIGNATURE)\w*$/.test(code)) {
+    const fix = "check the host's name, and name a private CA with ?ca=FILE in the URL";
+    return new RequestFailure(`has a certificate that cannot be trusted (${code}); ${fix}`);
+  }
+  if (error instanceof Error && error.name === "NotCapable") {
+    return new RequestFailure("may not be reached; run Deno with --allow-net", "refused");
+  }
+  return connectionFailure(error);
+}

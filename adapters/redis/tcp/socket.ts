@@ -1,0 +1,107 @@
+/**
+ * One connection of `@redis/client`, from its login to its first failure.
+ *
+ * The library neither reconnects nor queues commands here. So a request that has failed is never sent later,
+ * and the caller alone decides on retries.
+ *
+ * @module
+ */
+import { isIP } from "node:net";
+import { createClient, ErrorReply } from "@redis/client";
+import { connectionFailure, RequestFailure } from "../errors.ts";
+import { isFromReplica, replyFailure, socketFailure } from "./errors.ts";
+import type { Endpoint } from "./options.ts";
+
+export type LibraryClient = ReturnType<typeof createClient>;
+
+export class RedisSocket {
+  readonly #client: LibraryClient;
+  readonly #origin: string;
+  readonly #onEnd: () => void;
+  /** Resolves after the login, or when the connection has ended. */
+  readonly #connecting = Promise.withResolvers<void>();
+  /** Why the connection ended. */
+  #failure: RequestFailure | undefined;
+  #isRetired = false;
+  #inFlight = 0;
+
+  /** Starts to connect. `onEnd` is called once, however the connection ends. */
+  constructor(endpoint: Endpoint, connectTimeout: number, onEnd: () => void = () => {}) {
+    const { host, port, username, password, database } = endpoint;
+    const plain = { host, port, connectTimeout, reconnectStrategy: false } as const;
+    // Providers route by the server's name, which Node does not send by itself.
+    const secure = { tls: true, ...(isIP(host) === 0 && { servername: host }), ...endpoint.tls } as const;
+    this.#origin = endpoint.origin;
+    this.#onEnd = onEnd;
+    this.#client = createClient({
+      socket: endpoint.isTls ? { ...plain, ...secure } : plain,
+      ...(username !== "" && { username }),
+      password,
+      database,
+      RESP: 2,
+      disableClientInfo: true,
+      disableOfflineQueue: true,
+      commandOptions: { timeout: 0 },
+    }) as unknown as LibraryClient;
+    const fail = (error: unknown): void => this.#end(failureOf("open", error));
+    this.#client.on("error", fail);
+    // Only the timer of a request keeps the process alive, so a script that enqueues ends by itself.
+    this.#client.unref();
+    this.#client.connect().then(() => this.#connecting.resolve(), fail);
+  }
+
+  /** False if further requests need a new connection. */
+  get isUsable(): boolean {
+    return this.#failure === undefined && !this.#isRetired;
+  }
+
+  /**
+   * Calls `send` after the login, and returns its reply. A timeout ends the connection: replies come in
+   * order, so later requests would wait too, and a half-open socket gives no other sign.
+   *
+   * @throws {BrokerError}
+   */
+  async request<T>(verb: string, timeoutMs: number, send: (client: LibraryClient) => Promise<T>): Promise<T> {
+    const timer = setTimeout(() => this.#end(connectionFailure(undefined, timeoutMs)), timeoutMs);
+    this.#inFlight += 1;
+    try {
+      await this.#connecting.promise;
+      if (this.#failure === undefined) return await send(this.#client);
+    } catch (error) {
+      // After a failover, the same address leads a new connection to the new primary.
+      if (error instanceof ErrorReply && isFromReplica(error.message)) this.#isRetired = true;
+      throw (this.#failure ?? failureOf(verb, error)).during(verb, this.#origin);
+    } finally {
+      clearTimeout(timer);
+      this.#inFlight -= 1;
+      if (this.#isRetired) this.retire();
+    }
+    const { message, outcome } = this.#failure;
+    throw new RequestFailure(message, outcome === "refused" ? outcome : "unchanged").during(
+      verb,
+      this.#origin,
+    );
+  }
+
+  /** Closes the connection as soon as no request is in flight. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#inFlight === 0) this.destroy();
+  }
+
+  destroy(): void {
+    this.#end(new RequestFailure("was disconnected"));
+  }
+
+  #end(failure: RequestFailure): void {
+    if (this.#failure !== undefined) return;
+    this.#failure = failure;
+    this.#connecting.resolve();
+    this.#client.destroy();
+    this.#onEnd();
+  }
+}
+
+function failureOf(verb: string, error: unknown): RequestFailure {
+  return error instanceof ErrorReply ? replyFailure(verb, error.message) : socketFailure(error);
+}
