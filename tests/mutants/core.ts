@@ -46,7 +46,8 @@ export const CORE: readonly Mutant[] = [
     name: "abort-on-loss",
     loses: "handlers are aborted when their lease is lost",
     file: "src/worker/queue_consumer.ts",
-    search: "this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(delivery.id, why));",
+    search:
+      "this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(shownId(delivery.id), why));",
     replace: ";",
     tests: ["tests/unit/leases_lost.test.ts", "tests/unit/leases.test.ts"],
   },
