@@ -112,6 +112,8 @@ export {
 export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
+export { type StreamOptions, streamResponse } from "./streams/response.ts";
+export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
 export { retryAfterMs } from "./util/retry_after.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";

@@ -11,6 +11,7 @@ import { defaultSettings } from "../../src/define/queue.ts";
 import { survey } from "../../src/drain/survey.ts";
 import { InvalidOptionError, isEddyError, noError } from "../../src/errors.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import { closeAfter } from "../../src/streams/close_after.ts";
 import { consoleLog } from "./console_log.ts";
 import type { ConsumerObjectStub } from "./consumer_object.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
@@ -77,11 +78,7 @@ export class Invocations<Env> {
    */
   async withBroker<T>(env: Env, platform: Platform, work: (broker: Broker) => Promise<T>): Promise<T> {
     const broker = await this.#connect(env, platform);
-    try {
-      return await work(broker);
-    } finally {
-      platform.keepAlive(broker.close());
-    }
+    return await closeAfter(broker, platform, () => work(broker));
   }
 
   async #connect(env: Env, platform: Platform): Promise<Broker> {

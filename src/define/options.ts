@@ -162,9 +162,10 @@ const BACKOFF = options({
   baseMs: v.optional(milliseconds(0), 1_000),
   maxMs: v.optional(milliseconds(0)),
 });
+export const DEFAULT_KEEP_DONE: Required<KeepDoneOptions> = { forMs: 3_600_000, most: 10_000 };
 const KEEP_DONE = options({
-  forMs: v.optional(whole(1, undefined, "whole milliseconds"), 3_600_000),
-  most: v.optional(whole(1), 10_000),
+  forMs: v.optional(whole(1, undefined, "whole milliseconds"), DEFAULT_KEEP_DONE.forMs),
+  most: v.optional(whole(1), DEFAULT_KEEP_DONE.most),
 });
 const HANDLER = options({
   concurrency: v.optional(JOBS, 1),

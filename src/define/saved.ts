@@ -3,12 +3,13 @@
  * keep it as one text, and only Eddy reads it.
  *
  * The text's first line is a {@linkcode Saved} as JSON. A running job appends a line for each change: its
- * `steps` and `records` are added, and its other fields replace the earlier ones.
+ * `steps` and `records` are added, its `output` is applied, and its other fields replace the earlier ones.
  *
  * @module
  */
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
+import { joinEdits, type OutputEdit } from "../streams/chunks.ts";
 
 /** A line that a handler wrote about its job. */
 export interface JobNote {
@@ -61,6 +62,8 @@ export interface Saved {
   /** Repeated names of steps whose order cannot be replayed. */
   readonly unordered?: readonly string[];
   readonly progress?: unknown;
+  /** The text of `job.write`. */
+  readonly output?: OutputEdit | undefined;
   readonly notes?: readonly JobNote[];
   /** Why the last attempt failed. */
   readonly failure?: JobFailure;
@@ -91,7 +94,8 @@ export function readSaved(text: string | undefined): Saved {
   const lines = [first];
   // A request may have arrived twice, or late. A newer line has all that the worker had not seen confirmed.
   for (const line of appended) if ((line.version ?? 0) > (lines.at(-1)?.version ?? 0)) lines.push(line);
-  const fields: Saved = Object.assign({}, ...lines);
+  const edits = lines.flatMap(({ output }) => output ?? []);
+  const fields: Saved = Object.assign({}, ...lines, edits.length > 0 && { output: joinEdits(edits) });
   if (fields.records === undefined) return fields;
   return {
     ...fields,
@@ -122,9 +126,9 @@ export function isFinal({ error, next }: StepRecord): boolean {
 
 /** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
 export function outlivesExpiry(text: string | undefined): boolean {
-  const { wasDead = false, steps = {}, records = {}, progress } = readSaved(text);
+  const { wasDead = false, steps = {}, records = {}, progress, output } = readSaved(text);
   const hasStep = Object.keys(steps).length > 0 || Object.values(records).some(isFinal);
-  return wasDead || hasStep || progress !== undefined;
+  return wasDead || hasStep || progress !== undefined || output !== undefined;
 }
 
 /** All versions have as many digits, so that they sort like numbers. */

@@ -381,6 +381,10 @@ export class DrainBudget implements Budget {
 
   // --- what running jobs ask ---
 
+  get usedShare(): number {
+    return this.isRemote ? this.#assumedRequests / this.#limits.maxRequests : 0;
+  }
+
   takeFetch(isToBroker: boolean): boolean {
     if (this.#isClosed) return true;
     if (this.#isAtLimit || !this.hasRequests(1 + this.reserve.requests)) return false;

@@ -71,8 +71,10 @@ export class WholeBudget {
     const isSingle = run.jobs.length === 1;
     // A slow broker can leave little time even for the first job.
     const hadHalf = isTime ? workEndsAt - run.startedAt >= maxMs / 2 : requestsOf(run) >= maxRequests / 2;
-    const hadWhole = isTime ? hadHalf && wasEarly && (isSingle || !hasMemo) : wasAlone;
-    const isLong = hadHalf || (isTime && wasEarly);
+    // After a long run, a job spends no requests on text and progress. It may fit then.
+    const wasLive = run.jobs.some(({ hasLiveSaves }) => hasLiveSaves);
+    const hadWhole = isTime ? hadHalf && wasEarly && (isSingle || !hasMemo) : wasAlone && !wasLive;
+    const isLong = hadHalf || (isTime ? wasEarly : wasLive);
     const longRuns = isLong ? Math.min(...run.jobs.map(({ work }) => work.addLongRun())) : 0;
     if (hadWhole || longRuns > FREE_LONG_RUNS) return doesNotFit(isTime ? maxMs : maxRequests, lacked);
     if (!isTime || !isSingle) this.#drain.costsOf(queue).needsWholeBudget = true;

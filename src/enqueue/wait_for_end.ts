@@ -71,7 +71,7 @@ export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | un
 }
 
 /** Returns the newest job with the id. Leaves out one that had ended before `seen` was enqueued. */
-async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
+export async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
   let job = await find();
   // `find` prefers a job that has not ended, then a dead letter.
   if (job?.state === "dead") {
@@ -83,7 +83,7 @@ async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJo
 }
 
 /** Resolves after this time, or when the signal is aborted. */
-function sleep(platform: Platform, ms: number, signal: AbortSignal | undefined): Promise<void> {
+export function sleep(platform: Platform, ms: number, signal: AbortSignal | undefined): Promise<void> {
   return new Promise((resolve) => {
     const end = () => {
       cancel();

@@ -12,6 +12,8 @@ import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { Producer } from "../enqueue/producer.ts";
 import type { Platform } from "../platform.ts";
+import { streamResponse } from "../streams/response.ts";
+import type { StreamSigner } from "../streams/token.ts";
 import {
   callable,
   DEFINITION,
@@ -40,6 +42,7 @@ import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
 import { scheduleRoutes } from "./schedules.ts";
+import { streamTokenRoute } from "./streams.ts";
 
 export interface AppOptions {
   /**
@@ -126,6 +129,15 @@ export function createApp(options: AppOptions): Hono {
   });
   refuseOtherMethods(app, "/health", READ);
 
+  let secret = token;
+  const signer = (): StreamSigner => {
+    // Workers allow no randomness before the first request.
+    secret ||= platform.randomId();
+    return { secret, platform };
+  };
+  // A stream has a token of its own, so it comes before the guard.
+  app.all("/v1/stream", (c) => streamResponse({ ...signer(), broker, platform, stopping, log }, c.req.raw));
+
   const guarded = guard({ token, readToken, requireToken });
   app.use("/v1/*", guarded);
   app.use("/metrics", guarded);
@@ -141,6 +153,7 @@ export function createApp(options: AppOptions): Hono {
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));
+  app.route("/v1", streamTokenRoute(registry, signer));
   app.route("/v1", groupRoutes(registry));
   app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));

@@ -94,7 +94,8 @@ async function change(c: Context, registry: QueueRegistry, verb: "cancel" | "run
 }
 
 /** Returns the id in the path, as the user gave it. */
-function idOf(c: Context): string {
+/** Returns the id in the path, as the broker stores it. */
+export function idOf(c: Context): string {
   const id = idFromSegment(c.req.param("id") ?? "");
   if (isJobId(storedId(id))) return id;
   throw unknownJob();

@@ -9,6 +9,7 @@ import { type BodyFault, type ReadBody, readBody, toBytes, toText } from "../def
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { Job, RetryOptions } from "../define/job.ts";
 import type { Log, LogLevel, LogSink } from "../define/log.ts";
+import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { attemptOf } from "../define/saved.ts";
 import type { StepResult } from "../define/step_result.ts";
@@ -17,6 +18,7 @@ import { mustSupport } from "../enqueue/new_jobs.ts";
 import { tiesOf, withoutTies } from "../groups/headers.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
@@ -73,6 +75,8 @@ export class ActiveJob implements Job<unknown> {
   #usesOwnFetch = false;
   /** True if the handler answered a refused `job.fetch` by enqueuing its remaining work to its own queue. */
   hasContinuation = false;
+  /** True if text, progress or notes may have used some of a drain's requests. */
+  hasLiveSaves = false;
 
   constructor(delivery: Delivery, context: JobContext) {
     this.#delivery = delivery;
@@ -231,13 +235,21 @@ export class ActiveJob implements Job<unknown> {
   progress(value: unknown): void {
     this.#mustSupport("save", "job.progress");
     this.work.setProgress(value);
-    this.#save(SAVE_WITHIN_MS);
+    this.#saveLive(SAVE_WITHIN_MS);
+  }
+
+  write(text: string): void {
+    this.#mustSupport("save", "job.write");
+    if (typeof text !== "string") throw invalid("text", typeof text, "for job.write", "expected a string");
+    if (this.#hasEnded) return;
+    const step = this.#steps?.enqueuingScope.key;
+    if (this.work.write(text, this.#followUps?.lastStep ?? 0, step)) this.#saveLive(LIVE_MS);
   }
 
   note(text: string): void {
     this.#mustSupport("save", "job.note");
     this.work.addNote({ at: this.#context.platform.wallNow(), text: String(text) });
-    this.#save(SAVE_WITHIN_MS);
+    this.#saveLive(SAVE_WITHIN_MS);
   }
 
   async enqueue<Input>(
@@ -324,6 +336,26 @@ export class ActiveJob implements Job<unknown> {
   /** True if its work is stored while it runs. Otherwise its verdict takes the work along. */
   get canSave(): boolean {
     return !this.#hasEnded && this.#abortReason === undefined;
+  }
+
+  /** Saves what only onlookers wait for. In a drain, the handler's own requests come first. */
+  #saveLive(withinMs: number): void {
+    const used = this.#context.budget?.usedShare ?? 0;
+    const affordedMs = used > 0 && this.work.hadLongRun ? Infinity : saveWithinMs(used);
+    this.hasLiveSaves ||= used > 0 && affordedMs !== Infinity;
+    this.#save(Math.max(withinMs, affordedMs));
+  }
+
+  /** See {@linkcode SavedWork.hasStream}. */
+  get hasStream(): boolean {
+    return (this.#work !== undefined || this.#delivery.saved !== undefined) && this.work.hasStream;
+  }
+
+  /** How to keep the finished job if its queue has no `keepDone`. A stream needs the job's end. */
+  get keepDone(): Required<KeepDoneOptions> | undefined {
+    return this.hasStream && this.#context.broker.capabilities.has("keepDone")
+      ? DEFAULT_KEEP_DONE
+      : undefined;
   }
 
   #save(withinMs: number): void {

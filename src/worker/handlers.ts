@@ -205,7 +205,7 @@ export class HandlerRunner {
         else state.addVerdict(held, { kind: "release" }, now);
         continue;
       }
-      const { keepDone } = state.options;
+      const keepDone = state.options.keepDone ?? run.jobs[index]?.keepDone;
       const verdict = this.#verdictOf(held, outcome, now);
       const whole = withWork(this.#deps, verdict, run.jobs[index] as ActiveJob, outcome, keepDone);
       this.#finishJob(held, whole, now, ranMs, outcome);

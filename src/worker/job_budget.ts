@@ -28,6 +28,8 @@ export interface StepCost {
 export interface JobBudget {
   /** The connections that handlers may use. */
   readonly connections: Semaphore;
+  /** The share of the requests that is used. 0 if requests to the broker are free. */
+  readonly usedShare: number;
   /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
   takeFetch(isToBroker: boolean): boolean;
   /** Counts a request that the runtime made to follow a redirect. */

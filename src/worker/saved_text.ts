@@ -6,9 +6,13 @@
  */
 import type { Save } from "../broker.ts";
 import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
+import type { Chunk } from "../streams/chunks.ts";
+import { Output } from "../streams/output.ts";
 
 /** Lines that replace fields may add this many characters, or double the text, before it is rewritten. */
 const MOST_REPLACED = 50_000;
+/** The same for a job with output, whose streams read all lines with each poll. */
+const MOST_REPLACED_IN_STREAM = 2_000;
 
 export type SavedFields = Omit<Saved, "steps" | "records">;
 
@@ -30,14 +34,43 @@ export class SavedText {
   #room: number;
   /** True if the broker has all of it, as a single line. */
   #isCompact: boolean;
+  /** Undefined if the job has never called `job.write`. */
+  output: Output | undefined;
+  /** The first position of the output that has changed since the last save. */
+  #unsentAt = Infinity;
+  /** The same for the saves that the broker has not confirmed, with the version of the last one. */
+  #unconfirmed: { readonly at: number; readonly version: number } | undefined;
 
   constructor(text: string | undefined) {
-    const { steps = {}, records = {}, ...fields } = readSaved(text);
+    const { steps = {}, records = {}, output, ...fields } = readSaved(text);
     this.fields = fields;
     this.results = new Map(Object.entries(steps));
     this.records = new Map(Object.entries(records));
     this.#isCompact = !text?.includes("\n");
     this.#room = this.#isCompact && fields.version !== undefined ? MOST_REPLACED : 0;
+    if (output !== undefined) this.#openOutput(output.chunks);
+  }
+
+  /** Returns the output, which the first call creates. */
+  beginOutput(): Output {
+    if (this.output !== undefined) return this.output;
+    this.#outputChanged(0);
+    return this.#openOutput([]);
+  }
+
+  #openOutput(chunks: readonly Chunk[]): Output {
+    this.#room = Math.min(this.#room, MOST_REPLACED_IN_STREAM);
+    this.output = new Output(chunks, this.records, (at) => this.#outputChanged(at));
+    return this.output;
+  }
+
+  #outputChanged(at: number): void {
+    if (!this.hasUnsentOutput) this.change({});
+    this.#unsentAt = Math.min(this.#unsentAt, at);
+  }
+
+  get hasUnsentOutput(): boolean {
+    return this.#unsentAt !== Infinity;
   }
 
   get version(): number {
@@ -58,19 +91,26 @@ export class SavedText {
 
   /** The text for a verdict, or undefined if the broker has it. Earlier releases can read it too. */
   get unsaved(): string | undefined {
-    return this.#isCompact ? undefined : write(this.fields, [...this.results], [...this.records]);
+    return this.#isCompact ? undefined : this.#whole;
+  }
+
+  get #whole(): string {
+    return write({ ...this.fields, output: this.output?.editFrom(0) }, [...this.results], [...this.records]);
   }
 
   /** Returns a save with all changes that the broker has not confirmed. */
   nextSave(canAppend: boolean): PendingSave {
     const { version, results, records } = this;
-    if (!canAppend || this.#room <= 0) {
-      const saved = write(this.fields, [...results], [...records]);
-      return { verdict: { kind: "save", saved }, version, fieldsLength: 0 };
+    if (this.hasUnsentOutput) {
+      this.#unconfirmed = { at: Math.min(this.#unsentAt, this.#unconfirmed?.at ?? Infinity), version };
+      this.#unsentAt = Infinity;
     }
+    if (!canAppend || this.#room <= 0)
+      return { verdict: { kind: "save", saved: this.#whole }, version, fieldsLength: 0 };
     const fields = {
       version,
       ...Object.fromEntries(pick(new Map(Object.entries(this.fields)), this.#changedFields)),
+      output: this.#unconfirmed && this.output?.editFrom(this.#unconfirmed.at),
     };
     const line = write(fields, pick(results, this.#changedSteps), pick(records, this.#changedSteps));
     const fieldsLength = JSON.stringify(fields).length;
@@ -80,7 +120,8 @@ export class SavedText {
   confirm({ verdict, version, fieldsLength }: PendingSave): void {
     this.#room = verdict.isAppended
       ? this.#room - fieldsLength
-      : Math.max(MOST_REPLACED, verdict.saved.length);
+      : Math.max(this.output ? MOST_REPLACED_IN_STREAM : MOST_REPLACED, verdict.saved.length);
+    if (this.#unconfirmed && this.#unconfirmed.version <= version) this.#unconfirmed = undefined;
     this.#isCompact = !verdict.isAppended && version === this.version;
     for (const changed of [this.#changedFields, this.#changedSteps])
       for (const [name, changedIn] of changed) if (changedIn <= version) changed.delete(name);

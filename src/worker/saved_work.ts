@@ -7,6 +7,8 @@
 import type { JobNote, Saved, StepRecord } from "../define/saved.ts";
 import type { EncodedResult } from "../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../errors.ts";
+import type { Chunk } from "../streams/chunks.ts";
+import type { Output } from "../streams/output.ts";
 import { type PendingSave, type SavedFields, SavedText } from "./saved_text.ts";
 
 /** The most characters that a job may save. */
@@ -191,6 +193,26 @@ export class SavedWork {
     const json = JSON.stringify(progress) ?? "null";
     this.#makeRoom("the progress", { progress: json.length });
     this.#add({ progress: JSON.parse(json) });
+  }
+
+  /** Adds to the output. Returns true if that needs a save. */
+  write(...chunk: Chunk): boolean {
+    this.#text.beginOutput().write(...chunk);
+    return this.#text.hasUnsentOutput;
+  }
+
+  get output(): Output | undefined {
+    return this.#text.output;
+  }
+
+  /** True if the job has text or progress, which a browser may follow. */
+  get hasStream(): boolean {
+    return this.output !== undefined || this.#saved.progress !== undefined;
+  }
+
+  /** True if the job has used much of a drain's budget in vain, since its last finished step. */
+  get hadLongRun(): boolean {
+    return (this.#saved.longRuns ?? 0) > 0;
   }
 
   addNote(note: JobNote): void {

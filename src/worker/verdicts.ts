@@ -85,6 +85,7 @@ export function withWork(
   outcome: Outcome,
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
+  if (job.hasStream) job.work.output?.runEnded(verdict, job.work.lastOrder);
   if (verdict.kind === "ack") {
     const { enqueue, member } = followUpsOf(job);
     if (enqueue.length === 0 && member === undefined && keepDone === undefined) return verdict;

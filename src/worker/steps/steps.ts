@@ -183,6 +183,7 @@ export class Steps {
   #record(outer: Scope, scope: Scope, ended: Ended, call: Pick<StepRecord, "after" | "namesakes">): void {
     const { work } = this.#deps;
     const key = scope.key as string;
+    work.output?.stepEnded(key, "error" in ended);
     const record = {
       ...call,
       overtaken: outer.races.overtaken.get(key),

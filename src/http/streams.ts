@@ -1,0 +1,31 @@
+/**
+ * Creates the tokens for `GET /v1/stream`.
+ *
+ * @module
+ */
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import { shownId } from "../names.ts";
+import { type StreamSigner, streamToken } from "../streams/token.ts";
+import { options, whole } from "../util/validate.ts";
+import { idOf } from "./jobs.ts";
+import type { QueueRegistry } from "./registry.ts";
+import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from "./request.ts";
+
+export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
+
+/** Returns the route for tokens. It does not look the job up, because the stream reports an unknown one. */
+export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSigner): Hono {
+  const routes = new Hono();
+  const path = "/queues/:queue/jobs/:id/stream-token";
+  routes.post(path, async (c) => {
+    assertNoParameters(c, "Send options as JSON in the body");
+    const queue = await registry.find(c.req.param("queue"));
+    const { expiresInMs } = await jsonOptionsOf(c.req.raw, STREAM_TOKEN);
+    const id = shownId(idOf(c));
+    const token = await streamToken(signer(), queue, id, { expiresIn: expiresInMs });
+    return c.json({ queue: queue.name, id, token });
+  });
+  refuseOtherMethods(routes, path, CHANGE);
+  return routes;
+}
