@@ -7,13 +7,15 @@
 import type { Found } from "./find.ts";
 import { seqsOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
-import { removeJob } from "./tend.ts";
+import { notifyRelatives, removeJob } from "./tend.ts";
 
 /** Deletes a job, unless it is done. */
 export function cancelJob(tables: Tables, { state, row }: Found, now: number): void {
   if (state !== "done") tables.sql.groups.countDeleted(row);
-  if (state === "held") cancelHeld(tables, Number(row.seq), now);
-  else if (state !== "done") removeJob(tables, Number(row.seq), now);
+  if (state === "held") {
+    notifyRelatives(tables, row);
+    cancelHeld(tables, Number(row.seq), now);
+  } else if (state !== "done") removeJob(tables, Number(row.seq), now);
 }
 
 function cancelHeld(tables: Tables, seq: number, now: number): void {

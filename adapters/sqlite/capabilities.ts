@@ -6,4 +6,5 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   "append",
   "groups",
   "history",
+  "signals",
 ]);

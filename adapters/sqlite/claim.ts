@@ -36,11 +36,12 @@ export function claimJobs(
 ): ClaimReply {
   const { leaseId, max } = request;
   const known = findLease(tables, leaseId);
+  const toDelivery = (row: SqlRow): Delivery => deliveryOf(tables.sql.mailboxes.withSignals(row), leaseId);
   let deliveries: Delivery[] = [];
   if (known !== undefined) {
     if (!known.ended && known.held !== undefined) {
       extendLease(tables, leaseId, now + leaseMs);
-      deliveries = jobRows(tables, known.held).map((row) => deliveryOf(row, leaseId));
+      deliveries = jobRows(tables, known.held).map(toDelivery);
     }
   } else if (tables.state.pausedUntil <= now && !isSpent) {
     takeBackRunOut(tables, now, MOVES_PER_CLAIM, BYTES_PER_CLAIM);
@@ -48,7 +49,7 @@ export function claimJobs(
     const maxBytes = Math.min(request.maxBytes ?? BYTES_PER_CLAIM, BYTES_PER_CLAIM);
     const rows = takeAll(tables, Math.min(max, roomOf(tables, now).room), maxBytes, now);
     if (rows.length > 0) {
-      deliveries = rows.map((row) => deliveryOf(row, leaseId));
+      deliveries = rows.map(toDelivery);
       countDeliveries(tables, rows.length, now);
       // Do this first, because it makes room for the new lease.
       forgetLeases(tables, now);

@@ -1,7 +1,7 @@
 import { BrokerError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
-import type { SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
+import type { Forwarding, SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
 import { onceFree } from "./patience.ts";
 import { prepareSchema } from "./schema.ts";
 import { keepSpare, prepareStatements, type Statements } from "./statements.ts";
@@ -25,9 +25,7 @@ export class Connection {
    * these need not be stored, and the claims of an idle worker write nothing.
    */
   readonly spentClaims = new Remembered<true>(REMEMBER_LEASE_MS);
-  /** See {@linkcode SqlSource.forward}. */
-  readonly forward: SqlSource["forward"];
-  readonly forwardToGroup: SqlSource["forwardToGroup"];
+  readonly forwarding: Forwarding;
   readonly #source: SqlSource;
   #opened: Opened | undefined;
   #opening: Promise<void> | undefined;
@@ -35,8 +33,7 @@ export class Connection {
 
   constructor(source: SqlSource) {
     this.#source = source;
-    this.forward = source.forward;
-    this.forwardToGroup = source.forwardToGroup;
+    this.forwarding = source;
   }
 
   get isClosed(): boolean {

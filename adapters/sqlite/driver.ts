@@ -8,6 +8,7 @@
 
 import type { FollowUp } from "../../src/broker.ts";
 import type { GroupMessage } from "../kit/groups.ts";
+import type { SentMessage } from "../kit/messages.ts";
 
 /** A value that can be bound to a parameter. */
 export type SqlValue = string | number | null | Uint8Array;
@@ -47,6 +48,8 @@ export interface SqlSource {
   readonly forward?: (source: string, followUp: FollowUp, now: number) => void;
   /** The same for a message to a group of another queue. */
   readonly forwardToGroup?: (source: string, message: GroupMessage, now: number) => void;
+  /** The same for a message to a job of another queue. */
+  readonly forwardToJob?: (source: string, message: SentMessage, now: number) => void;
   /**
    * Opens a connection. If another one is writing, waits for up to `busyTimeoutMs` or until the signal,
    * without blocking the process. Rejects with an error that `trouble` recognises, a {@linkcode SqlRefusal}
@@ -119,3 +122,6 @@ export class SqlFull extends Error {
 export class SqlUnavailable extends Error {
   override name = "SqlUnavailable";
 }
+
+/** The ways to queues in other databases. */
+export type Forwarding = Pick<SqlSource, "forward" | "forwardToGroup" | "forwardToJob">;

@@ -9,7 +9,7 @@
 
 import { type Buffered, withBuffer } from "./buffer/mod.ts";
 import { statementOf } from "./buffer/part.ts";
-import type { SqlDriver, SqlSource, SqlStatement, SqlTrouble, SqlValue } from "./driver.ts";
+import type { Forwarding, SqlDriver, SqlSource, SqlStatement, SqlTrouble, SqlValue } from "./driver.ts";
 
 /** The part of `ctx.storage` that is used. The object's class must be listed in `new_sqlite_classes`. */
 export interface ObjectStorage {
@@ -38,6 +38,9 @@ const buffers = new WeakMap<ObjectStorage, Buffered>();
 
 /** The storages that a broker uses. */
 const used = new WeakSet<ObjectStorage>();
+
+/** The outbox of each queue object's storage, for `enqueueSync`. */
+export const forwardings: WeakMap<object, Forwarding> = new WeakMap();
 
 /** True if a broker uses this storage, so its object has a queue. */
 export function hasBroker(storage: ObjectStorage): boolean {

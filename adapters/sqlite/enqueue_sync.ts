@@ -13,8 +13,15 @@ import { shownId } from "../../src/names.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { CallersDriver, type OpenDatabase } from "./callers_driver.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
-import { hasBroker, OBJECT_BROKER, type ObjectStorage, objectDriver } from "./durable_object_driver.ts";
+import {
+  forwardings,
+  hasBroker,
+  OBJECT_BROKER,
+  type ObjectStorage,
+  objectDriver,
+} from "./durable_object_driver.ts";
 import { addOneJob } from "./enqueue.ts";
+import { deliverMessages, dropMessages } from "./messages.ts";
 import { MAX_BODY_BYTES } from "./queue.ts";
 import { ensureSchema } from "./schema.ts";
 import { keepSpare, prepareStatements, type Statements } from "./statements.ts";
@@ -70,7 +77,12 @@ export function enqueueSync<Input>(
     driver.transaction(() => {
       ensureSchema(driver, sql);
       keepSpare(sql);
-      return addOneJob(sql, queue.name, job, Date.now(), queue.dedupeWindowMs) !== undefined;
+      dropMessages(sql);
+      const now = Date.now();
+      const added = addOneJob(sql, queue.name, job, now, queue.dedupeWindowMs);
+      // The job may have replaced one with children.
+      deliverMessages(sql, queue.name, forwardings.get(db) ?? {}, now);
+      return added !== undefined;
     }),
   );
   // The alarm is a part of the transaction, too.

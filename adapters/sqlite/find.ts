@@ -20,6 +20,8 @@ export interface Found {
 /** If several jobs have the id, the first of these states wins. */
 const PRECEDENCE: readonly JobState[] = ["held", "ready", "delayed", "dead"];
 
+export const ALL_STATES: readonly JobState[] = [...PRECEDENCE, "done"];
+
 /** Returns the job that has this id and is in one of the states. */
 export function findJob(
   tables: Tables,
@@ -27,15 +29,20 @@ export function findJob(
   states: readonly JobState[],
   now: number,
 ): Found | undefined {
+  const [first] = jobsWithId(tables, id, states, now);
+  if (first !== undefined) return first;
+  const row = states.includes("done") ? tables.sql.doneJob.get(tables.queue, id, now) : undefined;
+  return row && { state: "done", row };
+}
+
+/** Returns the unfinished jobs and the oldest dead letter with this id, if they are in one of the states. */
+export function jobsWithId(tables: Tables, id: string, states: readonly JobState[], now: number): Found[] {
   const { sql, queue } = tables;
   const mayBeLive = states.some((state) => state !== "dead" && state !== "done");
-  const jobs = [...(mayBeLive ? [sql.withChosenId, sql.withGeneratedId] : []), sql.deadWithId]
+  return [...(mayBeLive ? [sql.withChosenId, sql.withGeneratedId] : []), sql.deadWithId]
     .flatMap((statement) => statement.all(queue, id))
     .flatMap(({ seq }) => jobAt(tables, Number(seq), states, now) ?? [])
     .sort((a, b) => PRECEDENCE.indexOf(a.state) - PRECEDENCE.indexOf(b.state));
-  if (jobs.length > 0) return jobs[0];
-  const row = states.includes("done") ? sql.doneJob.get(queue, id, now) : undefined;
-  return row && { state: "done", row };
 }
 
 /**

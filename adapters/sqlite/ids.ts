@@ -5,6 +5,7 @@
  * @module
  */
 import type { Delivery } from "../../src/broker.ts";
+import type { SqlRow } from "./driver.ts";
 import type { Tables } from "./statements.ts";
 
 /** The column `dedupe_ms` of a job that holds its id only while it waits or is delayed. */
@@ -13,8 +14,16 @@ export const UNTIL_STARTED = -1;
 /** Ends the token of a delivery whose job holds its id. Settling other jobs then needs no extra statement. */
 const HOLDS_ID = "i";
 
-export function tokenOf(seq: unknown, dedupeMs: unknown): string {
-  return typeof dedupeMs === "number" && dedupeMs !== UNTIL_STARTED ? `${seq}${HOLDS_ID}` : String(seq);
+/** Marks the token of a delivery whose job had a mailbox when it was claimed, for the same reason. */
+const HAD_MAILBOX = "m";
+
+export function tokenOf({ seq, dedupe_ms, mailbox }: SqlRow): string {
+  const start = typeof mailbox === "number" ? `${seq}${HAD_MAILBOX}` : String(seq);
+  return typeof dedupe_ms === "number" && dedupe_ms !== UNTIL_STARTED ? `${start}${HOLDS_ID}` : start;
+}
+
+export function hadMailbox({ token }: Delivery): boolean {
+  return token.includes(HAD_MAILBOX);
 }
 
 export function seqOf({ token }: Delivery): number {

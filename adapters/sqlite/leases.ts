@@ -23,6 +23,8 @@ export interface LeaseRow {
   readonly stopping: readonly number[];
   /** False if `eddy_appends` is empty. Settling then needs no extra statement. */
   readonly mayHaveAppends: boolean;
+  /** True if one of its jobs may have got a mailbox since the claim. */
+  readonly isSignalled: boolean;
 }
 
 /** Returns the row of a lease that was claimed or abandoned, if it is remembered. */
@@ -35,6 +37,7 @@ export function findLease({ sql, queue }: Tables, id: string): LeaseRow | undefi
     held: seqsOf(row.held),
     stopping: seqsOf(row.stopping) ?? [],
     mayHaveAppends: row.any_appended !== null,
+    isSignalled: row.signalled === 1,
   };
 }
 

@@ -35,6 +35,7 @@
  *   NULL if it takes no part in that, for example because it is delayed.
  * - `saved`: the text that was last saved with the job. While the job is held, `eddy_appends` may have more.
  * - `retry_at`: the `due_at` of its last retry. A change of its key's rate does not shorten that delay.
+ * - `mailbox`: its row of `eddy_mailboxes`, if it has signals or has waited for some. See `mailbox_rows.ts`.
  *
  * `eddy_history` has the `first` entry of each queue's history, and the `later` ones as JSON.
  *
@@ -45,11 +46,13 @@
  * `eddy_leases` has a row for each claim. `until` is the lease's deadline, and `held` a JSON list of the
  * `seq`s under it. `stopping` lists its cancelled jobs that have no verdict yet, and `cancelled` their ids.
  * An `ended` lease is remembered until `until`, and `held` lists the deliveries that were lost.
+ * `signalled` is 1 if one of its jobs may have got a mailbox since the claim.
  *
  * `eddy_seen` has keys that are remembered until `until`. Their `kind` is `job` (the id of a job that has
  * ended), `request` (an enqueue, with its duplicates in `answer`), `group` (an unfinished group of jobs,
  * with the number of its acks in `answer`) or `key` (the key of jobs with a rate, with the time when the next
- * one may run, the time of the last claim and the rate's interval in `answer`).
+ * one may run, the time of the last claim and the rate's interval in `answer`). The kind `ended` has the ids
+ * of acked jobs that had signals.
  *
  * `eddy_records` has the schedules. The column `records` of `eddy_queues` sums them up for claims.
  *

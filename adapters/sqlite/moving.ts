@@ -18,6 +18,7 @@ import { rowsOf } from "./inspect.ts";
 import { callNext, placeOfNew } from "./keys.ts";
 import { startLease, takeBackRunOut } from "./leases.ts";
 import { peekedOf, storedBody, storedHeaders } from "./rows.ts";
+import { waitInForce } from "./signals.ts";
 import { inSlice } from "./slices.ts";
 import { Tables } from "./statements.ts";
 
@@ -32,9 +33,12 @@ export function moveOut(
   const batch = sql.batch.get(-queue);
   const seqs = batch === undefined ? [] : (JSON.parse(String(batch.held)) as number[]);
   if (batch !== undefined && batch.id !== arrivedId) {
-    return { id: String(batch.id), jobs: seqs.map((seq) => movedJob(sql.wholeJob.get(seq) as SqlRow)) };
+    return { id: String(batch.id), jobs: seqs.map((seq) => movedJob(tables, seq)) };
   }
-  for (const seq of seqs) sql.remove.run(seq);
+  for (const seq of seqs) {
+    sql.mailboxes.delete(sql.mailboxOf.get(seq) ?? {});
+    sql.remove.run(seq);
+  }
   if (batch !== undefined) sql.forgetLease.run(Number(batch.n));
   return limit > 0 ? newBatch(tables, limit, now) : undefined;
 }
@@ -60,15 +64,19 @@ function newBatch(tables: Tables, limit: number, now: number): MovedBatch | unde
   const id = crypto.randomUUID();
   const seqs = rows.slice(0, count).map((row) => Number(row.seq));
   startLease(new Tables(sql, -queue), id, seqs, Number.MAX_SAFE_INTEGER);
-  return { id, jobs: seqs.map((seq) => movedJob(sql.wholeJob.get(seq) as SqlRow)) };
+  return { id, jobs: seqs.map((seq) => movedJob(tables, seq)) };
 }
 
-function movedJob(row: SqlRow): MovedJob {
+function movedJob(tables: Tables, seq: number): MovedJob {
+  const { wholeJob, mailboxes } = tables.sql;
+  const row = mailboxes.withSignals(wholeJob.get(seq) as SqlRow);
+  const wait = waitInForce(tables, row);
   // A job that waits for its key has the state `held`.
   const state = row.state === "dead" || row.state === "delayed" ? row.state : "ready";
   const { state: _, ...job } = peekedOf(row, row.body, state);
   return {
     ...job,
+    ...(wait && { wait }),
     dedupe: row.dedupe_ms !== null,
     ...(row.dedupe_ms === UNTIL_STARTED && { unique: "untilStarted" }),
   };
@@ -105,6 +113,8 @@ export function moveIn(tables: Tables, { id, jobs }: MovedBatch, now: number, wi
       job.attempts,
       job.error ?? null,
       diedAt ?? null,
+      isDelayed ? dueAt : null,
+      job.signals || job.wait ? sql.mailboxes.add(job.signals, job.wait) : null,
     );
     added += 1;
   }

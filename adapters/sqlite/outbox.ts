@@ -1,6 +1,6 @@
 /**
  * Follow-up jobs on their way from one database to another. Durable Objects need this, because each queue has
- * a database of its own. Messages to groups travel the same way.
+ * a database of its own. Messages to groups and jobs travel the same way.
  *
  * The ack's transaction adds a row to `eddy_outbox`. The rows of a route, which leads from one queue to
  * another, have rising numbers. The receiver stores the last one in `eddy_cursors`, in the transaction that
@@ -13,9 +13,10 @@
 
 import type { FollowUp } from "../../src/broker.ts";
 import type { GroupMessage } from "../kit/groups.ts";
-import type { SqlDriver, SqlSource, SqlValue } from "./driver.ts";
+import type { Forwarding, SqlDriver, SqlValue } from "./driver.ts";
 import { addOneJob } from "./enqueue.ts";
-import { updateGroups } from "./groups.ts";
+import type { MessageToJob } from "./mailbox_rows.ts";
+import { deliverMessages, dropMessages } from "./messages.ts";
 import { bodyOf, storedBody } from "./rows.ts";
 import { keepSpare, type Statements } from "./statements.ts";
 
@@ -53,8 +54,11 @@ export interface Route {
   readonly target: string;
 }
 
-/** A follow-up, or a message to a group. */
-export type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | { readonly message: GroupMessage }) & {
+/** A message to a group, or to a job. */
+type Envelope = { readonly message: GroupMessage } | { readonly toJob: MessageToJob };
+
+/** A follow-up, or a message. */
+export type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | Envelope) & {
   readonly seq: number;
   /** Milliseconds since the ack. */
   readonly waitedMs: number;
@@ -80,9 +84,10 @@ export class Outbox {
     this.#insert({ source, target }, now, [dedupeWindowMs, JSON.stringify(fields), storedBody(body)]);
   }
 
-  /** Stores a message to a group of another queue. Call within the transaction that caused it. */
-  addMessage(source: string, message: GroupMessage, now: number): void {
-    this.#insert({ source, target: message.queue }, now, [0, JSON.stringify({ message }), ""]);
+  /** Stores a message for another queue. Call within the transaction that caused it. */
+  addMessage(source: string, envelope: Envelope, now: number): void {
+    const { queue: target } = "toJob" in envelope ? envelope.toJob : envelope.message;
+    this.#insert({ source, target }, now, [0, JSON.stringify(envelope), ""]);
   }
 
   #insert({ source, target }: Route, now: number, content: readonly SqlValue[]): void {
@@ -138,11 +143,12 @@ export class Outbox {
       if (row === undefined) break;
       const body = bodyOf(row.body);
       characters += body.length + String(row.job).length;
-      const { message, ...fields } = JSON.parse(String(row.job));
+      const fields = JSON.parse(String(row.job));
+      const isEnvelope = "message" in fields || "toJob" in fields;
       entries.push({
         seq: Number(row.seq),
         waitedMs: Math.max(0, now - Number(row.added_at)),
-        ...(message ? { message } : { dedupeWindowMs: Number(row.dedupe_ms), job: { ...fields, body } }),
+        ...(isEnvelope ? fields : { dedupeWindowMs: Number(row.dedupe_ms), job: { ...fields, body } }),
       });
     }
     return entries;
@@ -158,22 +164,23 @@ export class Outbox {
   }
 
   /** Adds the jobs of another database's batch to their queue, except those that arrived before. */
-  receive(sql: Statements, batch: OutboxBatch, now: number, forward?: SqlSource["forwardToGroup"]): void {
+  receive(sql: Statements, batch: OutboxBatch, now: number, forwarding: Forwarding): void {
     this.#driver.transaction(() => {
       this.#driver.exec(TABLES);
       const cursor = this.#cursor(batch.sender, batch);
       const entries = batch.entries.filter(({ seq }) => seq > cursor);
       if (entries.length === 0) return;
       keepSpare(sql);
-      sql.groups.messages.length = 0;
+      dropMessages(sql);
       for (const entry of entries) {
         if ("message" in entry) sql.groups.messages.push(entry.message);
+        else if ("toJob" in entry) sql.mailboxes.messages.push(entry.toJob);
         else {
           const { job, waitedMs, dedupeWindowMs } = entry;
           const delayMs = Math.max(0, job.delayMs - waitedMs);
           addOneJob(sql, batch.target, { ...job, delayMs }, now, dedupeWindowMs);
         }
-        updateGroups(sql, batch.target, forward, now);
+        deliverMessages(sql, batch.target, forwarding, now);
       }
       this.#advance(batch.sender, batch);
     }, true);

@@ -24,6 +24,7 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  SignalResult,
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
@@ -36,27 +37,27 @@ import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
 import { clearDone, countDone } from "./done.ts";
 import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
-import { type Found, findJob } from "./find.ts";
-import { changeGroup, groupHolding, listGroups, updateGroups } from "./groups.ts";
+import { ALL_STATES, type Found, findJob } from "./find.ts";
+import { changeGroup, groupHolding, listGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
 import { overdueIn, peekJobs, shown, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
 import { pause, setRules } from "./limits.ts";
+import { deliverMessages, dropMessages } from "./messages.ts";
 import { moveIn, moveOut } from "./moving.ts";
 import { readRecords, recordSummary, writeRecords } from "./records.ts";
 import { isSearch, searchJobs } from "./search.ts";
 import { type AddFollowUp, addsRows, needsRoom, settleAll, withoutKeep } from "./settle.ts";
+import { signalJob } from "./signals.ts";
 import { Slices } from "./slices.ts";
 import { type Statements, Tables } from "./statements.ts";
-import { belowLast, clearSlice, drawLine, redriveSlice, runJobNow } from "./tend.ts";
+import { belowLast, clearRelatives, clearSlice, drawLine, redriveSlice, runJobNow } from "./tend.ts";
 import type { Watchers } from "./watcher.ts";
 
 /** The largest body, if the driver allows it. */
 export const MAX_BODY_BYTES = 16 * 1024 * 1024;
 
 const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead: 0, paused: false });
-
-const ALL_STATES: readonly JobState[] = ["ready", "delayed", "held", "dead", "done"];
 
 /** A queue in a database. Each verb is one transaction, also an exchange. */
 export class SqliteQueue implements BrokerQueue {
@@ -186,10 +187,14 @@ export class SqliteQueue implements BrokerQueue {
       // Under a key's rate, deleting a delayed job delays the next one. Only the line protects that one.
       const early = new Set(states.filter((one) => one !== "delayed" || !tables.state.rules.perKey?.rate));
       const cleared = clearSlice(tables, early, belowLast(tables), now, rows);
-      return { cleared, line: drawLine(tables), startedAt: now };
+      const line = drawLine(tables);
+      return { cleared: cleared + clearRelatives(tables, states, line, now), line, startedAt: now };
     });
-    const rest = await slices.all(Infinity, (tables, _now, rows) =>
-      clearSlice(tables, chosen, first.line, first.startedAt, rows),
+    const rest = await slices.all(
+      Infinity,
+      (tables, _now, rows) =>
+        clearSlice(tables, chosen, first.line, first.startedAt, rows) +
+        clearRelatives(tables, states, first.line, first.startedAt),
     );
     return done + first.cleared + rest;
   }
@@ -215,7 +220,7 @@ export class SqliteQueue implements BrokerQueue {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
       if (group) return shownPending(group);
       const found = findJob(tables, id, states, now);
-      return found && shown(tables, found, true);
+      return found && shown(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true);
     });
   }
 
@@ -243,6 +248,12 @@ export class SqliteQueue implements BrokerQueue {
     return found?.state;
   }
 
+  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+    const add = (tables: Tables, now: number): SignalResult =>
+      groupHolding(tables, this.name, id, now) ? "unknown" : signalJob(tables, id, [name, value], now);
+    return this.#write("signal", add, true);
+  }
+
   async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
     return this.#read("groups", ({ sql }) => listGroups(sql, this.name, query));
   }
@@ -260,8 +271,8 @@ export class SqliteQueue implements BrokerQueue {
     });
   }
 
-  #updateGroups(tables: Tables, now: number): void {
-    tables.groupNews.push(...updateGroups(tables.sql, this.name, this.#connection.forwardToGroup, now));
+  #deliverMessages(tables: Tables, now: number): void {
+    deliverMessages(tables.sql, this.name, this.#connection.forwarding, now, tables.messageNews);
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {
@@ -313,7 +324,7 @@ export class SqliteQueue implements BrokerQueue {
   async #exchangeOnce(verb: string, request: ExchangeRequest, addsJobs: boolean): Promise<ExchangeReply> {
     const run = (tables: Tables, now: number) => {
       const settled = settleAll(tables, request.settle, now, this.#addFollowUp);
-      this.#updateGroups(tables, now);
+      this.#deliverMessages(tables, now);
       const renewed = this.#renew(tables, request.renew, now);
       if (request.remember !== undefined) tables.sql.setMemo.run(request.remember, tables.queue);
       const history = request.history && addToHistory(tables, request.history);
@@ -326,7 +337,7 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   readonly #addFollowUp: AddFollowUp = (tables, followUp, now) => {
-    const { forward } = this.#connection;
+    const { forward } = this.#connection.forwarding;
     if (forward === undefined || followUp.queue === this.name) return addFollowUp(tables, followUp, now);
     // All jobs of a group are in this queue. So it counts their acks, and only the last one sends something.
     const { group } = followUp;
@@ -369,22 +380,19 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async #write<T>(verb: string, fn: (tables: Tables, now: number) => T, addsJobs = false): Promise<T> {
-    let hasNews = false;
-    let groupNews: readonly number[] = [];
     const run = (sql: Statements) => {
       const tables = new Tables(sql, this.#number);
       const now = this.#now();
-      // A transaction that was rolled back may have left some.
-      sql.groups.messages.length = 0;
+      dropMessages(sql);
       const result = fn(tables, now);
-      this.#updateGroups(tables, now);
-      groupNews = tables.groupNews;
-      hasNews = tables.hasNews;
-      return result;
+      this.#deliverMessages(tables, now);
+      return { result, tables };
     };
-    const result = await this.#connection.write(verb, run, addsJobs);
-    if (hasNews) this.#announce();
-    for (const queue of groupNews) this.#watchers.announce(queue);
+    const { result, tables } = await this.#connection.write(verb, run, addsJobs);
+    if (tables.hasNews) this.#announce();
+    const { ready, cancelled } = tables.messageNews;
+    for (const queue of ready) this.#watchers.announce(queue);
+    for (const queue of cancelled) this.#watchers.cancelled(queue);
     return result;
   }
 

@@ -43,7 +43,7 @@ export function deliveryOf(row: SqlRow, leaseId: string): Delivery {
   return {
     id,
     leaseId,
-    token: tokenOf(row.seq, row.dedupe_ms),
+    token: tokenOf(row),
     attempt: Number(row.attempts),
     suspect: row.suspect === 1,
     enqueuedAt: Number(row.enqueued_at),
@@ -52,6 +52,7 @@ export function deliveryOf(row: SqlRow, leaseId: string): Delivery {
     priority: priorityOfRow(row),
     ...(typeof row.key === "string" ? { key: row.key } : {}),
     ...(typeof row.saved === "string" ? { saved: row.saved } : {}),
+    ...(Array.isArray(row.signals) && { signals: row.signals }),
     ...(broken === undefined ? {} : { broken }),
   };
 }
@@ -72,6 +73,7 @@ export function peekedOf(row: SqlRow, body: unknown, state: JobState): PeekedJob
     ...(state === "done" ? { doneAt: Number(row.done_at) } : {}),
     ...(typeof row.result === "string" ? { result: row.result } : {}),
     ...(typeof row.saved === "string" ? { saved: row.saved } : {}),
+    ...(Array.isArray(row.signals) && { signals: row.signals }),
   };
 }
 
@@ -86,7 +88,7 @@ export function bodyOf(stored: unknown): RawBody {
   return stored instanceof ArrayBuffer ? new Uint8Array(stored) : "";
 }
 
-function headersOf(stored: unknown): Readonly<Record<string, string>> | undefined {
+export function headersOf(stored: unknown): Readonly<Record<string, string>> | undefined {
   if (stored === "") return {};
   try {
     const parsed: unknown = JSON.parse(String(stored));

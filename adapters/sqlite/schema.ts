@@ -7,11 +7,12 @@
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import { GROUP_TABLES } from "./group_rows.ts";
+import { MAILBOX_TABLE } from "./mailbox_rows.ts";
 import { RECORD_TABLE } from "./record_table.ts";
 import { endOf, HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
-const SCHEMA_VERSION = 5;
+const SCHEMA_VERSION = 6;
 
 const NOW_MS = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)";
 
@@ -55,7 +56,8 @@ CREATE TABLE IF NOT EXISTS eddy_jobs (
   saved TEXT,
   key TEXT,
   turn INTEGER,
-  retry_at INTEGER
+  retry_at INTEGER,
+  mailbox INTEGER
 ) STRICT;
 
 CREATE INDEX IF NOT EXISTS eddy_ready ON eddy_jobs (queue, level) WHERE state = 'ready';
@@ -91,6 +93,7 @@ CREATE TABLE IF NOT EXISTS eddy_leases (
   held TEXT,
   cancelled TEXT,
   stopping TEXT,
+  signalled INTEGER,
   UNIQUE (queue, id)
 ) STRICT;
 
@@ -158,6 +161,12 @@ UPDATE eddy_jobs SET retry_at = due_at
   WHERE turn IS NOT NULL AND state = 'delayed' AND (attempts > 0 OR coalesce(error, saved) IS NOT NULL);
 `;
 
+/** Upgrades to version 6. */
+const TO_VERSION_6 = `
+ALTER TABLE eddy_jobs ADD COLUMN mailbox INTEGER;
+ALTER TABLE eddy_leases ADD COLUMN signalled INTEGER;
+`;
+
 /**
  * Does what {@linkcode prepareSchema} does, at little cost if the tables are there. For a transaction that
  * others began.
@@ -184,7 +193,7 @@ export function prepareSchema(driver: SqlDriver): void {
     driver.exec(META);
     const stored = driver.prepare("SELECT value FROM eddy_meta WHERE key = 'schema'").get();
     const version = Number(stored?.value ?? SCHEMA_VERSION);
-    if (![1, 2, 3, 4, SCHEMA_VERSION].includes(version)) {
+    if (![1, 2, 3, 4, 5, SCHEMA_VERSION].includes(version)) {
       throw new SqlRefusal(
         `its tables have version ${stored?.value}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,
       );
@@ -193,6 +202,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version < 3) driver.exec(TO_VERSION_3);
     if (version < 4) driver.exec(TO_VERSION_4);
     if (version < 5) driver.exec(TO_VERSION_5);
+    if (version < 6) driver.exec(TO_VERSION_6);
     // Before version 3, this table did not exist.
     if (version === 3) driver.exec("ALTER TABLE eddy_done ADD COLUMN key TEXT");
     driver.exec(TABLES);
@@ -201,6 +211,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version < 5)
       driver.exec(`UPDATE eddy_seen SET until = until + ${REMEMBER_GROUP_MS} WHERE kind = 'group'`);
     driver.exec(RECORD_TABLE);
+    driver.exec(MAILBOX_TABLE);
     if (stored?.value === String(SCHEMA_VERSION)) return;
     driver
       .prepare("INSERT OR REPLACE INTO eddy_meta (key, value) VALUES ('schema', ?)")

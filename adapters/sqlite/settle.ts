@@ -3,9 +3,10 @@ import { append, joinAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
 import { type KeptDone, keepDone, trimDone } from "./done.ts";
-import { holdsId, seqOf, startWindow } from "./ids.ts";
+import { hadMailbox, holdsId, seqOf, startWindow } from "./ids.ts";
 import { callAfterAck, callNext } from "./keys.ts";
 import { endLease, findLease, keepHeld } from "./leases.ts";
+import { closeMailbox, sendMessages, storeWait } from "./signals.ts";
 import type { Tables } from "./statements.ts";
 
 /** A lease while a request is settled. */
@@ -16,6 +17,7 @@ interface LeaseAtWork {
   readonly held: Set<number> | undefined;
   stopping: readonly number[];
   mayHaveAppends: boolean;
+  readonly isSignalled: boolean;
   touched: boolean;
 }
 
@@ -26,7 +28,7 @@ export interface SettleOutcome {
   readonly news: readonly number[];
 }
 
-/** Stores the job of an ack. Returns the number of its queue if that has a new job now. */
+/** Stores the job of a verdict. Returns the number of its queue if that has a new job now. */
 export type AddFollowUp = (tables: Tables, followUp: FollowUp, now: number) => number | undefined;
 
 /** Applies each verdict whose delivery is held, and remembers it. Call within a transaction. */
@@ -77,28 +79,31 @@ export function settleAll(
     if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
     if (verdict.kind === "ack" && verdict.member !== undefined)
       sql.groups.count(sql.look.get(seq), verdict.member);
+    const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
     switch (verdict.kind) {
       case "ack": {
-        const { keep, saved, enqueue = [] } = verdict;
+        const { keep, saved } = verdict;
         if (keep !== undefined) done = keepDone(tables, seq, { ...keep, saved }, now, done);
+        if (mayHaveMailbox) closeMailbox(tables, seq, now);
         sql.remove.run(seq);
         if (delivery.key !== undefined) callAfterAck(tables, delivery.key, now);
-        for (const followUp of enqueue) {
-          const added = addFollowUp(tables, followUp, now);
-          if (added !== undefined) news.push(added);
-        }
         break;
       }
       case "release":
         sql.release.run(seq);
         news.push(queue);
-        break;
+        return "done";
       default:
         // With the rule `ordered`, a job keeps its turn while it waits for its retry.
         if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered) sql.endTurn.run(seq);
-        if (move(tables, seq, verdict, now)) news.push(queue);
+        if (move(tables, seq, verdict, mayHaveMailbox, now)) news.push(queue);
         if (delivery.key !== undefined) callNext(tables, delivery.key, now);
     }
+    for (const followUp of verdict.kind === "dead" ? [] : (verdict.enqueue ?? [])) {
+      const added = addFollowUp(tables, followUp, now);
+      if (added !== undefined) news.push(added);
+    }
+    if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
     return "done";
   });
 
@@ -128,29 +133,39 @@ function open(
  * now.
  */
 function move(
-  { sql }: Tables,
+  tables: Tables,
   seq: number,
   verdict: Extract<Verdict, { kind: "retry" | "dead" }>,
+  mayHaveMailbox: boolean,
   now: number,
 ): boolean {
+  const { sql } = tables;
   const error = verdict.error ?? null;
-  const free = verdict.kind === "retry" && verdict.isFree ? 1 : 0;
-  if (verdict.kind === "dead") sql.bury.run(error, now, verdict.attempts ?? null, seq);
-  else if (verdict.delayMs > 0) {
+  if (verdict.kind === "dead") {
+    sql.bury.run(error, now, verdict.attempts ?? null, seq);
+    return false;
+  }
+  const free = verdict.isFree ? 1 : 0;
+  const isWoken = (mayHaveMailbox || verdict.wait !== undefined) && storeWait(tables, seq, verdict.wait);
+  const isDelayed = verdict.delayMs > 0 && !isWoken;
+  if (isDelayed) {
     const dueAt = dueTime(now, verdict.delayMs);
     sql.retryLater.run(free, error, dueAt, dueAt, seq);
   } else sql.retryNow.run(free, error, seq);
-  return verdict.kind === "retry" && !(verdict.delayMs > 0);
+  return !isDelayed;
 }
 
 /** True if a verdict stores a finished job or new ones. */
 export function addsRows({ verdict }: Settlement): boolean {
+  if (verdict.kind === "retry") return verdict.enqueue !== undefined;
   return verdict.kind === "ack" && (verdict.keep ?? verdict.enqueue ?? verdict.member) !== undefined;
 }
 
 /** True if a verdict stores something that may not fit into the database. */
 export function needsRoom(settlement: Settlement): boolean {
-  return settlement.verdict.saved !== undefined || addsRows(settlement);
+  const { verdict } = settlement;
+  const hasMessages = "messages" in verdict && verdict.messages !== undefined;
+  return verdict.saved !== undefined || hasMessages || addsRows(settlement);
 }
 
 /** Returns the settlement of a job that is not kept when it is done. */

@@ -1,5 +1,6 @@
 import type { SqlDriver, SqlRow } from "./driver.ts";
 import { GroupRows } from "./group_rows.ts";
+import { MailboxRows } from "./mailbox_rows.ts";
 import { recordStatements } from "./record_table.ts";
 import { type QueueState, queueStateOf } from "./state.ts";
 
@@ -37,11 +38,11 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
   const APPEND = `seq = ${NEXT_SEQ},
     state = iif(key IS NULL OR turn IS NOT NULL, 'ready', 'held'),
     turn = iif(key IS NULL, NULL, iif(turn IS NULL, ${WAITS}, ${UP_NEXT}))`;
-  const JOB = "seq, level, attempts, suspect, enqueued_at, id, headers, body, dedupe_ms, saved, key";
+  const JOB = "seq, level, attempts, suspect, enqueued_at, id, headers, body, dedupe_ms, saved, key, mailbox";
   // Large bodies have pages of their own, which SQLite reads only if the column is selected. So `peek`
   // selects all other columns.
-  const LOOK =
-    "seq, state, level, attempts, enqueued_at, due_at, died_at, id, headers, error, saved, key, turn";
+  const LOOK = `seq, state, level, attempts, enqueued_at, due_at, died_at, id, headers, error, saved, key,
+    turn, retry_at, mailbox`;
   const LOOK_DONE = "n, level, attempts, enqueued_at, done_at, id, headers, saved, result, key";
   // The texts that a search looks at, with a character in between that none of them has.
   const ID_AND_KEY = "id || char(65535) || coalesce(key, '')";
@@ -50,7 +51,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
   const matches = (text: string) => `${text} LIKE ? ESCAPE '\\' AND instr(lower(${text}), ?)`;
   // SQLite returns the length of a blob without reading it.
   const BYTES = `CASE typeof(body) WHEN 'blob' THEN length(body) ELSE length(CAST(body AS BLOB)) END
-    + coalesce(length(CAST(saved AS BLOB)), 0) AS bytes`;
+    + coalesce(length(CAST(saved AS BLOB)), 0)
+    + iif(mailbox IS NULL, 0, (SELECT characters FROM eddy_mailboxes WHERE n = mailbox)) AS bytes`;
   const select = (columns: string, index: string, where: string, order: string) =>
     prepare(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
@@ -69,8 +71,10 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
 
   const statements = {
     groups: new GroupRows(prepare),
+    mailboxes: new MailboxRows(prepare),
     addQueue: prepare("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
     queueNumber: prepare("SELECT n FROM eddy_queues WHERE name = ?"),
+    queueName: prepare("SELECT name FROM eddy_queues WHERE n = ?"),
     queueNames: prepare("SELECT name FROM eddy_queues ORDER BY name"),
     queueState: prepare(
       "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
@@ -109,8 +113,9 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     addMoved: prepare(
       `INSERT INTO eddy_jobs
-          (queue, state, level, enqueued_at, due_at, id, headers, body, dedupe_ms, saved, key, turn, attempts, error, died_at)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
+          (queue, state, level, enqueued_at, due_at, id, headers, body, dedupe_ms, saved, key, turn,
+            attempts, error, died_at, retry_at, mailbox)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
     ),
     wholeJob: prepare("SELECT * FROM eddy_jobs WHERE seq = ?"),
     putAside: prepare(
@@ -145,6 +150,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     saveAppended: prepare("UPDATE eddy_jobs SET saved = coalesce(saved, '') || ? WHERE seq = ?"),
     forgetAppended: prepare("DELETE FROM eddy_appends WHERE seq = ?"),
+    mailboxOf: prepare("SELECT id, mailbox FROM eddy_jobs WHERE seq = ?"),
+    setMailbox: prepare("UPDATE eddy_jobs SET mailbox = ? WHERE seq = ?"),
     retryNow: prepare(
       `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ? WHERE seq = ?`,
     ),
@@ -158,7 +165,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     dueRows: select("seq", "eddy_delayed", "state = 'delayed' AND due_at <= ?", "due_at, seq"),
     becomeReady: prepare(
-      `UPDATE eddy_jobs SET ${APPEND}, due_at = NULL WHERE seq = ? RETURNING ${BYTES}, key, turn`,
+      `UPDATE eddy_jobs SET ${APPEND}, due_at = NULL, retry_at = NULL WHERE seq = ?
+        RETURNING ${BYTES}, key, turn`,
     ),
     nextDue: prepare(
       "SELECT due_at, seq FROM eddy_jobs INDEXED BY eddy_delayed WHERE queue = ? AND state = 'delayed' ORDER BY due_at, seq LIMIT 1",
@@ -191,8 +199,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     setDue: prepare("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
     endTurn: prepare("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
 
-    lease: prepare(`SELECT n, ended, held, stopping, (SELECT max(seq) FROM eddy_appends) AS any_appended
-        FROM eddy_leases WHERE queue = ? AND id = ?`),
+    lease: prepare(`SELECT n, ended, held, stopping, signalled,
+        (SELECT max(seq) FROM eddy_appends) AS any_appended FROM eddy_leases WHERE queue = ? AND id = ?`),
     addLease: prepare("INSERT INTO eddy_leases (queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?)"),
     setHeld: prepare("UPDATE eddy_leases SET held = ? WHERE n = ?"),
     endLease: prepare("UPDATE eddy_leases SET ended = 1, until = ?, held = ? WHERE n = ?"),
@@ -211,9 +219,14 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     forgetLease: prepare("DELETE FROM eddy_leases WHERE n = ?"),
     setStopping: prepare("UPDATE eddy_leases SET stopping = ?, cancelled = ? WHERE n = ?"),
+    markSignalled: prepare(
+      `UPDATE eddy_leases INDEXED BY eddy_lease_ends SET signalled = 1
+        WHERE queue = ? AND ended = 0 AND signalled IS NULL`,
+    ),
     // No index of ids has the row afterwards.
     markCancelled: prepare(
-      "UPDATE eddy_jobs SET died_at = ?, dedupe_ms = NULL, body = '', saved = NULL WHERE seq = ?",
+      `UPDATE eddy_jobs SET died_at = ?, dedupe_ms = NULL, headers = '', body = '', saved = NULL,
+        mailbox = NULL WHERE seq = ?`,
     ),
     heldLists: prepare(
       "SELECT n, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
@@ -322,7 +335,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
       `UPDATE eddy_jobs INDEXED BY eddy_dead SET seq = ${NEXT_SEQ} WHERE queue = 0 AND state = 'dead' RETURNING seq`,
     ),
     clear: prepare(
-      `DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, state, headers, ${BYTES}`,
+      `DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, state, headers, mailbox,
+        ${BYTES}`,
     ),
     waitingUpTo: select("seq", "eddy_turns", `turn = ${WAITS} AND seq <= ?`, "key, seq"),
     readyUpTo: select("seq", "eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
@@ -355,6 +369,14 @@ export function keepSpare(sql: Statements): void {
   if (sql.lastMeta.get()?.key !== "spare") sql.addSpare.run();
 }
 
+/** The numbers of the queues whose watchers have to learn what messages did. */
+export interface MessageNews {
+  /** These have new jobs to claim. */
+  readonly ready: number[];
+  /** These have held jobs that were cancelled. */
+  readonly cancelled: number[];
+}
+
 /** The statements for one queue, in one transaction. */
 export class Tables {
   readonly sql: Statements;
@@ -362,8 +384,8 @@ export class Tables {
   readonly queue: number;
   /** True if a job became ready because it was its turn, so idle workers may claim it. */
   hasNews = false;
-  /** The queues that got the pending job of a group. */
-  readonly groupNews: number[] = [];
+  readonly messageNews: MessageNews = { ready: [], cancelled: [] };
+  #name: string | undefined;
   #state: QueueState | undefined;
 
   /** @param row the queue's row, if it was read already. */
@@ -371,6 +393,11 @@ export class Tables {
     this.sql = sql;
     this.queue = queue;
     this.#state = row && queueStateOf(row);
+  }
+
+  get name(): string {
+    this.#name ??= String(this.sql.queueName.get(this.queue)?.name);
+    return this.#name;
   }
 
   /** The queue's row. It is read only once. */

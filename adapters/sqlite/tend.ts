@@ -1,7 +1,9 @@
-import type { ClearedState } from "../../src/broker.ts";
+import { type ClearedState, PARENT_HEADER } from "../../src/broker.ts";
+import { messagesOfDeleted } from "../kit/messages.ts";
 import type { SqlRow } from "./driver.ts";
-import type { Found } from "./find.ts";
+import { type Found, findJob } from "./find.ts";
 import { callIfFirst, callNext } from "./keys.ts";
+import { headersOf } from "./rows.ts";
 import { inSlice } from "./slices.ts";
 import { type Tables, WAITS } from "./statements.ts";
 
@@ -51,13 +53,46 @@ export function clearSlice(
   return cleared;
 }
 
-/** Removes a job, and frees its id and its turn. */
+/**
+ * Removes the parents and children of a slice's jobs, if the clear includes them. Returns how many. Otherwise
+ * a child's answer would wake its parent, which would move beyond the line and stay.
+ */
+export function clearRelatives(
+  tables: Tables,
+  states: readonly ClearedState[],
+  line: number,
+  startedAt: number,
+): number {
+  const { mailboxes, groups } = tables.sql;
+  let cleared = 0;
+  // The list grows with each job that is removed.
+  for (const { queue, id } of mailboxes.messages) {
+    const seq = queue === tables.name ? findJob(tables, id, states, startedAt)?.row.seq : undefined;
+    if (typeof seq !== "number" || seq > line) continue;
+    groups.countDeleted(removeJob(tables, seq, startedAt));
+    cleared += 1;
+  }
+  return cleared;
+}
+
+/** Removes a job, frees its id and its turn, and notifies its parent and children. */
 export function removeJob(tables: Tables, seq: number, now: number): SqlRow | undefined {
   const { sql, queue } = tables;
   const row = sql.clear.get(seq);
+  if (row !== undefined) notifyRelatives(tables, row);
   if (typeof row?.dedupe_ms === "number") sql.forgetSeen.run(queue, "job", String(row.id));
   if (typeof row?.turn === "number" && row.turn !== WAITS) callNext(tables, String(row.key), now);
   return row;
+}
+
+/** Deletes the mailbox of a cancelled, cleared or replaced job, and notifies its parent and children. */
+export function notifyRelatives(tables: Tables, row: SqlRow): void {
+  const { mailboxes } = tables.sql;
+  const children = mailboxes.delete(row)?.children;
+  if (children === undefined && !String(row.headers).includes(PARENT_HEADER)) return;
+  const sender = { queue: tables.name, id: String(row.id) };
+  for (const message of messagesOfDeleted(sender, headersOf(row.headers) ?? {}, children))
+    mailboxes.messages.push({ ...message, isSenderDeleted: true });
 }
 
 /**

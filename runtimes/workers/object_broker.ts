@@ -132,9 +132,9 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
   }));
 }
 
-/** Returns a settlement without the job's body and headers, which the object does not need. */
+/** Returns a settlement without the job's body, headers and signals, which the object does not need. */
 function slim({ delivery, verdict }: Settlement): Settlement {
-  return { delivery: { ...delivery, body: "", headers: {} }, verdict };
+  return { delivery: { ...delivery, body: "", headers: {}, signals: undefined }, verdict };
 }
 
 /**

@@ -7,6 +7,7 @@
 import type { SqlSource } from "../../adapters/sqlite/driver.ts";
 import {
   durableObjectSqlite,
+  forwardings,
   OBJECT_BROKER,
   type ObjectDriver,
   objectDriver,
@@ -25,6 +26,7 @@ import type {
   QueueSizes,
   RecordSummary,
 } from "../../src/broker.ts";
+import { PARENT_HEADER } from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
 import type { AlarmStorage } from "./types.ts";
 
@@ -38,8 +40,8 @@ const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 export class ObjectQueues {
   readonly broker: SqliteBroker;
   readonly outbox: Outbox;
-  /** How many messages to groups were added to the outbox. */
-  groupMessages = 0;
+  /** How many messages and children were added to the outbox. Their callers wait for them to arrive. */
+  awaitedEntries = 0;
   readonly #database: SqlSource;
   readonly #driver: ObjectDriver;
   #sql: Statements | undefined;
@@ -51,19 +53,23 @@ export class ObjectQueues {
     this.#wallNow = wallNow;
     this.#driver = objectDriver(storage);
     this.outbox = new Outbox(this.#driver);
+    const send: Outbox["addMessage"] = (source, envelope, now) => {
+      this.outbox.addMessage(source, envelope, now);
+      this.awaitedEntries += 1;
+      onOutgoing();
+    };
     this.#database = {
       ...durableObjectSqlite(storage),
       broker: OBJECT_BROKER,
-      forwardToGroup: (source, message, now) => {
-        this.outbox.addMessage(source, message, now);
-        this.groupMessages += 1;
-        onOutgoing();
-      },
+      forwardToGroup: (source, message, now) => send(source, { message }, now),
+      forwardToJob: (source, toJob, now) => send(source, { toJob }, now),
       forward: (source, followUp, now) => {
         this.outbox.add(source, followUp, now);
+        if (PARENT_HEADER in followUp.job.headers) this.awaitedEntries += 1;
         onOutgoing();
       },
     };
+    forwardings.set(storage, this.#database);
     this.broker = new SqliteBroker({ database: this.#database, wallNow });
   }
 
@@ -99,7 +105,7 @@ export class ObjectQueues {
   /** Adds the follow-ups that another object sent. Never throws. */
   receive(batch: OutboxBatch): ObjectAnswer {
     try {
-      this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database.forwardToGroup);
+      this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database);
       return { ok: true, value: undefined };
     } catch (error) {
       return { ok: false, error: failureOf(brokerError("enqueue", this.#database, error), "enqueue") };

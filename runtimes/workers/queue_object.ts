@@ -128,11 +128,11 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         return { ok: true, value: undefined };
       }
       this.#relay.eventBegan();
-      const { groupMessages } = this.#queues;
+      const { awaitedEntries } = this.#queues;
       const answer = await this.#queues.answer(call);
       this.#runs?.touched();
-      // The caller may look for the group's pending job next, which another object keeps.
-      if (this.#queues.groupMessages !== groupMessages) await this.#relay.flushed();
+      // The caller may look for a child, a parent or a group's pending job next, which another object keeps.
+      if (this.#queues.awaitedEntries !== awaitedEntries) await this.#relay.flushed();
       return answer;
     }
 

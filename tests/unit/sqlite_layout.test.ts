@@ -266,14 +266,14 @@ test("more jobs can be listed than a call can have arguments", async () => {
 /** Returns the text of each statement of the adapter. */
 function statementTexts(): [name: string, sql: string][] {
   let last = "";
-  const { groups, records, ...statements } = prepareStatements({
+  const { groups, mailboxes, records, ...statements } = prepareStatements({
     prepare(sql) {
       last = sql;
       return { run: () => {}, get: () => undefined, all: () => [{ sql }] };
     },
   });
   expect(last).not.toBe("");
-  return [statements, groups.statements, records]
+  return [statements, groups.statements, mailboxes.statements, records]
     .flatMap((some) => Object.entries(some))
     .map(([name, statement]) => [name, String(statement.all()[0]?.sql)]);
 }
@@ -352,6 +352,8 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
 
 /** Undoes the changes of the tables since version 4. */
 function toVersion4(): void {
+  db.run("ALTER TABLE eddy_jobs DROP COLUMN mailbox; ALTER TABLE eddy_leases DROP COLUMN signalled");
+  db.run("DROP TABLE eddy_mailboxes");
   db.run("DROP INDEX eddy_generated_ids; DROP TABLE eddy_appends; DROP TABLE eddy_history");
   db.run("ALTER TABLE eddy_jobs DROP COLUMN retry_at; ALTER TABLE eddy_leases DROP COLUMN stopping");
   db.run("DROP TABLE eddy_records; ALTER TABLE eddy_queues DROP COLUMN records");

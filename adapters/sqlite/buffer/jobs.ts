@@ -1,5 +1,5 @@
 /**
- * Buffers ready and held jobs without a key, while they are few and small.
+ * Buffers ready and held jobs without a key or a mailbox, while they are few and small.
  *
  * @module
  */
@@ -128,6 +128,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
     look: bySeq("look", rowOf),
     body: bySeq("body", rowOf),
     heldId: bySeq("heldId", rowOf),
+    mailboxOf: bySeq("mailboxOf", rowOf),
     remove: bySeq("remove", (job) => row.edit().jobs.splice(jobs().indexOf(job), 1)),
     release: bySeq("release", (job) => row.update(job, { state: "ready", attempts: job.attempts - 1 })),
     save: bySeq("save", save),

@@ -18,6 +18,7 @@ const REAL_CLOCK = "a real server's clock cannot be moved";
 const natsLacks = {
   append: "JetStream cannot change a message",
   groups: "the adapter stores only jobs",
+  signals: "the adapter stores only jobs",
   history: "the adapter stores only jobs",
   writeRecords: "the adapter stores only jobs",
   lastingIds: "JetStream forgets an id when a window from its publishing is over",

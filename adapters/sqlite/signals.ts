@@ -1,0 +1,92 @@
+/**
+ * The signals and waits of one job. Call these functions within a transaction. See `port/signals.ts`.
+ *
+ * @module
+ */
+import {
+  ENDED_KNOWN_MS,
+  type JobMessage,
+  MOST_SIGNALS_LENGTH,
+  type Signal,
+  type SignalResult,
+  TOO_LARGE,
+  type Wait,
+} from "../../src/broker.ts";
+import { isOverAlready, resultOfSignal } from "../kit/messages.ts";
+import type { SqlRow } from "./driver.ts";
+import { forgetSeen } from "./enqueue.ts";
+import { ALL_STATES, type Found, findJob } from "./find.ts";
+import type { StoredWait } from "./mailbox_rows.ts";
+import type { Tables } from "./statements.ts";
+import { runJobNow } from "./tend.ts";
+
+export function signalJob(tables: Tables, id: string, signal: Signal, now: number): SignalResult {
+  const { sql, queue } = tables;
+  const found = findJob(tables, id, ALL_STATES, now);
+  if (found === undefined) return Number(sql.seen.get(queue, "ended", id)?.until) > now ? "ended" : "unknown";
+  if (found.state === "done") return "ended";
+  const result = resultOfSignal(sql.mailboxes.signalsOf(found.row), signal);
+  if (result === "delivered") addSignal(tables, found, signal, now);
+  return result;
+}
+
+/** Adds a child's answer. It does not read the earlier ones, because a thousand may arrive together. */
+export function addAnswer(tables: Tables, found: Found, answer: Signal, now: number): void {
+  const fits = tables.sql.mailboxes.charactersWith(found.row, answer) <= 2 * MOST_SIGNALS_LENGTH;
+  addSignal(tables, found, fits ? answer : [answer[0], TOO_LARGE], now);
+}
+
+function addSignal(tables: Tables, found: Found, signal: Signal, now: number): void {
+  const { sql, queue } = tables;
+  const { row, state } = found;
+  if (typeof row.mailbox !== "number") {
+    sql.setMailbox.run(sql.mailboxes.add([signal]), Number(row.seq));
+    if (state === "held") sql.markSignalled.run(queue);
+    return;
+  }
+  sql.mailboxes.append(row.mailbox, signal);
+  const isAwaited = isInRetryDelay(row) && sql.mailboxes.waitOf(row).names.includes(signal[0]);
+  if (isAwaited && runJobNow(tables, found, now)) tables.hasNews = true;
+}
+
+/** False for a job that only its key's rate delays. */
+function isInRetryDelay(row: SqlRow): boolean {
+  return row.state === "delayed" && row.due_at === row.retry_at;
+}
+
+/** Stores the wait of a retry, or its lack of one. Returns true if a signal has ended the wait already. */
+export function storeWait({ sql }: Tables, seq: number, wait: Wait | undefined): boolean {
+  const row = sql.mailboxOf.get(seq);
+  if (typeof row?.mailbox === "number") {
+    sql.mailboxes.setWait(row.mailbox, wait);
+    return wait !== undefined && isOverAlready(wait, sql.mailboxes.signalsOf(row));
+  }
+  if (wait !== undefined && !isEmpty(wait)) sql.setMailbox.run(sql.mailboxes.add([], wait), seq);
+  return false;
+}
+
+/** Returns what is still in force of a job's last wait. */
+export function waitInForce({ sql }: Tables, row: SqlRow): StoredWait | undefined {
+  const { names, children } = sql.mailboxes.waitOf(row);
+  const wait = { names: isInRetryDelay(row) ? names : [], children };
+  return isEmpty(wait) ? undefined : wait;
+}
+
+function isEmpty({ names, children }: StoredWait): boolean {
+  return names.length + children.length === 0;
+}
+
+/** Deletes the mailbox of an acked job. Call it before the job's row is removed. */
+export function closeMailbox({ sql, queue }: Tables, seq: number, now: number): void {
+  const row = sql.mailboxOf.get(seq);
+  if (row === undefined || !sql.mailboxes.delete(row)?.hadSignals) return;
+  // One more than is added, so that they cannot pile up.
+  forgetSeen(sql, now, 2);
+  sql.see.run(queue, "ended", String(row.id), now + ENDED_KNOWN_MS, null);
+}
+
+/** Notes the messages of a job's verdict. */
+export function sendMessages(tables: Tables, id: string, messages: readonly JobMessage[]): void {
+  const sender = { queue: tables.name, id };
+  for (const message of messages) tables.sql.mailboxes.messages.push({ ...message, sender });
+}
