@@ -31,7 +31,8 @@ const IF_CURRENT = `where (select n from eddy.version) >= ${VERSION}`;
 const PID = "pg_backend_pid() pid";
 
 const VACUUM = `vacuum (skip_locked, index_cleanup on, truncate off)
-  eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues, eddy.inbox, eddy.appends, eddy.kept`;
+  eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues, eddy.inbox, eddy.appends, eddy.kept,
+  eddy.messages`;
 
 export interface ServerState {
   /** The oldest version whose workers can use the schema. */
@@ -59,6 +60,8 @@ export class Connection {
   requests = 0;
   /** True if the schema is older than version 4, and was not upgraded. Undefined until a queue was opened. */
   isOutdated: boolean | undefined;
+  /** The same for version 5. */
+  lacksSignals: boolean | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -147,6 +150,7 @@ export class Connection {
   /** @throws {BrokerRefusedError} if the schema needs a newer Eddy, or texts would be refused. */
   checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
     this.isOutdated = installed === undefined;
+    this.lacksSignals = (installed ?? 0) < 5;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")

@@ -45,6 +45,11 @@ export function sqlState(error: unknown): string | undefined {
   return [code, errno].map(String).find((text) => /^(?=.*\d)[0-9A-Z]{5}$/.test(text));
 }
 
+export function schemaTooOld(verb: string, what: string): BrokerRefusedError {
+  const text = `Cannot store ${what}: the Postgres schema is too old. Run Eddy once as the schema's owner`;
+  return new BrokerRefusedError("postgres", verb, text);
+}
+
 export function brokerError(verb: string, error: unknown): BrokerError {
   if (error instanceof BrokerError) return error;
   const state = sqlState(error);

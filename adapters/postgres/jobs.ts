@@ -4,7 +4,16 @@
  *
  * @module
  */
-import type { Delivery, JobState, MovedJob, NewJob, PeekedJob, RawBody } from "../../src/broker.ts";
+import type {
+  Delivery,
+  JobRef,
+  JobState,
+  MovedJob,
+  NewJob,
+  PeekedJob,
+  RawBody,
+  Signal,
+} from "../../src/broker.ts";
 import { type Level, levelOf, priorityOf } from "../kit/levels.ts";
 
 const encoder = new TextEncoder();
@@ -66,7 +75,7 @@ export class Bodies {
   }
 }
 
-/** A job as `sql/claim.ts` selects it. A delivery lacks the last fields. */
+/** A job as `sql/claim.ts` selects it. A delivery ends with its signals in the place of `state`. */
 type Fields = [
   place: number,
   id: string,
@@ -85,6 +94,9 @@ type Fields = [
   error: string | null,
   result: string | null,
   dedupeMs?: number | null,
+  signals?: string | null,
+  awaited?: string[] | null,
+  children?: JobRef[] | null,
 ];
 
 /**
@@ -107,7 +119,8 @@ function readAll<T>(
   });
 }
 
-function commonFields([, id, , enqueuedAt, level, , , , headers, key, saved]: Fields) {
+function commonFields(row: Fields) {
+  const [, id, , enqueuedAt, level, , , , headers, key, saved, , , , , , , signals] = row;
   return {
     id,
     enqueuedAt,
@@ -115,13 +128,14 @@ function commonFields([, id, , enqueuedAt, level, , , , headers, key, saved]: Fi
     headers: headers === null ? {} : (JSON.parse(headers) as Record<string, string>),
     ...(key !== null && { key }),
     ...(saved !== null && { saved }),
+    ...(signals && { signals: JSON.parse(signals) as Signal[] }),
   };
 }
 
 /** Returns the jobs of a claim in the order in which they run. */
 export function readDeliveries(columns: unknown, bodies: Uint8Array | null, leaseId: string): Delivery[] {
   const read = readAll(columns, bodies, (row, body) => {
-    const [place, id, attempt, enqueuedAt, level, , , suspect, headers, key, saved] = row;
+    const [place, id, attempt, enqueuedAt, level, , , suspect, headers, key, saved, signals] = row;
     // This runs for every job, so it spreads no objects.
     const delivery: { -readonly [Field in keyof Delivery]: Delivery[Field] } = {
       id,
@@ -136,6 +150,7 @@ export function readDeliveries(columns: unknown, bodies: Uint8Array | null, leas
     };
     if (key !== null) delivery.key = key;
     if (saved !== null) delivery.saved = saved;
+    if (signals) delivery.signals = JSON.parse(signals);
     return { level, place, delivery };
   });
   read.sort((a, b) => a.level - b.level || a.place - b.place);
@@ -160,12 +175,14 @@ export function readPeeked(columns: unknown, bodies: Uint8Array | null): PeekedJ
 /** Returns the jobs of a batch. */
 export function readMoved(columns: unknown, bodies: Uint8Array | null): MovedJob[] {
   return readAll(columns, bodies, (row, body) => {
-    const [, , attempts, , , , , , , , , state, dueAt, endedAt, error, , dedupeMs = null] = row;
+    const [, , attempts, , , , , , , , , state, dueAt, endedAt, error, , dedupeMs = null, , names, children] =
+      row;
     return {
       ...commonFields(row),
       attempts,
       body,
       dedupe: dedupeMs !== null,
+      ...((names || children) && { wait: { names: names ?? [], children: children ?? [] } }),
       ...(dedupeMs === UNTIL_STARTED && { unique: "untilStarted" as const }),
       ...(state === "delayed" && { dueAt: dueAt ?? 0 }),
       ...(state === "dead" && { error: error ?? "", diedAt: endedAt ?? 0 }),

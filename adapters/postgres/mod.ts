@@ -16,6 +16,7 @@
  * - `recent`: the deliveries that count for a queue's rate.
  * - `new_in_line`: keys whose new jobs the next claim has to call.
  * - `inbox`: jobs to add or to replace, for which a worker would have had to wait. See `sql/inbox.ts`.
+ * - `messages`: answers, cancels and signals on their way to a job. See `sql/messages.ts`.
  * - `key_floors`: where scans for the jobs of a key start. See `sql/floors.ts`.
  * - `version`: the version of all this. `sql/migration.ts` upgrades it.
  *
@@ -71,7 +72,13 @@ export interface PostgresBrokerOptions {
 const WHAT = "the Postgres broker";
 const EXAMPLE = '{ client: postgres("postgres://…") }';
 
-const CAPABILITIES: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
+const CAPABILITIES: ReadonlySet<Capability> = new Set([
+  ...ALL_BUT_WAITS,
+  "append",
+  "groups",
+  "history",
+  "signals",
+]);
 /** Without notifications. */
 const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
 
@@ -115,8 +122,9 @@ export class PostgresBroker implements Broker {
   }
 
   get capabilities(): ReadonlySet<Capability> {
-    if (!this.#connection.isOutdated) return this.#capabilities;
-    return new Set([...this.#capabilities].filter((one) => one !== "groups"));
+    if (!this.#connection.lacksSignals) return this.#capabilities;
+    const lacking = this.#connection.isOutdated ? ["signals", "groups"] : ["signals"];
+    return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
   }
 
   get requests(): number {

@@ -25,6 +25,7 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  SignalResult,
   StoredGroup,
 } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
@@ -33,6 +34,7 @@ import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { lowerCase } from "../kit/search.ts";
 import type { Connection } from "./connection.ts";
+import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
@@ -196,6 +198,11 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<JobState | null>("runNow", { id }, { name: "run_now" })).reply ?? undefined;
   }
 
+  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+    await this.#assertStoresSignals("signal");
+    return (await this.#call<SignalResult>("signal", { id, name, value })).reply;
+  }
+
   async redrive({
     ids,
     limit,
@@ -210,8 +217,10 @@ export class PostgresQueue implements BrokerQueue {
     const line = await this.#line("clear");
     let cleared = 0;
     // Jobs that could become ready while this runs go first. Deleting any other job may call one from a line.
-    const ready = states.includes("ready") ? ["line", "due", "ready"] : [];
-    for (const state of [...ready, ...states.filter((one) => one !== "ready")])
+    const parts: readonly string[] = states.includes("ready") ? ["line", "due", ...states] : states;
+    for (const state of ["line", "due", "delayed", "ready", "dead", "done"].filter((one) =>
+      parts.includes(one),
+    ))
       cleared += await this.#slices("clear", { state, ...line }, Infinity);
     return cleared;
   }
@@ -231,9 +240,12 @@ export class PostgresQueue implements BrokerQueue {
   /** An older schema would ignore a group. Opening the queue finds out its version. */
   async #assertStoresGroups(verb: string): Promise<void> {
     if (this.#connection.isOutdated === undefined) await this.open();
-    if (!this.#connection.isOutdated) return;
-    const text = "Cannot store a group: the Postgres schema is too old. Run Eddy once as the schema's owner";
-    throw new BrokerRefusedError("postgres", verb, text);
+    if (this.#connection.isOutdated) throw schemaTooOld(verb, "a group");
+  }
+
+  async #assertStoresSignals(verb: string): Promise<void> {
+    if (this.#connection.lacksSignals !== false) await this.open();
+    if (this.#connection.lacksSignals) throw schemaTooOld(verb, "signals");
   }
 
   get lacksRecords(): boolean {
@@ -267,12 +279,13 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async moveIn({ id, jobs }: MovedBatch): Promise<number> {
+    if (jobs.some(({ signals, wait }) => signals ?? wait)) await this.#assertStoresSignals("moveIn");
     const bodies = new Bodies();
     const added = bodies.add(
       jobs.map((job) => ({ ...job, delayMs: 0 })),
       this.#settings.dedupeWindowMs,
     );
-    const moved = jobs.map(({ attempts, enqueuedAt, dueAt, diedAt, error }, at) => {
+    const moved = jobs.map(({ attempts, enqueuedAt, dueAt, diedAt, error, signals, wait }, at) => {
       return {
         ...added[at],
         attempts,
@@ -280,6 +293,8 @@ export class PostgresQueue implements BrokerQueue {
         due: dueAt,
         died: diedAt,
         error: storable(error),
+        signals: signals && JSON.stringify(signals),
+        wait,
       };
     });
     const args = { id, rememberMs: REMEMBER_BATCH_MS, jobs: moved };
@@ -391,7 +406,8 @@ export class PostgresQueue implements BrokerQueue {
     { name = verb, bodies }: { readonly name?: string; readonly bodies?: Bodies } = {},
   ): Promise<Reply<T>> {
     const call = `eddy.${name}($1::text, $2::text::jsonb${bodies ? ", $3::bytea" : ""})`;
-    const params = [this.name, JSON.stringify(args), ...(bodies ? [bodies.bytes()] : [])];
+    const sent = this.#connection.isWithin && !Array.isArray(args) ? { ...args, isWithin: true } : args;
+    const params = [this.name, JSON.stringify(sent), ...(bodies ? [bodies.bytes()] : [])];
     const row = await this.#connection.run<Row>(
       verb,
       this.#settings.requestTimeoutMs,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Settlement } from "../../src/broker.ts";
+import type { FollowUp, Settlement } from "../../src/broker.ts";
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { groupRow } from "./groups.ts";
 import { type Bodies, wholeMs } from "./jobs.ts";
@@ -20,6 +20,7 @@ export interface Acks {
 export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
   if (verdict.kind !== "ack" || verdict.keep !== undefined || verdict.enqueue !== undefined) return false;
   if (verdict.member !== undefined && verdict.member !== "done") return false;
+  if (verdict.messages !== undefined) return false;
   const { leaseId, token } = delivery;
   let group = acks.at(-1);
   if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
@@ -43,27 +44,40 @@ export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): ob
         keep: verdict.keep && { ...verdict.keep, forMs: wholeMs(verdict.keep.forMs) },
         // The database counts any other ack of a member as done.
         member: verdict.member === "done" ? undefined : verdict.member,
-        enqueue: verdict.enqueue?.map(({ queue, job, dedupeWindowMs, group }) => ({
-          queue,
-          jobs: bodies.add([job], dedupeWindowMs),
-          opens: job.opens && groupRow(job.opens, bodies),
-          ...(group && { group: group.id, size: group.size, rememberMs: REMEMBER_GROUP_MS }),
-        })),
+        enqueue: verdict.enqueue?.map((next) => followUpOf(next, bodies)),
+        messages: verdict.messages,
       };
     case "retry":
       return {
         ...common,
         delay: wholeMs(verdict.delayMs),
         free: verdict.isFree ? 1 : 0,
+        wait: verdict.wait,
+        enqueue: verdict.enqueue?.map((child) => followUpOf(child, bodies)),
+        messages: verdict.messages,
         error: storable(verdict.error),
       };
     case "dead":
-      return { ...common, attempts: verdict.attempts, error: storable(verdict.error) };
+      return {
+        ...common,
+        attempts: verdict.attempts,
+        error: storable(verdict.error),
+        messages: verdict.messages,
+      };
     case "save":
       return { ...common, append: verdict.isAppended || undefined };
     default:
       return common;
   }
+}
+
+function followUpOf({ queue, job, dedupeWindowMs, group }: FollowUp, bodies: Bodies): object {
+  return {
+    queue,
+    jobs: bodies.add([job], dedupeWindowMs),
+    opens: job.opens && groupRow(job.opens, bodies),
+    ...(group && { group: group.id, size: group.size, rememberMs: REMEMBER_GROUP_MS }),
+  };
 }
 
 /** Postgres cannot store the character NUL in a text. */

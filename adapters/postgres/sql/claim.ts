@@ -2,10 +2,12 @@ import { MOST_PASSED_OVER } from "../../kit/levels.ts";
 import { NEVER } from "./constants.ts";
 import { FIRST_READY, OPEN_LEASES, readyAt } from "./floors.ts";
 import { HAS_NEW_KEYS } from "./inbox.ts";
+import { REDELIVER_MS } from "./messages.ts";
 import { SAVED_TEXT } from "./saved.ts";
 
-/** The columns of a delivery. `jobs.ts` reads them. */
+/** The first columns of a job. `jobs.ts` reads them by position, also in earlier releases. */
 const DELIVERED = `place id attempts enqueued_at level is_text size suspect headers key saved`;
+const SHOWN = `${DELIVERED} state due_at ended_at error result`;
 
 /**
  * Returns an expression for all rows of `j`, as one JSON array for each column. Postgres needs half the time
@@ -16,23 +18,26 @@ function columns(names: string, saved = SAVED_TEXT): string {
     size: "octet_length(j.body)",
     state: "eddy.state_of(j, _now)",
     saved,
+    awaited: "eddy.awaited(j, _now)",
   };
   return `json_build_array(${names.split(" ").map((name) => `json_agg(${sources[name] ?? `j.${name}`})`)})`;
 }
 
-const JOBS = columns(DELIVERED);
+const JOBS = columns(`${DELIVERED} signals`);
 
 /** The same for jobs that were just claimed, and have no appends yet. */
-const NEW_JOBS = columns(DELIVERED, "j.saved");
+const NEW_JOBS = columns(`${DELIVERED} signals`, "j.saved");
 
 /** The same for people who look at jobs. */
-export const SHOWN_JOBS = columns(`${DELIVERED} state due_at ended_at error result`);
+export const SHOWN_JOBS = columns(SHOWN);
+export const FOUND_JOBS = columns(`${SHOWN} dedupe_ms signals`);
 
 /** The same for jobs that move to another queue. */
-export const MOVED_JOBS = columns(`${DELIVERED} state due_at ended_at error result dedupe_ms`);
+export const MOVED_JOBS = columns(`${SHOWN} dedupe_ms signals awaited children`);
 
 /** The bytes of a job that a claim counts. */
-const SIZE = "octet_length(j.body) + coalesce(octet_length(j.saved), 0)";
+const SIZE =
+  "octet_length(j.body) + coalesce(octet_length(j.saved), 0) + coalesce(octet_length(j.signals), 0)";
 
 /** Claiming jobs. */
 export const CLAIM = `
@@ -179,6 +184,7 @@ begin
     _at := least(
       (select due_at from eddy.jobs where queue = _queue.n and state = 'delayed' order by due_at limit 1),
       (select min(due_at) from eddy.inbox where queue = _queue.name),
+      (select _now + ${REDELIVER_MS} from eddy.messages where queue = _queue.name limit 1),
       (select min(until) from eddy.leases where ${OPEN_LEASES}));
   end if;
   if _at is null then return null; end if;
@@ -240,7 +246,8 @@ begin
           select ctid
           from (select ctid, size, sum(size) over (rows unbounded preceding) as total from ready) r
           where total <= _bytes or total = size
-        )) returning place, attempts, enqueued_at, level, is_text, suspect, id, body, headers, key, saved
+        )) returning place, attempts, enqueued_at, level, is_text, suspect, id, body, headers, key, saved,
+          signals
       )
       select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), array_agg(hashtext(id)), count(*)
       into jobs, bodies, _lease.places, _lease.id_hashes, _found from held j;

@@ -108,6 +108,7 @@ begin
       where _args->'jobs'->at->>'dedupe' = '-1';
     elsif _args->'jobs' @> '[{"latest": true}]' then
       perform eddy.queue(_name);
+      perform eddy.deliver(_name);
     end if;
   else
     select duplicates into _taken from eddy.seen where queue = _queue.n and kind = 'request' and id = _request;

@@ -10,9 +10,14 @@ import { AFTER_HEADER, MEMBER_HEADER } from "../../../src/broker.ts";
 import { REMEMBER_GROUP_MS } from "../../kit/remembered.ts";
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 
-/** Returns SQL for the text before a header's value. It splits "eddy", which the schema's name replaces. */
-function beforeValueOf(header: string): string {
-  return `('"${header.slice(0, 2)}' || '${header.slice(2)}":"')`;
+/** Returns SQL for a header's name. It splits "eddy", which the schema's name replaces. */
+export function headerName(header: string): string {
+  return `('${header.slice(0, 2)}' || '${header.slice(2)}')`;
+}
+
+/** Returns SQL for the text before a header's value. */
+export function beforeValueOf(header: string): string {
+  return `('"' || ${headerName(header)} || '":"')`;
 }
 
 /** True if the column `headers` belongs to a member. */

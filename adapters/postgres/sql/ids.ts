@@ -4,7 +4,7 @@ import { NEVER } from "./constants.ts";
 export const WAITS_AS_UNIQUE = "dedupe_ms < 0 and state in ('ready', 'delayed', 'line')";
 
 /** For this long, a transaction with an older snapshot fails instead of adding a second unique job. */
-const REMEMBER_UNIQUE_MS = 60_000;
+export const REMEMBER_UNIQUE_MS = 60_000;
 
 /**
  * Ids that keep out other jobs. A row of the kind `job` in `seen` counts the jobs that hold an id until they

@@ -28,18 +28,25 @@ declare
   _first bigint := nextval('eddy.places');
   _places bigint[];
   _ids text[];
+  _signalled bigint[];
   _older bigint[];
   _replaced int := 0;
 begin
   with done as (
     update eddy.jobs j set state = 'done', lease = null, turn = null, error = null, ended_at = _now,
+      wait_names = null, children = null,
       (place, due_at, result, saved) = (
         select _first + at, _now + (_acks->at->'keep'->>'forMs')::bigint, _acks->at->'keep'->>'result',
           coalesce(_acks->at->>'saved', j.saved)
         from (select array_position(_held, j.place) - 1 as at offset 0) a)
-    where place = any (_held) and lease = _lease.n and state = 'held' returning place, id
+    where place = any (_held) and lease = _lease.n and state = 'held' returning place, id, signals
   )
-  select coalesce(array_agg(place), '{}'), array_agg(id) into _places, _ids from done;
+  select coalesce(array_agg(place), '{}'), array_agg(id), array_agg(place) filter (where signals is not null)
+  into _places, _ids, _signalled from done;
+  if _signalled is not null then
+    update eddy.jobs set signals = null where place = any (_signalled);
+    perform eddy.remember_ended(queue, id, _now) from eddy.jobs where place = any (_signalled);
+  end if;
   _older := array(select o.place from unnest(_places, _ids) d (place, id), eddy.with_id(_lease.queue, d.id) o
     where o.state = 'done' and o.place < d.place);
   if _older <> '{}' then

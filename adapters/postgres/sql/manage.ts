@@ -1,7 +1,11 @@
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
-import { SHOWN_JOBS } from "./claim.ts";
+import { FOUND_JOBS, SHOWN_JOBS } from "./claim.ts";
 import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
 import { OPEN_LEASES } from "./floors.ts";
+import { HAS_MESSAGES } from "./messages.ts";
+
+/** Delivers messages, except in a caller's transaction, which would keep the locks. */
+const DELIVER = `if not _args ? 'isWithin' and ${HAS_MESSAGES} then perform eddy.deliver(_name); end if;`;
 
 /** Opening, looking at and managing a queue. */
 export const MANAGE = `
@@ -102,6 +106,7 @@ declare
   _queue eddy.queues := eddy.queue_to_read(_name);
   _now bigint := eddy.clock();
 begin
+  ${DELIVER}
   select ${SHOWN_JOBS},
     case when (_args->>'withBodies')::boolean then string_agg(body, '') end into reply, bodies
   from eddy.in_state(_queue, _args->>'state', (_args->>'limit')::int, _args->>'search',
@@ -116,6 +121,7 @@ declare
   _due bigint;
   _waiting bigint;
 begin
+  ${DELIVER}
   select count(*) into _due from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at <= _now;
   select count(*) into _waiting from eddy.jobs where queue = _queue.n and turn = 1;
   reply := json_strip_nulls(json_build_object(
@@ -162,23 +168,50 @@ declare _job eddy.jobs;
 begin
   loop
     _job := eddy.find_job(_queue, _id, _states, _now);
-    -- The lease comes first, as for a verdict.
-    perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for update;
-    perform from eddy.jobs
-    where place = _job.place and state = _job.state and lease is not distinct from _job.lease for update;
-    if found or _job.id is null then return _job; end if;
+    if _job.id is null then return _job; end if;
+    begin
+      -- The lease comes first, as for a verdict.
+      perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for update;
+      select * into strict _job from eddy.jobs where place = _job.place
+        and (queue, state, lease) is not distinct from (_job.queue, _job.state, _job.lease) for update;
+      return _job;
+    exception when no_data_found then
+      -- The job has changed. Leaving the block releases both locks, which could deadlock with its next lease.
+      null;
+    end;
   end loop;
 end $$;
 
 create or replace function eddy.find(_name text, _args jsonb, out reply text, out bodies bytea)
 language plpgsql ${PLANS} as $$
 declare
+  _queue eddy.queues := eddy.queue_to_read(_name);
   _now bigint := eddy.clock();
   _states text[] := array(select jsonb_array_elements_text(_args->'states'));
 begin
-  select ${SHOWN_JOBS}, string_agg(body, '') into reply, bodies
-  from eddy.find_job_or_pending(eddy.queue_to_read(_name), _args->>'id', _states, _now) j
+  ${DELIVER}
+  select ${FOUND_JOBS}, string_agg(body, '') into reply, bodies
+  from eddy.find_job_or_pending(_queue, _args->>'id', _states, _now) j
   where id is not null;
+end $$;
+
+-- Deletes a job. It must be locked, and so must its lease.
+create or replace function eddy.cancel_job(_queue eddy.queues, _job eddy.jobs, _now bigint) returns void
+language plpgsql as $$
+begin
+  if _job.state = 'held' then
+    update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
+    perform eddy.announce(_queue, _job.id);
+    -- The row keeps its turn until the handler has ended.
+    update eddy.jobs set state = 'cancelled', dedupe_ms = null, headers = null, saved = null, body = ''
+    where place = _job.place;
+    delete from eddy.appends where place = _job.place;
+  else delete from eddy.jobs where place = _job.place;
+  end if;
+  perform eddy.deleted(_queue, _job, _now);
+  perform eddy.notify_family(_queue.name, _job);
+  perform eddy.note_deleted(_job);
+  perform eddy.update_groups(_now);
 end $$;
 
 -- Deletes a job, unless it is done. Returns its state.
@@ -194,18 +227,8 @@ begin
   _job := eddy.lock_job(_queue, _args->>'id', '{ready,delayed,held,dead,done}', _now);
   reply := to_json(eddy.state_of(_job, _now));
   if _job.id is null or _job.state = 'done' then return; end if;
-  if _job.state = 'held' then
-    update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
-    perform eddy.announce(_queue, _job.id);
-    -- The row keeps its turn until the handler has ended.
-    update eddy.jobs set state = 'cancelled', dedupe_ms = null, headers = null, saved = null, body = ''
-    where place = _job.place;
-    delete from eddy.appends where place = _job.place;
-  else delete from eddy.jobs where place = _job.place;
-  end if;
-  perform eddy.deleted(_queue, _job, _now);
-  perform eddy.note_deleted(_job);
-  perform eddy.update_groups(_now);
+  perform eddy.cancel_job(_queue, _job, _now);
+  ${DELIVER}
 end $$;
 
 -- Makes delayed jobs and dead letters ready, behind all others.
@@ -244,9 +267,12 @@ begin
 end $$;
 
 -- Returns a place behind all present jobs, and the time.
-create or replace function eddy.line(_name text, _args jsonb, out reply text) language sql as $$
-  select json_build_object('line', nextval('eddy.places'), 'now', eddy.clock())
-$$;
+create or replace function eddy.line(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+begin
+  ${DELIVER}
+  reply := json_build_object('line', nextval('eddy.places'), 'now', eddy.clock());
+end $$;
 
 -- Makes some of the dead letters ready that died before a line. Returns how many.
 create or replace function eddy.redrive(_name text, _args jsonb, out reply text)
@@ -281,6 +307,9 @@ begin
   loop
     _deleted := _deleted + 1;
     if _job.headers is not null then perform eddy.note_deleted(_job); end if;
+    if _job.state <> 'done' and (_job.headers is not null or _job.children is not null) then
+      perform eddy.notify_family(_name, _job);
+    end if;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;
   if _args->>'state' = 'done' then

@@ -8,16 +8,19 @@ import { IDS } from "./ids.ts";
 import { INBOX } from "./inbox.ts";
 import { KEPT } from "./kept.ts";
 import { MANAGE } from "./manage.ts";
+import { MESSAGE_TABLE, MESSAGES } from "./messages.ts";
 import { MOVING } from "./moving.ts";
 import { RECORD_TABLE, RECORDS } from "./records.ts";
 import { SAVED } from "./saved.ts";
 import { SETTLE } from "./settle.ts";
+import { SIGNAL_COLUMNS, SIGNALS } from "./signals.ts";
 import { TABLES, TABLES_4, UPGRADE_TO_4 } from "./tables.ts";
 import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
 
 /** All tables that version 4 adds or changes. */
 const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE, RECORD_TABLE].join("");
+const STEP_5 = SIGNAL_COLUMNS + MESSAGE_TABLE;
 
 /**
  * Locks the tables. Workers queue up behind a waiting lock, so while a long transaction is in the way, this
@@ -90,13 +93,19 @@ begin
     ${hideFromSupabaseApi(`eddy.version, eddy.queues, eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line,
       eddy.recent, eddy.places, eddy.queues_n_seq`)}
   end if;
-  if _version < 4 then
+  if _version < 5 then
     ${LOCK_TABLES}
+  end if;
+  if _version < 4 then
     ${STEP_4}
     if _version > 0 then
       ${UPGRADE_TO_4}
     end if;
     ${shareTablesOf(STEP_4)}
+  end if;
+  if _version < 5 then
+    ${STEP_5}
+    ${shareTablesOf(STEP_5)}
   end if;
   if _version < ${VERSION} then
     ${IDS}
@@ -105,6 +114,8 @@ begin
     ${FLOORS}
     ${TURNS}
     ${GROUPS}
+    ${SIGNALS}
+    ${MESSAGES}
     ${CLAIM}
     ${SAVED}
     ${KEPT}

@@ -1,8 +1,9 @@
 import { MOVED_JOBS } from "./claim.ts";
 import { NEVER, PLANS } from "./constants.ts";
 import { ADDING_LOCK } from "./floors.ts";
+import { SIGNALLING_LOCK } from "./signals.ts";
 
-const SIZE = "octet_length(j.body) + octet_length(concat(j.headers, j.saved))";
+const SIZE = "octet_length(j.body) + octet_length(concat(j.headers, j.saved, j.signals, j.children))";
 
 /**
  * Moving jobs to another queue. The jobs of a batch stay in `eddy.jobs`, but their `queue` is negative, so no
@@ -26,6 +27,11 @@ begin
     select j.place from unnest(_places) with ordinality p (place, n) join eddy.jobs j on j.place = p.place
     where j.state <> 'held' order by n for update of j skip locked
   );
+  -- A job stays until it has its messages.
+  _places := array(
+    select j.place from unnest(_places) with ordinality p (place, n) join eddy.jobs j on j.place = p.place
+    where j.id not in (select id from eddy.messages where queue = _queue.name) order by n
+  );
   -- In the order of their ids, so that an enqueue does not wait for this.
   perform eddy.forget_id(j) from eddy.jobs j where place = any (_places) and dedupe_ms >= 0 order by id;
   update eddy.jobs set queue = -queue where place = any (_places);
@@ -36,13 +42,15 @@ end $$;
 create or replace function eddy.move_out(_name text, _args jsonb, out reply text, out bodies bytea)
 language plpgsql ${PLANS} as $$
 declare
-  _queue eddy.queues := eddy.queue(_name);
+  _queue eddy.queues;
   _now bigint := eddy.clock();
   _limit int := _args->>'limit';
   _places bigint[];
   _state text;
   _batch eddy.leases;
 begin
+  if _limit > 0 then perform pg_advisory_xact_lock(${SIGNALLING_LOCK}); end if;
+  _queue := eddy.queue(_name);
   -- Another call waits here, and then finds the batch.
   perform pg_advisory_xact_lock(_queue.n, hashtext('move'));
   select * into _batch from eddy.leases where queue = -_queue.n;
@@ -52,6 +60,10 @@ begin
     _batch := null;
   end if;
   if _batch.id is null and _limit > 0 then
+    if exists (select from eddy.messages where queue = _name) then
+      perform from eddy.queues where n = _queue.n for no key update;
+      loop exit when eddy.deliver(_name); end loop;
+    end if;
     perform eddy.take_back(_queue, _now);
     if _queue.is_serial then perform eddy.move_due(_queue, _now); end if;
     foreach _state in array array['ready', 'delayed', 'dead'] loop
@@ -101,13 +113,15 @@ begin
   perform pg_advisory_xact_lock_shared(${ADDING_LOCK});
   _place := nextval('eddy.places');
   insert into eddy.jobs (place, queue, state, due_at, turn, enqueued_at, level, is_text, id, key, headers, saved,
-    dedupe_ms, attempts, error, ended_at, body)
+    dedupe_ms, attempts, error, ended_at, body, signals, wait_names, children)
   select _place + at, _queue.n,
     case when died is not null then 'dead' when due > _now then 'delayed' when key is null then 'ready' else 'line' end,
     case when due > _now then due end, case when key is not null and died is null and coalesce(due, 0) <= _now then 1 end,
-    enqueued, level, is_text, id, key, headers, saved, dedupe, attempts, error, died, substr(_bodies, start + 1, size)
+    enqueued, level, is_text, id, key, headers, saved, dedupe, attempts, error, died, substr(_bodies, start + 1, size),
+    signals, nullif(wait->'names', '[]'), nullif(wait->'children', '[]')
   from jsonb_to_recordset(_args->'jobs') j (at int, id text, level smallint, headers text, dedupe bigint, key text,
-    saved text, is_text boolean, start int, size int, attempts int, enqueued bigint, due bigint, died bigint, error text)
+    saved text, is_text boolean, start int, size int, attempts int, enqueued bigint, due bigint, died bigint,
+    error text, signals text, wait jsonb)
   where at <> all (_taken);
   get diagnostics _added = row_count;
   update eddy.seen set n = _added where queue = _queue.n and kind = 'batch' and id = _args->>'id';

@@ -1,6 +1,7 @@
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 import { HAS_GROUP_EVENTS, IS_MEMBER } from "./groups.ts";
 import { expiredIn } from "./kept.ts";
+import { HAS_MESSAGES } from "./messages.ts";
 import { SWEEP_MS } from "./tidy.ts";
 
 /** Verdicts, renewals, and the exchange that does everything in one request. */
@@ -45,7 +46,7 @@ begin
   end if;
   -- Most jobs need nothing else, and are deleted faster if their rows are not returned.
   delete from eddy.jobs where place = any (_places) and lease = _lease.n
-    and (dedupe_ms >= 0 or key is not null or ${IS_MEMBER}) is not true;
+    and (dedupe_ms >= 0 or key is not null or signals is not null or ${IS_MEMBER}) is not true;
   get diagnostics _acked = row_count;
   if _acked < cardinality(_places) then
     for _job in delete from eddy.jobs where place = any (_places) and lease = _lease.n returning * loop
@@ -68,6 +69,9 @@ create or replace function eddy.ended(_queue eddy.queues, _job eddy.jobs, _now b
 returns void language plpgsql as $$
 begin
   if _job.headers is not null then perform eddy.note_member(_job.headers, _event); end if;
+  if _job.signals is not null and _event <> 'dead' then
+    perform eddy.remember_ended(_queue.n, _job.id, _now);
+  end if;
   if _job.dedupe_ms >= 0 then perform eddy.free_id(_queue.n, _job.id, _now + _job.dedupe_ms); end if;
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
@@ -80,6 +84,7 @@ declare
   _kind text := _verdict->>'kind';
   _delay bigint := _verdict->>'delay';
   _keep jsonb := _verdict->'keep';
+  _wait jsonb := _verdict->'wait';
   _ordered boolean := coalesce((_queue.rules->'perKey'->>'ordered')::boolean, false);
   _lease eddy.leases;
   _job eddy.jobs;
@@ -113,9 +118,15 @@ begin
     if _kind = 'release' then
       update eddy.jobs set state = 'ready', attempts = attempts - 1, turn = turn - 2 where place = _place;
     else
+      if _job.signals is not null then
+        if _wait->'names' ?| eddy.names_of(_job.signals::jsonb, (_wait->>'seen')::int)
+        then _delay := 0; end if;
+      end if;
       -- With the rule "ordered", the job keeps its turn.
       update eddy.jobs set place = nextval('eddy.places'), suspect = false, is_paced = null,
         attempts = attempts - (_verdict->>'free')::int,
+        wait_names = nullif(_wait->'names', '[]'),
+        children = case when _wait is null then children else nullif(_wait->'children', '[]') end,
         turn = case when _ordered then turn - 2 when _delay = 0 and key is not null then 1 end,
         state = case when _delay > 0 then 'delayed' when key is null or _ordered then 'ready' else 'line' end,
         due_at = case when _delay > 0 then _now + _delay end
@@ -130,10 +141,13 @@ begin
   for _next in select value from jsonb_array_elements(_verdict->'enqueue') loop
     perform eddy.follow(_next, _bodies, _now);
   end loop;
+  if _verdict ? 'messages' then
+    perform eddy.post(_queue.name, _job.id, m) from jsonb_array_elements(_verdict->'messages') m;
+  end if;
   return true;
 end $$;
 
--- Adds the job of an ack. That of a group is added with the group's last ack.
+-- Adds the job of a verdict. That of a group is added with the group's last ack.
 create or replace function eddy.follow(_next jsonb, _bodies bytea, _now bigint) returns void language plpgsql as $$
 declare
   _queue eddy.queues;
@@ -160,7 +174,7 @@ begin
     else json_build_object('cancelled', _cancelled) end;
 end $$;
 
--- Settles, renews and claims, in this order.
+-- Settles, delivers messages, renews and claims, in this order.
 create or replace function eddy.exchange(_name text, _request jsonb, _sent bytea, out reply text, out jobs text, out bodies bytea)
 language plpgsql ${PLANS} as $$
 declare
@@ -175,6 +189,7 @@ declare
   _leases text[];
   _is_durable boolean;
   _only_saves boolean;
+  _is_behind boolean;
 begin
   if _verdicts is not null then
     select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'), bool_and(v->>'kind' = 'save'),
@@ -215,13 +230,24 @@ begin
   if _queue.rules->'running' is not null and coalesce(_lost, _settled) is not null then
     perform eddy.announce(_queue);
   end if;
+  if ${HAS_MESSAGES} then
+    -- Takes the locks that the rest of this request would wait for.
+    perform from eddy.leases where queue = _queue.n
+      and id = any (array(select jsonb_array_elements_text(_request->'renew'))) for update;
+    if _request ?| '{claim,memo}' then perform from eddy.queues where n = _queue.n for no key update; end if;
+    _is_behind := not eddy.deliver(_name);
+    select * into _queue from eddy.queues where n = _queue.n;
+  end if;
   if _request->'renew' is not null then
     select json_agg(eddy.renew(_queue, r, _now + (_request->>'leaseMs')::bigint)) into _renewed
     from jsonb_array_elements_text(_request->'renew') r;
   end if;
   if _request->'memo' is not null then update eddy.queues set memo = _request->>'memo' where n = _queue.n; end if;
   if _request->'claim' is not null then
+    -- Otherwise a cancelled job could start, or a wait could time out although its signal has come.
+    if _is_behind then _request := jsonb_set(_request, '{claim,isSpent}', 'true'); end if;
     select c.jobs, c.bodies, c.next_ms into jobs, bodies, _next from eddy.claim(_queue, _request->'claim', _now) c;
+    if _is_behind then _next := 0; end if;
   end if;
   if _most is not null then perform eddy.trim_kept(_queue.n, _most, _now);
   elsif _request->'claim' is not null and bodies is null then
