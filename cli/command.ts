@@ -4,6 +4,7 @@
  * @module
  */
 import type { Platform } from "../src/platform.ts";
+import type { EnvFiles } from "./env_files.ts";
 import type { Flags, ParsedArgs } from "./flags.ts";
 import type { Io } from "./io.ts";
 import type { Shell } from "./shell.ts";
@@ -14,6 +15,7 @@ export interface Context {
   readonly io: Io;
   readonly platform: Platform;
   readonly env: Readonly<Record<string, string | undefined>>;
+  readonly envFiles?: EnvFiles;
   /**
    * Registers a text that is printed if a second signal ends the process. Returns a function that removes it.
    */

@@ -4,7 +4,8 @@
  * @module
  */
 import { BROKER_HELP, type Command, MISUSED } from "./command.ts";
-import { currentFlags, type Flag } from "./flags.ts";
+import { ENV_FLAGS } from "./env_files.ts";
+import { currentFlags, type Flag, type Flags } from "./flags.ts";
 import type { Shell } from "./shell.ts";
 
 /** The commands with a script in package.json and a task in deno.json. The others run as `eddy COMMAND`. */
@@ -21,16 +22,15 @@ const WIDTH = 100;
 
 /** Returns the `--help` of a command. */
 export function commandHelp(command: Command, words: Words): string {
-  const flags: [string, string][] = currentFlags(command.flags).map(([name, flag]) => [
-    `--${name}${valueName(flag)}`,
-    flagHelp(flag),
-  ]);
+  const flags = flagRows(command.flags);
   flags.push(["--help, -h", "print this help"]);
   const usage = `Usage: ${invocation(command.name, words)} ${command.args === "" ? "" : `${command.args} `}[flags]`;
   // JavaScript sorts keys that are numbers.
   const exits = Object.entries({ ...command.exits, [MISUSED]: "invalid usage" });
   const brokers =
-    "broker" in command.flags ? `Brokers and their credentials: see \`${words.start.any} --help\`.` : "";
+    "broker" in command.flags
+      ? `Brokers, their credentials and --env-file: see \`${words.start.any} --help\`.`
+      : "";
   return [
     command.summary,
     usage,
@@ -60,9 +60,16 @@ Usage: ${start.any} COMMAND [flags]${also}
 Commands:
 ${columns(lines)}
 
+Flags of every command:
+${columns(flagRows(ENV_FLAGS))}
+
 ${BROKER_HELP}
 
 \`${start.any} COMMAND --help\` shows the flags of a command, \`${start.any} --version\` Eddy's version.`;
+}
+
+function flagRows(flags: Flags): [string, string][] {
+  return currentFlags(flags).map(([name, flag]) => [`--${name}${valueName(flag)}`, flagHelp(flag)]);
 }
 
 function valueName(flag: Flag): string {

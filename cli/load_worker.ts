@@ -12,7 +12,7 @@ import { asError } from "../src/util/async.ts";
 import { inCheckout } from "./checkout.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
-import { loaderText, placeBefore, typeScriptFault } from "./load_faults.ts";
+import { importFault, loaderText, placeBefore } from "./load_faults.ts";
 import { printable } from "./printable.ts";
 import { StoppedError } from "./stop_signal.ts";
 
@@ -53,7 +53,7 @@ const SLOW_MS = 5_000;
  */
 export async function loadWorker(
   named: string | undefined,
-  context: Pick<Context, "env" | "platform" | "io">,
+  context: Context,
   namedBy: NamedBy = "FILE",
 ): Promise<LoadedWorker> {
   const found = named ?? WORKER_FILES.find((file) => existsSync(file));
@@ -72,11 +72,11 @@ export async function loadWorker(
   if (fault !== undefined) throw new UsageError(`Invalid ${namedBy}: ${fault}`);
   let definition: WorkerDefinition | undefined;
   try {
-    const exported = await loadedUnlessStopped(exportOf(file, context.env), shown, context);
+    const exported = await loadedUnlessStopped(exportOf(file, context), shown, context);
     if (isDefinition(exported)) definition = exported;
   } catch (thrown) {
     if (asError(thrown) instanceof StoppedError) throw thrown;
-    const fault = typeScriptFault(thrown, file);
+    const fault = importFault(thrown);
     // The stack of a file that was never run has only the runtime's loader.
     if (fault !== undefined) throw new CommandError(`Could not load ${shown}: ${fault}`);
     throw new CommandError(`Could not load ${shown}: ${describe(thrown)}`, { cause: thrown });
@@ -100,8 +100,9 @@ function whyNoFile(file: string, shown: string): string | undefined {
   return `${shown} is a folder${inside === undefined ? "" : `. Did you mean ${inside}?`}`;
 }
 
-async function exportOf(file: string, env: Context["env"]): Promise<unknown> {
-  const module = (await import(pathToFileURL(file).href)) as { default?: unknown };
+async function exportOf(file: string, { env, shell }: Context): Promise<unknown> {
+  const loading = shell.importFile?.(file) ?? import(pathToFileURL(file).href);
+  const module = (await loading) as { default?: unknown };
   return typeof module.default === "function" ? await module.default(env) : module.default;
 }
 
@@ -145,7 +146,7 @@ function describe(thrown: unknown): string {
       const first = describe(thrown.errors[0]);
       return more === 0 ? first : `${first} (and ${more} more ${more === 1 ? "error" : "errors"})`;
     }
-    if ((thrown as { code?: unknown } | null)?.code === "ERR_MODULE_NOT_FOUND")
+    if (/^(ERR_)?MODULE_NOT_FOUND$/.test(String((thrown as { code?: unknown } | null)?.code)))
       return loaderText(thrown as Error);
     return `${describeThrown(thrown)}${positionOf(thrown)}`;
   } catch {

@@ -6,6 +6,7 @@
 import { isEddyError, noError } from "../src/errors.ts";
 import { didYouMean, isPlain } from "../src/util/validate.ts";
 import { type Command, type Context, FAILED, MISUSED } from "./command.ts";
+import { ENV_FLAGS, loadEnvFiles } from "./env_files.ts";
 import { CommandError, parseFlags, UsageError } from "./flags.ts";
 import { commandHelp, invocation, overview } from "./help.ts";
 import { InputError } from "./io.ts";
@@ -49,7 +50,9 @@ export async function runCommand(
       io.out(commandHelp(command, context.shell));
       return 0;
     }
-    return await command.run(context, parseFlags(command.flags, rest, command.fileOptions));
+    const parsed = parseFlags({ ...command.flags, ...ENV_FLAGS }, rest, command.fileOptions);
+    const envFiles = await loadEnvFiles(parsed.flags, context.shell, io);
+    return await command.run({ ...context, envFiles }, parsed);
   } catch (error) {
     return report(error, name, context);
   }

@@ -30,6 +30,14 @@ export interface Shell {
    * @param flags the flags that grant it: `"--allow-read"`.
    */
   permissionHint?(command: string, flags: string): string;
+  /** True if the process may use this file or variable without asking. Default: it may. */
+  readonly permits?: (kind: "read" | "env", name: string) => boolean;
+  /** The `.env` files that the runtime loads by itself. Later ones override earlier ones. */
+  readonly preloadedEnvFiles?: readonly string[];
+  /** Imports a file of the user. Default: `import()`. */
+  importFile?(path: string): Promise<unknown>;
+  /** Returns the runtime's arguments that start this program again. Default: from `process.execArgv`. */
+  restartArgs?(): readonly string[];
   /** Returns standard input. */
   stdin(): AsyncIterable<Uint8Array>;
   /** Loads the driver for a SQLite file. Does not open the file yet. */

@@ -71,19 +71,24 @@ With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOK
       kind: "switch",
       help: "retry if the broker cannot be reached at the start",
     },
+    watch: { kind: "switch", help: "restart gracefully when a source file or a .env file changes" },
     json: { kind: "switch", help: "log JSON lines" },
     verbose: { kind: "switch", help: "also log each job and claim" },
   },
   fileOptions: HANDLER_OPTIONS,
   async run(context, { flags, positionals }) {
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
-    const { definition, file, isExample } = await loadWorker(positionals[0], context);
     const log = printingLog({
       json: flags.json,
       least: flags.verbose ? "debug" : "info",
       print: (line) => context.io.out(line),
       wallNow: () => context.platform.wallNow(),
     });
+    if (flags.watch) {
+      const { runWatching } = await import("../watch.ts");
+      return await runWatching(context, positionals[0], log);
+    }
+    const { definition, file, isExample } = await loadWorker(positionals[0], context);
     const http = httpOptions(flags.http, context, flags["max-body-bytes"]);
     return await withBroker(
       context,

@@ -13,12 +13,15 @@ import type { Shell } from "../shell.ts";
 
 /** Returns the Shell of a Bun process. */
 export function bunShell(): Shell {
+  const mode = ["production", "test"].find((one) => one === process.env.NODE_ENV) ?? "development";
+  const local = mode === "test" ? [] : [".env.local"];
   return {
     start: inCheckout()
       ? { any: "npm run eddy --", script: (name) => `npm run ${name} --` }
       : { any: "bunx --bun eddy" },
     program: [process.execPath, moduleBeside(import.meta.url, "../../runtimes/bun/main")],
     platform: bunPlatform(),
+    preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],
     stdin: () => Bun.stdin.stream() as unknown as AsyncIterable<Uint8Array>,
     sqlite: openSqlite,
     serve: serveHttp,

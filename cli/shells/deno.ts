@@ -8,8 +8,16 @@ import { serveHttp } from "../../runtimes/deno/http_server.ts";
 import { denoPlatform } from "../../runtimes/deno/platform.ts";
 import { openSqlite } from "../../runtimes/node/sqlite.ts";
 import { inCheckout } from "../checkout.ts";
+import { UsageError } from "../flags.ts";
 import { moduleBeside } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
+
+const PERMISSIONS = ["read", "write", "net", "env", "run", "sys", "ffi"] as const;
+
+function isGranted(permission: Deno.PermissionDescriptor): boolean {
+  const { state, partial } = Deno.permissions.querySync(permission);
+  return state === "granted" && !partial;
+}
 
 /** Returns the Shell of a Deno process. */
 export function denoShell(): Shell {
@@ -27,6 +35,12 @@ export function denoShell(): Shell {
       hasTasks
         ? `To permit it, add it to ${flags} of the task in deno.json, or start \`npx deno run FLAGS runtimes/deno/main.ts ${command}\` with flags of your own.`
         : `To permit it, start \`deno run FLAGS ${main} ${command}\` with it in ${flags}.`,
+    permits: (name, what) => isGranted(name === "env" ? { name, variable: what } : { name, path: what }),
+    restartArgs() {
+      // Deno does not reveal its flags, and the new process must not get more rights than this one.
+      if (PERMISSIONS.every((name) => isGranted({ name }))) return ["run", "-A", Deno.mainModule];
+      throw new UsageError("On Deno, --watch needs all permissions. Start the command with `deno run -A`");
+    },
     stdin: () => Deno.stdin.readable,
     sqlite: openSqlite,
     serve: serveHttp,

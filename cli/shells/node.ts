@@ -10,6 +10,7 @@ import { openSqlite } from "../../runtimes/node/sqlite.ts";
 import { inCheckout } from "../checkout.ts";
 import { moduleBeside } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
+import { importOnNode } from "./node_import.ts";
 
 /** Creates the Shell of a Node process. */
 export function nodeShell(): Shell {
@@ -17,6 +18,7 @@ export function nodeShell(): Shell {
     start: { any: inCheckout() ? "node runtimes/node/main.ts" : "npx eddy" },
     program: [process.execPath, moduleBeside(import.meta.url, "../../runtimes/node/main")],
     platform: nodePlatform(),
+    importFile: importOnNode,
     stdin: () => process.stdin,
     sqlite: openSqlite,
     serve: serveHttp,

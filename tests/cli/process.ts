@@ -10,6 +10,19 @@ import { join, resolve } from "node:path";
 const ROOT = resolve(import.meta.dir, "../..");
 const MAIN = join(ROOT, "runtimes/bun/main.ts");
 
+const BIN = join(ROOT, "node_modules/.bin");
+
+/** The start of a command line on each runtime. */
+export const START = {
+  bun: [process.execPath, MAIN],
+  node: [join(BIN, "node"), join(ROOT, "runtimes/node/main.ts")],
+  deno: [join(BIN, "deno"), "run", "-A", join(ROOT, "runtimes/deno/main.ts")],
+};
+export const RUNTIMES = ["bun", "node", "deno"] as const;
+
+/** The first line of a worker's file. */
+export const IMPORT_EDDY = `import { defineWorker, queue } from ${JSON.stringify(join(ROOT, "src/mod.ts"))};`;
+
 /** The time limit for a line or an end, in milliseconds. */
 const PATIENCE_MS = 90_000;
 
@@ -31,11 +44,12 @@ export interface Ended {
   readonly err: string;
 }
 
-/** Creates a temporary folder for a test. */
-export async function scratch(): Promise<
-  AsyncDisposable & { readonly path: string; file(name: string): string }
-> {
+/** Creates a temporary folder for a test, with these files. */
+export async function scratch(
+  files: Readonly<Record<string, string | Uint8Array>> = {},
+): Promise<AsyncDisposable & { readonly path: string; file(name: string): string }> {
   const path = await mkdtemp(join(tmpdir(), "eddy-cli-"));
+  for (const [name, content] of Object.entries(files)) await Bun.write(join(path, name), content);
   return {
     path,
     file: (name) => join(path, name),

@@ -6,6 +6,8 @@
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { ENV_FLAGS } from "../../cli/env_files.ts";
+import type { Flag } from "../../cli/flags.ts";
 import type { Commands } from "../../cli/run.ts";
 import type { Entry } from "./surface.ts";
 
@@ -21,7 +23,7 @@ export async function commandsOf(commands: Commands): Promise<Entry[]> {
       `${name} exits`,
       Object.keys(exits).flatMap((codes) => codes.split(", ")),
     );
-    for (const [flagName, flag] of Object.entries(flags)) {
+    for (const [flagName, flag] of Object.entries<Flag>({ ...flags, ...ENV_FLAGS })) {
       add(`${name} --${flagName}`, flag.kind === "choice" ? flag.of : [flag.kind]);
     }
   }

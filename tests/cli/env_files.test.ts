@@ -1,0 +1,52 @@
+import { describe, expect, test } from "bun:test";
+import { eddy, IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
+
+const WORKER = `${IMPORT_EDDY}
+  console.log(JSON.stringify([process.env.A, process.env.B, process.env.C]));
+  export default defineWorker({ queues: [queue("q").handle(() => {})] });`;
+const FILES = { ".env": "A=env\nB=env\nC=$A", ".env.local": "B=local", one: "A=one\nB=one", two: "B=two" };
+
+describe.each([...RUNTIMES])("on %s", (runtime) => {
+  async function seen(files: Parameters<typeof scratch>[0], flags: string[] = [], env = {}) {
+    await using folder = await scratch({ ...files, "worker.ts": WORKER });
+    await using command = new RunningCommand([...START[runtime], "drain", "--broker=memory:", ...flags], {
+      cwd: folder.path,
+      env: { NODE_ENV: "development", ...env },
+    });
+    const { code, out, err } = await command.ended();
+    expect([code, err]).toEqual([0, ""]);
+    return JSON.parse(out.split("\n")[0]!);
+  }
+
+  test("the environment overrides .env.local, which overrides .env", async () => {
+    expect(await seen(FILES, [], { A: "set" })).toEqual(["set", "local", "set"]);
+  });
+
+  test("flags replace both files", async () => {
+    expect(await seen(FILES, ["--env-file", "one", "--env-file=two"])).toEqual(["one", "two", null]);
+    expect(await seen(FILES, ["--no-env-file"])).toEqual([null, null, null]);
+  });
+
+  test.each(["utf8", "utf16le"] as const)("a file from Windows in %s", async (encoding) => {
+    const text = `\ufeffA = "Müller #1" # note\r\nexport B=\${NONE:-x}\\$A\r\nC="1\\n2"\r\n`;
+    expect(await seen({ ".env": Buffer.from(text, encoding) })).toEqual(["Müller #1", "x$A", "1\n2"]);
+  });
+
+  test("a folder called .env is skipped", async () => {
+    expect(await seen({ ".env/python": "", ".env.local": "A=1" })).toEqual(["1", null, null]);
+  });
+});
+
+test("a missing --env-file is refused", async () => {
+  const { code, err } = await eddy(["stats", "--env-file", "gone.env"]);
+  expect([code, err.split("\n")[0]]).toEqual([2, "Invalid --env-file: cannot read gone.env (ENOENT)"]);
+});
+
+test("Deno loads the variables that it permits", async () => {
+  await using folder = await scratch({ ".env": "OTHER=1\nEDDY_BROKER=sqlite:mine.sqlite" });
+  const flags = ["--no-prompt", "--allow-read=.", "--allow-write=.", "--allow-env=EDDY_*,UPSTASH_*"];
+  const start = START.deno.flatMap((arg) => (arg === "-A" ? flags : arg));
+  await using command = new RunningCommand([...start, "enqueue", "q", "1"], { cwd: folder.path });
+  expect(await command.ended()).toMatchObject({ code: 0 });
+  expect(await Bun.file(folder.file("mine.sqlite")).exists()).toBe(true);
+});
