@@ -25,6 +25,7 @@ export interface ProcessPlatformOptions {
   /** The most connections that the runtime's `fetch` opens at a time. */
   readonly connections: number;
   readonly openWebSocket: Platform["openWebSocket"];
+  readonly onReload?: Platform["onReload"];
   /** The limits of one invocation, if the platform has any. Default: none. */
   readonly limits?: PlatformLimits | undefined;
 }
@@ -49,6 +50,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
     openWebSocket: options.openWebSocket,
     keepAlive: (promise) => kept.add(promise),
     onStop: (fn) => stops.add(fn),
+    onReload: options.onReload,
     log: consoleLog,
     limits: Object.freeze<PlatformLimits>({
       wallMs: Number.POSITIVE_INFINITY,

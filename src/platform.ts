@@ -68,6 +68,8 @@ export interface Platform {
    * Answers a function that takes it back.
    */
   onStop(fn: (reason: string) => void): () => void;
+  /** Calls `fn` when a hot reload has replaced the program's code. Returns a function that removes it. */
+  readonly onReload?: ((fn: () => void) => () => void) | undefined;
   /** Prints log lines where no `log` is given. Without it they are dropped. */
   readonly log?: LogSink;
   readonly limits: PlatformLimits;

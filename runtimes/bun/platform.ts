@@ -5,6 +5,7 @@
  */
 import type { Platform } from "../../src/platform.ts";
 import { processPlatform } from "../process_platform.ts";
+import { announceReload, onReload } from "./hot_reload.ts";
 
 /** The most connections that Bun's `fetch` opens at a time. More requests have to wait. */
 const FETCH_CONNECTIONS = 256;
@@ -16,7 +17,9 @@ const FETCH_CONNECTIONS = 256;
  * once, with exit code 143 or 130. Without a registered function, signals keep their default effect.
  */
 export function bunPlatform(): Platform {
+  announceReload();
   return processPlatform({
+    onReload,
     name: "bun",
     connections: FETCH_CONNECTIONS,
     openWebSocket: (url) => new WebSocket(url),

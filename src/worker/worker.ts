@@ -99,6 +99,8 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
   };
   await loop.open(definition.queues);
   await loop.start();
+  const forget = platform.onReload?.(() => platform.keepAlive(stop("the code was reloaded")));
+  if (forget !== undefined) done.promise.then(forget, forget);
   return {
     definition,
     stop,
