@@ -429,7 +429,7 @@ describe("a file of an earlier version", () => {
 
     const upgraded = await scratch.queue(undefined, () => nowMs, { rules: { perKey: { ordered: true } } });
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "5" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "6" });
     expect(await jobs(upgraded)).toEqual(wanted);
     expect(wanted.map((some) => some.length)).toEqual([1, 1, 1, 1, 1]);
     expect(await take(upgraded)).toEqual([]);
@@ -449,7 +449,7 @@ describe("a file of an earlier version", () => {
     toVersion2();
     const upgraded = await scratch.queue(undefined, () => nowMs);
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "5" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "6" });
     expect(await counts(upgraded)).toEqual({ ready: 2, delayed: 1, held: 1, dead: 1, paused: false });
     expect((await put(upgraded, job("once", { dedupe: true })))[0]?.duplicate).toBe(true);
     const verdicts = [
