@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import * as v from "valibot";
+import { expectedDuration, parseDuration } from "../src/util/parse_duration.ts";
 
 /** The units with their milliseconds, longest first. */
 const UNITS = [
@@ -17,13 +19,11 @@ const UNITS = [
 /** A schema for a duration as a text. Returns its milliseconds. */
 export const DURATION = v.pipe(
   v.custom<string>(
-    (text) => typeof text === "string" && /^[1-9]\d{0,6}(?:d|h|m|s|ms)$/.test(text),
-    "a number and a unit, such as 500ms, 90s, 10m, 2h or 7d",
+    (text) => typeof text === "string" && Number.isSafeInteger(parseDuration(text)),
+    ({ input }) => expectedDuration(input),
   ),
-  v.transform((text) => {
-    const [, number, unit] = /^(\d+)(\w+)$/.exec(text)!;
-    return Number(number) * UNITS.find(([name]) => name === unit)![1];
-  }),
+  v.check((text) => parseDuration(text) > 0, "a duration of 1ms or more"),
+  v.transform(parseDuration),
 );
 
 /** Returns a duration without rounding it: `90s`. */

@@ -13,6 +13,7 @@ import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
 import { idToSegment } from "../src/util/id_paths.ts";
+import { expectedDuration, parseDuration } from "../src/util/parse_duration.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -210,7 +211,7 @@ export function createClient(options: ClientOptions): Client & GroupClient {
     async job(queue, id) {
       return (await call(pathOf(queue, id), { expects: "state" }).catch(absent)) as JobDetails | undefined;
     },
-    async result(queue, id, { timeoutMs = 30_000, signal } = {}) {
+    async result(queue, id, { timeout = 30_000, timeoutMs = timeoutOf(timeout), signal } = {}) {
       const passedMs = startClock();
       for (;;) {
         const leftMs = Math.max(1, Math.ceil(timeoutMs - passedMs()));
@@ -275,6 +276,12 @@ function startClock(): () => number {
   const wall = Date.now();
   const steady = performance.now();
   return () => Math.max(Date.now() - wall, performance.now() - steady);
+}
+
+function timeoutOf(timeout: number | string): number {
+  const ms = typeof timeout === "string" ? parseDuration(timeout) : timeout;
+  if (ms >= 0) return ms;
+  throw new TypeError(`Invalid timeout: expected ${expectedDuration(timeout)}`);
 }
 
 function rootOf(url: string): string {

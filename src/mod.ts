@@ -56,6 +56,7 @@ export {
   type QueueName,
   type QueueRef,
 } from "./define/enqueue_options.ts";
+export type { HandlerOptionsInput } from "./define/handler_durations.ts";
 export type { Job, RetryOptions } from "./define/job.ts";
 export type { Log, LogLevel, LogSink } from "./define/log.ts";
 export {
@@ -110,10 +111,12 @@ export {
   WorkerStoppedError,
 } from "./errors.ts";
 export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
+export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export { type StreamOptions, streamResponse } from "./streams/response.ts";
 export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
+export type { Duration } from "./util/duration.ts";
 export { retryAfterMs } from "./util/retry_after.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";

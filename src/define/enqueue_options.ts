@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { Priority } from "../broker.ts";
+import type { Duration } from "../util/duration.ts";
 import type { Codec, StandardSchema } from "./body.ts";
 
 /** The part of a queue's definition that says what can be enqueued to it. */
@@ -20,8 +22,8 @@ export type QueueName = Pick<QueueRef, "name" | "dedupeWindowMs">;
 export interface EnqueueOptions {
   /**
    * An id of your own. Another job with this id is not added while this one waits, is delayed or runs, nor
-   * for the queue's `dedupeWindowMs` after it ended. 1 to 200 printable ASCII characters, without spaces or
-   * `|`. By default each job gets a new id.
+   * for the queue's `dedupeWindowMs` after it ended. Any text of 1 to 200 characters, or of about 48 outside
+   * ASCII. By default each job gets a new id.
    *
    * A job that enqueues its successor has to give it another id, such as `sync:2` after `sync:1`.
    */
@@ -37,10 +39,13 @@ export interface EnqueueOptions {
   readonly unique?: "untilDone" | "untilStarted" | "latest" | undefined;
   /**
    * Jobs with the same key take fair turns with those of other keys, such as other customers. The option
-   * `limits.perKey` of the handler can limit them, or run them in strict order. 1 to 200 printable ASCII
-   * characters, without spaces or `|`.
+   * `limits.perKey` of the handler can limit them, or run them in strict order. Any text that can be an id.
    */
   readonly key?: string | undefined;
+  /** `delayMs` as a duration, such as `"90s"`, `"1h30m"` or `"3 days"`. */
+  readonly delay?: Duration | undefined;
+  /** `expiresMs` as a duration. */
+  readonly expires?: Duration | undefined;
   /** How long the job waits before it can run, in milliseconds. Default 0. */
   readonly delayMs?: number | undefined;
   /**

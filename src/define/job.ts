@@ -5,6 +5,7 @@
  */
 
 import type { GroupCounts, Priority } from "../broker.ts";
+import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
 import type { Log } from "./log.ts";
 import type { StepResult } from "./step_result.ts";
@@ -12,6 +13,8 @@ import type { StepResult } from "./step_result.ts";
 export interface RetryOptions {
   /** The delay before the next attempt, in milliseconds. Default: the queue's `backoff`. */
   readonly delayMs?: number | undefined;
+  /** `delayMs` as a duration, such as `"5m"`. */
+  readonly delay?: Duration | undefined;
   /** Why the job is retried. Kept with the dead letter if this was the last attempt. */
   readonly reason?: string;
   /** True if this does not count as an attempt, as when a service asks to come back later. Default false. */

@@ -4,8 +4,10 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import type { Broker, BrokerLimits, QueueRules, QueueSettings } from "../broker.ts";
+import type { Duration } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import type { Job } from "./job.ts";
@@ -108,6 +110,8 @@ export interface WorkerOptions {
    * Default 10,000.
    */
   readonly graceMs?: number;
+  /** `graceMs` as a duration, such as `"30s"`. */
+  readonly grace?: Duration;
   /** How long handlers may take to react to their aborted signals, in milliseconds. Default 2,000. */
   readonly abortWaitMs?: number;
   /** How long the last results may take to reach the broker, in milliseconds. Default 5,000. */

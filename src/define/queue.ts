@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import { isQueueName, type QueueSettings } from "../broker.ts";
+import { type Duration, inMilliseconds } from "../util/duration.ts";
 import {
   callable,
   having,
@@ -17,6 +19,7 @@ import {
 } from "../util/validate.ts";
 import type { Codec, StandardSchema } from "./body.ts";
 import type { QueueRef } from "./enqueue_options.ts";
+import { HANDLER_DURATIONS, type HandlerOptionsInput } from "./handler_durations.ts";
 import type { Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
 import type { HandlerReturn, Returning, SomeResult } from "./result_type.ts";
@@ -47,6 +50,8 @@ export interface QueueOptions<Body, Input = Body> {
    * minutes).
    */
   readonly dedupeWindowMs?: number;
+  /** `dedupeWindowMs` as a duration, such as `"1 day"`. */
+  readonly dedupeWindow?: Duration;
 }
 
 /** A queue's name with the types of its bodies: as handlers receive them, and as they are enqueued. */
@@ -67,10 +72,10 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
   /** Gives the queue a handler that runs one job at a time in each slot. */
   handle<Returned extends HandlerReturn<Result>>(
     handler: ((job: Job<Body>) => Returned) & SomeResult<Result, Returned>,
-    options?: HandlerOptions,
+    options?: HandlerOptionsInput,
   ): HandledQueue<Input, unknown extends Result ? Awaited<Returned> : Result>;
   /** Gives the queue a handler that runs several jobs at a time in each slot. */
-  handleBatch(handler: BatchHandler<Body>, options?: HandlerOptions & BatchOptions): HandledQueue<Input>;
+  handleBatch(handler: BatchHandler<Body>, options?: HandlerOptionsInput & BatchOptions): HandledQueue<Input>;
 }
 
 export interface BatchOptions {
@@ -81,6 +86,8 @@ export interface BatchOptions {
    * wait. Default 0.
    */
   readonly waitMs?: number;
+  /** `waitMs` as a duration, such as `"2s"`. */
+  readonly wait?: Duration;
 }
 
 /** A queue with its handler, for `defineWorker`. */
@@ -160,13 +167,19 @@ export function queue<Body = unknown, Input = Body>(
 ): QueueDefinition<Body, Input> {
   validateValue("name", NAME, name, "for a queue");
   const purpose = `for queue ${name}`;
-  const { codec, dedupeWindowMs } = validate(QUEUE, options, purpose);
+  const { codec, dedupeWindowMs } = validate(
+    QUEUE,
+    inMilliseconds(options, { dedupeWindow: "dedupeWindowMs" }, purpose),
+    purpose,
+  );
   const ref: QueueRef<Input> = { name, codec, schema: options.body, dedupeWindowMs };
-  const handled = <Result>(callback: QueueHandler["callback"], options: HandlerOptions) =>
-    queueHandler({ ...ref, queue: definition as QueueDefinition, callback, options }) as HandledQueue<
-      Input,
-      Result
-    >;
+  const handled = <Result>(callback: QueueHandler["callback"], options: HandlerOptionsInput) =>
+    queueHandler({
+      ...ref,
+      queue: definition as QueueDefinition,
+      callback,
+      options: inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions,
+    }) as HandledQueue<Input, Result>;
   const definition: QueueDefinition<Body, Input> = {
     ...ref,
     schema: options.body,
@@ -175,7 +188,8 @@ export function queue<Body = unknown, Input = Body>(
       validateValue("handler", callable(), handler, purpose);
       return handled({ kind: "single", handler: handler as unknown as Handler<unknown> }, handlerOptions);
     },
-    handleBatch(given, options = {}) {
+    handleBatch(given, batchOptions = {}) {
+      const options = inMilliseconds(batchOptions, { wait: "waitMs" }, purpose);
       const handler = given as unknown as BatchHandler<unknown>;
       validateValue("handler", callable(), handler, purpose);
       const { batchSize, waitMs } = validate(BATCH, options, purpose);

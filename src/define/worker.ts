@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import * as v from "valibot";
+import { inMilliseconds } from "../util/duration.ts";
 import { callable, flag, having, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import type { LogSink } from "./log.ts";
 import { type Around, type ResolvedOptions, resolveOptions, type WorkerOptions } from "./options.ts";
@@ -63,7 +65,8 @@ const WORKER = options({
 export function defineWorker(
   definition: { readonly queues: readonly HandlerParts[] } & WorkerOptions,
 ): WorkerDefinition {
-  const { queues, ...rest } = validate(WORKER, definition, "for the worker");
+  const given = inMilliseconds(definition, { grace: "graceMs" }, "for the worker");
+  const { queues, ...rest } = validate(WORKER, given, "for the worker");
   const names = queues.map((handler) => handler.queue.name);
   const twice = names.find((name, i) => names.indexOf(name) < i);
   if (twice !== undefined) {

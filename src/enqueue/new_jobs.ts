@@ -21,6 +21,7 @@ import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError 
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
+import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { invalid, isRecord, oneOf, options, validate, whole } from "../util/validate.ts";
 
 const HEADER_NAME_HELP = "a name of lower-case letters, digits, _ and -, which does not begin with eddy-";
@@ -51,17 +52,21 @@ function areHeadersSmall(headers: Record<string, string>): boolean {
   );
 }
 
+const ID_HELP = "a text of 1 to 200 characters, without control characters";
+
 /** Returns what stands after "expected" in the error for an id or a key. */
 export function expectedId(given: unknown): string {
   const stored = storedId(given as string);
   return typeof given !== "string" || stored === given
-    ? "a text of 1 to 200 characters, without control characters"
+    ? ID_HELP
     : `at most 200 characters when encoded, but it has ${stored.length}. A space or | takes 3, and a letter outside ASCII 4. Shorten or hash it`;
 }
 
 /** The schema of an id, and of a key, as users give them. */
 export const ID = v.pipe(
-  v.string(expectedId(undefined)),
+  v.string(ID_HELP),
+  v.minLength(1, ID_HELP),
+  v.maxLength(200, ID_HELP),
   v.check(
     (id) => isJobId(storedId(id)),
     ({ input }) => expectedId(input),
@@ -78,6 +83,7 @@ export const JOB_OPTIONS = {
   priority: v.optional(oneOf(["high", "normal", "low"])),
   headers: v.optional(HEADERS),
 };
+export const JOB_DURATIONS: DurationNames = { delay: "delayMs", expires: "expiresMs" };
 const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
 
 /** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
@@ -116,7 +122,7 @@ export function toNewJobs(
       priority = "normal",
       delayMs = 0,
       expiresMs,
-    } = validate(JOB, job, purpose);
+    } = validate(JOB, inMilliseconds(job, JOB_DURATIONS, purpose), purpose);
     if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);
     if (unique !== "untilDone") {
       mustSupport(broker, "unique", "unique", purpose);

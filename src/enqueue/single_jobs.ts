@@ -20,6 +20,7 @@ import { type GroupTies, tiesOf, withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
+import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
@@ -45,6 +46,8 @@ export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved"
 export interface ResultOptions {
   /** How long to wait for the job's end, in milliseconds. Default 30,000. */
   readonly timeoutMs?: number | undefined;
+  /** `timeoutMs` as a duration, such as `"2m"`. */
+  readonly timeout?: Duration | undefined;
   /** Ends the wait. The call then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -87,7 +90,12 @@ export class SingleJobs {
   }
 
   async result(queue: QueueName, id: string, given: ResultOptions): Promise<unknown> {
-    const { timeoutMs, signal } = validate(RESULT, given, `for the result of job ${id}`);
+    const purpose = `for the result of job ${id}`;
+    const { timeoutMs, signal } = validate(
+      RESULT,
+      inMilliseconds(given, { timeout: "timeoutMs" }, purpose),
+      purpose,
+    );
     if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
     const job = await waitForEnd(
       { broker: this.#broker, platform: this.#platform, id, timeoutMs, signal },

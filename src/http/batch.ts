@@ -11,11 +11,18 @@ import { JOB_ID, type RawBody } from "../broker.ts";
 import { byteLength, encodeBody, malformed } from "../define/body.ts";
 import { isValueTooDeep, TOO_DEEP } from "../define/json.ts";
 import type { QueueDefinition } from "../define/queue.ts";
-import { JOB_OPTIONS } from "../enqueue/new_jobs.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import { InvalidBodyError, InvalidOptionError } from "../errors.ts";
 import { options } from "../util/validate.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
+import {
+  assertNoParameters,
+  CHANGE,
+  jsonOptionsOf,
+  Refusal,
+  refuseOtherMethods,
+  withDurations,
+} from "./request.ts";
 
 const REQUEST_ID_HELP = "1 to 100 printable ASCII characters, without spaces or |";
 /** The ids of the jobs are made from it, so it is shorter than theirs. */
@@ -29,7 +36,10 @@ const JOB = options({
   bodyBase64: v.optional(v.pipe(v.string("base64"), v.base64("base64"))),
   ...JOB_OPTIONS,
 });
-export const BATCH = options({ requestId: v.optional(REQUEST_ID), jobs: v.array(JOB, "a list of jobs") });
+export const BATCH = options({
+  requestId: v.optional(REQUEST_ID),
+  jobs: v.array(withDurations(JOB, JOB_DURATIONS), "a list of jobs"),
+});
 
 /**
  * Returns the route. If one job cannot be enqueued, none is. A request that is repeated with its `requestId`

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
@@ -14,7 +15,14 @@ import type { Platform } from "../platform.ts";
 import { options, whole } from "../util/validate.ts";
 import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
+import {
+  assertNoParameters,
+  CHANGE,
+  jsonOptionsOf,
+  Refusal,
+  refuseOtherMethods,
+  withDurations,
+} from "./request.ts";
 
 export interface DrainRouteOptions {
   readonly registry: QueueRegistry;
@@ -40,6 +48,7 @@ export const DRAIN = options({
     ),
   ),
 });
+const DURATIONS = { maxTime: "maxMs", maxWait: "maxWaitMs" };
 const DRAIN_HELP =
   "Options are JSON in the request's body: maxMs, maxRequests, maxJobs, maxWaitMs and queues";
 
@@ -63,7 +72,7 @@ export function drainRoute({
     if (definition === undefined) {
       throw new NotSupportedError("This app cannot drain. Create it with a worker's definition");
     }
-    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, DRAIN);
+    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, withDurations(DRAIN, DURATIONS));
     for (const name of queues ?? []) registry.define(name);
     const release = lock.take(platform.now(), (budget.maxMs ?? platform.limits.wallMs) + LOCK_MARGIN_MS);
     if (release === undefined) {

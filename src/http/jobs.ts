@@ -24,6 +24,7 @@ import {
   Refusal,
   refuseOtherMethods,
   unknownJob,
+  withTextDurations,
 } from "./request.ts";
 
 export const SHOW = options({ bodies: BODIES });
@@ -53,7 +54,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
 
   routes.get(`${path}/result`, async (c) => {
     assertFullAccess(c);
-    const { timeoutMs } = parametersOf(c, RESULT);
+    const { timeoutMs } = parametersOf(c, withTextDurations(RESULT, { timeout: "timeoutMs" }));
     // Otherwise a misspelt id would wait for the whole time.
     const { queue, id } = await find(c, registry);
     const { signal } = c.req.raw;

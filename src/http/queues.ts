@@ -8,6 +8,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { BrokerQueue, JobState, PeekedJob, QueueSizes, RawBody } from "../broker.ts";
 import { toText } from "../define/body.ts";
+import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { LIMITS } from "../define/options.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { peekJobs } from "../enqueue/peek.ts";
@@ -32,6 +33,7 @@ import {
   READ,
   Refusal,
   refuseOtherMethods,
+  withDurations,
 } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
 import { type HistorySources, reportHistory } from "./stored_history.ts";
@@ -180,7 +182,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
   routes.post("/queues/:queue/pause", async (c) => {
     assertNoParameters(c, IN_BODY);
     const queue = await registry.open(c.req.param("queue"));
-    const { forMs } = await jsonOptionsOf(c.req.raw, PAUSE);
+    const { forMs } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE, { for: "forMs" }));
     const pause = supported(queue, "pause", queue.pause);
     if (forMs !== undefined) mustSupport(registry.broker, "limits", "forMs", "for a pause");
     await pause(forMs);
@@ -198,7 +200,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     assertNoParameters(c, IN_BODY);
     const name = c.req.param("queue");
     await registry.find(name);
-    const rules = await jsonOptionsOf(c.req.raw, LIMITS);
+    const rules = await jsonOptionsOf(c.req.raw, withDurations(LIMITS, LIMIT_DURATIONS));
     const purpose = `for queue ${name}`;
     if (rules.running ?? rules.rate) mustSupport(registry.broker, "limits", "running or rate", purpose);
     if (rules.perKey !== undefined) mustSupport(registry.broker, "keys", "perKey", purpose);

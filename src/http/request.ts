@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import type { Context, Hono } from "hono";
 import * as v from "valibot";
 import { isHeaderName, isHeaderValue } from "../broker.ts";
@@ -24,7 +25,9 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
+import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { isPlain, options, validate, wholeText } from "../util/validate.ts";
+import { withDecodedIds } from "./id_headers.ts";
 
 /** An error that is the answer to a request. */
 export class Refusal extends Error {
@@ -133,6 +136,28 @@ function checked<S extends v.GenericSchema>(schema: S, input: unknown): v.InferO
   }
 }
 
+/** Returns a schema of JSON options that also takes these durations. */
+export function withDurations<S extends v.GenericSchema>(
+  schema: S,
+  names: DurationNames,
+): v.GenericSchema<unknown, v.InferOutput<S>> {
+  return v.pipe(
+    v.unknown(),
+    v.transform((given) => inMilliseconds(given, names, "", () => "")),
+    schema,
+  );
+}
+
+/** Like {@linkcode withDurations}, for parameters and headers, whose numbers are texts. */
+export function withTextDurations<S extends v.GenericSchema>(
+  schema: S,
+  names: DurationNames,
+): v.GenericSchema<unknown, v.InferOutput<S>> {
+  const asTexts = (given: unknown): unknown =>
+    Object.fromEntries(Object.entries(given as object).map(([name, value]) => [name, String(value)]));
+  return withDurations(v.pipe(v.unknown(), v.transform(asTexts), schema), names);
+}
+
 /** Returns the query's parameters. */
 export function parametersOf<S extends v.GenericSchema>(c: Context, schema: S): v.InferOutput<S> {
   const at = c.req.url.indexOf("?");
@@ -163,6 +188,11 @@ export const JOB_HEADERS = options({
   "eddy-key": JOB_OPTIONS.key,
   "eddy-unique": JOB_OPTIONS.unique,
 });
+const JOB_HEADERS_AS_SENT = v.pipe(
+  v.record(v.string(), v.string()),
+  v.transform((headers): unknown => withDecodedIds(headers)),
+  withTextDurations(JOB_HEADERS, { "eddy-delay": "eddy-delay-ms", "eddy-expires": "eddy-expires-ms" }),
+);
 const OWN_HEADERS = v.record(
   v.custom<string>((name) => {
     const own = String(name).slice(HEADER_PREFIX.length);
@@ -185,7 +215,7 @@ export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-d
 export function jobOptionsOf(headers: Headers): EnqueueOptions {
   const all = [...headers].filter(([name]) => name.startsWith("eddy-"));
   const isOwn = ([name]: [string, string]) => name.startsWith(HEADER_PREFIX);
-  const given = checked(JOB_HEADERS, Object.fromEntries(all.filter((header) => !isOwn(header))));
+  const given = checked(JOB_HEADERS_AS_SENT, Object.fromEntries(all.filter((header) => !isOwn(header))));
   const own = Object.entries(checked(OWN_HEADERS, Object.fromEntries(all.filter(isOwn))));
   const { "eddy-id": id, "eddy-unique": unique } = given;
   if (unique !== undefined && id === undefined) {

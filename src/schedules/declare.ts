@@ -3,18 +3,22 @@
  *
  * @module
  */
+
 import * as v from "valibot";
 import { isQueueName, type NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
+import { inMilliseconds } from "../util/duration.ts";
+import { expectedDuration, parseDuration } from "../util/parse_duration.ts";
 import { invalid, oneOf, options, validate, validateValue } from "../util/validate.ts";
 import type { Template } from "./entry.ts";
-import { type Interval, intervalMs, timesOf } from "./times.ts";
+import { type Interval, timesOf, toInterval } from "./times.ts";
 
 /** Options of a schedule, and of the jobs that it enqueues. */
-export interface ScheduleOptions extends Pick<EnqueueOptions, "priority" | "key" | "headers" | "expiresMs"> {
+export interface ScheduleOptions
+  extends Pick<EnqueueOptions, "priority" | "key" | "headers" | "expires" | "expiresMs"> {
   /**
    * Decides about runs that were due more than a minute ago, because no worker was there:
    *
@@ -57,10 +61,7 @@ const NAME = v.custom<string>(
   (name) => isQueueName(name as string),
   '1 to 100 of A-Z, a-z, 0-9, "_" and "-"',
 );
-const INTERVAL = v.custom<Interval>(
-  (text) => typeof text === "string" && intervalMs(text) !== undefined,
-  'a number of seconds, minutes, hours or days, such as "30s", "5m", "1h" or "7d"',
-);
+const DURATIONS = { expires: "expiresMs" };
 /** Any time will do: it is only used to check that an expression is ever due. */
 const SOME_TIME = 1_800_000_000_000;
 
@@ -76,18 +77,18 @@ const SOME_TIME = 1_800_000_000_000;
  */
 export function every<Input>(
   name: string,
-  interval: Interval,
+  interval: string,
   queue: QueueRef<Input>,
   body: NoInfer<Input>,
   options: ScheduleOptions = {},
 ): Schedule {
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
-  validateValue("interval", INTERVAL, interval, purpose);
-  const { missed, overlap, ...job } = validate(EVERY, options, purpose);
+  const stored = checkedInterval(interval, purpose);
+  const { missed, overlap, ...job } = validate(EVERY, inMilliseconds(options, DURATIONS, purpose), purpose);
   assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
-  return Object.freeze({ name, every: interval, queue: queue as QueueRef, body, missed, overlap, job });
+  return Object.freeze({ name, every: stored, queue: queue as QueueRef, body, missed, overlap, job });
 }
 
 /**
@@ -110,7 +111,11 @@ export function cron<Input>(
 ): Schedule {
   validateValue("name", NAME, name, "for a schedule");
   const purpose = `for schedule ${name}`;
-  const { missed, overlap, timeZone, ...job } = validate(CRON, options, purpose);
+  const { missed, overlap, timeZone, ...job } = validate(
+    CRON,
+    inMilliseconds(options, DURATIONS, purpose),
+    purpose,
+  );
   assertOverlap(missed, overlap, purpose);
   assertQueue(queue);
   assertEverDue(expression, purpose);
@@ -124,6 +129,15 @@ export function cron<Input>(
     overlap,
     job,
   });
+}
+
+function checkedInterval(text: string, purpose: string): Interval {
+  const interval = typeof text === "string" ? toInterval(text) : undefined;
+  if (interval !== undefined) return interval;
+  const expected = Number.isNaN(parseDuration(String(text)))
+    ? expectedDuration(String(text))
+    : "a time that is 1 to 999,999 whole seconds, minutes, hours or days";
+  throw invalid("interval", text, purpose, `expected ${expected}`);
 }
 
 function isTimeZone(name: unknown): boolean {

@@ -3,8 +3,10 @@
  *
  * @module
  */
+
 import { Cron } from "croner";
 import type { Pattern } from "../define/schedule.ts";
+import { parseDuration } from "../util/parse_duration.ts";
 
 /** The due times of a schedule, in Unix milliseconds. */
 export interface Times {
@@ -19,10 +21,19 @@ const UNITS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 /** A whole number of seconds, minutes, hours or days. */
 export type Interval = `${number}${keyof typeof UNITS}`;
 
-/** Returns an interval in milliseconds, or undefined if it is malformed. */
+/**
+ * Returns a duration in the form that is stored, which workers of every version read: `90m` for `1h30m`.
+ * Returns undefined if it has no such form.
+ */
+export function toInterval(text: string): Interval | undefined {
+  const ms = parseDuration(text);
+  const forms = Object.entries(UNITS).map(([unit, size]) => `${ms / size}${unit}`);
+  return [...forms, text].findLast((form): form is Interval => intervalMs(form) !== undefined);
+}
+
+/** Returns a stored interval in milliseconds, or undefined if it is malformed. */
 export function intervalMs(text: string): number | undefined {
-  const [, count, unit] = /^([1-9]\d{0,5})([smhd])$/.exec(text) ?? [];
-  return unit === undefined ? undefined : Number(count) * UNITS[unit as keyof typeof UNITS];
+  return /^[1-9]\d{0,5}[smhd]$/.test(text) ? parseDuration(text) : undefined;
 }
 
 /**

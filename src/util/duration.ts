@@ -1,61 +1,14 @@
 /**
- * Reads durations as people write them: `90s`, `1h30m`, `3 days`, `1.5h`.
+ * Options that are durations.
  *
  * @module
  */
-import { invalid } from "./validate.ts";
+import { InvalidOptionError } from "../errors.ts";
+import { expectedDuration, parseDuration } from "./parse_duration.ts";
+import { invalid, isRecord, type Show } from "./validate.ts";
 
 /** A length of time: milliseconds, or a text such as `"90s"`, `"1h30m"`, `"3 days"` or `"1.5h"`. */
 export type Duration = number | string;
-
-const UNITS: readonly (readonly [RegExp, number])[] = [
-  [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
-  [/^(s|secs?|seconds?)$/i, 1_000],
-  [/^(m|mins?|minutes?)$/i, 60_000],
-  [/^(h|hrs?|hours?)$/i, 3_600_000],
-  [/^(d|days?)$/i, 86_400_000],
-  [/^(w|wks?|weeks?)$/i, 604_800_000],
-];
-
-/** A number and its unit, with the words that lead to the next number. */
-const PART = /^(\d+(?:\.\d+)?|\.\d+)\s*([a-z]+)(?:,?\s*(?:and\s+)?(?=[\d.])|$)/i;
-
-const EXPECTED = "a number and a unit, such as 500ms, 90s, 1h30m, 1.5h or 3 days";
-
-/** Texts that are nearly durations, and what is wrong with them. */
-const NEAR_MISSES: readonly (readonly [RegExp, string])[] = [
-  [/^[-−]/, "It cannot be negative"],
-  [/\d,\d/, "Write a fraction with a point, and thousands without a comma"],
-  [/\d:\d/, "A time with a colon can be read in two ways"],
-  [/\d\s*(mos?|months?|y|yrs?|years?)(?![a-z])/i, "Months and years differ in length, so give days"],
-  [/^[\d.]+\s*M$/, "M can mean months, so write m for minutes"],
-  [/\d$/, "The last number has no unit"],
-];
-
-/** Returns the milliseconds of a text, rounded to a whole number. Returns NaN if it is not a duration. */
-export function parseDuration(text: string): number {
-  let rest = text.trim();
-  let total = 0;
-  let previous = Infinity;
-  do {
-    const [part = "", number, name = ""] = PART.exec(rest) ?? [];
-    const unit = UNITS.find(([names]) => names.test(name))?.[1];
-    const mayBeMonths = name === "M" && previous === Infinity;
-    // Each unit is shorter than the one before, which catches mistakes such as `1m30m`.
-    if (unit === undefined || unit >= previous || mayBeMonths) return NaN;
-    total += Number(number) * unit;
-    previous = unit;
-    rest = rest.slice(part.length);
-  } while (rest !== "");
-  return Math.round(total);
-}
-
-/** Returns what stands after "expected" in the error for a value that is not a duration. */
-export function expectedDuration(value: unknown): string {
-  if (typeof value !== "string") return `milliseconds, 0 or more, or a text with ${EXPECTED}`;
-  const cause = NEAR_MISSES.find(([form]) => form.test(value.trim()))?.[1];
-  return cause === undefined ? EXPECTED : `${EXPECTED}. ${cause}`;
-}
 
 /**
  * Returns a duration in whole milliseconds, 0 or more.
@@ -63,8 +16,47 @@ export function expectedDuration(value: unknown): string {
  * @param purpose follows the option's name in a message: `for queue emails`.
  * @throws {InvalidOptionError} when the value is not a duration.
  */
-export function durationMs(name: string, value: Duration, purpose: string): number {
+export function durationMs(name: string, value: Duration, purpose: string, show?: Show): number {
   const ms = typeof value === "string" ? parseDuration(value) : value;
   if (typeof ms === "number" && ms >= 0 && ms <= Number.MAX_SAFE_INTEGER) return Math.round(ms);
-  throw invalid(name, value, purpose, `expected ${expectedDuration(value)}`);
+  throw invalid(name, value, purpose, `expected ${expectedDuration(value)}`, show);
+}
+
+/** The option in milliseconds that each duration stands for: `{ delay: "delayMs" }`. It can be nested. */
+export interface DurationNames {
+  readonly [name: string]: string | DurationNames;
+}
+
+/**
+ * Returns options with each duration replaced by its option in milliseconds, for their schema to check.
+ *
+ * @throws {InvalidOptionError} when a duration cannot be read, or a time is given in both ways.
+ */
+export function inMilliseconds<Options>(
+  given: Options,
+  names: DurationNames,
+  purpose: string,
+  show?: Show,
+  path: string = "",
+): Options {
+  if (!isRecord(given)) return given;
+  let options = given as Record<string, unknown>;
+  for (const name in names) {
+    if (!(name in options)) continue;
+    const target = names[name] as string | DurationNames;
+    const { [name]: value, ...others } = options;
+    if (typeof target !== "string") {
+      const inner = inMilliseconds(value, target, purpose, show, `${path}${name}.`);
+      if (inner !== value) options = { ...others, [name]: inner };
+    } else if (value === undefined) {
+      options = others;
+    } else if (others[target] === undefined) {
+      options = { ...others, [target]: durationMs(path + name, value as Duration, purpose, show) };
+    } else {
+      throw new InvalidOptionError(
+        `Use ${path}${name} or ${path}${target}${purpose && ` ${purpose}`}, not both`,
+      );
+    }
+  }
+  return options as Options;
 }

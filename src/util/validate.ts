@@ -18,7 +18,7 @@ import type { Platform } from "../platform.ts";
 export const LONGEST_TIMER_MS = 2_147_483_647;
 
 /** Returns a value as a message may show it. */
-type Show = (name: string, value: unknown) => string;
+export type Show = (name: string, value: unknown) => string;
 
 /**
  * Returns options as the schema makes them, with their defaults.

@@ -20,6 +20,7 @@ import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
+import { inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
 import { type JobBudget, JobSpending, OutOfBudgetError } from "./job_budget.ts";
@@ -170,7 +171,8 @@ export class ActiveJob implements Job<unknown> {
     if (this.#abortReason !== undefined) this.#steps?.spoilResult();
   }
 
-  retry(options: RetryOptions = {}): void {
+  retry(given: RetryOptions = {}): void {
+    const options = inMilliseconds(given, { delay: "delayMs" }, `to retry job ${this.id}`);
     assertKnownFields(`retry job ${this.id}`, "", options, RETRY_FIELDS);
     const { delayMs, reason, free: isFree = false } = options;
     if (isFree) this.#mustSupport("save", "job.retry with free");

@@ -109,10 +109,10 @@ describe("one job", () => {
 
   test("with invalid options is rejected, and the error names the header", async () => {
     const faulty = {
-      "Eddy-Id": "a b",
+      "Eddy-Id": "a\tb",
       "Eddy-Delay-Ms": "-1",
       "Eddy-Priority": "urgent",
-      "Eddy-Key": "a|b",
+      "Eddy-Key": "a\tb",
       "Eddy-Unique": "always",
       "Eddy-Header-A.B": "x",
       "Eddy-Header-Eddy-Schedule": "{}",
@@ -244,7 +244,7 @@ describe("NDJSON", () => {
     ]);
     const { json } = await ask(app, "/v1/queues/emails/ready");
     expect((json.jobs as { id: string }[]).map(({ id }) => id)).toEqual(["upload.1", "upload.3", "upload.4"]);
-    for (const id of ["x".repeat(200), "a b"]) {
+    for (const id of ["x".repeat(200), "a\tb"]) {
       expectRefusal(
         await post(app, "/v1/queues/emails/jobs", GOOD, { ...NDJSON, "Eddy-Id": id }),
         400,

@@ -89,7 +89,7 @@ describe("redrive, clear and pause", () => {
       ["queues/emails/clear", '{"state":["ready"]}', 'Unknown option "state". Did you mean "states"?'],
       ["queues/emails/redrive", '{"id":"a"}', 'Unknown option "id". Did you mean "ids"?'],
       ["queues/emails/pause", '{"forMs":0}', "Invalid forMs: expected whole milliseconds, 1 or more"],
-      ["queues/emails/pause", '{"for":5}', 'Unknown option "for". Did you mean "forMs"?'],
+      ["queues/emails/pause", '{"forMS":5}', 'Unknown option "forMS". Did you mean "forMs"?'],
       [
         "drain",
         '{"jobs":1}',

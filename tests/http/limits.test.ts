@@ -50,7 +50,7 @@ test("a batch is added completely or not at all, and a repeated one adds nothing
   const send = (jobs: readonly unknown[], more = {}) => post(app, path, JSON.stringify({ jobs, ...more }));
   expectRefusal(await send([good, { body: { to: "hush" } }]), 422, "invalid-body", "hush");
   expectRefusal(await send([good, {}]), 422, "invalid-body");
-  expectRefusal(await send([good, { ...good, delay: 5 }]), 400, "invalid-option");
+  expectRefusal(await send([good, { ...good, delayMS: 5 }]), 400, "invalid-option");
   expectRefusal(await send([good, { ...good, unique: "latest" }]), 400, "invalid-option");
   expectRefusal(await send([good, { body: { to: `${"x".repeat(100)}@example.com` } }]), 413, "too-large");
   expectRefusal(await send([good, good, good, good]), 413, "too-large");

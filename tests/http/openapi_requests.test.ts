@@ -53,7 +53,8 @@ const KNOWN: Readonly<Record<string, readonly string[]>> = {
 const WAIT = "timeoutMs";
 
 /** Errors for rules that a schema cannot express. */
-const OTHER_RULES = /which eddy-unique needs|it needs an id|^Use ids or limit, not both$|^Invalid shard/;
+const OTHER_RULES =
+  /which eddy-unique needs|it needs an id|^Use ids or limit, not both$|^Invalid shard|control characters$|a repeated header/;
 
 const BROKERS = {
   memory: () => ({ broker: memoryBroker(), close: async () => {} }),
@@ -196,7 +197,11 @@ function requestsFor({ method, path, operation }: Described, wrong: Wrong = {}):
 function textsOf(parameter: DescribedParameter): fc.Arbitrary<string> {
   if (parameter.name === WAIT) return fc.constantFrom("1", "5");
   const known = KNOWN[parameter.name];
-  const any = valuesOf(parameter.schema).map(String).filter(isSent(parameter));
+  // No client can send other characters in a header.
+  const isHeaderText = parameter.in === "header" && parameter.schema.maxLength !== undefined;
+  const any = (isHeaderText ? fc.string({ minLength: 1 }) : valuesOf(parameter.schema))
+    .map(String)
+    .filter(isSent(parameter));
   return known === undefined ? any : fc.oneof(fc.constantFrom(...known), fc.constantFrom(...known), any);
 }
 
@@ -242,7 +247,10 @@ function wrongRequestsFor(one: Described): fc.Arbitrary<Sent> {
   const faults: fc.Arbitrary<Wrong>[] = [
     unknown.map((name) => ({ values: { [name]: fc.string() } })),
     ...parameters
-      .filter(({ schema }) => schema.pattern !== undefined || schema.type !== "string" || schema.enum)
+      .filter(
+        ({ schema }) =>
+          schema.pattern !== undefined || schema.maxLength || schema.type !== "string" || schema.enum,
+      )
       .map((parameter) => fc.constant({ values: { [parameter.name]: wrongTextsOf(parameter) } })),
   ];
   if (requestBody !== undefined) faults.push(fc.constant({ body: wrongBodiesOf(requestBody.content) }));

@@ -74,7 +74,7 @@ export const HTTP: readonly Mutant[] = [
     name: "http-unknown-header",
     loses: "a misspelt option is not ignored",
     file: "src/http/request.ts",
-    search: "checked(JOB_HEADERS, Object.fromEntries(all.filter((header) => !isOwn(header))))",
+    search: "checked(JOB_HEADERS_AS_SENT, Object.fromEntries(all.filter((header) => !isOwn(header))))",
     replace: "Object.fromEntries(all) as EnqueueOptions & Record<string, never>",
     tests: ["tests/http/known.test.ts"],
   },

@@ -12,8 +12,8 @@ test("what cannot work is refused with the reason", () => {
   const wrong: readonly [() => unknown, string][] = [
     [() => every("a b", "5m", work, {}), 'Invalid name "a b" for a schedule: expected 1 to 100 of'],
     [
-      () => every("a", "5 min" as "5m", work, {}),
-      'Invalid interval "5 min" for schedule a: expected a number of',
+      () => every("a", "5 months", work, {}),
+      'Invalid interval "5 months" for schedule a: expected a number and a unit',
     ],
     [() => every("a", "0s", work, {}), 'Invalid interval "0s"'],
     [

@@ -312,7 +312,7 @@ describe("job.retry and job.deadLetter", () => {
 
   test("retry: an unknown option throws too", async () => {
     for (const [options, text] of [
-      [{ delay: 5_000 }, /Unknown option "delay" to retry job \S+\. Did you mean "delayMs"\?$/],
+      [{ delayMS: 5_000 }, /Unknown option "delayMS" to retry job \S+\. Did you mean "delayMs"\?$/],
       [5_000, /Invalid options 5000 to retry job \S+: expected an object of delayMs, reason, free$/],
     ] as const) {
       const { dead } = await run((job) => job.retry(options as object), { maxAttempts: 1 });

@@ -154,7 +154,7 @@ describe("a single option", () => {
       [{ concurency: 4 }, 'Unknown option "concurency" for queue work. Did you mean "concurrency"?'],
       [{ retries: 4 }, 'Unknown option "retries" for queue work. Did you mean "maxAttempts"?'],
       [{ pollMs: { most: 5 } }, 'Unknown option "pollMs.most" for queue work. Use one of min, max'],
-      [{ backoff: { base: 5 } }, 'Unknown option "backoff.base" for queue work. Did you mean "baseMs"?'],
+      [{ backoff: { baseMS: 5 } }, 'Unknown option "backoff.baseMS" for queue work. Did you mean "baseMs"?'],
     ] as const) {
       expect(() => resolve(options)).toThrow(message);
     }

@@ -398,11 +398,16 @@ describe("an invalid job", () => {
   });
 
   const options: [string, unknown, string, string][] = [
-    ["id", "", 'Invalid id ""', "1 to 200 printable ASCII characters, without spaces or |"],
-    ["id", "a b", 'Invalid id "a b"', "1 to 200 printable ASCII characters, without spaces or |"],
-    ["id", "a|b", 'Invalid id "a|b"', "1 to 200 printable"],
-    ["id", "x".repeat(201), "Invalid id (201 characters)", "1 to 200 printable"],
-    ["id", 5, "Invalid id 5", "1 to 200 printable"],
+    ["id", "", 'Invalid id ""', "a text of 1 to 200 characters, without control characters"],
+    ["id", "a\nb", "Invalid id (3 characters)", "a text of 1 to 200 characters, without control characters"],
+    [
+      "id",
+      "ü".repeat(49),
+      "Invalid id (49 characters)",
+      "at most 200 characters when encoded, but it has 202",
+    ],
+    ["id", "x".repeat(201), "Invalid id (201 characters)", "a text of 1 to 200"],
+    ["id", 5, "Invalid id 5", "a text of 1 to 200"],
     ["delayMs", -1, "Invalid delayMs -1", "whole milliseconds, 0 or more"],
     ["delayMs", 1.5, "Invalid delayMs 1.5", "whole milliseconds"],
     ["delayMs", Number.NaN, "Invalid delayMs NaN", "whole milliseconds"],

@@ -272,8 +272,8 @@ describe("a producer", () => {
         "Invalid options 5 for job 1 of queue jobs: expected an object of body, id, unique, key, delayMs, expiresMs, priority, headers",
       ],
       [
-        (to) => to.enqueue(jobs, 1, untyped({ delay: 5 })),
-        'Unknown option "delay" for job 0 of queue jobs. Did you mean "delayMs"?',
+        (to) => to.enqueue(jobs, 1, untyped({ delayMS: 5 })),
+        'Unknown option "delayMS" for job 0 of queue jobs. Did you mean "delayMs"?',
       ],
       [(to) => to.enqueueMany(jobs, [untyped({})]), "Missing body for job 0 of queue jobs: expected "],
     ];

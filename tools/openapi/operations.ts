@@ -11,6 +11,7 @@ import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
 import { ID } from "../../src/enqueue/new_jobs.ts";
+import { GROUP_ID } from "../../src/groups/lookup.ts";
 import { BATCH } from "../../src/http/batch.ts";
 import { DOCTOR } from "../../src/http/doctor.ts";
 import { DRAIN } from "../../src/http/drain.ts";
@@ -46,8 +47,8 @@ export interface Operation {
 /** The parts of paths that differ. */
 export const PATH_PARAMETERS: Readonly<Record<string, v.GenericSchema>> = {
   queue: v.pipe(v.string(), v.regex(QUEUE_NAME)),
-  id: ID,
-  group: ID,
+  id: v.pipe(ID, v.description("The ids `.` and `..` are written `~eddy~.` and `~eddy~..`")),
+  group: GROUP_ID,
   state: response.STATE,
   name: v.pipe(v.string(), v.minLength(1)),
 };
@@ -125,7 +126,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Enqueues the request's body, or one job per line",
     description:
-      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number.",
+      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number. `eddy-id-encoded` and `eddy-key-encoded` take percent-encoded UTF-8. `eddy-delay` and `eddy-expires` take durations such as `1h30m`.",
     headers: JOB_HEADERS,
     responses: {
       200: v.union([response.COMPONENTS.Enqueued, response.COMPONENTS.EnqueuedLines]),

@@ -1,0 +1,41 @@
+/**
+ * The times of a handler that can be written as durations: `timeout: "5m"` for `timeoutMs: 300_000`.
+ *
+ * @module
+ */
+import type { QueueRules } from "../broker.ts";
+import type { Duration, DurationNames } from "../util/duration.ts";
+import type { BackoffFunction, BackoffOptions, HandlerOptions, KeepDoneOptions } from "./options.ts";
+
+type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
+  /** The most jobs that start in a period, such as `{ jobs: 100, per: "1 minute" }`. */
+  readonly rate?: QueueRules["rate"] | { readonly jobs: number; readonly per: Duration };
+};
+
+/** The delays before retries. `base` and `max` are `baseMs` and `maxMs` as durations. */
+export type BackoffInput = BackoffOptions & { readonly base?: Duration; readonly max?: Duration };
+
+/** The options that `handle` takes: {@linkcode HandlerOptions}, with times also as durations. */
+export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits"> {
+  /** `timeoutMs` as a duration, such as `"5m"`. */
+  readonly timeout?: Duration;
+  /** `leaseMs` as a duration. */
+  readonly lease?: Duration;
+  readonly backoff?: BackoffInput | BackoffFunction;
+  readonly keepDone?: KeepDoneOptions & { readonly for?: Duration };
+  /** Limits over all workers of the queue. See {@linkcode HandlerOptions.limits}. */
+  readonly limits?: WithRate<QueueRules> & {
+    readonly perKey?: WithRate<NonNullable<QueueRules["perKey"]>> | undefined;
+  };
+}
+
+const RATE: DurationNames = { per: "perMs" };
+export const LIMIT_DURATIONS: DurationNames = { rate: RATE, perKey: { rate: RATE } };
+export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };
+export const HANDLER_DURATIONS: DurationNames = {
+  timeout: "timeoutMs",
+  lease: "leaseMs",
+  backoff: BACKOFF_DURATIONS,
+  keepDone: { for: "forMs" },
+  limits: LIMIT_DURATIONS,
+};
