@@ -11,6 +11,7 @@ import { InvalidOptionError } from "../src/errors.ts";
 import type { Platform } from "../src/platform.ts";
 import { type BrokerSpec, natsUrls, type OneNodeSpec } from "./broker_spec.ts";
 import { refuseMissingPackage } from "./missing_package.ts";
+import { connectRedisOverHttp } from "./redis_over_http.ts";
 
 /** Loads the runtime's driver for a SQLite file. */
 type OpenSqlite = (file: string) => Promise<SqlSource>;
@@ -44,6 +45,7 @@ export async function connectBroker(
   onWarning: (text: string) => void,
 ): Promise<Broker> {
   const { platform } = shell;
+  // Bundlers accept the import of a missing package only if it is dynamic and stands in a `try` block.
   switch (spec.kind) {
     case "memory": {
       const { MemoryBroker } = await import("../adapters/memory.ts");
@@ -56,59 +58,67 @@ export async function connectBroker(
         wallNow: () => platform.wallNow(),
       });
     }
-    case "redis": {
-      const { RedisBroker } = await import("../adapters/redis/mod.ts").catch((error) =>
-        refuseMissingPackage("@upstash/redis", error, platform.name),
-      );
-      const { kind: _, ...options } = spec;
-      return new RedisBroker({ ...options, onWarning });
-    }
-    case "redis-tcp": {
-      const { RedisTcpBroker } = await import("../adapters/redis/tcp/mod.ts").catch((error) =>
-        refuseMissingPackage("@redis/client", error, platform.name),
-      );
-      const { kind: _, ...options } = spec;
-      return new RedisTcpBroker({ ...options, onWarning });
-    }
-    case "postgres": {
-      const { PostgresBroker } = await import("../adapters/postgres/mod.ts");
-      const { default: postgres } = await import("postgres").catch((error) =>
-        refuseMissingPackage("postgres", error, platform.name),
-      );
-      // The client would send this parameter to the server.
-      const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
-      const isPolling = /[?&]listen=false\b/.test(spec.url);
-      const client = postgres(url, {
-        onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`),
-      });
-      return new PostgresBroker({ client, endsClient: true, onWarning, ...(isPolling && { listen: false }) });
-    }
-    case "rabbitmq": {
-      const { RabbitMqBroker } = await import("../adapters/rabbitmq/mod.ts").catch((error) =>
-        refuseMissingPackage("@cloudamqp/amqp-client", error, platform.name),
-      );
-      return new RabbitMqBroker({ url: spec.url });
-    }
-    case "nats": {
-      const { NatsBroker } = await import("../adapters/nats/mod.ts").catch((error) =>
-        refuseMissingPackage("nats.ws", error, platform.name),
-      );
-      const { token, user, password, nkeySeed, credentialsFile } = spec.login;
-      if (nkeySeed !== undefined) await checkSeed(nkeySeed);
-      return new NatsBroker({
-        url: natsUrls(spec),
-        replicas: spec.replicas,
-        maxBytes: spec.maxBytes,
-        token,
-        user,
-        password,
-        nkeySeed,
-        credentials: credentialsFile === undefined ? undefined : await readCredentialsFile(credentialsFile),
-        openWebSocket: (url) => platform.openWebSocket(url),
-        now: () => platform.now(),
-        random: () => platform.random(),
-      });
-    }
+    case "redis":
+      return await connectRedisOverHttp(spec, platform, onWarning);
+    case "redis-tcp":
+      try {
+        const { TcpBroker } = await import("../adapters/redis/tcp/broker.ts");
+        const { kind: _, ...options } = spec;
+        return new TcpBroker(await import("@redis/client"), { ...options, onWarning });
+      } catch (error) {
+        return refuseMissingPackage("@redis/client", error, platform.name);
+      }
+    case "postgres":
+      try {
+        const { PostgresBroker } = await import("../adapters/postgres/mod.ts");
+        const { default: postgres } = await import("postgres");
+        // The client would send this parameter to the server.
+        const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
+        const isPolling = /[?&]listen=false\b/.test(spec.url);
+        const client = postgres(url, {
+          onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`),
+        });
+        return new PostgresBroker({
+          client,
+          endsClient: true,
+          onWarning,
+          ...(isPolling && { listen: false }),
+        });
+      } catch (error) {
+        return refuseMissingPackage("postgres", error, platform.name);
+      }
+    case "rabbitmq":
+      try {
+        const { AMQPClient } = await import("@cloudamqp/amqp-client");
+        const { BaseRabbitMqBroker } = await import("../adapters/rabbitmq/broker.ts");
+        return new BaseRabbitMqBroker(AMQPClient, { url: spec.url });
+      } catch (error) {
+        return refuseMissingPackage("@cloudamqp/amqp-client", error, platform.name);
+      }
+    case "nats":
+      try {
+        const library = await import("nats.ws");
+        // The login is checked before the broker exists.
+        (await import("../adapters/nats/library.ts")).useLibrary(library);
+        const { BaseNatsBroker } = await import("../adapters/nats/broker.ts");
+        const { token, user, password, nkeySeed, credentialsFile } = spec.login;
+        if (nkeySeed !== undefined) await checkSeed(nkeySeed);
+        return new BaseNatsBroker(library, {
+          url: natsUrls(spec),
+          replicas: spec.replicas,
+          maxBytes: spec.maxBytes,
+          token,
+          user,
+          password,
+          nkeySeed,
+          credentials: credentialsFile === undefined ? undefined : await readCredentialsFile(credentialsFile),
+          openWebSocket: (url) => platform.openWebSocket(url),
+          now: () => platform.now(),
+          random: () => platform.random(),
+        });
+      } catch (error) {
+        return refuseMissingPackage("nats.ws", error, platform.name);
+      }
   }
 }
 

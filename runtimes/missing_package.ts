@@ -12,7 +12,10 @@ import { InvalidOptionError } from "../src/errors.ts";
  */
 export function refuseMissingPackage(name: string, error: unknown, runtime: string): never {
   const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };
-  if (!/MODULE_NOT_FOUND$/.test(String(code)) || !String(message).includes(name)) throw error;
+  // Vite and workerd give the error no code.
+  const isMissing =
+    /MODULE_NOT_FOUND$/.test(String(code)) || /^(Could not resolve|No such module) /.test(String(message));
+  if (!isMissing || !String(message).includes(name)) throw error;
   const setting = runtime === "deno" ? ', and set "nodeModulesDir": "manual" in deno.json' : "";
   throw new InvalidOptionError(`The package ${name} is missing. Run \`npm install ${name}\`${setting}`, {
     cause: error,

@@ -5,15 +5,9 @@
  *
  * @module
  */
-import {
-  AckPolicy,
-  type ConsumerConfig,
-  DiscardPolicy,
-  RetentionPolicy,
-  StorageType,
-  type StreamConfig,
-} from "nats.ws";
+import type { ConsumerConfig, StorageType, StreamConfig } from "nats.ws";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../../src/util/lease_times.ts";
+import { nats } from "./library.ts";
 import type { QueueNames } from "./names.ts";
 
 const NS_PER_MS = 1_000_000;
@@ -45,13 +39,13 @@ export function jobsStream(names: QueueNames, dedupeWindowMs: number, wishes: Wi
   return {
     name: names.jobs,
     subjects: jobsSubjects(names),
-    retention: RetentionPolicy.Workqueue,
+    retention: nats.RetentionPolicy.Workqueue,
     storage: wishes.storage as StorageType,
     num_replicas: wishes.replicas,
     duplicate_window: dedupeWindowMs * NS_PER_MS,
     allow_rollup_hdrs: true,
     republish: { src: `${names.subject}.>`, dest: `${names.news}.>`, headers_only: true },
-    discard: DiscardPolicy.New,
+    discard: nats.DiscardPolicy.New,
   };
 }
 
@@ -59,11 +53,11 @@ export function deadStream(names: QueueNames, wishes: Wishes): NewStream {
   return {
     name: names.dead,
     subjects: [names.deadSubject],
-    retention: RetentionPolicy.Limits,
+    retention: nats.RetentionPolicy.Limits,
     storage: wishes.storage as StorageType,
     num_replicas: wishes.replicas,
     duplicate_window: DEAD_WINDOW_MS * NS_PER_MS,
-    discard: DiscardPolicy.New,
+    discard: nats.DiscardPolicy.New,
   };
 }
 
@@ -75,7 +69,7 @@ export function consumerConfig(name: string, subject: string, leaseMs: number): 
   return {
     durable_name: name,
     filter_subject: subject,
-    ack_policy: AckPolicy.Explicit,
+    ack_policy: nats.AckPolicy.Explicit,
     ack_wait: leaseMs * NS_PER_MS,
     max_deliver: -1,
     max_ack_pending: -1,
@@ -88,7 +82,7 @@ export function consumerConfig(name: string, subject: string, leaseMs: number): 
 export function streamObjection(config: StreamConfig, memoryAllowed: boolean): string | undefined {
   const limits = ["max_msgs", "max_bytes", "max_msgs_per_subject"] as const;
   const limited = limits.filter((name) => config[name] > 0);
-  if (limited.length > 0 && config.discard !== DiscardPolicy.New) {
+  if (limited.length > 0 && config.discard !== nats.DiscardPolicy.New) {
     return `has ${limited.join(" and ")} with discard "old", so it drops its oldest jobs when it is full. Set discard to "new", or remove the limit`;
   }
   if (limited.includes("max_msgs_per_subject") && config.discard_new_per_subject !== true) {
@@ -97,7 +91,7 @@ export function streamObjection(config: StreamConfig, memoryAllowed: boolean): s
   if (config.max_age > 0) {
     return "has a max_age, so jobs that wait too long are dropped. Set max_age to 0";
   }
-  if (config.storage === StorageType.Memory && !memoryAllowed) {
+  if (config.storage === nats.StorageType.Memory && !memoryAllowed) {
     return 'is stored in memory, so a restart of the server loses all jobs. Set its storage to "file", or allow it with the option storage: "memory"';
   }
   if (config.no_ack === true) {
@@ -115,7 +109,7 @@ export function jobsObjection(
 ): string | undefined {
   const general = streamObjection(config, memoryAllowed);
   if (general !== undefined) return general;
-  if (config.retention !== RetentionPolicy.Workqueue) {
+  if (config.retention !== nats.RetentionPolicy.Workqueue) {
     return `has retention "${config.retention}", so it keeps finished jobs or drops waiting ones. Create it again with retention "workqueue"`;
   }
   const subjects = new Set(config.subjects);
@@ -141,7 +135,7 @@ export function deadObjection(
 ): string | undefined {
   const general = streamObjection(config, memoryAllowed);
   if (general !== undefined) return general;
-  if (config.retention !== RetentionPolicy.Limits) {
+  if (config.retention !== nats.RetentionPolicy.Limits) {
     return `has retention "${config.retention}", so it drops dead letters that nobody consumes. Create it again with retention "limits"`;
   }
   if (!new Set(config.subjects).has(names.deadSubject))
@@ -170,7 +164,7 @@ export function consumerObjection(
   if (config.deliver_subject !== undefined && config.deliver_subject !== "") {
     return "pushes its messages, so a worker cannot limit how many it gets. Create it again without deliver_subject";
   }
-  if (config.ack_policy !== AckPolicy.Explicit) {
+  if (config.ack_policy !== nats.AckPolicy.Explicit) {
     return `has ack_policy "${config.ack_policy}", so a job counts as done before its handler has finished. Create it again with ack_policy "explicit"`;
   }
   if (config.headers_only === true) {

@@ -6,8 +6,9 @@
  *
  * @module
  */
-import { type MsgHdrs, MsgHdrsImpl } from "nats.ws";
+import type { MsgHdrs } from "nats.ws";
 import { isHeaderName, isHeaderValue, isJobId } from "../../src/broker.ts";
+import { nats } from "./library.ts";
 
 /** Eddy's headers, and those of the server that the adapter uses. */
 export const H = {
@@ -57,7 +58,7 @@ const LOWER_CASE = /^[a-z0-9_-]+$/;
 
 /** Returns headers as the client library sends them. */
 export function toNats(list: HeaderList): MsgHdrs {
-  return MsgHdrsImpl.fromRecord(Object.fromEntries(list.map(([name, value]) => [name, [value]])));
+  return nats.MsgHdrsImpl.fromRecord(Object.fromEntries(list.map(([name, value]) => [name, [value]])));
 }
 
 /** Returns the size of headers in a message, in bytes. Names and values are ASCII. */
@@ -70,7 +71,7 @@ export function sizeOf(list: HeaderList): number {
  */
 export function decodeHeaders(bytes: Uint8Array): MsgHdrs | undefined {
   try {
-    return MsgHdrsImpl.decode(bytes);
+    return nats.MsgHdrsImpl.decode(bytes);
   } catch {
     return undefined;
   }

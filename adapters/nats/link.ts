@@ -6,10 +6,11 @@
  *
  * @module
  */
-import { type ConnectionOptions, connect } from "nats.ws";
+import type { ConnectionOptions } from "nats.ws";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
 import { NatsConnectError, whyNoConnection } from "./dial_failure.ts";
+import { nats } from "./library.ts";
 import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";
 import { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
@@ -197,7 +198,7 @@ export class Link {
       ...(login === undefined ? {} : { authenticator: login }),
     };
     try {
-      const nc = await connect(options);
+      const nc = await nats.connect(options);
       this.#answered(attempt.url);
       return new Session(nc, attempt.socket as SteadySocket, attempt.url, inbox, now);
     } catch (error) {

@@ -5,16 +5,10 @@
  * @module
  */
 
-import {
-  type Authenticator,
-  credsAuthenticator,
-  nkeyAuthenticator,
-  nkeys,
-  tokenAuthenticator,
-  usernamePasswordAuthenticator,
-} from "nats.ws";
+import type { Authenticator } from "nats.ws";
 import { InvalidOptionError } from "../../src/errors.ts";
 import { kindOf } from "../../src/util/validate.ts";
+import { nats } from "./library.ts";
 
 /** One of these logins, or none if the server needs none. */
 export interface LoginOptions {
@@ -55,11 +49,11 @@ export function readLogin(options: LoginOptions): Authenticator | undefined {
   if ([token, user, nkeySeed, credentials].filter((way) => way !== undefined).length > 1) {
     refuse("more than one of token, user, nkeySeed and credentials is set. Set only one");
   }
-  if (token !== undefined) return tokenAuthenticator(token);
-  if (user !== undefined) return usernamePasswordAuthenticator(user, password ?? "");
+  if (token !== undefined) return nats.tokenAuthenticator(token);
+  if (user !== undefined) return nats.usernamePasswordAuthenticator(user, password ?? "");
   if (nkeySeed !== undefined) {
     if (!isUserSeed(nkeySeed)) refuse("nkeySeed is not the seed of a user's nkey, which begins with SU");
-    return nkeyAuthenticator(bytesOf(nkeySeed));
+    return nats.nkeyAuthenticator(bytesOf(nkeySeed));
   }
   if (credentials === undefined) return undefined;
   return (
@@ -71,7 +65,7 @@ export function readLogin(options: LoginOptions): Authenticator | undefined {
 /** Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. */
 export function readCredentials(text: string): Authenticator | undefined {
   // The library expects a plain line end after each line, also after the last one.
-  const login = credsAuthenticator(bytesOf(`${text.replaceAll("\r", "")}\n`));
+  const login = nats.credsAuthenticator(bytesOf(`${text.replaceAll("\r", "")}\n`));
   try {
     login("any text to sign");
     return login;
@@ -84,7 +78,7 @@ export function readCredentials(text: string): Authenticator | undefined {
 export function isUserSeed(text: string): boolean {
   if (!text.startsWith("SU")) return false;
   try {
-    nkeys.fromSeed(bytesOf(text));
+    nats.nkeys.fromSeed(bytesOf(text));
     return true;
   } catch {
     return false;

@@ -73,32 +73,24 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { checkedQueue } from "../kit/checked_queue.ts";
-import { Api } from "./api.ts";
-import { natsDiagnostics } from "./diagnostics.ts";
-import { Link } from "./link.ts";
-import { namesOf } from "./names.ts";
-import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
-import { NatsQueue, QueueParts } from "./queue.ts";
-import { QueueState } from "./queue_state.ts";
+import {
+  AckPolicy,
+  connect,
+  credsAuthenticator,
+  DiscardPolicy,
+  MsgHdrsImpl,
+  nkeyAuthenticator,
+  nkeys,
+  RetentionPolicy,
+  StorageType,
+  tokenAuthenticator,
+  usernamePasswordAuthenticator,
+} from "nats.ws";
+import { BaseNatsBroker } from "./broker.ts";
+import type { NatsBrokerOptions } from "./options.ts";
 
 export { type ConnectFailure, NatsConnectError } from "./dial_failure.ts";
 export type { NatsBrokerOptions, NatsSource } from "./options.ts";
-
-const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
-  "waits",
-  "abandon",
-  "delay",
-  "priority",
-  "dedupe",
-  "sizes",
-  "peek",
-  "clear",
-  "redrive",
-  "pause",
-]);
 
 /**
  * A connection to NATS over WebSocket. The first request opens it. When its server dies, hangs or is cut off
@@ -109,13 +101,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
  * const broker = new NatsBroker({ url: "wss://nats.example.com", credentials });
  * ```
  */
-export class NatsBroker implements Broker {
-  readonly name = "nats";
-  readonly capabilities: ReadonlySet<Capability> = CAPABILITIES;
-  readonly #options: ResolvedNatsOptions;
-  readonly #link: Link;
-  readonly #queues = new Map<string, QueueParts>();
-
+export class NatsBroker extends BaseNatsBroker {
   /**
    * Does no I/O.
    *
@@ -124,47 +110,27 @@ export class NatsBroker implements Broker {
    * @throws {RangeError} when a number is out of range.
    */
   constructor(options: NatsBrokerOptions) {
-    this.#options = resolveNatsOptions(options);
-    this.#link = new Link(this.#options);
+    super(
+      {
+        AckPolicy,
+        connect,
+        credsAuthenticator,
+        DiscardPolicy,
+        MsgHdrsImpl,
+        nkeyAuthenticator,
+        nkeys,
+        RetentionPolicy,
+        StorageType,
+        tokenAuthenticator,
+        usernamePasswordAuthenticator,
+      },
+      options,
+    );
   }
 
-  /** The number of connections. Each WebSocket begins as one request. */
-  get requests(): number {
-    return this.#link.dials;
-  }
-
-  get isClosed(): boolean {
-    return this.#link.isClosed;
-  }
-
-  queue(name: string, settings: QueueSettings): BrokerQueue {
-    return checkedQueue(this, name, settings, () => {
-      let parts = this.#queues.get(name);
-      if (parts === undefined) {
-        parts = new QueueParts(new QueueState(name, this.#link, this.#options));
-        this.#queues.set(name, parts);
-      }
-      return new NatsQueue(name, settings, parts);
-    });
-  }
-
-  async queues(requestTimeoutMs: number): Promise<readonly string[]> {
-    const session = await this.#link.session("list queues", requestTimeoutMs);
-    const api = new Api(session, "list queues", requestTimeoutMs);
-    const start = namesOf(this.#options.prefix, "").jobs;
-    const streams = await api.streamNames();
-    return streams
-      .filter((name) => name.startsWith(start))
-      .map((name) => name.slice(start.length))
-      .sort();
-  }
-
-  diagnostics(requestTimeoutMs: number): Diagnostics {
-    return natsDiagnostics(this.#link, this.#options, requestTimeoutMs);
-  }
-
-  async close(): Promise<void> {
-    await Promise.all([...this.#queues.values()].map((parts) => parts.close()));
-    await this.#link.close();
+  /** Also true for a broker from `openBroker`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method
+    return Function.prototype[Symbol.hasInstance].call(this === NatsBroker ? BaseNatsBroker : this, value);
   }
 }

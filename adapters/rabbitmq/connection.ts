@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { AMQPChannel } from "@cloudamqp/amqp-client";
+import type { AMQPChannel, AMQPClient } from "@cloudamqp/amqp-client";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
-import { Client } from "./client.ts";
 
 /**
  * The server ends a connection that was silent for two to three of these times. The client does so after one.
@@ -20,13 +19,15 @@ const CLOSE_MS = 2_000;
 
 /** Opens the connection when it is first needed, and again after it was lost. */
 export class Connection {
+  readonly #Client: typeof AMQPClient;
   readonly #url: string;
-  #client: Promise<Client> | undefined;
+  #client: Promise<AMQPClient> | undefined;
   /** Open channels that no lease uses. */
   readonly #idle: AMQPChannel[] = [];
   #isClosed = false;
 
-  constructor(url: URL) {
+  constructor(Client: typeof AMQPClient, url: URL) {
+    this.#Client = Client;
     const withDefaults = new URL(url);
     for (const [name, value] of [
       ["heartbeat", HEARTBEAT_SECONDS],
@@ -69,8 +70,8 @@ export class Connection {
     client.socket?.destroy();
   }
 
-  async #connect(): Promise<Client> {
-    const client = new Client(this.#url);
+  async #connect(): Promise<AMQPClient> {
+    const client = new this.#Client(this.#url);
     try {
       await client.connect();
       return client;

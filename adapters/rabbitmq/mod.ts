@@ -11,26 +11,10 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
-import { checkedQueue } from "../kit/checked_queue.ts";
-import { checkOptions, checkText } from "../kit/checks.ts";
-import { Claims } from "./claims.ts";
-import { Connection } from "./connection.ts";
-import { rabbitMqDiagnostics } from "./diagnostics.ts";
-import { Publisher } from "./publisher.ts";
-import { RabbitMqQueue } from "./queue.ts";
+import { AMQPClient } from "@cloudamqp/amqp-client";
+import { BaseRabbitMqBroker, type RabbitMqBrokerOptions } from "./broker.ts";
 
-export interface RabbitMqBrokerOptions {
-  /** Such as `amqp://user:password@host/vhost`, or `amqps://` with TLS. */
-  readonly url: string;
-}
-
-const WHAT = "the RabbitMQ broker";
-const FIELDS: ReadonlySet<string> = new Set(["url"] satisfies (keyof RabbitMqBrokerOptions)[]);
-const EXAMPLE = '{ url: "amqp://localhost" }';
+export type { RabbitMqBrokerOptions } from "./broker.ts";
 
 /**
  * Two connections to RabbitMQ, one of them for publishing. The first requests open them.
@@ -40,65 +24,22 @@ const EXAMPLE = '{ url: "amqp://localhost" }';
  * const broker = new RabbitMqBroker({ url: "amqp://user:password@localhost" });
  * ```
  */
-export class RabbitMqBroker implements Broker {
-  readonly name = "rabbitmq";
-  readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon"]);
-  readonly requests = 0;
-  /** For claims and acks. If the server lacks memory or disk space, it reads nothing from `#publishing`. */
-  readonly #connection: Connection;
-  readonly #publishing: Connection;
-  readonly #publisher: Publisher;
-  readonly #claims = new Map<string, Claims>();
-  #closing: Promise<void> | undefined;
-
+export class RabbitMqBroker extends BaseRabbitMqBroker {
   /**
    * Does no I/O.
    *
    * @throws {InvalidOptionError} if an option is unknown, or the URL cannot be used.
    */
   constructor(options: RabbitMqBrokerOptions) {
-    checkOptions(WHAT, options, EXAMPLE);
-    assertKnownFields(`use ${WHAT}`, "", options, FIELDS);
-    const url = checkText(WHAT, "url", options.url, `give a URL, as in ${EXAMPLE}`);
-    // The URL may contain a password, so it is not shown.
-    if (!/^amqps?:\/\//i.test(url) || !URL.canParse(url)) {
-      throw new InvalidOptionError(`Cannot use ${WHAT}: url is malformed; give one as in ${EXAMPLE}`);
-    }
-    this.#connection = new Connection(new URL(url));
-    this.#publishing = new Connection(new URL(url));
-    this.#publisher = new Publisher(this.#publishing);
+    super(AMQPClient, options);
   }
 
-  get isClosed(): boolean {
-    return this.#closing !== undefined;
-  }
-
-  queue(name: string, settings: QueueSettings): BrokerQueue {
-    return checkedQueue(this, name, settings, () => {
-      let claims = this.#claims.get(name);
-      if (claims === undefined) {
-        claims = new Claims(name, this.#connection, this.#publisher);
-        this.#claims.set(name, claims);
-      }
-      return new RabbitMqQueue(name, settings, {
-        connection: this.#connection,
-        publisher: this.#publisher,
-        claims,
-      });
-    });
-  }
-
-  diagnostics(requestTimeoutMs: number): Diagnostics {
-    return rabbitMqDiagnostics(this.#connection, requestTimeoutMs);
-  }
-
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
-    return this.#closing;
-  }
-
-  async #close(): Promise<void> {
-    await Promise.all([...this.#claims.values()].map((claims) => claims.close()));
-    await Promise.all([this.#connection.close(), this.#publishing.close()]);
+  /** Also true for a broker from `openBroker`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method
+    return Function.prototype[Symbol.hasInstance].call(
+      this === RabbitMqBroker ? BaseRabbitMqBroker : this,
+      value,
+    );
   }
 }

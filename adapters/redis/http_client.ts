@@ -8,13 +8,14 @@
  * @module
  */
 
-import { Redis, type Requester, type UpstashRequest, type UpstashResponse } from "@upstash/redis";
+import type { Redis, Requester, UpstashRequest, UpstashResponse } from "@upstash/redis";
 import type { RedisClient } from "./client.ts";
 import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
 import { subscribe } from "./http_watch.ts";
 import type { WatchOptions } from "./watch.ts";
 
 export interface ClientOptions {
+  readonly Redis: typeof Redis;
   readonly url: string;
   readonly token: string;
   readonly timeoutMs: number;
@@ -32,12 +33,15 @@ interface Post {
 
 type Script = ReturnType<Redis["createScript"]>;
 
-/** The library's client, but the text `"123"` in a reply stays a text. */
-class PlainRedis extends Redis {
-  constructor(requester: Requester) {
-    super(requester);
-    this.opts = { automaticDeserialization: false };
+/** Returns the library's client, but the text `"123"` in a reply stays a text. */
+function plainRedis(Library: typeof Redis, requester: Requester): Redis {
+  class PlainRedis extends Library {
+    constructor() {
+      super(requester);
+      this.opts = { automaticDeserialization: false };
+    }
   }
+  return new PlainRedis();
 }
 
 export class HttpClient implements RedisClient {
@@ -53,7 +57,7 @@ export class HttpClient implements RedisClient {
     this.origin = new URL(options.url).origin;
     this.timeoutMs = options.timeoutMs;
     this.#options = options;
-    this.#redis = new PlainRedis({ request: (request) => this.#request(request) });
+    this.#redis = plainRedis(options.Redis, { request: (request) => this.#request(request) });
   }
 
   /**

@@ -70,10 +70,9 @@
  * @module
  */
 
-import { BaseRedisBroker } from "./broker.ts";
-import { Connection } from "./connection.ts";
-import { HttpClient } from "./http_client.ts";
-import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
+import { Redis } from "@upstash/redis";
+import { HttpBroker } from "./http_broker.ts";
+import type { RedisBrokerOptions } from "./options.ts";
 
 export type { RedisBrokerOptions, UpstashRedis } from "./options.ts";
 export type { RedisSettings } from "./settings.ts";
@@ -88,7 +87,7 @@ export type { RedisSource, RedisSources } from "./sources.ts";
  * const other = new RedisBroker({ url: "https://example.upstash.io", token });
  * ```
  */
-export class RedisBroker extends BaseRedisBroker {
+export class RedisBroker extends HttpBroker {
   /**
    * Sends nothing yet.
    *
@@ -96,10 +95,12 @@ export class RedisBroker extends BaseRedisBroker {
    * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisBrokerOptions) {
-    const resolved = resolveRedisOptions(options);
-    const { url, token } = resolved;
-    const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
-      new HttpClient({ url, token, timeoutMs, onRequest });
-    super(new Connection(resolved, { client }));
+    super(Redis, options);
+  }
+
+  /** Also true for a broker from `openBroker`. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method
+    return Function.prototype[Symbol.hasInstance].call(this === RedisBroker ? HttpBroker : this, value);
   }
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Database, type Statement } from "bun:sqlite";
+import type { Database, Statement } from "bun:sqlite";
 import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./driver.ts";
 import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";
 
@@ -29,7 +29,9 @@ class BunDatabase implements FileDatabase {
   readonly #statements: Statement[] = [];
 
   constructor(file: string) {
-    this.#db = new Database(file, { create: true, readwrite: true });
+    // An import would fail in a bundle for Node that has this driver too.
+    const sqlite = process.getBuiltinModule("bun:sqlite") as { Database: typeof Database };
+    this.#db = new sqlite.Database(file, { create: true, readwrite: true });
   }
 
   exec(sql: string): void {

@@ -12,8 +12,6 @@ import { refuseMissingPackage } from "../missing_package.ts";
 /** How long a server may take to answer a close before the connection is cut, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 3_000;
 
-const require = createRequire(import.meta.url);
-
 interface WsOptions {
   readonly closeTimeout: number;
   readonly perMessageDeflate: boolean;
@@ -45,9 +43,10 @@ type WsClass = new (url: string, options: WsOptions) => WebSocket;
 
 function loadWs(): WsClass | undefined {
   try {
+    const require = createRequire(import.meta.url);
     return require("ws") as WsClass;
   } catch (error) {
-    if (error instanceof Deno.errors.NotCapable) return undefined;
+    if ((error as Error).name === "NotCapable") return undefined;
     return refuseMissingPackage("ws", error, "deno");
   }
 }

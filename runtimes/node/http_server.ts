@@ -16,10 +16,13 @@ import { refuseMissingPackage } from "../missing_package.ts";
  * @throws {TypeError} if the package `@hono/node-server` is not installed.
  */
 export async function serveHttp(address: Address, fetch: FetchHandler): Promise<HttpServer> {
-  const { createAdaptorServer } = await import("@hono/node-server").catch((error) =>
-    refuseMissingPackage("@hono/node-server", error, "node"),
-  );
-  const server = createAdaptorServer({ fetch, overrideGlobalObjects: false }) as Server;
+  let server: Server;
+  try {
+    const { createAdaptorServer } = await import("@hono/node-server");
+    server = createAdaptorServer({ fetch, overrideGlobalObjects: false }) as Server;
+  } catch (error) {
+    return refuseMissingPackage("@hono/node-server", error, "node");
+  }
   server.listen(address.port, address.host);
   try {
     await once(server, "listening");

@@ -1,5 +1,6 @@
 // needs: nothing
 /** Tests the parts of the NATS adapter that need no server. */
+import "../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { ServerClock } from "../../adapters/nats/clock.ts";

@@ -1,6 +1,8 @@
 // needs: nothing
 /** Tests that the client sends each request once, and only to its address. Retries are up to the loop. */
+
 import { expect, test } from "bun:test";
+import { Redis } from "@upstash/redis";
 import { HttpClient } from "../../adapters/redis/http_client.ts";
 import { subscribe } from "../../adapters/redis/http_watch.ts";
 import { RedisBroker } from "../../adapters/redis/mod.ts";
@@ -52,7 +54,7 @@ test("a redirect is refused, and nothing is sent to its target", async () => {
   try {
     const url = `http://127.0.0.1:${server.port}`;
     const queue = new RedisBroker({ url, token: "any" }).queue("once", SETTINGS);
-    const client = new HttpClient({ url, token: "any", timeoutMs: 5_000, onRequest: () => {} });
+    const client = new HttpClient({ Redis, url, token: "any", timeoutMs: 5_000, onRequest: () => {} });
     const ignore = () => {};
     const watching = {
       channel: "wake",

@@ -1,6 +1,8 @@
 // needs: nothing
 /** Tests that requests look like those of Upstash's own client, so any server for that client works. */
+
 import { expect, test } from "bun:test";
+import { Redis as Library } from "@upstash/redis";
 import { Redis } from "@upstash/redis/cloudflare";
 import { HttpClient } from "../../adapters/redis/http_client.ts";
 
@@ -57,7 +59,8 @@ function upstash(url: string): Redis {
   });
 }
 
-const own = (url: string) => new HttpClient({ url, token: "secret", timeoutMs: 5_000, onRequest: () => {} });
+const own = (url: string) =>
+  new HttpClient({ Redis: Library, url, token: "secret", timeoutMs: 5_000, onRequest: () => {} });
 
 test("a script, by its digest and then by its text", async () => {
   const theirs = await sentBy((url) => upstash(url).createScript(SCRIPT).exec(KEYS, ARGS));

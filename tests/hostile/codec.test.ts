@@ -2,6 +2,7 @@
  * Tests the code that reads stored jobs with damaged data: it returns a value or an explanation, never
  * throws, and quotes nothing.
  */
+import "../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import {

@@ -3,6 +3,7 @@
  * Tests queue names: different names never share data in any broker, and invalid names are refused
  * everywhere.
  */
+import "../support/nats_library.ts";
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { MemoryBroker } from "../../adapters/memory.ts";

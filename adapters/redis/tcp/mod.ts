@@ -5,11 +5,9 @@
  *
  * @module
  */
-import { BaseRedisBroker } from "../broker.ts";
-import { Connection } from "../connection.ts";
-import { resolveSettings } from "../settings.ts";
-import { type RedisTcpOptions, resolveEndpoint } from "./options.ts";
-import { TcpTransport } from "./transport.ts";
+import { createClient, ErrorReply } from "@redis/client";
+import { TcpBroker } from "./broker.ts";
+import type { RedisTcpOptions } from "./options.ts";
 
 export type { RedisSettings } from "../settings.ts";
 export type { RedisSource, RedisSources } from "../sources.ts";
@@ -23,7 +21,7 @@ export type { RedisTcpOptions, RedisTls } from "./options.ts";
  * const broker = new RedisTcpBroker({ url: "redis://localhost:6379" });
  * ```
  */
-export class RedisTcpBroker extends BaseRedisBroker {
+export class RedisTcpBroker extends TcpBroker {
   /**
    * Does not connect yet.
    *
@@ -31,8 +29,6 @@ export class RedisTcpBroker extends BaseRedisBroker {
    * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisTcpOptions) {
-    const endpoint = resolveEndpoint(options);
-    const login = { url: `${endpoint.origin}/${endpoint.database}`, token: endpoint.username };
-    super(new Connection({ ...resolveSettings(options), ...login }, new TcpTransport(endpoint)));
+    super({ createClient, ErrorReply }, options);
   }
 }

@@ -7,12 +7,21 @@
  * @module
  */
 import { isIP } from "node:net";
-import { createClient, ErrorReply } from "@redis/client";
+import type * as redis from "@redis/client";
 import { connectionFailure, RequestFailure } from "../errors.ts";
 import { isFromReplica, replyFailure, socketFailure } from "./errors.ts";
 import type { Endpoint } from "./options.ts";
 
-export type LibraryClient = ReturnType<typeof createClient>;
+export type Library = Pick<typeof redis, "createClient" | "ErrorReply">;
+export type LibraryClient = ReturnType<Library["createClient"]>;
+
+let createClient: Library["createClient"];
+let ErrorReply: Library["ErrorReply"];
+
+/** Call this before the first socket is created. */
+export function useLibrary(library: Library): void {
+  ({ createClient, ErrorReply } = library);
+}
 
 export class RedisSocket {
   readonly #client: LibraryClient;

@@ -1,0 +1,84 @@
+/**
+ * The broker. It is given its library, so that bundlers accept it where that is not installed.
+ *
+ * @module
+ */
+
+import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
+import type { Diagnostics } from "../../src/diagnostics.ts";
+import { checkedQueue } from "../kit/checked_queue.ts";
+import { Api } from "./api.ts";
+import { natsDiagnostics } from "./diagnostics.ts";
+import { type Library, useLibrary } from "./library.ts";
+import { Link } from "./link.ts";
+import { namesOf } from "./names.ts";
+import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
+import { NatsQueue, QueueParts } from "./queue.ts";
+import { QueueState } from "./queue_state.ts";
+
+const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
+  "waits",
+  "abandon",
+  "delay",
+  "priority",
+  "dedupe",
+  "sizes",
+  "peek",
+  "clear",
+  "redrive",
+  "pause",
+]);
+
+export class BaseNatsBroker implements Broker {
+  readonly name = "nats";
+  readonly capabilities: ReadonlySet<Capability> = CAPABILITIES;
+  readonly #options: ResolvedNatsOptions;
+  readonly #link: Link;
+  readonly #queues = new Map<string, QueueParts>();
+
+  constructor(library: Library, options: NatsBrokerOptions) {
+    useLibrary(library);
+    this.#options = resolveNatsOptions(options);
+    this.#link = new Link(this.#options);
+  }
+
+  /** The number of connections. Each WebSocket begins as one request. */
+  get requests(): number {
+    return this.#link.dials;
+  }
+
+  get isClosed(): boolean {
+    return this.#link.isClosed;
+  }
+
+  queue(name: string, settings: QueueSettings): BrokerQueue {
+    return checkedQueue(this, name, settings, () => {
+      let parts = this.#queues.get(name);
+      if (parts === undefined) {
+        parts = new QueueParts(new QueueState(name, this.#link, this.#options));
+        this.#queues.set(name, parts);
+      }
+      return new NatsQueue(name, settings, parts);
+    });
+  }
+
+  async queues(requestTimeoutMs: number): Promise<readonly string[]> {
+    const session = await this.#link.session("list queues", requestTimeoutMs);
+    const api = new Api(session, "list queues", requestTimeoutMs);
+    const start = namesOf(this.#options.prefix, "").jobs;
+    const streams = await api.streamNames();
+    return streams
+      .filter((name) => name.startsWith(start))
+      .map((name) => name.slice(start.length))
+      .sort();
+  }
+
+  diagnostics(requestTimeoutMs: number): Diagnostics {
+    return natsDiagnostics(this.#link, this.#options, requestTimeoutMs);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#queues.values()].map((parts) => parts.close()));
+    await this.#link.close();
+  }
+}

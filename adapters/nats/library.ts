@@ -1,0 +1,28 @@
+/**
+ * The parts of `nats.ws` that the adapter calls. Only `mod.ts` imports them from the package.
+ *
+ * @module
+ */
+import type * as natsWs from "nats.ws";
+
+export type Library = Pick<
+  typeof natsWs,
+  | "AckPolicy"
+  | "connect"
+  | "credsAuthenticator"
+  | "DiscardPolicy"
+  | "MsgHdrsImpl"
+  | "nkeyAuthenticator"
+  | "nkeys"
+  | "RetentionPolicy"
+  | "StorageType"
+  | "tokenAuthenticator"
+  | "usernamePasswordAuthenticator"
+>;
+
+/** Set when the first broker is created. */
+export let nats: Library;
+
+export function useLibrary(library: Library): void {
+  nats = library;
+}

@@ -1,0 +1,19 @@
+/**
+ * The broker over HTTP. It is given its library, so that bundlers accept it where that is not installed.
+ *
+ * @module
+ */
+import { BaseRedisBroker } from "./broker.ts";
+import { Connection } from "./connection.ts";
+import { type ClientOptions, HttpClient } from "./http_client.ts";
+import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
+
+export class HttpBroker extends BaseRedisBroker {
+  constructor(Redis: ClientOptions["Redis"], options: RedisBrokerOptions) {
+    const resolved = resolveRedisOptions(options);
+    const { url, token } = resolved;
+    const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
+      new HttpClient({ Redis, url, token, timeoutMs, onRequest });
+    super(new Connection(resolved, { client }));
+  }
+}

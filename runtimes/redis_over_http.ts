@@ -1,0 +1,23 @@
+/**
+ * Opens Redis over HTTP from its description. Unlike `brokers.ts`, it also loads on Cloudflare Workers.
+ *
+ * @module
+ */
+import type { Broker } from "../src/broker.ts";
+import type { Platform } from "../src/platform.ts";
+import type { BrokerSpec } from "./broker_spec.ts";
+import { refuseMissingPackage } from "./missing_package.ts";
+
+export async function connectRedisOverHttp(
+  { kind: _, ...options }: Extract<BrokerSpec, { kind: "redis" }>,
+  platform: Platform,
+  onWarning?: (text: string) => void,
+): Promise<Broker> {
+  try {
+    const { Redis } = await import("@upstash/redis");
+    const { HttpBroker } = await import("../adapters/redis/http_broker.ts");
+    return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) });
+  } catch (error) {
+    return refuseMissingPackage("@upstash/redis", error, platform.name);
+  }
+}
