@@ -79,6 +79,11 @@ export function hasToken(): boolean {
   return sessionStorage.getItem(TOKEN) !== null;
 }
 
+/** Returns the URL of a path of the app. The script is one level below the app, wherever the page is. */
+export function urlOf(path: string): string {
+  return new URL(`../${path}`, import.meta.url).href;
+}
+
 const TIMEOUT_MS = 30_000;
 
 /**
@@ -97,8 +102,7 @@ export async function call<T>(
   let response: Response;
   let text: string;
   try {
-    // The page is one level below the app, which may itself be mounted below a path.
-    response = await fetch(`../${path}`, {
+    response = await fetch(urlOf(path), {
       method,
       headers: token === null ? {} : { authorization: `Bearer ${token}` },
       signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),

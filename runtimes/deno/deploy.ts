@@ -54,7 +54,7 @@ export async function drainOnDeploy(
 }
 
 /** Returns a worker that stops within 4 seconds. Deploy sends SIGKILL 5 seconds after SIGINT. */
-function withQuickStop(definition: WorkerDefinition): WorkerDefinition {
+export function withQuickStop(definition: WorkerDefinition): WorkerDefinition {
   return {
     ...definition,
     graceMs: Math.min(definition.graceMs, 2_000),

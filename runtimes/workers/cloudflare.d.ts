@@ -4,6 +4,7 @@
  */
 declare module "cloudflare:workers" {
   export const env: object;
+  export function waitUntil(promise: Promise<unknown>): void;
   export function withEnv(env: unknown, run: () => unknown): unknown;
   export abstract class DurableObject<Env = unknown> {
     protected ctx: import("./types.ts").ObjectContext;

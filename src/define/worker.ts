@@ -36,7 +36,7 @@ const QUEUE_HANDLER = v.custom<HandlerParts>((value) => {
   const { queue, callback, run } = (value ?? {}) as Partial<QueueHandler>;
   return typeof queue?.name === "string" && (callback ?? run) !== undefined;
 }, "a queue with a handler. Call .handle(…) on the queue");
-const WORKER = options({
+const FIELDS = {
   queues: v.pipe(
     v.array(QUEUE_HANDLER, "a list of queues with handlers"),
     v.minLength(1, "at least one queue with a handler"),
@@ -49,7 +49,13 @@ const WORKER = options({
   log: v.optional(callable<LogSink>()),
   around: v.optional(callable<Around>()),
   schedules: v.optional(having<WorkerSchedules>("start", "what schedules(…) of eddy/schedules returns")),
-});
+};
+const WORKER = options(FIELDS);
+
+/** Returns the names of the options of {@linkcode defineWorker}. */
+export function workerFields(): string[] {
+  return Object.keys(FIELDS);
+}
 
 /**
  * Defines a worker. Nothing starts, so this can stand at the top of a module.

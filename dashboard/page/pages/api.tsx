@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { usePolled } from "../api.ts";
+import { urlOf, usePolled } from "../api.ts";
 import {
   type Description,
   type Operation,
@@ -56,7 +56,7 @@ export function ApiPage({ queue = "emails" }: { readonly queue?: string | undefi
       <h1 tabIndex={-1}>HTTP API</h1>
       <p class="intro">
         Everything on these pages is also a request. For tools, there is an{" "}
-        <a href="../openapi.json">OpenAPI description</a>.
+        <a href={urlOf("openapi.json")}>OpenAPI description</a>.
       </p>
       <SearchField label="Filter requests" value={filter} onChange={setFilter} />
       {error !== undefined && <p class="error">{error.message}</p>}
@@ -116,7 +116,7 @@ function RequestDetails({ document, queue, method, path, ...operation }: Request
 }
 
 function exampleOf(method: string, path: string, hasBody: boolean): string {
-  const url = new URL(`..${path}`, location.href.split("#")[0]).href;
+  const url = urlOf(path.slice(1));
   const options = [method === "GET" ? "" : `-X ${method}`, hasBody ? "-d '{}'" : ""]
     .filter(Boolean)
     .join(" ");

@@ -1,0 +1,53 @@
+/**
+ * Lets the requests of a process share one drain, so that a burst keeps to the handlers' `concurrency`.
+ *
+ * @module
+ */
+
+/** Runs a drain. `onStart` receives a function that makes it poll its queues. */
+type Drain = (maxMs: number, onStart: (wake: () => void) => void) => Promise<unknown>;
+
+/** A request that had to wait starts no drain with less time than this, in milliseconds. */
+const LEAST_MS = 250;
+
+export class BackgroundDrains {
+  readonly #drain: Drain;
+  readonly #now: () => number;
+  #running: Promise<unknown> | undefined;
+  #wake: (() => void) | undefined;
+  /** Ends the wait of the request that is next. */
+  #resume: ((isItsTurn: boolean) => void) | undefined;
+
+  constructor(drain: Drain, now: () => number) {
+    this.#drain = drain;
+    this.#now = now;
+  }
+
+  /**
+   * Drains within `maxMs` from now. A running drain may be about to end, so the newest request that finds one
+   * drains again after it.
+   */
+  async request(maxMs: number): Promise<void> {
+    if (this.#running === undefined) return await this.#run(maxMs);
+    const endsAt = this.#now() + maxMs;
+    this.#wake?.();
+    this.#resume?.(false);
+    const isItsTurn = await new Promise<boolean>((resolve) => {
+      this.#resume = resolve;
+    });
+    const leftMs = Math.floor(endsAt - this.#now());
+    if (isItsTurn && leftMs >= LEAST_MS) await this.request(leftMs);
+  }
+
+  async #run(maxMs: number): Promise<void> {
+    try {
+      this.#running = this.#drain(maxMs, (wake) => {
+        this.#wake = wake;
+      });
+      await this.#running;
+    } finally {
+      this.#running = undefined;
+      this.#resume?.(true);
+    }
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * The dashboard and the HTTP API below a path of an app, behind the app's own login.
+ *
+ * @module
+ */
+
+import * as v from "valibot";
+import { InvalidOptionError } from "../../src/errors.ts";
+import { callable, options, validate } from "../../src/util/validate.ts";
+import type { Host, RouteHandler, Tokens } from "./host.ts";
+import { apiToken } from "./options.ts";
+import { hasBearer, refusal, reportingSettings } from "./routes.ts";
+
+/**
+ * `true` allows everything. `"read"` allows no changes, and hides the jobs' data. A response, such as a
+ * redirect to your login, is sent as it is. Anything else is refused.
+ */
+export type Authorization = boolean | "read" | Response | null | undefined;
+
+export interface DashboardOptions {
+  /** The path of the page, as the handler sees it, such as `/admin/jobs`. Default `/`. */
+  readonly basePath?: string;
+  /** Decides on each request, usually by your session cookie. Without it, the page asks for the token. */
+  readonly authorize?: (request: Request) => Authorization | Promise<Authorization>;
+  /**
+   * A Bearer token for full access. Without `authorize`, the default is `EDDY_HTTP_TOKEN` or `EDDY_TOKEN`.
+   * With neither a token nor `authorize`, the route refuses everyone.
+   */
+  readonly token?: string | undefined;
+}
+
+const PATH = "a path that begins with one slash, such as /admin/jobs";
+const DASHBOARD = options({
+  basePath: v.optional(v.pipe(v.string(PATH), v.regex(/^\/(?!\/)[^?#*]*$/, PATH)), "/"),
+  authorize: v.optional(callable()),
+  token: v.optional(v.string("a text")),
+});
+
+export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandler {
+  const { basePath, token } = validate(DASHBOARD, given, "for the dashboard");
+  const base = new URL(basePath, "http://localhost").pathname.replace(/\/+$/, "");
+  const { authorize } = given;
+  let tokens: Tokens | undefined;
+  let api: RouteHandler | undefined;
+
+  return reportingSettings(async (request) => {
+    const url = new URL(request.url);
+    const { pathname } = url;
+    if (!`${pathname}/`.startsWith(`${base}/`)) {
+      return refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
+    }
+    // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.
+    tokens ??= authorize
+      ? { token: token || apiToken(host.env) || crypto.randomUUID(), readToken: crypto.randomUUID() }
+      : configuredTokens(host, token);
+    const headers = new Headers(request.headers);
+    if (authorize !== undefined) {
+      const access = token && (await hasBearer(request, token)) ? true : await admit(request, authorize);
+      if (typeof access === "object") return access;
+      headers.set("authorization", `Bearer ${access === true ? tokens.token : tokens.readToken}`);
+    }
+
+    const path = pathname.slice(base.length);
+    const isPage = ["", "/", "/dashboard"].includes(path);
+    url.pathname = isPage ? "/dashboard/" : path;
+    const { method, body, signal } = request;
+    api ??= host.api(tokens);
+    const served = await api(
+      new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
+    );
+    const response = new Response(
+      isPage ? withLinksFrom(pathname, path, await served.text()) : served.body,
+      served,
+    );
+    // Shared caches keep responses to requests with a cookie, unlike those with a token.
+    if (!response.headers.has("Cache-Control")) response.headers.set("Cache-Control", "no-store");
+    return response;
+  });
+}
+
+function configuredTokens({ env }: Host, given: string | undefined): Tokens {
+  const token = given || apiToken(env);
+  if (!token)
+    throw new InvalidOptionError("The dashboard and the API are closed. Set EDDY_TOKEN, or pass authorize");
+  const readToken = env.EDDY_HTTP_READ_TOKEN;
+  return readToken ? { token, readToken } : { token };
+}
+
+/** Returns the caller's access, or the response that refuses it. */
+async function admit(
+  request: Request,
+  authorize: NonNullable<DashboardOptions["authorize"]>,
+): Promise<true | "read" | Response> {
+  if (!["GET", "HEAD"].includes(request.method) && isCrossOrigin(request)) {
+    return refusal(403, "other-origin", "Web pages of other origins may not change jobs");
+  }
+  const access = await authorize(request);
+  if (access === true || access === "read" || access instanceof Response) return access;
+  // With 401, the page would ask for a token.
+  return refusal(403, "forbidden", "You may not see these jobs. Sign in to the app first");
+}
+
+/** True if a browser sent the request for a page of another origin. It would add the user's cookies. */
+function isCrossOrigin({ headers, url }: Request): boolean {
+  const site = headers.get("sec-fetch-site");
+  if (site !== null) return site !== "same-origin";
+  // Browsers send that header only over HTTPS and to localhost.
+  const origin = headers.get("origin");
+  if (origin === null) return false;
+  const own = headers.get("x-forwarded-host") ?? headers.get("host") ?? new URL(url).host;
+  return !URL.canParse(origin) || new URL(origin).host !== own;
+}
+
+/**
+ * Points the page's links at its files in `dashboard/`. They stay relative, because a proxy or a framework may
+ * have removed the start of the path.
+ */
+function withLinksFrom(pathname: string, pathInApi: string, page: string): string {
+  const folder = pathInApi === "" ? `.${pathname.slice(pathname.lastIndexOf("/"))}/dashboard/` : "dashboard/";
+  return page.replace(/ (?:href|src)="/g, (attribute) => attribute + folder);
+}

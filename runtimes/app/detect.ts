@@ -1,0 +1,64 @@
+/**
+ * Finds out which runtime and which host a process is on.
+ *
+ * @module
+ */
+import process from "node:process";
+import type { Platform } from "../../src/platform.ts";
+import { type OpenBroker, openBrokerWith } from "../brokers.ts";
+import { bunPlatform } from "../bun/platform.ts";
+import { openSqlite as openBunSqlite } from "../bun/sqlite.ts";
+import { denoPlatform } from "../deno/platform.ts";
+import { nodePlatform } from "../node/platform.ts";
+import { openSqlite } from "../node/sqlite.ts";
+
+interface Invocation {
+  waitUntil?(work: Promise<unknown>): void;
+}
+
+interface Globals {
+  readonly Deno?: { readonly permissions?: { querySync?(asked: object): { readonly state: string } } };
+  readonly EdgeRuntime?: Invocation;
+  readonly Netlify?: { readonly context?: Invocation | null };
+  readonly [context: symbol]: { get?(): Invocation | undefined } | undefined;
+}
+
+const globals = globalThis as unknown as Globals;
+
+export function detectRuntime(): { readonly platform: Platform; readonly openBroker: OpenBroker } {
+  if ("Bun" in globalThis) return { platform: bunPlatform(), openBroker: openBrokerWith(openBunSqlite) };
+  return { platform: globals.Deno ? denoPlatform() : nodePlatform(), openBroker: openBrokerWith(openSqlite) };
+}
+
+/** Returns a variable that a host sets. Deno does not ask for the permission to read it. */
+export function hostVariable(variable: string): string | undefined {
+  const state = globals.Deno?.permissions?.querySync?.({ name: "env", variable }).state ?? "granted";
+  return (state === "granted" && process.env[variable]) || undefined;
+}
+
+const HOSTS: Readonly<Record<string, string>> = {
+  VERCEL_REGION: "Vercel",
+  AWS_LAMBDA_FUNCTION_NAME: "AWS Lambda or Netlify",
+  K_SERVICE: "Cloud Run",
+  DENO_DEPLOYMENT_ID: "Deno Deploy",
+  DENO_TIMELINE: "Deno Deploy",
+  DYNO: "Heroku",
+};
+
+/** Returns the host's name if it discards the files of its instances. */
+export function hostWithoutDisk(): string | undefined {
+  if (globals.Deno && globals.EdgeRuntime) return "Supabase";
+  if (hostVariable("VERCEL_REGION") === "dev1" || hostVariable("NETLIFY_DEV")) return undefined;
+  return Object.entries(HOSTS).find(([variable]) => hostVariable(variable))?.[1];
+}
+
+/** Asks a serverless host not to freeze the instance before the work is done. A server needs nothing. */
+export function waitUntil(work: Promise<unknown>): void {
+  const invocations = [
+    globals[Symbol.for("@next/request-context")]?.get?.(),
+    globals[Symbol.for("@vercel/request-context")]?.get?.(),
+    globals.Netlify?.context,
+    globals.EdgeRuntime,
+  ];
+  invocations.find((one) => one?.waitUntil)?.waitUntil?.(work);
+}

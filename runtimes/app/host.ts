@@ -1,0 +1,58 @@
+/**
+ * The parts of `createJobs` that differ between a process and Cloudflare Workers.
+ *
+ * @module
+ */
+import type { DrainDeps, DrainReport } from "../../src/drain/drain.ts";
+import type { Producer } from "../../src/enqueue/producer.ts";
+import type { RunningWorker } from "../../src/worker/worker.ts";
+import type { QueueObjectStub } from "../workers/object_protocol.ts";
+import type { ObjectContext, ScheduledEvent } from "../workers/types.ts";
+import type { Variables } from "./options.ts";
+
+/** A handler for a route of Next.js, `Deno.serve`, `Bun.serve` or a Worker. */
+export type RouteHandler = (request: Request) => Promise<Response>;
+
+export type DrainOptions = Omit<DrainDeps, "broker" | "platform">;
+
+/** The time of a drain unless its budget has one, in milliseconds. It ends before the next minute's cron. */
+export const DRAIN_MS = 50_000;
+
+/** The ways to run jobs. */
+export interface Runner {
+  /** Runs jobs until the queues are empty or the budget is used up, by default for up to 50 seconds. */
+  drain(options?: DrainOptions): Promise<DrainReport>;
+  /** Drains for a platform's own cron. Pass it to `Deno.cron`, or export it as a Worker's `scheduled`. */
+  scheduled(event?: ScheduledEvent): Promise<void>;
+  /**
+   * Starts a long-lived worker in this process. It replaces any that was started for one of its queues at the
+   * same broker URL, so a reload during development leaves no old handlers running.
+   */
+  start(): Promise<RunningWorker>;
+  /** Stops the worker and the drains gracefully, and disconnects. The next call connects again. */
+  close(): Promise<void>;
+  /** On Cloudflare Workers: the Durable Object that keeps and runs a queue's jobs. Export a subclass. */
+  readonly QueueObject: new (
+    ctx: ObjectContext,
+    env: never,
+  ) => QueueObjectStub & { alarm(): Promise<void> };
+}
+
+export interface Tokens {
+  readonly token: string;
+  readonly readToken?: string;
+}
+
+export interface Host extends Runner {
+  readonly env: Variables;
+  withPorts<T>(
+    work: (ports: Pick<DrainDeps, "broker" | "platform">, stopping?: AbortSignal) => Promise<T>,
+  ): Promise<T>;
+  produce<T>(work: (producer: Producer) => Promise<T>): Promise<T>;
+  /** Returns the HTTP API with the dashboard's files. */
+  api(tokens: Tokens): RouteHandler;
+  /** Drains within the time that the host allows after a response, or within `maxMs`. */
+  drainInBackground(maxMs: number | undefined): Promise<void>;
+  /** Keeps the invocation alive after its response. */
+  waitUntil(work: Promise<unknown>): void;
+}

@@ -1,0 +1,34 @@
+/**
+ * Eddy in your app: one object that enqueues jobs, runs them, and serves the dashboard. Also exports all
+ * that `eddy` does. Bundlers for Cloudflare Workers load `workers.ts` instead.
+ *
+ * @module
+ */
+import { type Jobs, jobsOn } from "./jobs.ts";
+import type { JobsOptions } from "./options.ts";
+import { processHost } from "./process_host.ts";
+
+export * from "../../src/mod.ts";
+export type { CronOptions } from "./cron_route.ts";
+export type { Authorization, DashboardOptions } from "./dashboard_route.ts";
+export type { DrainOptions, RouteHandler } from "./host.ts";
+export type { Jobs } from "./jobs.ts";
+export type { ProducerMethods } from "./lazy_producer.ts";
+export type { JobsOptions } from "./options.ts";
+
+/**
+ * Creates your app's jobs. It connects when it is first used, so it can stand at the top of a module.
+ *
+ * @example
+ * ```ts
+ * import { createJobs, queue } from "eddy/app";
+ *
+ * const jobs = createJobs();
+ * await jobs.enqueue(queue("emails"), { to: "ada@example.com" });
+ * ```
+ *
+ * @throws {InvalidOptionError} when an option is unknown or cannot be used.
+ */
+export function createJobs(options: JobsOptions = {}): Jobs {
+  return jobsOn(processHost, options);
+}

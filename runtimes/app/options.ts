@@ -1,0 +1,109 @@
+/**
+ * The options of `createJobs`.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import type { Broker } from "../../src/broker.ts";
+import type { WorkerOptions } from "../../src/define/options.ts";
+import type { HandlerParts } from "../../src/define/queue.ts";
+import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import type { Platform } from "../../src/platform.ts";
+import { oneOf, options, validate } from "../../src/util/validate.ts";
+import { type BrokerSpec, chooseBroker, UnusableBroker } from "../broker_spec.ts";
+import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
+import type { WorkersPlan } from "../workers/limits.ts";
+
+/** The environment variables of a process, or the bindings of a Worker. */
+export type Variables = Readonly<Record<string, string | undefined>>;
+
+// A type parameter instead would keep handlers from using the object that they are passed to.
+// deno-lint-ignore no-explicit-any
+type OwnEnv = /* biome-ignore lint/suspicious/noExplicitAny: only the caller knows its bindings */ any;
+
+/** With `queues`, it also takes the options of `defineWorker`. */
+export interface JobsOptions extends WorkerOptions {
+  /** The queues with their handlers. An app that only enqueues needs neither these nor `worker`. */
+  readonly queues?: readonly HandlerParts[];
+  /** Instead of `queues`: a worker's definition, or a function from the environment to one. */
+  readonly worker?: DefinitionSource<OwnEnv>;
+  /**
+   * The broker's URL, or a function that creates the broker. Default: `EDDY_BROKER`, else a Worker's binding
+   * `EDDY_QUEUE`, else Upstash's variables, else the file `eddy.sqlite`.
+   */
+  readonly broker?: string | ((env: OwnEnv, platform: Platform) => Broker | Promise<Broker>) | undefined;
+  /** Signs the tokens of streams. Default: `EDDY_HTTP_TOKEN` or `EDDY_TOKEN`. */
+  readonly streamSecret?: string | undefined;
+  /** The plan of your Cloudflare account. Default `"free"`. */
+  readonly plan?: WorkersPlan;
+  /** The values of `DENO_TIMELINE` that run jobs on Deno Deploy. Default `["production"]`. */
+  readonly timelines?: readonly string[];
+}
+
+/** The checked options. */
+export interface Settings
+  extends Required<Pick<JobsOptions, "broker" | "streamSecret" | "plan" | "timelines">> {
+  readonly hasWorker: boolean;
+  /** @throws {InvalidOptionError} if there are no handlers. */
+  worker(env: Variables): WorkerDefinition;
+}
+
+const BROKER = v.custom(
+  (broker) => typeof broker === "string" || typeof broker === "function",
+  "a URL, or a function that creates the broker",
+);
+
+export function resolveSettings(given: JobsOptions): Settings {
+  const schema = options({
+    ...v.entriesFromList(
+      given?.queues === undefined ? ["worker", "queues"] : workerFields(),
+      v.optional(v.unknown()),
+    ),
+    broker: v.optional(BROKER),
+    streamSecret: v.optional(v.string("a text")),
+    plan: v.optional(oneOf(["free", "paid"])),
+    timelines: v.optional(v.array(v.string("a timeline's name"), "a list of timelines")),
+  });
+  validate(
+    schema,
+    given,
+    given?.queues === undefined ? "for createJobs without queues" : "for createJobs with queues",
+  );
+  const {
+    broker,
+    streamSecret,
+    plan = "free",
+    timelines = ["production"],
+    worker,
+    queues,
+    ...workerOptions
+  } = given;
+  const source = queues === undefined ? worker : defineWorker({ queues, ...workerOptions });
+  return {
+    broker: broker || undefined,
+    streamSecret,
+    plan,
+    timelines,
+    hasWorker: source !== undefined,
+    worker(env) {
+      if (source !== undefined) return definitionOf(source, env);
+      throw new InvalidOptionError("These jobs have no handlers. Pass queues or worker to createJobs");
+    },
+  };
+}
+
+/** Returns the token of the HTTP API from the environment. */
+export function apiToken(env: Variables): string | undefined {
+  return env.EDDY_HTTP_TOKEN || env.EDDY_TOKEN || undefined;
+}
+
+/** Returns the broker that the option names, else the one that the environment names. */
+export function brokerSpec(url: string | undefined, env: Variables): BrokerSpec {
+  try {
+    return chooseBroker(url, env);
+  } catch (error) {
+    if (!(error instanceof UnusableBroker)) throw error;
+    throw new InvalidOptionError(error.message.replace("--broker", "broker for createJobs"));
+  }
+}

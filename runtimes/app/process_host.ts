@@ -1,0 +1,117 @@
+/**
+ * `createJobs` on Node, Bun and Deno. All requests share one connection.
+ *
+ * @module
+ */
+
+import process from "node:process";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import { describeBroker } from "../broker_spec.ts";
+import { consoleLog } from "../console_log.ts";
+import { sharedConnection } from "./connections.ts";
+import { detectRuntime, hostVariable, hostWithoutDisk, waitUntil } from "./detect.ts";
+import { DRAIN_MS, type Host, type RouteHandler, type Tokens } from "./host.ts";
+import { brokerSpec, type Settings } from "./options.ts";
+import { Session } from "./session.ts";
+
+export function processHost(settings: Settings): Host {
+  let definition: WorkerDefinition | undefined;
+  const worker = () => (definition ??= settings.worker(process.env));
+  let opening: Promise<Session> | undefined;
+  let closing: Promise<void> | undefined;
+  const session = () =>
+    (opening ??= openSession(settings, worker).catch((error) => {
+      opening = undefined;
+      throw error;
+    }));
+  const mayRunJobs = () => {
+    const timeline = hostVariable("DENO_TIMELINE");
+    return timeline === undefined || settings.timelines.includes(timeline);
+  };
+
+  return {
+    get env() {
+      return process.env;
+    },
+    waitUntil,
+    withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
+    produce: async (work) => work((await session()).producer),
+    drain: async (options = {}) => (await session()).drain(options),
+    start: async () => (await session()).start(),
+    async drainInBackground(maxMs = DRAIN_MS) {
+      if (mayRunJobs()) await (await session()).background.request(maxMs);
+    },
+    async scheduled() {
+      if (!mayRunJobs()) return;
+      const { log = consoleLog } = worker();
+      log("info", "Drained", { ...(await (await session()).drain({})) });
+    },
+    api(tokens) {
+      const apis = new WeakMap<object, Promise<RouteHandler>>();
+      return async (request) => {
+        const current = await session();
+        const owner = current.running ?? current;
+        const api = apis.get(owner) ?? createApi(current, settings.hasWorker ? worker() : undefined, tokens);
+        apis.set(owner, api);
+        return (await api)(request);
+      };
+    },
+    async close() {
+      // Handlers that are finishing may still enqueue, so the session stays in place until then.
+      closing ??= opening
+        ?.then(
+          (current) => current.close(),
+          () => {},
+        )
+        .finally(() => {
+          opening = undefined;
+          closing = undefined;
+        });
+      await closing;
+    },
+    QueueObject: class {
+      constructor() {
+        throw new NotSupportedError("QueueObject runs only on Cloudflare Workers");
+      }
+    } as unknown as Host["QueueObject"],
+  };
+}
+
+async function openSession({ broker }: Settings, worker: () => WorkerDefinition): Promise<Session> {
+  const { platform, openBroker } = detectRuntime();
+  if (typeof broker === "function") {
+    const connection = await sharedConnection(broker, async () => broker(process.env, platform));
+    return new Session(connection, platform, worker);
+  }
+  const spec = brokerSpec(broker, process.env);
+  const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
+  if (host !== undefined) {
+    const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they would be lost with the instance`;
+    throw new InvalidOptionError(
+      `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
+    );
+  }
+  const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
+  return new Session(connection, platform, worker);
+}
+
+/** Loads the API on demand, so that routes that only enqueue start without it. */
+async function createApi(
+  { ports, running, stopping }: Session,
+  definition: WorkerDefinition | undefined,
+  tokens: Tokens,
+): Promise<RouteHandler> {
+  const { createApp } = await import("../../src/http/app.ts");
+  const { dashboard } = await import("../../dashboard/mod.ts");
+  const app = createApp({
+    ...ports,
+    ...tokens,
+    ...(definition && { definition }),
+    ...(running && { worker: running }),
+    requireToken: true,
+    stopping,
+    dashboard,
+  });
+  return async (request) => app.fetch(request);
+}

@@ -1,0 +1,92 @@
+/**
+ * The work of one `createJobs` in a process, from its first use until it is closed.
+ *
+ * @module
+ */
+import type { Broker } from "../../src/broker.ts";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { type DrainReport, type HostOptions, hostedDrain } from "../../src/drain/drain.ts";
+import { Producer } from "../../src/enqueue/producer.ts";
+import type { Platform } from "../../src/platform.ts";
+import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
+import { withQuickStop } from "../deno/deploy.ts";
+import { BackgroundDrains } from "./background_drains.ts";
+import type { Connection } from "./connections.ts";
+import { hostVariable } from "./detect.ts";
+import { DRAIN_MS, type DrainOptions } from "./host.ts";
+
+export class Session {
+  readonly ports: { readonly broker: Broker; readonly platform: Platform };
+  readonly producer: Producer;
+  readonly background: BackgroundDrains;
+  /** The long-lived worker, once it has started. */
+  running: RunningWorker | undefined;
+  readonly #connection: Connection;
+  readonly #definition: () => WorkerDefinition;
+  readonly #stop = new AbortController();
+  readonly #drains = new Set<Promise<DrainReport>>();
+  #starting: Promise<RunningWorker> | undefined;
+
+  constructor(connection: Connection, platform: Platform, definition: () => WorkerDefinition) {
+    this.#connection = connection;
+    this.#definition = definition;
+    this.ports = { broker: connection.broker, platform };
+    this.producer = new Producer(this.ports);
+    this.background = new BackgroundDrains(
+      async (maxMs, onStart) => {
+        if (this.stopping.aborted || this.running !== undefined) return;
+        await this.drain({ budget: { maxMs } }, { onStart, countsLeft: false });
+      },
+      () => platform.now(),
+    );
+  }
+
+  get stopping(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  async drain(options: DrainOptions, hostOptions: HostOptions = {}): Promise<DrainReport> {
+    const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
+    const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
+    const budget = { ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
+    const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
+    // Elsewhere the signals belong to the app: a listener would keep its server from ending.
+    const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;
+    const draining = hostedDrain(definition, { ...options, ...this.ports, budget, signal }, hostOptions);
+    this.#drains.add(draining);
+    try {
+      return await draining;
+    } finally {
+      this.#drains.delete(draining);
+      forget?.();
+    }
+  }
+
+  async start(): Promise<RunningWorker> {
+    const definition = this.#definition();
+    const { workers } = this.#connection;
+    const names = definition.queues.map(({ handler }) => handler.queue.name);
+    const replaced = names.map((name) => stop(workers.get(name), "it was started again"));
+    const starting = Promise.all(replaced).then(() => startWorker(definition, this.ports));
+    for (const name of names) workers.set(name, starting);
+    this.#starting = starting;
+    const running = await starting;
+    this.running = running;
+    void Promise.allSettled([running.done]).then(() => {
+      if (this.running === running) this.running = undefined;
+    });
+    return running;
+  }
+
+  async close(): Promise<void> {
+    const reason = "the jobs were closed";
+    this.#stop.abort(reason);
+    await Promise.allSettled([...this.#drains, stop(this.#starting, reason)]);
+    await this.#connection.release();
+  }
+}
+
+/** Never rejects: the caller of `start` has the worker's errors. */
+async function stop(worker: Promise<RunningWorker> | undefined, reason: string): Promise<void> {
+  await worker?.then((running) => running.stop(reason)).catch(() => {});
+}

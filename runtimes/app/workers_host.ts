@@ -1,0 +1,104 @@
+/**
+ * `createJobs` on Cloudflare Workers. Each call has its own connection, because invocations cannot share one.
+ *
+ * @module
+ */
+import { env as bindings, waitUntil } from "cloudflare:workers";
+import { dashboard } from "../../dashboard/mod.ts";
+import type { Broker } from "../../src/broker.ts";
+import { drain } from "../../src/drain/drain.ts";
+import { Producer } from "../../src/enqueue/producer.ts";
+import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import type { Platform } from "../../src/platform.ts";
+import { connectRedisOverHttp } from "../redis_over_http.ts";
+import { createCronHandler } from "../workers/cron.ts";
+import { createWorkersHandler } from "../workers/handler.ts";
+import { Invocations } from "../workers/invocations.ts";
+import { workersLimits } from "../workers/limits.ts";
+import { DurableObjectBroker } from "../workers/object_broker.ts";
+import { queueObject } from "../workers/queue_object.ts";
+import type { ObjectNamespace } from "../workers/types.ts";
+import { DRAIN_MS, type Host } from "./host.ts";
+import { brokerSpec, type Settings, type Variables } from "./options.ts";
+
+/** Cloudflare ends an invocation 30 seconds after its response. */
+const BACKGROUND_MS = 25_000;
+/** The share of an invocation's requests for a drain in the background. The route has the rest. */
+const BACKGROUND_SHARE = 0.6;
+
+const env = bindings as Variables;
+const ctx = { waitUntil };
+
+export function workersHost(settings: Settings): Host {
+  const { plan, worker: definition, hasWorker } = settings;
+  const options = {
+    definition,
+    plan,
+    broker: (_: Variables, platform: Platform) => connect(settings, platform),
+  };
+  const invocations = new Invocations(options);
+  const withPorts: Host["withPorts"] = (work) => {
+    const platform = invocations.platform(ctx, "request");
+    return invocations.withBroker(env, platform, (broker) => work({ broker, platform }));
+  };
+  const drainNow: Host["drain"] = (given = {}) => {
+    const budget = { ...given.budget, maxMs: given.budget?.maxMs ?? DRAIN_MS };
+    return withPorts((ports) => drain(definition(env), { ...given, ...ports, budget }));
+  };
+
+  return {
+    env,
+    waitUntil: (work) => waitUntil(work),
+    produce: (work) =>
+      withPorts(async (ports) => {
+        try {
+          return await work(new Producer(ports));
+        } finally {
+          if (hasWorker) ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
+        }
+      }),
+    withPorts,
+    drain: drainNow,
+    async drainInBackground(maxMs = BACKGROUND_MS) {
+      // The objects run their jobs themselves.
+      if (namespaceOf(settings) !== undefined) return;
+      const maxRequests = Math.floor(workersLimits(plan, "request").requests * BACKGROUND_SHARE);
+      await drainNow({ budget: { maxMs, maxRequests } });
+    },
+    scheduled: (event = { cron: "", scheduledTime: Date.now() }) =>
+      createCronHandler({ ...options, drain: namespaceOf(settings) ? false : {} }).scheduled(event, env, ctx),
+    api({ token, readToken }) {
+      const api = createWorkersHandler({
+        ...options,
+        dashboard,
+        token: () => token,
+        readToken: () => readToken,
+      });
+      return (request) => api.fetch(request, env, ctx);
+    },
+    async start() {
+      throw new NotSupportedError("A Worker cannot run a long-lived worker. Use QueueObject or scheduled");
+    },
+    async close() {},
+    QueueObject: queueObject(hasWorker ? { definition, plan } : { plan }),
+  };
+}
+
+/** Returns the binding of the queues' objects, unless another broker is named. */
+function namespaceOf({ broker }: Settings): ObjectNamespace | undefined {
+  return broker || env.EDDY_BROKER ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
+}
+
+async function connect(settings: Settings, platform: Platform): Promise<Broker> {
+  const { broker } = settings;
+  if (typeof broker === "function") return await broker(env, platform);
+  const namespace = namespaceOf(settings);
+  if (namespace !== undefined) return new DurableObjectBroker({ namespace });
+  const spec = brokerSpec(broker, env);
+  // Every adapter that a URL could choose would be in every Worker's bundle.
+  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
+  throw new InvalidOptionError(
+    "This Worker has no usable broker. Bind QueueObject as EDDY_QUEUE and leave out EDDY_BROKER, " +
+      "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, or pass a function as broker",
+  );
+}

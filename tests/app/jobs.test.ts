@@ -1,0 +1,156 @@
+/** `createJobs` in a process: its connection, and the ways to run jobs. */
+import { afterEach, expect, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { MemoryBroker } from "../../adapters/memory.ts";
+import { BrokerError, createJobs, queue, TooLargeError } from "../../runtimes/app/mod.ts";
+import { scratchJobs } from "./scratch.ts";
+
+const scratch = scratchJobs();
+const { create } = scratch;
+const kept = { keepDone: { forMs: 60_000 } };
+const numbers = queue<number>("numbers");
+const doubles = numbers.handle((job) => job.body * 2, kept);
+const log = () => {};
+const VERCEL = Symbol.for("@vercel/request-context");
+
+/** Returns the work that a host like Vercel is asked to wait for. */
+function hostWaits() {
+  const waits: Promise<unknown>[] = [];
+  Reflect.set(globalThis, VERCEL, {
+    get: () => ({ waitUntil: (work: Promise<unknown>) => waits.push(work) }),
+  });
+  return waits;
+}
+afterEach(() => void Reflect.deleteProperty(globalThis, VERCEL));
+
+test("opens nothing before its first use, and connects again after close", async () => {
+  const jobs = create({ queues: [doubles] });
+  jobs.cron();
+  jobs.dashboard();
+  await jobs.close();
+  expect(readdirSync(scratch.folder)).toEqual([]);
+  const { enqueue, close, drain, result } = jobs;
+  const { id } = await enqueue(doubles, 21);
+  await close();
+  expect(await drain()).toMatchObject({ acked: 1 });
+  expect((await result(doubles, id)).toFixed()).toBe("42");
+});
+
+test("a handler can use the object that it belongs to", async () => {
+  const first = queue<number>("first");
+  const jobs = createJobs({
+    queues: [first.handle((job) => jobs.enqueue(numbers, job.body, { id: "next" }))],
+  });
+  await jobs.enqueue(first, 7);
+  await jobs.drain();
+  expect(await jobs.find(numbers, "next")).toMatchObject({ body: "7" });
+  await jobs.close();
+});
+
+test("wrong options are named", async () => {
+  expect(() => create({ brokr: "memory:" } as never)).toThrow('"broker"');
+  expect(() => create({ queues: [doubles], worker: create({ queues: [doubles] }).worker() })).toThrow(
+    "worker",
+  );
+  expect(() => create({ broker: {} as never })).toThrow("a URL, or a function");
+  await expect(create({ broker: "mysql://u:secret@localhost" }).enqueue(numbers, 1)).rejects.toThrow(
+    /^Invalid broker for createJobs(?!.*secret)/,
+  );
+  await expect(create().drain()).rejects.toThrow("Pass queues or worker");
+  await expect(create().with({}).enqueue(numbers, 1)).rejects.toThrow("within your transaction");
+});
+
+test.each(["VERCEL_REGION", "AWS_LAMBDA_FUNCTION_NAME", "DENO_DEPLOYMENT_ID"])(
+  "refuses a file with %s",
+  async (name) => {
+    process.env[name] = "set";
+    await expect(create().enqueue(numbers, 1)).rejects.toThrow("lost with the instance. Set EDDY_BROKER");
+    expect(readdirSync(scratch.folder)).toEqual([]);
+  },
+);
+
+test("a failed background drain is logged, and the next call connects again", async () => {
+  const waits = hostWaits();
+  const lines: unknown[] = [];
+  const jobs = create({
+    queues: [doubles],
+    log: (_, __, { error }) => lines.push(error),
+    broker(_, { now }) {
+      if (lines.length === 0) throw new Error("Not yet");
+      return new MemoryBroker({ now });
+    },
+  });
+  jobs.drainInBackground();
+  await Promise.all(waits);
+  expect(lines).toEqual(["Error: Not yet"]);
+  expect(await jobs.enqueue(numbers, 1)).toMatchObject({ duplicate: false });
+});
+
+test("a burst of requests runs every job, within the handler's concurrency", async () => {
+  const waits = hostWaits();
+  const steps: string[] = [];
+  const handler = async () => {
+    steps.push("start");
+    await Bun.sleep(3);
+    steps.push("end");
+  };
+  const jobs = create({ queues: [numbers.handle(handler, { concurrency: 1 })] });
+  for (let n = 0; n < 30; n += 1) {
+    await jobs.enqueue(numbers, n);
+    jobs.drainInBackground();
+    await Bun.sleep(n % 5);
+  }
+  await Promise.all(waits);
+  expect(steps.join("")).toBe("startend".repeat(30));
+});
+
+test("a slow job does not hold up the job of a later request", async () => {
+  const started = Promise.withResolvers<void>();
+  const finish = Promise.withResolvers<void>();
+  const slow = queue("slow").handle(() => {
+    started.resolve();
+    return finish.promise;
+  });
+  const jobs = create({ queues: [slow, doubles], log });
+  await jobs.enqueue(slow, 1);
+  jobs.drainInBackground();
+  await started.promise;
+  const { id } = await jobs.enqueue(doubles, 2);
+  jobs.drainInBackground();
+  expect(await jobs.result(doubles, id)).toBe(4);
+  finish.resolve();
+});
+
+test("a reloaded copy of Eddy shares the connection, and replaces the worker", async () => {
+  const entrypoints = [join(import.meta.dir, "../../runtimes/app/mod.ts")];
+  await Bun.build({ entrypoints, outdir: scratch.folder, target: "bun" });
+  const copy = await import(join(scratch.folder, "mod.js"));
+  const old = copy.createJobs({ broker: "memory:", queues: [numbers.handle(() => "old", kept)], log });
+  const oldWorker = await old.start();
+  const jobs = create({ broker: "memory:", queues: [doubles], log });
+  await jobs.start();
+  await oldWorker.done;
+  const { id } = await old.enqueue(numbers, 2);
+  await old.close();
+  expect(await jobs.result(doubles, id)).toBe(4);
+  const absent = new copy.QueueAbsentError("memory", "open", "No such queue");
+  expect([absent instanceof BrokerError, absent instanceof TooLargeError]).toEqual([true, false]);
+});
+
+test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
+  process.env.DENO_TIMELINE = "git-branch/staging";
+  const waits = hostWaits();
+  const options = {
+    queues: [doubles],
+    log,
+    broker: () => new MemoryBroker({ now: () => performance.now() }),
+  };
+  const jobs = create(options);
+  const { id } = await jobs.enqueue(doubles, 1);
+  jobs.drainInBackground();
+  await Promise.all([...waits, jobs.scheduled()]);
+  expect(await jobs.find(doubles, id)).toMatchObject({ state: "ready" });
+  await create({ ...options, timelines: ["git-branch/staging"] }).scheduled();
+  expect(await jobs.find(doubles, id)).toMatchObject({ state: "done" });
+});
