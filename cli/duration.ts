@@ -24,6 +24,7 @@ export const DURATION = v.pipe(
   ),
   v.check((text) => parseDuration(text) > 0, "a duration of 1ms or more"),
   v.transform(parseDuration),
+  v.maxValue(10_000_000 * 86_400_000, "at most 10,000,000 days"),
 );
 
 /** Returns a duration without rounding it: `90s`. */

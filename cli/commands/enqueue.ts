@@ -1,5 +1,5 @@
 /**
- * `enqueue`: enqueues jobs from arguments, or from NDJSON on standard input.
+ * `enqueue`: enqueues jobs from arguments, or from NDJSON or a JSON array on standard input.
  *
  * @module
  */
@@ -13,6 +13,7 @@ import type { QueueDefinition } from "../../src/define/queue.ts";
 import { ingestLines, lineId } from "../../src/enqueue/ndjson.ts";
 import { ID, JOB_OPTIONS } from "../../src/enqueue/new_jobs.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
+import { SPLIT_VALUE } from "../../src/enqueue/split_values.ts";
 import { storedId } from "../../src/names.ts";
 import {
   ANY_QUEUE_FLAG,
@@ -25,6 +26,7 @@ import {
 } from "../command.ts";
 import { checkFlag, millisecondsAlias, UsageError } from "../flags.ts";
 import { InputError } from "../io.ts";
+import { type JsonInput, openJsonInput } from "../json_input.ts";
 import { counted, printable } from "../printable.ts";
 import { bar, steadyProgress } from "../progress.ts";
 import { defineQueue, knownWorker, openQueue, withBroker } from "../queues.ts";
@@ -50,8 +52,9 @@ export default defineCommand({
   name: "enqueue",
   args: "QUEUE [BODY…]",
   summary: "Add jobs to a queue",
-  about: `Each BODY is one job. Without a BODY, each line of standard input is one job (NDJSON). Invalid lines are reported
-and skipped. Put a BODY that begins with - after all flags and --. With --json the summary has the jobs' ids (only the
+  about: `Each BODY is one job. Without a BODY, each line of standard input is one job (NDJSON), or each element
+of a JSON array that spans several lines. Invalid jobs are reported and skipped.
+Put a BODY that begins with - after all flags and --. With --json the summary has the jobs' ids (only the
 first ${MOST_IDS.toLocaleString("en")} for standard input).`,
   exits: {
     0: "all jobs were accepted",
@@ -67,6 +70,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
       of: ["json", "text"],
       help: "the format of bodies if no worker defines the queue (default json)",
     },
+    array: { kind: "switch", help: "standard input is a JSON array of jobs, even if it has only one line" },
     id: {
       kind: "text",
       value: "ID",
@@ -75,7 +79,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     ids: {
       kind: "text",
       value: "PREFIX",
-      help: "give the job in line N the id PREFIX.N, so that the same input can be sent again",
+      help: "give the job in line or element N the id PREFIX.N, so that the same input can be sent again",
     },
     delay: { kind: "duration", help: "start jobs after this time, such as 90s, 10m or 2h" },
     "delay-ms": millisecondsAlias("delay", 0),
@@ -142,6 +146,9 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
       throw new UsageError("--id needs exactly one BODY. For jobs on standard input, use --ids");
     }
     if (flags.ids !== undefined) assertNames(flags.ids, bodies.length);
+    if (flags.array && (bodies.length > 0 || definition.codec !== "json")) {
+      throw new UsageError("--array is for standard input, and for a queue that takes JSON");
+    }
     if (bodies.length === 0 && context.io.stdinIsTerminal) {
       throw new UsageError(NOTHING);
     }
@@ -166,6 +173,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
           limitNote,
           job,
           ids: flags.ids,
+          isArray: flags.array,
           json: flags.json,
         };
         return bodies.length > 0 ? await fromArguments(source, bodies, flags.id) : await fromInput(source);
@@ -185,6 +193,7 @@ interface Source {
   readonly job: JobFlags;
   /** The start of each line's id. */
   readonly ids: string | undefined;
+  readonly isArray: boolean;
   readonly json: boolean;
 }
 
@@ -197,6 +206,8 @@ interface Totals {
   readonly ids: string[];
   /** The last line of standard input whose result is known. */
   lastLine: number;
+  /** What messages call one job of standard input. */
+  unit: "line" | "element";
 }
 
 async function fromArguments(
@@ -229,14 +240,14 @@ async function fromArguments(
 }
 
 async function fromInput(source: Source): Promise<number> {
-  const totals: Totals = { accepted: 0, duplicates: 0, rejected: 0, ids: [], lastLine: 0 };
+  const totals: Totals = { accepted: 0, duplicates: 0, rejected: 0, ids: [], lastLine: 0, unit: "line" };
   let whole = false;
   try {
     whole = await takeIn(source, totals);
   } catch (error) {
     if (error instanceof StoppedError) {
       source.context.io.err(error.message);
-      source.context.io.err(`Not sent: line ${totals.lastLine + 1} and all later lines`);
+      source.context.io.err(`Not sent: ${totals.unit} ${totals.lastLine + 1} and all later ${totals.unit}s`);
       summarise(source, totals);
       return error.code;
     }
@@ -252,13 +263,20 @@ async function fromInput(source: Source): Promise<number> {
 /** Enqueues the lines of standard input and counts the results. Returns true if it reached the end. */
 async function takeIn(source: Source, totals: Totals): Promise<boolean> {
   const { io, platform } = source.context;
-  const input = unlessStopped(io.stdin(), platform, "before the end of standard input");
+  const { form, lines, elements } = await openInput(source);
+  if (form === "array") totals.unit = "element";
+  let lastSplit = -1;
   const { stdinBytes } = io;
   const progress = steadyProgress(io, platform);
-  for await (const step of ingestLines(input, { ...source, queue: source.definition })) {
+  for await (const step of ingestLines(lines, { ...source, queue: source.definition })) {
     for (const { line } of [...step.rejected, ...step.accepted])
       totals.lastLine = Math.max(totals.lastLine, line);
-    for (const line of step.rejected) io.err(`line ${line.line}: ${printable(line.reason)}`);
+    for (const { line, reason } of step.rejected) {
+      const isSplit = reason === SPLIT_VALUE.reason;
+      // One message is enough for all lines of a value.
+      if (!isSplit || line > lastSplit + 1) io.err(`${totals.unit} ${line}: ${printable(reason)}`);
+      if (isSplit) lastSplit = line;
+    }
     totals.rejected += step.rejected.length;
     for (const line of step.accepted) {
       if (line.duplicate) totals.duplicates += 1;
@@ -268,24 +286,36 @@ async function takeIn(source: Source, totals: Totals): Promise<boolean> {
     progress(() => {
       const { accepted, rejected } = totals;
       const numbers = `${accepted.toLocaleString("en")} accepted, ${rejected.toLocaleString("en")} rejected`;
+      if (elements !== undefined) return `${bar(totals.lastLine / elements)} ${numbers}`;
       return stdinBytes === undefined ? numbers : `${bar(step.doneBytes / stdinBytes)} ${numbers}`;
     });
     if (step.failed !== undefined) {
       const { error, uncertain, unsentFrom } = step.failed;
       io.err(printable(error.message));
       if (uncertain.length > 0) {
-        io.err(`Lines ${uncertain[0]} to ${uncertain.at(-1)} may or may not be in the queue`);
+        const units = form === "array" ? "Elements" : "Lines";
+        io.err(`${units} ${uncertain[0]} to ${uncertain.at(-1)} may or may not be in the queue`);
       }
-      io.err(`Not sent: line ${unsentFrom} and all later lines`);
+      io.err(`Not sent: ${totals.unit} ${unsentFrom} and all later ${totals.unit}s`);
       return false;
     }
   }
+  if (form === "array-lines" && totals.accepted + totals.duplicates + totals.rejected === 1)
+    io.err("An array on one line is one job. To enqueue its elements, pass --array");
   return true;
+}
+
+async function openInput({ context: { io, platform }, definition, isArray }: Source): Promise<JsonInput> {
+  const when = "before the end of standard input";
+  const lines = unlessStopped(io.stdin(), platform, when);
+  if (definition.codec !== "json") return { form: "lines", lines };
+  const input = await openJsonInput(lines, isArray);
+  return input.form === "array" ? { ...input, lines: unlessStopped(input.lines, platform, when) } : input;
 }
 
 function summarise(
   source: Source,
-  { accepted, duplicates, rejected, ids }: Omit<Totals, "lastLine">,
+  { accepted, duplicates, rejected, ids }: Omit<Totals, "lastLine" | "unit">,
 ): number {
   const { io } = source.context;
   if (source.json) io.out(JSON.stringify({ accepted, duplicates, rejected, ids }));

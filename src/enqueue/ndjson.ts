@@ -4,11 +4,13 @@
  *
  * @module
  */
+
 import { type BodyFault, faultOf, joined, withoutSchema } from "../define/body.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { BrokerError, EnqueueError } from "../errors.ts";
 import type { Producer } from "./producer.ts";
+import { SPLIT_VALUE, SplitValues } from "./split_values.ts";
 
 export interface AcceptedLine {
   /** The line's number, from 1. Blank lines count. */
@@ -82,10 +84,11 @@ export async function* ingestLines(
   options: IngestOptions,
 ): AsyncGenerator<IngestStep> {
   const { maxLines = Number.POSITIVE_INFINITY } = options;
+  const split = options.queue.codec === "json" ? new SplitValues() : undefined;
   for await (const lines of stepsOf(chunks, options.maxBodyBytes)) {
     const taken = lines.filter((line) => line.number <= maxLines);
     if (taken.length > 0) {
-      const step = { ...(await enqueueLines(taken, options)), doneBytes: taken.at(-1)!.end };
+      const step = { ...(await enqueueLines(taken, options, split)), doneBytes: taken.at(-1)!.end };
       yield step;
       if (step.failed !== undefined) return;
     }
@@ -116,12 +119,14 @@ async function* stepsOf(chunks: AsyncIterable<Uint8Array>, maxLineBytes: number)
 async function enqueueLines(
   lines: readonly Line[],
   options: IngestOptions,
+  split: SplitValues | undefined,
 ): Promise<Omit<IngestStep, "doneBytes">> {
   const { queue, ids, job, maxBodyBytes, limitNote = "" } = options;
   const rejected: RejectedLine[] = [];
   const jobs: { line: number; body: Uint8Array; id: string | undefined }[] = [];
   for (const { number: line, bytes } of lines) {
-    const fault = bytes === undefined ? undefined : await faultOf(queue, bytes);
+    const own = bytes && (await faultOf(queue, bytes));
+    const fault = bytes && split?.isPart(bytes, own?.code !== "malformed") ? SPLIT_VALUE : own;
     if (bytes === undefined) {
       const reason = `The body is larger than ${maxBodyBytes} bytes${limitNote}`;
       rejected.push({ line, code: "too-large", reason });

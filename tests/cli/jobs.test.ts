@@ -120,10 +120,13 @@ describe("durations", () => {
       ["10m", 600_000],
       ["2h", 7_200_000],
       ["7d", 604_800_000],
+      ["1h30m", 5_400_000],
+      ["1.5h", 5_400_000],
+      ["3 days", 259_200_000],
     ] as const) {
       expect(parse(text)).toMatchObject({ success: true, output: ms });
     }
-    for (const text of ["", "10", "0s", "1.5h", "-1s", "10 m", "10M", "1w", "99999999d"]) {
+    for (const text of ["", "10", "0s", "1,5h", "-1s", "10M", "1y", "99999999d"]) {
       expect([text, parse(text).success]).toEqual([text, false]);
     }
   });

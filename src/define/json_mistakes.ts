@@ -1,0 +1,38 @@
+/**
+ * Names the cause when a text is nearly JSON. The parser's own message would quote the text.
+ *
+ * @module
+ */
+
+/** What a mistake looks like once the strings are emptied, and what to do about it. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/\0.\0/s, "It looks like UTF-16. Save it as UTF-8"],
+  [/^\ufeff/, "It begins with a byte order mark. Remove that"],
+  [/^\s*#|(?:^|\s)\/[/*]/, "Remove the comment"],
+  [/[“”„‘’]/, "Replace its typographic quotes by straight double quotes"],
+  [/(?:^|[{[,:])\s*'/, "Replace its single quotes by double quotes"],
+  [/[{,]\s*\w+\s*:/, "Put names in double quotes. A shell may have removed them"],
+  [/,\s*(?:[}\]]|$)/, "Remove the comma after the last value"],
+  [/\b(?:NaN|Infinity|undefined|None|True|False)\b/, "The only words that JSON has are true, false and null"],
+  [/[}\]]\s*[{[]/, "Two values follow each other. Separate jobs by line feeds, and elements by commas"],
+  [/\u00a0/, "Replace its non-breaking spaces by plain ones"],
+  [/^[^{[,;\t]+[,;\t][^{[:]+$/, "It looks like CSV. Convert each row to JSON"],
+];
+
+/** Returns a sentence on how to fix a text that is not JSON, or undefined if the cause is unknown. */
+export function jsonMistake(text: string): string | undefined {
+  const outline = withEmptyStrings(text);
+  return MISTAKES.find(([form]) => form.test(outline))?.[1];
+}
+
+/** Returns how many more brackets and braces a piece of JSON opens than it closes. */
+export function openBrackets(text: string): number {
+  let depth = 0;
+  for (const char of withEmptyStrings(text))
+    depth += Number("[{".includes(char)) - Number("]}".includes(char));
+  return depth;
+}
+
+function withEmptyStrings(text: string): string {
+  return text.replace(/\\./g, "\\").replace(/"[^"]*"?/g, '""');
+}
