@@ -241,9 +241,7 @@ export interface BodyIssue {
    * sender's data is shown as `[…]`.
    */
   readonly path: string;
-  /**
-   * The reason. It contains no values: a schema's own messages may quote the body, so they are not included.
-   */
+  /** What was expected there: the schema's message, without the values that it quotes from the body. */
   readonly message: string;
 }
 

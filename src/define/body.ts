@@ -10,6 +10,8 @@ import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
 import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
+import { jsonMistake } from "./json_mistakes.ts";
+import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
 
 /** How a queue's bodies are read: as JSON values, as text, or as plain bytes. */
 export type Codec = "json" | "text" | "bytes";
@@ -127,7 +129,8 @@ export function decodeBody(codec: Codec, body: RawBody): unknown {
         return JSON.parse(text);
       } catch {
         // The engine's message quotes the text around the fault.
-        throw new TypeError("The body is not valid JSON. Enqueue JSON, or give the queue another codec");
+        const fix = jsonMistake(text) ?? "Enqueue JSON, or give the queue another codec";
+        throw new TypeError(`The body is not valid JSON. ${fix}`);
       }
     }
     case "text":
@@ -202,7 +205,11 @@ export function readBody({ codec, schema }: BodyRules, body: RawBody): ReadBody 
   if (schema === undefined) return { value };
   try {
     const result = schema["~standard"].validate(value);
-    return isPromise(result) ? Promise.resolve(result).then(checked).catch(threw) : checked(result);
+    return isPromise(result)
+      ? Promise.resolve(result)
+          .then((settled) => checked(settled, value))
+          .catch(threw)
+      : checked(result, value);
   } catch {
     return threw();
   }
@@ -226,11 +233,8 @@ export function malformed(error: unknown): BodyFault {
 /** The most issues that are reported for one body. */
 const MOST_ISSUES = 20;
 
-function checked(result: SchemaResult<unknown>): ReadBody {
-  if (result.issues !== undefined) {
-    const paths = [...new Set(result.issues.slice(0, MOST_ISSUES).map(pathOf))];
-    return { fault: mismatch(describeIssues(result.issues), paths) };
-  }
+function checked(result: SchemaResult<unknown>, body: unknown): ReadBody {
+  if (result.issues !== undefined) return { fault: describeIssues(result.issues, body) };
   return typeof result === "object" && "value" in result
     ? { value: result.value }
     : { fault: mismatch(SCHEMA_ODD) };
@@ -240,8 +244,7 @@ function threw(): ReadBody {
   return { fault: mismatch(SCHEMA_THREW) };
 }
 
-function mismatch(reason: string, paths: readonly string[] = []): BodyFault {
-  const issues = paths.map((path) => ({ path, message: "It does not fit the queue's schema" }));
+function mismatch(reason: string, issues: readonly BodyIssue[] = []): BodyFault {
   return { code: "mismatch", reason, issues: issues.length > 0 ? issues : [{ path: "", message: reason }] };
 }
 
@@ -253,12 +256,24 @@ export function withoutSchema<Queue extends BodyRules>(queue: Queue): Queue {
   return { ...queue, schema: undefined };
 }
 
-/** Returns a sentence that names the first five places where a body does not fit. */
-export function describeIssues(issues: readonly SchemaIssue[]): string {
+const DATE_HINT = "JSON turns dates into strings, so let the schema take an ISO string and convert it";
+
+/** Returns the fault of a body. Its reason names the first five places, and what was expected there. */
+export function describeIssues(all: readonly SchemaIssue[], body?: unknown): BodyFault {
+  const messageOf = messagesFor(body);
+  const byPath = new Map<string, SchemaIssue>();
+  for (const issue of all.slice(0, MOST_ISSUES))
+    if (!byPath.has(pathOf(issue))) byPath.set(pathOf(issue), issue);
+  const found = [...byPath].map(([path, issue]) => ({ path, issue, message: messageOf(issue) }));
+  const places = found.slice(0, 5).map(({ issue, message }) => placeOf(issue) + (message && ` (${message})`));
+  const others = found.length - places.length + Math.max(0, all.length - MOST_ISSUES);
+  const more = others > 0 ? ` and ${others} more` : "";
+  const hint = found.some(({ issue }) => expectsDate(issue)) ? `. ${DATE_HINT}` : "";
   // A schema may reject a body without saying where.
-  const places = issues.length === 0 ? [placeOf({})] : issues.slice(0, 5).map((issue) => placeOf(issue));
-  const more = issues.length > 5 ? ` and ${issues.length - 5} more` : "";
-  return `The body does not fit the queue's schema at: ${[...new Set(places)].join(", ")}${more}`;
+  return mismatch(
+    `The body does not fit the queue's schema at: ${places.join(", ") || placeOf({})}${more}${hint}`,
+    found.map(({ path, message }) => ({ path, message: message || "It does not fit the queue's schema" })),
+  );
 }
 
 type Issue = { readonly path?: readonly unknown[] | undefined };
@@ -282,7 +297,7 @@ function pathOf(issue: Issue): string {
   const path = (issue.path ?? [])
     .slice(0, MAX_PATH_LENGTH)
     .map((part) => {
-      const key = typeof part === "object" && part !== null ? (part as { key?: unknown }).key : part;
+      const key = keyOf(part);
       const text = typeof key === "string" || typeof key === "number" ? String(key) : "";
       return PLAIN_KEY.test(text) ? text : "[…]";
     })

@@ -37,7 +37,7 @@ describe("arguments", () => {
     });
     expect([code, out]).toEqual([1, "emails: 2 accepted, 2 rejected\n"]);
     expect(err).toMatch(
-      /^body 2: The body does not fit the queue's schema at: to\nbody 3: The body is not valid JSON\. .+\n$/,
+      /^body 2: The body does not fit the queue's schema at: to \(Invalid email\)\nbody 3: The body is not valid JSON\. .+\n$/,
     );
     expect(err).not.toContain("hush");
   });

@@ -64,7 +64,9 @@ for (const runtime of RUNTIMES) {
       const wrong = ['{"email":"no secret"}', '{"email":{"toString":1}}', "{}", "null", "no json", ""];
       for (const body of [...wrong, JSON.stringify({ email: "x".repeat(300) })]) {
         const refused = await fetch(`${url}/signup`, { method: "POST", body });
-        const error = "Cannot enqueue job 0 to queue emails. The body does not fit the queue's schema at: to";
+        const error = expect.stringMatching(
+          /^Cannot enqueue job 0 to queue emails.+ at: to \((Invalid email|Invalid type: expected string|Required, but missing)\)$/,
+        );
         expect([refused.status, await refused.json()]).toEqual([422, { error }]);
       }
       expect((await fetch(`${url}/health`)).status).toBe(200);

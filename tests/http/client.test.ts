@@ -229,7 +229,7 @@ describe("errors", () => {
     const jobs = [{ body: { to: "ada" } }, { body: { to: 7 as never } }];
     expect(await caught(client.enqueueMany(emails, jobs))).toMatchObject({
       code: "invalid-body",
-      message: "Job 1: The body does not fit the queue's schema at: to",
+      message: "Job 1: The body does not fit the queue's schema at: to (Invalid type: expected string)",
     });
     expect(await caught(client.enqueue(emails, { to: "ada" }, { delayMs: -1 }))).toMatchObject({
       code: "invalid-option",

@@ -94,8 +94,8 @@ describe("bodies", () => {
     const { dead } = await run((job) => seen.push(job.body), {}, { bodies, queue: { body: schema } });
     expect(seen).toEqual([{ to: "a@b.example", lines: [] }]);
     expect(dead).toEqual([
-      "The body does not fit the queue's schema at: to, lines.1.n",
-      "The body does not fit the queue's schema at: the whole body",
+      "The body does not fit the queue's schema at: to (Invalid email), lines.1.n (Invalid type: expected number)",
+      "The body does not fit the queue's schema at: the whole body (Invalid type: expected Object)",
     ]);
   });
 

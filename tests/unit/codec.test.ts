@@ -55,18 +55,21 @@ describe("codecs", () => {
 
 describe("the places where a body does not fit", () => {
   test("are listed without values, each once, and at most five", () => {
-    expect(describeIssues([{ message: "secret" }])).toBe(
-      "The body does not fit the queue's schema at: the whole body",
+    expect(describeIssues([{ message: "secret" }], "secret").reason).toBe(
+      "The body does not fit the queue's schema at: the whole body (…)",
     );
     expect(
-      describeIssues([
-        { message: "secret", path: ["a", 0, { key: "b" }] },
-        { message: "secret", path: ["a", 0, "b"] },
-        { message: "secret", path: [Symbol("s")] },
-      ]),
-    ).toBe("The body does not fit the queue's schema at: a.0.b, […]");
-    expect(describeIssues(Array.from({ length: 9 }, (_, i) => ({ message: "", path: [i] })))).toEndWith(
-      "0, 1, 2, 3, 4 and 4 more",
-    );
+      describeIssues(
+        [
+          { message: "secret", path: ["a", 0, { key: "b" }] },
+          { message: "secret", path: ["a", 0, "b"] },
+          { message: "secret", path: [Symbol("s")] },
+        ],
+        "secret",
+      ).reason,
+    ).toBe("The body does not fit the queue's schema at: a.0.b (…), […] (…)");
+    expect(
+      describeIssues(Array.from({ length: 9 }, (_, i) => ({ message: "", path: [i] }))).reason,
+    ).toEndWith("0, 1, 2, 3, 4 and 4 more");
   });
 });

@@ -308,7 +308,7 @@ describe("an invalid job", () => {
     const error = await failure(producer.enqueueMany(emails, jobs));
     expect(error).toBeInstanceOf(TypeError);
     expect(error.message).toBe(
-      "Cannot enqueue job 3 to queue work. The body does not fit the queue's schema at: to",
+      "Cannot enqueue job 3 to queue work. The body does not fit the queue's schema at: to (Invalid email)",
     );
     expect(world.broker.count()).toBe(0);
   });
@@ -327,10 +327,10 @@ describe("an invalid job", () => {
         name: "InvalidBodyError",
         queue: "work",
         index,
-        reason: "The body does not fit the queue's schema at: to.1, to.2",
+        reason: "The body does not fit the queue's schema at: to.1 (Invalid email), to.2 (Invalid email)",
         issues: [
-          { path: "to.1", message: "It does not fit the queue's schema" },
-          { path: "to.2", message: "It does not fit the queue's schema" },
+          { path: "to.1", message: "Invalid email" },
+          { path: "to.2", message: "Invalid email" },
         ],
       });
       expect(JSON.stringify(error) + error.message + error.stack).not.toContain("a secret");
