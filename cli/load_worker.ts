@@ -3,9 +3,12 @@
  *
  * @module
  */
+
 import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import type { Jobs } from "../runtimes/app/jobs.ts";
+import type { JobsOptions } from "../runtimes/app/options.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";
 import { describeThrown } from "../src/errors.ts";
 import { asError } from "../src/util/async.ts";
@@ -44,7 +47,7 @@ const SLOW_MS = 5_000;
 /**
  * Loads a worker from the given file, else from the first of {@linkcode WORKER_FILES}, else, in Eddy's own
  * checkout, from its example. The default export is a worker's definition, or a function that returns one for
- * an environment.
+ * an environment. Otherwise any export can be the object from `createJobs`.
  *
  * @param namedBy the argument or flag that messages name.
  * @throws {UsageError} when there is no such file.
@@ -100,9 +103,30 @@ function whyNoFile(file: string, shown: string): string | undefined {
   return `${shown} is a folder${inside === undefined ? "" : `. Did you mean ${inside}?`}`;
 }
 
+/** The option `broker` of the `createJobs` that a command has loaded. */
+const brokerOptions = new WeakMap<Context["shell"], JobsOptions["broker"]>();
+
+/** Returns the URL of the broker that the worker's file names, if any. */
+export function brokerOfWorker({ shell }: Context): string | undefined {
+  const broker = brokerOptions.get(shell);
+  if (typeof broker !== "function") return broker;
+  throw new UsageError("The worker's file creates its broker in a function. Pass its URL with --broker");
+}
+
+function isJobs(value: unknown): value is Jobs {
+  return (value as Partial<Jobs> | null)?.kind === "eddy-jobs";
+}
+
 async function exportOf(file: string, { env, shell }: Context): Promise<unknown> {
   const loading = shell.importFile?.(file) ?? import(pathToFileURL(file).href);
   const module = (await loading) as { default?: unknown };
+  const jobs = isDefinition(module.default)
+    ? undefined
+    : [module.default, ...Object.values(module)].find(isJobs);
+  if (jobs !== undefined && typeof module.default !== "function") {
+    brokerOptions.set(shell, jobs.brokerOption());
+    return jobs.worker();
+  }
   return typeof module.default === "function" ? await module.default(env) : module.default;
 }
 

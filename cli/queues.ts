@@ -19,7 +19,7 @@ import { BrokerRefusedError, NotSupportedError } from "../src/errors.ts";
 import { didYouMean } from "../src/util/validate.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
-import { loadWorker, WORKER_FILES } from "./load_worker.ts";
+import { brokerOfWorker, loadWorker, WORKER_FILES } from "./load_worker.ts";
 
 /**
  * Calls `use` with the chosen broker and closes it afterwards.
@@ -34,7 +34,7 @@ export async function withBroker<T>(
   use: (broker: Broker, spec: BrokerSpec) => Promise<T>,
   onWarning: (text: string) => void = () => {},
 ): Promise<T> {
-  const spec = chosen(flag, context.env);
+  const spec = chosen(flag ?? brokerOfWorker(context), context.env);
   const broker = await connectBroker(spec, context.shell, onWarning);
   try {
     return await use(broker, spec);

@@ -37,9 +37,7 @@ export class RabbitMqBroker extends BaseRabbitMqBroker {
   /** Also true for a broker from `openBroker`. */
   static override [Symbol.hasInstance](value: unknown): boolean {
     // biome-ignore lint/complexity/noThisInStatic: subclasses inherit this method
-    return Function.prototype[Symbol.hasInstance].call(
-      this === RabbitMqBroker ? BaseRabbitMqBroker : this,
-      value,
-    );
+    const target = this === RabbitMqBroker ? BaseRabbitMqBroker : this;
+    return Function.prototype[Symbol.hasInstance].call(target, value);
   }
 }
