@@ -12,7 +12,6 @@ import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { Producer } from "../enqueue/producer.ts";
 import type { Platform } from "../platform.ts";
-import { streamResponse } from "../streams/response.ts";
 import type { StreamSigner } from "../streams/token.ts";
 import {
   callable,
@@ -42,7 +41,7 @@ import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
 import { scheduleRoutes } from "./schedules.ts";
-import { streamTokenRoute } from "./streams.ts";
+import { streamRoute, streamTokenRoute } from "./streams.ts";
 
 export interface AppOptions {
   /**
@@ -136,7 +135,7 @@ export function createApp(options: AppOptions): Hono {
     return { secret, platform };
   };
   // A stream has a token of its own, so it comes before the guard.
-  app.all("/v1/stream", (c) => streamResponse({ ...signer(), broker, platform, stopping, log }, c.req.raw));
+  app.route("/v1", streamRoute({ broker, platform, stopping, log }, signer));
 
   const guarded = guard({ token, readToken, requireToken });
   app.use("/v1/*", guarded);

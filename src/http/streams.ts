@@ -1,18 +1,33 @@
 /**
- * Creates the tokens for `GET /v1/stream`.
+ * Serves single jobs' streams, and creates their tokens.
  *
  * @module
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { shownId } from "../names.ts";
+import { type StreamOptions, streamResponse } from "../streams/response.ts";
 import { type StreamSigner, streamToken } from "../streams/token.ts";
 import { options, whole } from "../util/validate.ts";
 import { idOf } from "./jobs.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from "./request.ts";
+import { assertNoParameters, CHANGE, jsonOptionsOf, parametersOf, refuseOtherMethods } from "./request.ts";
 
+export const STREAM = options({ token: v.string("a stream token") });
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
+
+/** Returns the route for browsers. */
+export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => StreamSigner): Hono {
+  const routes = new Hono();
+  const respond = (request: Request) => streamResponse({ ...signer(), ...ports }, request);
+  routes.get("/stream", (c) => {
+    // A request without any parameter lacks its token, and gets 401.
+    if (c.req.url.includes("?")) parametersOf(c, STREAM);
+    return respond(c.req.raw);
+  });
+  routes.all("/stream", (c) => respond(c.req.raw));
+  return routes;
+}
 
 /** Returns the route for tokens. It does not look the job up, because the stream reports an unknown one. */
 export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSigner): Hono {

@@ -64,7 +64,8 @@ export class Output {
     }
     const rest = this.#skipRepeated(text, after, step);
     if (rest === "") return;
-    const index = this.#parts.findLastIndex(({ reachedAfter }) => reachedAfter <= after);
+    for (const one of this.#open) if (one.after <= after) this.#dropExpected(one);
+    const index = this.#parts.findLastIndex((one) => one.text !== "" && one.reachedAfter <= after);
     let part = this.#parts[index];
     if (part?.after !== after || part.step !== step) {
       part = { text: "", expected: "", after, step, reachedAfter: after };
@@ -75,19 +76,18 @@ export class Output {
     this.#length += rest.length;
   }
 
-  /** Returns the end of the text, which no earlier run has written here. Drops earlier text that differs. */
+  /** Returns the end of the text, which no earlier run has written here. */
   #skipRepeated(text: string, after: number, step: string | undefined): string {
     let rest = text;
     for (const part of this.#open) {
       if (rest === "" || part.after > after) break;
-      if (part.step !== step) continue;
+      if (part.after !== after || part.step !== step) continue;
       const repeated = rest.slice(0, part.expected.length);
-      if (part.expected.startsWith(repeated)) {
-        this.#extend(part, repeated);
-        part.expected = part.expected.slice(repeated.length);
-        rest = rest.slice(repeated.length);
-        if (part.expected === "") this.#open.delete(part);
-      } else this.#dropExpected(part);
+      if (!part.expected.startsWith(repeated)) break;
+      this.#extend(part, repeated);
+      part.expected = part.expected.slice(repeated.length);
+      rest = rest.slice(repeated.length);
+      if (part.expected === "") this.#open.delete(part);
     }
     return rest;
   }

@@ -10,7 +10,14 @@ import fc from "fast-check";
 import type { Hono } from "hono";
 import { group } from "../../conformance/group_steps.ts";
 import type { Broker } from "../../src/broker.ts";
-import { defineWorker, type LogSink, queue, type RunningWorker, startWorker } from "../../src/mod.ts";
+import {
+  defineWorker,
+  type LogSink,
+  queue,
+  type RunningWorker,
+  startWorker,
+  streamToken,
+} from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type DescribedOperation, type DescribedParameter, openApi } from "../../tools/openapi/document.ts";
 import { valuesOf } from "../support/json_schema_values.ts";
@@ -40,6 +47,7 @@ interface Sent {
 
 /** Requests per test. */
 const RUNS = 30;
+const SECRET = "signs-stream-tokens";
 
 /** The queues, jobs and schedules that every request finds. */
 const KNOWN: Readonly<Record<string, readonly string[]>> = {
@@ -47,6 +55,7 @@ const KNOWN: Readonly<Record<string, readonly string[]>> = {
   id: ["waits", "done", "dead"],
   name: ["weekly"],
   group: ["batch"],
+  token: [await streamToken({ secret: SECRET, platform }, { name: "tasks" }, "done")],
 };
 
 /** Requests wait for so long, by default for 30 seconds. Here they always have it, with a short time. */
@@ -88,7 +97,7 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
     ({ broker, close } = open());
     schedules = new Schedules({ broker, platform });
     worker = await startWorker(definition, { broker, platform, log: () => {} });
-    app = openApp({ broker, definition, worker, log, maxBodyBytes: 10_000 });
+    app = openApp({ broker, definition, worker, log, token: SECRET, maxBodyBytes: 10_000 });
   });
   afterAll(async () => {
     await worker.stop();

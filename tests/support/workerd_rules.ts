@@ -254,11 +254,15 @@ export function handlerUnderRules(handler: Handler): Handler {
         if (request.method === "POST") rules = { ...rules, ...((await request.json()) as Rules) };
         return Response.json(records.splice(0));
       }
-      return await invocation("fetch", async (waitUntil) => {
+      // A stream of events ends only if it is read, so its response cannot wait for the invocation's end.
+      const stream = Promise.withResolvers<Response>();
+      const ended = invocation("fetch", async (waitUntil) => {
         const response = (await handler.fetch?.(request, wrapped(env), { waitUntil })) as Response;
-        ctx.waitUntil(Promise.resolve());
+        if (response?.headers.get("content-type") === "text/event-stream") stream.resolve(response);
         return response;
       });
+      ctx.waitUntil(ended.catch(() => {}));
+      return await Promise.race([ended, stream.promise]);
     },
     async scheduled(event, env) {
       await invocation(

@@ -67,6 +67,7 @@ const CONVERSION: ConversionConfig = {
 const SUCCESS: Readonly<Record<number, string>> = {
   200: "Success",
   201: "The job was enqueued",
+  204: "The reader has had the last event",
   207: "Only some of the lines were enqueued",
   422: "None of the lines was enqueued",
   503: "The worker does not run, or the broker cannot be reached",
@@ -127,7 +128,7 @@ function describe(path: string, operation: Operation) {
     tags: [tag],
     summary,
     ...(description === undefined ? {} : { description }),
-    ...(path === "/health" ? { security: [] } : {}),
+    ...(path === "/health" || path === "/v1/stream" ? { security: [] } : {}),
     parameters: [...inPath, ...fieldsOf("query", parameters), ...fieldsOf("header", headers)],
     ...(requestBody === undefined ? {} : { requestBody }),
     responses: responsesOf(operation, path, names),
@@ -192,6 +193,7 @@ function responseOf(
 ): DescribedResponse {
   const meanings = codes.map((code) => `\`${code}\`: ${ERRORS[code][1]}`);
   const description = [...(success === undefined ? [] : [SUCCESS[status]]), ...meanings].join("\n\n");
+  if (success === "") return { description, content: {} };
   if (typeof success === "string") {
     return { description, content: { [success]: { schema: { type: "string" } } } };
   }

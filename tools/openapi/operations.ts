@@ -22,6 +22,7 @@ import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { METRICS } from "../../src/http/monitoring.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
+import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
 import type { ErrorCode } from "./errors.ts";
 import * as response from "./responses.ts";
 
@@ -38,7 +39,7 @@ export interface Operation {
   readonly headers?: v.GenericSchema;
   /** The schema of the options, which are JSON in the request's body. */
   readonly options?: v.GenericSchema;
-  /** The schema of each response that is no error, by status. A text is a content type other than JSON. */
+  /** The schema of each success, by status. A text is a content type other than JSON, or empty for none. */
   readonly responses: Readonly<Record<number, v.GenericSchema | string>>;
   /** The codes of errors that not every operation has. See {@linkcode COMMON_ERRORS}. */
   readonly errors?: readonly ErrorCode[];
@@ -174,6 +175,22 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Makes a delayed job or a dead letter ready",
     responses: { 200: response.CHANGED_JOB },
     errors: ["job-done", "not-supported"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/stream-token": {
+    id: "createStreamToken",
+    tag: "Jobs",
+    summary: "Returns a token for the job's stream. By default it expires after an hour",
+    options: STREAM_TOKEN,
+    responses: { 200: response.STREAM_TOKEN },
+  },
+  "GET /v1/stream": {
+    id: "streamJob",
+    tag: "Jobs",
+    summary: "Streams one job's text, progress and result",
+    description: "Needs only the stream token, and allows any origin. The header `Last-Event-ID` resumes it.",
+    parameters: STREAM,
+    responses: { 200: "text/event-stream", 204: "" },
+    errors: ["not-supported"],
   },
   "GET /v1/queues/{queue}/groups": {
     id: "listGroups",

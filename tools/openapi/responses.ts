@@ -362,5 +362,6 @@ export const RESULT_OF_JOB = v.object({
   id: text,
   result: described(v.unknown(), "The value that the handler returned"),
 });
+export const STREAM_TOKEN = v.object({ queue: text, id: text, token: text });
 export const CHANGED_SCHEDULE = v.object({ queue: text, schedule: text });
 export const TRIGGERED_SCHEDULE = v.object({ queue: text, schedule: text, id: text });
