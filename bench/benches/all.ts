@@ -20,6 +20,7 @@ import { nats } from "./nats.ts";
 import { postgres } from "./postgres.ts";
 import { requests } from "./requests.ts";
 import { rule } from "./rule.ts";
+import { tcp } from "./tcp.ts";
 
 export const BENCHES: readonly Bench[] = [
   rule,
@@ -27,6 +28,7 @@ export const BENCHES: readonly Bench[] = [
   cost,
   link,
   loopback,
+  tcp,
   postgres,
   endurance,
   nats,

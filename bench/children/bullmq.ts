@@ -4,9 +4,11 @@
  *
  * @module
  */
+
 import { Queue, Worker } from "bullmq";
 import { addJobs, type BulkLoad, stopwatch } from "../support/bulk_work.ts";
 import { params, tell } from "../support/contender.ts";
+import { collectGarbage } from "../support/here.ts";
 
 export interface BullParams extends BulkLoad {
   readonly port: number;
@@ -33,5 +35,5 @@ async function run(name: string, count: number, waitMs: number): Promise<number>
 
 const unique = crypto.randomUUID();
 if (warmUp > 0) await run(`warm-${unique}`, warmUp, 0);
-Bun.gc(true);
+collectGarbage();
 tell({ ms: await run(`work-${unique}`, jobs, jobMs) });

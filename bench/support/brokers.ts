@@ -11,6 +11,7 @@ export type BrokerSpec =
   | { readonly kind: "sqlite"; readonly file: string; readonly synchronous: "full" | "normal" }
   /** False for a server without subscriptions, so that workers poll. */
   | { readonly kind: "redis"; readonly url: string; readonly token: string; readonly wake?: boolean }
+  | { readonly kind: "redis-tcp"; readonly url: string }
   | { readonly kind: "postgres"; readonly url: string }
   | { readonly kind: "nats"; readonly url: string };
 
@@ -30,6 +31,10 @@ export async function openBroker(spec: BrokerSpec, platform: Platform): Promise<
       const { RedisBroker } = await import("../../adapters/redis/mod.ts");
       const broker = new RedisBroker({ url: spec.url, token: spec.token });
       return spec.wake === false ? withoutWake(broker) : broker;
+    }
+    case "redis-tcp": {
+      const { RedisTcpBroker } = await import("../../adapters/redis/tcp/mod.ts");
+      return new RedisTcpBroker({ url: spec.url });
     }
     case "postgres": {
       const { PostgresBroker } = await import("../../adapters/postgres/mod.ts");

@@ -6,7 +6,7 @@
 import type { HandlerOptions } from "../../src/mod.ts";
 import type { EddyParams } from "../children/eddy.ts";
 import type { BrokerSpec } from "./brokers.ts";
-import { runChild } from "./child.ts";
+import { type ChildOptions, runChild } from "./child.ts";
 import type { Contender } from "./compare.ts";
 
 /** The worker claims jobs only for its free slots. Slots that are free together still share a request. */
@@ -18,13 +18,14 @@ export function eddyOn(
   broker: () => BrokerSpec | Promise<BrokerSpec>,
   jobs: number,
   options: HandlerOptions = {},
+  child: ChildOptions = {},
 ): Contender {
   return {
     name,
     jobs,
     async run({ concurrency, ...load }) {
       const params: EddyParams = { ...load, broker: await broker(), handler: { ...options, concurrency } };
-      return runChild("eddy.ts", params);
+      return runChild("eddy.ts", params, child);
     },
   };
 }

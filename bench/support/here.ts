@@ -1,5 +1,5 @@
 /**
- * The runtime's features that a contender needs, so that the same one runs on Bun and Deno.
+ * The runtime's features that a contender needs, so that the same one runs on Bun, Deno and Node.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import type { Platform } from "../../src/mod.ts";
 /** Deno's garbage collector, if it was started with `--v8-flags=--expose-gc`. */
 const scope = globalThis as {
   readonly Bun?: unknown;
+  readonly Deno?: unknown;
   readonly gc?: (options: { readonly type: "minor" }) => void;
 };
 
@@ -18,6 +19,7 @@ const ON_DENO: string = "../../runtimes/deno/platform.ts";
 /** Returns this runtime's platform. */
 export async function herePlatform(): Promise<Platform> {
   if (scope.Bun !== undefined) return (await import("../../runtimes/bun/platform.ts")).bunPlatform();
+  if (scope.Deno === undefined) return (await import("../../runtimes/node/platform.ts")).nodePlatform();
   const { denoPlatform } = (await import(ON_DENO)) as { denoPlatform(): Platform };
   return denoPlatform();
 }
@@ -27,7 +29,7 @@ export async function herePlatform(): Promise<Platform> {
  * messages by about 40 ms, and the bench would measure that.
  */
 export async function useSteadyWebSocket(): Promise<void> {
-  if (scope.Bun !== undefined) return;
+  if (scope.Deno === undefined) return;
   const { openWebSocket } = await herePlatform();
   const construct = (_: unknown, [url]: string[]) => openWebSocket(url as string);
   globalThis.WebSocket = new Proxy<typeof WebSocket>(WebSocket, { construct });

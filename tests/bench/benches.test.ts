@@ -14,6 +14,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   cost: 29,
   link: 20,
   loopback: 13,
+  tcp: 6,
   postgres: 10,
   endurance: 1,
   nats: 12,
