@@ -13,7 +13,7 @@ const REFUSALS: readonly (readonly [RegExp, string])[] = [
   [/^ERR DB index is out of range/, "has no database with the number in the URL; use a lower one"],
   [/^DENIED/, "is in protected mode; give it a password, and put that into the URL"],
   [
-    /^(?:MOVED |ASK |ERR SELECT is not allowed in cluster mode)/,
+    /^(?:MOVED |ASK |CLUSTERDOWN Hash slot not served|ERR SELECT is not allowed in cluster mode)/,
     "is a node of a Redis Cluster, which Eddy does not support over TCP; use a Redis without cluster mode",
   ],
   [/^ERR unknown command .eval/i, "runs no scripts; if it is a Sentinel, use the address of the primary"],
