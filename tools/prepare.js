@@ -1,0 +1,42 @@
+/**
+ * Builds `dist` for `npm ci`, `npm pack` and installs from git. This is JavaScript, because Node runs no
+ * TypeScript inside `node_modules`.
+ *
+ * @module
+ */
+import { execFileSync, execSync } from "node:child_process";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import process from "node:process";
+
+/** The development dependencies that the build needs. */
+const BUILD_TOOLS = ["@types/bun", "@valibot/to-json-schema", "preact", "typescript", "uplot"];
+
+const manifest = JSON.parse(readFileSync("package.json", "utf8"));
+
+/**
+ * Bun installs a git dependency without its development dependencies. They go into a temporary copy, so
+ * that they do not stay in the user's project.
+ */
+function buildInCopy() {
+  const cwd = mkdtempSync(join(tmpdir(), "eddy-build-"));
+  const bun = (...args) => execFileSync(process.env.npm_execpath, args, { cwd, stdio: "inherit" });
+  try {
+    for (const name of readdirSync(".")) {
+      if (name === "node_modules" || name === "package-lock.json") continue;
+      cpSync(name, join(cwd, name), { recursive: true });
+    }
+    const devDependencies = Object.fromEntries(BUILD_TOOLS.map((name) => [name, manifest.devDependencies[name]]));
+    writeFileSync(join(cwd, "package.json"), JSON.stringify({ ...manifest, devDependencies }));
+    bun("install", "--ignore-scripts");
+    bun("--bun", "run", "build");
+    cpSync(join(cwd, "dist"), "dist", { recursive: true });
+  } finally {
+    rmSync(cwd, { recursive: true, force: true });
+  }
+}
+
+const isBun = process.env.npm_config_user_agent?.startsWith("bun/");
+if (isBun && !existsSync("node_modules/typescript")) buildInCopy();
+else execSync(manifest.scripts.build, { stdio: "inherit" });
