@@ -15,6 +15,7 @@
 import { MemoryBroker } from "../adapters/memory.ts";
 import { withoutTies } from "../src/groups/headers.ts";
 import {
+  type BrokerQueue,
   defineWorker,
   drain,
   type Enqueued,
@@ -30,6 +31,8 @@ import {
 } from "../src/mod.ts";
 import { shownId } from "../src/names.ts";
 import { scheduleEditor } from "../src/schedules/editor.ts";
+import { type Duration, durationMs } from "../src/util/duration.ts";
+import { type JobWait, waitingFor } from "../src/waits/details.ts";
 import { asyncContext } from "./async_context.ts";
 import { setTimer } from "./long_timer.ts";
 
@@ -45,7 +48,7 @@ export interface TestResult {
   readonly error: Error | undefined;
 }
 
-export interface TestWorker {
+export interface TestWorker extends Pick<Producer, "signal" | "find" | "cancel" | "runNow"> {
   /** Enqueues a job, as `Producer.enqueue` does. */
   enqueue<Input>(
     queue: QueueDefinition<unknown, Input>,
@@ -55,13 +58,14 @@ export interface TestWorker {
   /**
    * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns
    * the results in the order in which the jobs were enqueued, and then those of jobs that handlers enqueued.
+   * Sleeps and timeouts pass too. A job that waits for a signal without a timeout stays in its queue.
    */
   run(): Promise<TestResult[]>;
   /**
-   * Lets time pass, and runs what comes due: schedules, delayed jobs and retries. Returns the results like
-   * `run`, which starts no schedules.
+   * Lets time pass, and runs what comes due: schedules, delayed jobs, retries and waits. Returns the results
+   * like `run`, which starts no schedules.
    */
-  pass(ms: number): Promise<TestResult[]>;
+  pass(duration: Duration): Promise<TestResult[]>;
 }
 
 /** The end of one attempt. */
@@ -76,6 +80,8 @@ export interface Attempt {
   readonly result: unknown;
   /** The jobs that the handler enqueued. */
   readonly enqueued: readonly EnqueuedJob[];
+  /** What the job waits for, if the handler got to a wait. The state is then `"retry"`. */
+  readonly waitingFor?: readonly JobWait[];
 }
 
 /** A job that a handler enqueued, as far as tests look at it. */
@@ -121,7 +127,14 @@ export async function runOnce(
   const job = await producer.find(queue, id);
   const state = job?.state === "done" || job?.state === "dead" ? job.state : "retry";
   const others = (await waitingJobs(broker)).filter((other) => other.id !== id);
-  return { state, error, retryInMs, result: job?.result, enqueued: others };
+  return {
+    state,
+    error,
+    retryInMs,
+    result: job?.result,
+    enqueued: others,
+    ...(job?.waitingFor && { waitingFor: job.waitingFor }),
+  };
 }
 
 /** Returns the jobs that wait in any queue. */
@@ -144,6 +157,19 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
     }
   }
   return jobs;
+}
+
+/** True if no job of this worker would go on, however much time passed. */
+async function onlySignalsCanHelp(broker: MemoryBroker, { queues }: WorkerDefinition): Promise<boolean> {
+  for (const { handler, options } of queues) {
+    const queue = broker.queue(handler.queue.name, options.settings) as Required<BrokerQueue>;
+    await queue.open();
+    const { ready, waiting = 0, held } = await queue.sizes();
+    if (ready - waiting + held > 0) return false;
+    for (const job of await queue.peek("delayed", MOST_JOBS))
+      if (waitingFor(job)?.some(({ until }) => until !== undefined) ?? true) return false;
+  }
+  return true;
 }
 
 /** Returns a body as a value, if it is JSON. */
@@ -180,7 +206,7 @@ export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}):
   };
   /** Runs jobs until none is left, or until this time on the platform's clock. */
   const runUntil = async (endAt: number, definition: WorkerDefinition) => {
-    for (;;) {
+    for (let rounds = 1; ; rounds += 1) {
       const report = await drain(definition, {
         broker,
         platform,
@@ -189,6 +215,11 @@ export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}):
       });
       if (report.stopped === "jobs")
         throw new Error(`Jobs are left after ${MOST_JOBS} attempts. Does a job enqueue itself again?`);
+      if (endAt === Infinity && (await onlySignalsCanHelp(broker, definition))) return;
+      if (endAt === Infinity && rounds >= MOST_JOBS)
+        throw new Error(
+          `Jobs are left after ${MOST_JOBS} waits. If a job sleeps in an endless loop, use pass`,
+        );
       const { nextDueMs } = report;
       const leftMs = endAt - platform.now();
       // The drain rounds up.
@@ -219,12 +250,16 @@ export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}):
       enqueued.push(job.id);
       return job;
     },
+    signal: (...call) => producer.signal(...call),
+    find: (...call) => producer.find(...call),
+    cancel: (...call) => producer.cancel(...call),
+    runNow: (...call) => producer.runNow(...call),
     async run() {
       await runUntil(Number.POSITIVE_INFINITY, { ...worker, schedules: undefined });
       return takeResults();
     },
-    async pass(ms) {
-      await runUntil(platform.now() + ms, worker);
+    async pass(duration) {
+      await runUntil(platform.now() + durationMs("duration", duration, "to pass"), worker);
       await removeSchedules();
       return takeResults();
     },

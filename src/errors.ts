@@ -177,16 +177,34 @@ export class JobFailedError extends Error {
   }
 }
 
-/** Somebody waited for the result of a job that is not in its queue. */
+/** The child of a `job.invoke` ended without a result. Unless it is caught, the parent is a dead letter. */
+export class ChildFailedError extends JobFailedError {
+  override name = "ChildFailedError";
+  /** The child's queue. */
+  readonly queue: string;
+  /** `failed` if the child is a dead letter. */
+  readonly reason: "failed" | "cancelled" | "expired" | "timeout";
+
+  constructor(queue: string, jobId: string, reason: ChildFailedError["reason"], failure: JobFailure) {
+    super(jobId, failure);
+    this.message = `Job ${jobId} of queue ${queue} failed: ${failure.message}`;
+    this.queue = queue;
+    this.reason = reason;
+  }
+}
+
+/** Somebody sent a signal to a job that is not in its queue, or waited for its result. */
 export class UnknownJobError extends Error {
   override name = "UnknownJobError";
   readonly code = "unknown-job";
   readonly jobId: string;
 
-  constructor(queue: string, jobId: string) {
-    super(
-      `Queue ${queue} has no job "${jobId}". It may have been cancelled, or is done and its handler lacks the option keepDone`,
-    );
+  constructor(
+    queue: string,
+    jobId: string,
+    why = "It may have been cancelled, or is done and its handler lacks the option keepDone",
+  ) {
+    super(`Queue ${queue} has no job "${jobId}". ${why}`);
     this.jobId = jobId;
   }
 }

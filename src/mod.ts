@@ -82,6 +82,7 @@ export {
 export type { JobResult, Returning } from "./define/result_type.ts";
 export type { JobNote } from "./define/saved.ts";
 export type { StepResult } from "./define/step_result.ts";
+export type { InvokeOptions, StepOptions, WaitOptions } from "./define/wait_options.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
 export { type BudgetOptions, type DrainDeps, type DrainEnd, type DrainReport, drain } from "./drain/drain.ts";
@@ -91,6 +92,7 @@ export {
   type BodyIssue,
   BrokerError,
   BrokerRefusedError,
+  ChildFailedError,
   EnqueueError,
   type ErrorCode,
   InvalidBodyError,
@@ -114,10 +116,13 @@ export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
 export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
+export type { JobRef } from "./port/signals.ts";
 export { type StreamOptions, streamResponse } from "./streams/response.ts";
 export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
 export type { Duration } from "./util/duration.ts";
 export { retryAfterMs } from "./util/retry_after.ts";
+export type { JobWait } from "./waits/details.ts";
+export type { Signalled } from "./waits/signal.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";

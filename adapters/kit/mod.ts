@@ -50,6 +50,7 @@ export {
 } from "../../src/broker.ts";
 export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
 export { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../src/port/history.ts";
+export * from "../../src/port/signals.ts";
 export { fromBase64, toBase64 } from "../../src/util/base64.ts";
 export { type BrokerState, checkedQueue, closedError } from "./checked_queue.ts";
 export { writeHistory } from "./history.ts";

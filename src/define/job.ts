@@ -8,7 +8,9 @@ import type { GroupCounts, Priority } from "../broker.ts";
 import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
 import type { Log } from "./log.ts";
+import type { JobResult, Returning } from "./result_type.ts";
 import type { StepResult } from "./step_result.ts";
+import type { InvokeOptions, StepOptions, WaitOptions } from "./wait_options.ts";
 
 export interface RetryOptions {
   /** The delay before the next attempt, in milliseconds. Default: the queue's `backoff`. */
@@ -89,7 +91,32 @@ export interface Job<Body = unknown> {
    * @throws the reason of {@linkcode Job.signal} if the job must stop, so that no further step starts.
    * @throws {NotSupportedError} if the broker cannot save it.
    */
-  step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>>;
+  step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>>;
+  /**
+   * Waits for a duration such as `"3d"`, or until a date. Meanwhile the job holds no slot and uses no attempt.
+   * Afterwards the handler runs again from its start, and skips its saved steps. This never throws.
+   */
+  sleep(name: string, duration: Duration | Date): Promise<void>;
+  /**
+   * Waits like {@linkcode Job.sleep} until `Producer.signal` sends this name, and returns the signal's value.
+   * A signal that came earlier counts. Returns undefined after the timeout. The value's type is not checked.
+   */
+  waitFor<T = unknown>(name: string): Promise<T>;
+  waitFor<T = unknown>(name: string, options: WaitOptions): Promise<T | undefined>;
+  /**
+   * Enqueues a child job once, waits for it like {@linkcode Job.sleep}, and returns its result. Cancelling
+   * this job cancels the child, and so does the timeout.
+   *
+   * @throws {ChildFailedError} if the child became a dead letter, was cancelled, expired or timed out.
+   * @throws {ResultLostError} if its result is too large, or is no JSON.
+   * @throws {InvalidBodyError} if the body does not fit the queue's schema.
+   */
+  invoke<Input, Result>(
+    name: string,
+    queue: QueueRef<Input> & Returning<Result>,
+    body: NoInfer<Input>,
+    options?: InvokeOptions,
+  ): Promise<JobResult<Result>>;
   /** Saves how far the job is, as any JSON value. It can be looked up while the job runs. */
   progress(value: unknown): void;
   /**
@@ -103,8 +130,8 @@ export interface Job<Body = unknown> {
   /** Saves a line of text with the job. The last 20 can be looked up, also while the job runs. */
   note(text: string): void;
   /**
-   * Enqueues a job when this one is done. If this attempt fails, the new job never exists, unless a step
-   * enqueued it and was saved. Returns its id.
+   * Enqueues a job when this one is done, or begins to wait. If this attempt fails first, the new job never
+   * exists, unless a step enqueued it and was saved. Returns its id.
    *
    * @throws as `Producer.enqueue`, and `NotSupportedError` if the broker cannot do both in one step.
    */

@@ -280,6 +280,22 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
   });
 }
 
+const STEP = options({
+  maxAttempts: v.optional(ATTEMPTS),
+  backoff: v.optional(
+    v.lazy((value) => (typeof value === "function" ? callable<BackoffFunction>() : BACKOFF)),
+  ),
+});
+
+type Attempts = Pick<ResolvedOptions, "maxAttempts" | "retryDelayMs">;
+
+/** Checks a step's options. Those that it leaves out are its queue's. */
+export function resolveStepOptions(given: unknown, ofQueue: Attempts, purpose: string): Attempts {
+  const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, given, purpose);
+  const own = typeof backoff === "object" ? resolveBackoff(backoff, purpose) : backoff;
+  return { maxAttempts, retryDelayMs: own ?? ofQueue.retryDelayMs };
+}
+
 function resolveBackoff({ baseMs, maxMs }: v.InferOutput<typeof BACKOFF>, purpose: string): BackoffOptions {
   const longest = maxMs ?? Math.max(600_000, baseMs);
   if (longest >= baseMs) return Object.freeze({ baseMs, maxMs: longest });

@@ -18,22 +18,28 @@ const OPAQUE = /^\[object (Map|Set|RegExp|Promise|ArrayBuffer|Blob|File|Response
 
 /** Returns a handler's result as JSON. If it cannot be kept, logs and returns the reason instead. */
 export function writeResult(job: Pick<Job, "log">, value: unknown): string | undefined {
-  let why: string | undefined;
-  try {
-    const json = JSON.stringify(value);
-    if (json !== undefined && json.length > MOST_RESULT_LENGTH) {
-      why = `has ${json.length} characters, and ${MOST_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
-    } else {
-      const opaque = json?.includes("{}") ? opaqueClassIn(value) : undefined;
-      if (opaque === undefined) return json;
-      why = `cannot be written as JSON: it has an instance of ${opaque}. Return plain data`;
-    }
-  } catch (error) {
-    why = `cannot be written as JSON: ${whyNotJson(error)}. Return plain data`;
-  }
+  const { json, why: fault } = keepableJson(value);
+  const length = json?.length ?? 0;
+  if (fault === undefined && length <= MOST_RESULT_LENGTH) return json;
+  const why = fault
+    ? `${fault}. Return plain data`
+    : `has ${length} characters, and ${MOST_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
   const reason = `The handler's result ${why}`;
   job.log.warn(reason);
   return JSON.stringify({ [LOST]: reason });
+}
+
+/** Returns a value as JSON, or why JSON would lose it. */
+export function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
+  try {
+    const json = JSON.stringify(value);
+    const opaque = json?.includes("{}") ? opaqueClassIn(value) : undefined;
+    return opaque === undefined
+      ? { json }
+      : { why: `cannot be written as JSON: it has an instance of ${opaque}` };
+  } catch (error) {
+    return { why: `cannot be written as JSON: ${whyNotJson(error)}` };
+  }
 }
 
 /** Returns a stored result, or why it was not kept. */

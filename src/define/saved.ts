@@ -7,9 +7,11 @@
  *
  * @module
  */
+
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
 import { joinEdits, type OutputEdit } from "../streams/chunks.ts";
+import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 
 /** A line that a handler wrote about its job. */
 export interface JobNote {
@@ -51,6 +53,9 @@ export interface StepRecord {
   readonly stuck?: { readonly times: number; readonly afterCalls: number } | undefined;
   /** The step that had returned last when this one was called. Only set after a failure. */
   readonly after?: string | undefined;
+  /** The child of a `job.invoke`, and why it has no result. */
+  readonly child?: SavedChild | undefined;
+  readonly failure?: ChildFailure | undefined;
 }
 
 export interface Saved {
@@ -61,6 +66,10 @@ export interface Saved {
   readonly records?: Readonly<Record<string, StepRecord>>;
   /** Repeated names of steps whose order cannot be replayed. */
   readonly unordered?: readonly string[];
+  /** The waits that have not ended, by the keys of their steps. */
+  readonly waits?: Readonly<Record<string, SavedWait>> | undefined;
+  readonly suspension?: Suspension | undefined;
+  readonly sent?: SentFollowUps | undefined;
   readonly progress?: unknown;
   /** The text of `job.write`. */
   readonly output?: OutputEdit | undefined;
@@ -119,6 +128,11 @@ export function attemptOf({ attempt, saved }: Delivery): number {
   return Math.max(1, attempt - (readSaved(saved).freeAttempts ?? 0));
 }
 
+/** True if the job has called a wait in an earlier run. */
+export function hasWaited({ saved }: Pick<Delivery, "saved">): boolean {
+  return saved?.includes('"waits":') === true && readSaved(saved).waits !== undefined;
+}
+
 /** True if the step does not run again. */
 export function isFinal({ error, next }: StepRecord): boolean {
   return error === undefined || next !== undefined;
@@ -126,9 +140,9 @@ export function isFinal({ error, next }: StepRecord): boolean {
 
 /** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
 export function outlivesExpiry(text: string | undefined): boolean {
-  const { wasDead = false, steps = {}, records = {}, progress, output } = readSaved(text);
+  const { wasDead = false, steps = {}, records = {}, progress, output, waits } = readSaved(text);
   const hasStep = Object.keys(steps).length > 0 || Object.values(records).some(isFinal);
-  return wasDead || hasStep || progress !== undefined || output !== undefined;
+  return wasDead || hasStep || progress !== undefined || output !== undefined || waits !== undefined;
 }
 
 /** All versions have as many digits, so that they sort like numbers. */

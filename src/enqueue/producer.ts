@@ -30,6 +30,7 @@ import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
+import type { Signalled } from "../waits/signal.ts";
 import { planEnqueue } from "./new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
@@ -222,6 +223,18 @@ export class Producer {
    */
   runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#jobs.runNow(queue, id);
+  }
+
+  /**
+   * Gives a value to a job's `job.waitFor(name)`. The job keeps it if it does not wait yet. Only the first
+   * signal of each name counts, so the call is safe to repeat.
+   *
+   * @param value any JSON of up to 64,000 characters. Default `true`.
+   * @throws {UnknownJobError} when the job is not in the queue.
+   * @throws {TooLargeError} when the value is too large.
+   */
+  signal(queue: QueueName, id: string, name: string, value?: unknown): Promise<Signalled> {
+    return this.#jobs.signal(queue, id, name, value);
   }
 
   /**

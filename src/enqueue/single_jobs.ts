@@ -13,6 +13,7 @@ import {
   JobFailedError,
   type JobFailure,
   NotSupportedError,
+  QueueAbsentError,
   ResultLostError,
   UnknownJobError,
 } from "../errors.ts";
@@ -22,11 +23,16 @@ import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
+import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
+import { type Signalled, sendSignal, unknownReceiver } from "../waits/signal.ts";
 import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
-export interface JobDetails extends Omit<PeekedJob, "error" | "result" | "saved">, GroupTies {
+export interface JobDetails
+  extends Omit<PeekedJob, "error" | "result" | "saved" | "signals">,
+    GroupTies,
+    WaitDetails {
   readonly queue: string;
   /** Why the last attempt failed. */
   readonly failure?: JobFailure | undefined;
@@ -89,6 +95,15 @@ export class SingleJobs {
     return this.#call(queue, "runNow", (opened) => opened.runNow?.(storedId(id)));
   }
 
+  async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {
+    if (!this.#broker.capabilities.has("signals")) throw notSupported(this.#broker.name, "signal");
+    try {
+      return await this.#call(queue, "signal", (opened) => sendSignal(opened, id, name, value));
+    } catch (error) {
+      throw error instanceof QueueAbsentError ? unknownReceiver(queue.name, id) : error;
+    }
+  }
+
   async result(queue: QueueName, id: string, given: ResultOptions): Promise<unknown> {
     const purpose = `for the result of job ${id}`;
     const { timeoutMs, signal } = validate(
@@ -110,7 +125,7 @@ export class SingleJobs {
 
   async #call<T>(
     definition: QueueName,
-    verb: "find" | "cancel" | "runNow",
+    verb: "find" | "cancel" | "runNow" | "signal",
     call: (queue: BrokerQueue) => Promise<T> | undefined,
   ): Promise<T> {
     const queue = await this.#openQueue(definition);
@@ -127,7 +142,7 @@ function notSupported(broker: string, verb: string): NotSupportedError {
 
 /** Returns a job with what its handler saved. */
 export function detailsOf(queue: string, job: PeekedJob): JobDetails {
-  const { error, result, saved, ...rest } = withShownIds(job);
+  const { error, result, saved, signals: _, ...rest } = withShownIds(job);
   const { steps = {}, notes = [], progress, failure, failures } = readSaved(saved);
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =
@@ -136,6 +151,7 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
   return {
     ...rest,
     ...tiesOf(job.headers),
+    ...waitDetailsOf(job),
     headers: withoutTies(job.headers),
     queue,
     steps,

@@ -10,6 +10,7 @@ import {
   type GroupRef,
   MEMBER_HEADER,
   type Membership,
+  PARENT_HEADER,
 } from "../broker.ts";
 
 type Headers = Readonly<Record<string, string>>;
@@ -54,8 +55,8 @@ export function tiesOf({ [MEMBER_HEADER]: member, [AFTER_HEADER]: after }: Heade
 
 /** Returns the headers as they were enqueued, so that a handler can pass them on. */
 export function withoutTies(headers: Headers): Headers {
-  if (!(MEMBER_HEADER in headers || AFTER_HEADER in headers)) return headers;
-  const { [MEMBER_HEADER]: _member, [AFTER_HEADER]: _after, ...own } = headers;
+  if (!(MEMBER_HEADER in headers || AFTER_HEADER in headers || PARENT_HEADER in headers)) return headers;
+  const { [MEMBER_HEADER]: _member, [AFTER_HEADER]: _after, [PARENT_HEADER]: _parent, ...own } = headers;
   return own;
 }
 

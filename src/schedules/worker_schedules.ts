@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import { hasRecords } from "../broker.ts";
 import type { ScheduleContext, WorkerSchedules } from "../define/schedule.ts";
+import { hashOf } from "../util/hash.ts";
 import { invalid } from "../util/validate.ts";
 import { startAsJobs } from "./as_jobs/worker.ts";
 import type { Declared } from "./declarations.ts";
-import { hashOf, type Schedule, toTemplate } from "./declare.ts";
+import { type Schedule, toTemplate } from "./declare.ts";
 import { recordName } from "./entry.ts";
 import { Keeper, LATER } from "./keeper.ts";
 

@@ -4,15 +4,16 @@
  * @module
  */
 
-import type { Broker, Capability, Delivery, FollowUp, Priority } from "../broker.ts";
+import type { Capability, Delivery, FollowUp, Priority, Verdict } from "../broker.ts";
 import { type BodyFault, type ReadBody, readBody, toBytes, toText } from "../define/body.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { Job, RetryOptions } from "../define/job.ts";
-import type { Log, LogLevel, LogSink } from "../define/log.ts";
+import type { Log, LogLevel } from "../define/log.ts";
 import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
-import type { QueueDefinition } from "../define/queue.ts";
-import { attemptOf } from "../define/saved.ts";
+import type { JobResult, Returning } from "../define/result_type.ts";
+import { attemptOf, hasWaited } from "../define/saved.ts";
 import type { StepResult } from "../define/step_result.ts";
+import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { tiesOf, withoutTies } from "../groups/headers.ts";
@@ -20,15 +21,20 @@ import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
+import type { Duration } from "../util/duration.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
-import { type JobBudget, JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import { JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import type { JobContext } from "./job_context.ts";
 import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
+import { never } from "./steps/call.ts";
 import { StepPromise } from "./steps/step_promise.ts";
 import { Steps } from "./steps/steps.ts";
+import type { WaitCalls } from "./waits/calls.ts";
+import { Waits } from "./waits/waits.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);
 
@@ -37,28 +43,9 @@ const SAVE_WITHIN_MS = 1_000;
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
-/** Shared by all jobs of a queue. */
-export interface JobContext {
-  readonly broker: Pick<Broker, "name" | "capabilities">;
-  readonly platform: Platform;
-  readonly queue: QueueDefinition;
-  readonly maxAttempts: number;
-  readonly log: LogSink | undefined;
-  /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
-  deadline(): number;
-  /** Undefined in a long-lived worker. */
-  readonly budget: JobBudget | undefined;
-  /** Pauses the queue for a time, for all workers. */
-  pause(forMs: number): Promise<void>;
-  /** Has the broker store what a job saved, within this time. */
-  save(job: ActiveJob, withinMs: number): void;
-  /** True if the job's lease expired while the event loop was blocked, and the broker was not asked yet. */
-  mayBeLost(job: ActiveJob): boolean;
-}
-
 export class ActiveJob implements Job<unknown> {
   readonly #delivery: Delivery;
-  readonly #context: JobContext;
+  readonly #context: JobContext<ActiveJob>;
   readonly #attempt: number;
   readonly deadline: number;
   #body: unknown;
@@ -66,10 +53,11 @@ export class ActiveJob implements Job<unknown> {
   #fetchController: AbortController | undefined;
   #abortReason: Error | undefined;
   #decision: Outcome | undefined;
-  // The next four are only made for handlers that use them.
+  // The next five are only made for handlers that use them.
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
   #steps: Steps | undefined;
+  #waits: Waits | undefined;
   #followUps: FollowUps | undefined;
   #hasEnded = false;
   /** True if `job.fetch` was used. Its callers can expect a refusal, while those of `fetch` cannot. */
@@ -79,7 +67,7 @@ export class ActiveJob implements Job<unknown> {
   /** True if text, progress or notes may have used some of a drain's requests. */
   hasLiveSaves = false;
 
-  constructor(delivery: Delivery, context: JobContext) {
+  constructor(delivery: Delivery, context: JobContext<ActiveJob>) {
     this.#delivery = delivery;
     this.#context = context;
     this.#attempt = attemptOf(delivery);
@@ -108,7 +96,7 @@ export class ActiveJob implements Job<unknown> {
     return this.#attempt;
   }
   get maxAttempts(): number {
-    return this.#context.maxAttempts;
+    return this.#context.options.maxAttempts;
   }
   get suspect(): boolean {
     return this.#delivery.suspect;
@@ -204,24 +192,73 @@ export class ActiveJob implements Job<unknown> {
     await this.#context.pause(forMs);
   }
 
-  step<T>(name: string, run: () => T | Promise<T>): Promise<StepResult<T>> {
-    const promise = new StepPromise((resolve) => resolve(this.#step(String(name), run)));
-    // A call that was refused before any step began is an ordinary rejection.
-    if (this.#steps === undefined && this.#abortReason === undefined)
-      return promise as Promise<StepResult<T>>;
-    promise.onError((error) => {
-      if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
-      this.#steps?.stepThrew(promise, error);
+  step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>> {
+    if (options !== undefined && typeof run === "function")
+      return this.#wait("job.step with options", (calls, caller) =>
+        calls.step(caller, String(name), run, options),
+      );
+    return this.#call(() => {
+      this.#mustSupport("save", "job.step");
+      if (typeof run !== "function")
+        throw invalid("run", typeof run, `for step ${name}`, "expected a function, such as () => send()");
+      if (this.#abortReason !== undefined) throw this.#abortReason;
+      this.#assertInTime("job.step");
+      return this.#allSteps.step({ name: String(name), run });
     });
-    return promise as Promise<StepResult<T>>;
   }
 
-  #step(name: string, run: () => unknown): Promise<unknown> {
-    this.#mustSupport("save", "job.step");
-    if (typeof run !== "function")
-      throw invalid("run", typeof run, `for step ${name}`, "expected a function, such as () => send()");
-    if (this.#abortReason !== undefined) throw this.#abortReason;
-    this.#assertInTime("job.step");
+  sleep(name: string, duration: Duration | Date): Promise<void> {
+    return this.#wait("job.sleep", (calls, caller) => calls.sleep(caller, name, duration));
+  }
+
+  waitFor<T>(name: string, options: WaitOptions = {}): Promise<T> {
+    return this.#wait("job.waitFor", (calls, caller) => calls.waitFor(caller, name, options));
+  }
+
+  invoke<Input, Result>(
+    name: string,
+    queue: QueueRef<Input> & Returning<Result>,
+    body: NoInfer<Input>,
+    options: InvokeOptions = {},
+  ): Promise<JobResult<Result>> {
+    return this.#wait("job.invoke", (calls, caller) =>
+      calls.invoke(caller, name, queue as QueueRef, body, options),
+    );
+  }
+
+  #wait<T>(
+    what: string,
+    start: (calls: WaitCalls, caller: StepPromise<unknown>) => Promise<unknown>,
+  ): Promise<T> {
+    return this.#call((caller) =>
+      // A branch that outlived the handler stays here, as it would have if it had come earlier.
+      this.#hasEnded || (this.#steps?.isClosed && !this.#steps.isInStep)
+        ? never()
+        : this.#allWaits.call(what, caller, (calls) => start(calls, caller)),
+    );
+  }
+
+  #call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
+    if (this.#isLeftBehind()) return never();
+    const promise = StepPromise.of(start);
+    // A call that was refused before any step began is an ordinary rejection.
+    if (this.#steps === undefined && this.#abortReason === undefined) return promise as Promise<T>;
+    const returned = (): void => this.#waits?.parking.returned(promise);
+    promise.onEnd(returned, (error) => {
+      if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
+      this.#steps?.stepThrew(promise, error);
+      returned();
+    });
+    return promise as Promise<T>;
+  }
+
+  /** True if the caller is a branch of a handler whose job waits. The next run makes the call. */
+  #isLeftBehind(): boolean {
+    this.#waits?.handlerWentOn();
+    return this.#waits?.isSuspended === true;
+  }
+
+  get #allSteps(): Steps {
     this.#steps ??= new Steps({
       platform: this.#context.platform,
       work: this.work,
@@ -231,7 +268,35 @@ export class ActiveJob implements Job<unknown> {
       mayBeLost: () => this.#context.mayBeLost(this),
       spend: (call) => this.spending?.step(call) ?? call(),
     });
-    return this.#steps.step(name, run);
+    if (this.#abortReason !== undefined) this.#steps.stop(this.#abortReason);
+    return this.#steps;
+  }
+
+  get #allWaits(): Waits {
+    this.#waits ??= new Waits({
+      context: this.#context,
+      delivery: this.#delivery,
+      deadline: this.deadline,
+      work: this.work,
+      steps: this.#allSteps,
+      followUps: this.#allFollowUps,
+      log: this.log,
+      leave: (error) => this.#context.leave(this, error),
+    });
+    return this.#waits;
+  }
+
+  /** Undefined if the handler has called no wait. */
+  get waits(): Waits | undefined {
+    return this.#waits;
+  }
+
+  /** See {@linkcode Waits.complete}. */
+  withWaits(verdict: Verdict, outcome: Outcome): Verdict {
+    const hasWaits = this.#waits !== undefined || hasWaited(this.#delivery);
+    return hasWaits && this.#context.broker.capabilities.has("signals")
+      ? this.#allWaits.complete(verdict, outcome)
+      : verdict;
   }
 
   progress(value: unknown): void {
@@ -269,6 +334,7 @@ export class ActiveJob implements Job<unknown> {
     group: GroupOptions = {},
   ): Promise<readonly string[]> {
     this.#mustSupport("followUps", "job.enqueue");
+    if (this.#isLeftBehind()) return never();
     this.#assertInTime("job.enqueue");
     const scope = this.#steps?.enqueuingScope;
     const enqueuer = scope?.enqueuer ?? this.#allFollowUps.ofHandler;
@@ -289,6 +355,7 @@ export class ActiveJob implements Job<unknown> {
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
+    if (this.#isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);
     this.hasContinuation ||=

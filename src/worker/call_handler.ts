@@ -63,7 +63,10 @@ function callWith(
     const result =
       around === undefined
         ? handle(callback, jobs)
-        : around(async () => handle(callback, jobs), jobs as readonly Job[] as [Job, ...Job[]]);
+        : around(
+            () => untilEndOrLeft(run, async () => handle(callback, jobs)),
+            jobs as readonly Job[] as [Job, ...Job[]],
+          );
     if (!isPromise(result)) return returned(result);
     // A thenable need not be a promise. It may throw, or call back twice.
     return Promise.resolve(result).then(returned, threw);
@@ -74,6 +77,16 @@ function callWith(
 
 function handle(callback: QueueHandler["callback"], jobs: readonly Job[]): unknown {
   return callback.kind === "single" ? callback.handler(jobs[0] as Job) : callback.handler(jobs);
+}
+
+/** A handler that waits never returns. `around` must go on all the same, to release what it holds. */
+function untilEndOrLeft(run: Run, call: () => Promise<unknown>): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    run.leave = (error) => (error === undefined ? resolve(undefined) : reject(error));
+    void call()
+      .then(resolve, reject)
+      .then(() => run.jobs[0]?.waits?.handlerWentOn());
+  });
 }
 
 function returned(value: unknown): Outcome {
@@ -88,8 +101,9 @@ function threw(error: unknown): Outcome {
 export function outcomeOf(run: Run, index: number, ended: Outcome): Outcome {
   const fault = run.faults[index];
   if (fault !== undefined) return { kind: "dead", reason: fault.reason };
-  const { decision, abortReason, steps } = run.jobs[index] as ActiveJob;
-  if (steps?.outcome !== undefined) return steps.outcome;
+  const { decision, abortReason, steps, waits } = run.jobs[index] as ActiveJob;
+  const imposed = steps?.outcome ?? waits?.outcomeAfter(ended);
+  if (imposed !== undefined) return imposed;
   const threwForGood = ended.kind === "threw" && isPermanent(ended.error);
   if (decision?.kind === "retry") {
     // A PermanentError counts more than a retry that was asked for before. In a batch it is about the other

@@ -36,7 +36,7 @@ export type QueueEvent =
       readonly attempt: number;
       /**
        * The milliseconds since the job was enqueued, with its delay if it had one. Unset from the second
-       * attempt on.
+       * attempt on, and after a wait.
        */
       readonly waitedMs?: number | undefined;
     }
@@ -58,7 +58,9 @@ export type QueueEvent =
       readonly error?: Error;
       /** True if the handler called `job.retry`, so nothing failed. */
       readonly asked?: boolean;
-      /** In how many milliseconds the job runs again, if it is retried. */
+      /** True if the job sleeps, or waits for a signal, a child or a step's backoff. It counts as released. */
+      readonly waiting?: boolean;
+      /** In how many milliseconds the job runs again, if it is retried. At the latest, if it waits. */
       readonly retryInMs?: number;
     }
   /** The broker confirmed the verdict. */

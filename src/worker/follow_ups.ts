@@ -1,6 +1,6 @@
 /**
- * The jobs that a handler enqueues. They are added with its ack. Until then, those of a step are saved with
- * the step, because its function does not run again.
+ * The jobs that a handler enqueues. They are added with its ack, or when it begins to wait. Until then, those
+ * of a step are saved with the step, because its function does not run again.
  *
  * @module
  */
@@ -28,9 +28,9 @@ export class Enqueuer {
   #usedIds = 0;
   #savedIds: number;
 
-  constructor(platform: Pick<Platform, "randomId">, savedIds: string[]) {
+  constructor(platform: Pick<Platform, "randomId">, savedIds: string[], sentIds: readonly string[] = []) {
     this.#platform = platform;
-    this.#ids = savedIds;
+    this.#ids = [...new Set([...savedIds, ...sentIds])];
     this.#savedIds = savedIds.length;
   }
 
@@ -63,6 +63,8 @@ export class FollowUps {
   readonly #work: SavedWork;
   /** The highest `order` of earlier attempts. */
   readonly #earlierSteps: number;
+  /** How many of the handler's follow-ups to each queue were sent by a wait, and not replayed yet. */
+  readonly #unreplayed: Map<string, number>;
   #count = 0;
   #bytes = 0;
 
@@ -71,6 +73,7 @@ export class FollowUps {
     this.#platform = platform;
     this.#work = work;
     this.#earlierSteps = work.lastOrder;
+    this.#unreplayed = new Map(work.waiting.sent?.counts);
     this.ofHandler = this.enqueuerOf(undefined);
     for (const record of work.records.values()) this.#countSaved(record, 1);
   }
@@ -82,6 +85,7 @@ export class FollowUps {
     return new Enqueuer(
       this.#platform,
       this.#work.earlierSteps(key).flatMap(([, { ids = [] }]) => ids),
+      key === undefined ? this.#work.waiting.sent?.ids : [],
     );
   }
 
@@ -93,6 +97,21 @@ export class FollowUps {
 
   /** @throws {TooLargeError} if the ack could not carry them. */
   add(enqueuer: Enqueuer, followUps: readonly FollowUp[]): void {
+    const isReplay = enqueuer === this.ofHandler && this.lastStep <= (this.#work.waiting.sent?.upTo ?? -1);
+    const unsent = isReplay ? followUps.filter((one) => !this.#replays(one)) : followUps;
+    this.reserve(unsent);
+    for (const followUp of unsent) enqueuer.placed.push([this.lastStep, followUp]);
+  }
+
+  /** Counts a follow-up as replayed. Returns false if all that were sent to its queue have been. */
+  #replays({ queue }: FollowUp): boolean {
+    const left = this.#unreplayed.get(queue) ?? 0;
+    if (left > 0) this.#unreplayed.set(queue, left - 1);
+    return left > 0;
+  }
+
+  /** Counts jobs that the verdict will carry. Throws as {@linkcode FollowUps.add}. */
+  reserve(followUps: readonly FollowUp[]): void {
     const count = this.#count + followUps.length;
     const bytes = this.#bytes + bytesOf(followUps);
     if (count > MOST_FOLLOW_UPS || bytes > MOST_FOLLOW_UP_BYTES) {
@@ -102,7 +121,21 @@ export class FollowUps {
     }
     this.#count = count;
     this.#bytes = bytes;
-    for (const followUp of followUps) enqueuer.placed.push([this.lastStep, followUp]);
+  }
+
+  /** Returns the follow-ups for a verdict that waits, and saves that later runs must not repeat them. */
+  takeForWait(): FollowUp[] {
+    const work = this.#work;
+    const all = this.all();
+    for (const [key, { followUps }] of work.records)
+      if (followUps) work.amendStep(key, { followUps: undefined });
+    if (this.ofHandler.placed.length === 0) return all;
+    const counts = new Map(work.waiting.sent?.counts);
+    for (const [, { queue }] of this.ofHandler.placed) counts.set(queue, (counts.get(queue) ?? 0) + 1);
+    work.setWaiting({
+      sent: { upTo: work.lastOrder, counts: [...counts], ids: this.ofHandler.takeNewIds() ?? [] },
+    });
+    return all;
   }
 
   /** Returns those of all attempts, in the order of their calls. */

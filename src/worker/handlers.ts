@@ -8,7 +8,7 @@
 import type { Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
-import { attemptOf, outlivesExpiry } from "../define/saved.ts";
+import { attemptOf, hasWaited, outlivesExpiry } from "../define/saved.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
@@ -16,16 +16,17 @@ import { asExpired } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
-import { ActiveJob, type JobContext } from "./active_job.ts";
+import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import type { QueueEvent, QueueEvents } from "./events.ts";
+import type { JobContext } from "./job_context.ts";
 import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import type { Outcome } from "./outcome.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
-import { ACK, errorOf, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
+import { ACK, errorOf, reportedAs, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;
@@ -47,7 +48,7 @@ export interface HandlerRunnerDeps {
   readonly around: Around | undefined;
   /** Undefined if the worker has no schedules. */
   readonly takeSchedule: TakeSchedule | undefined;
-  readonly context: JobContext;
+  readonly context: JobContext<ActiveJob>;
   readonly events: QueueEvents;
   /**
    * Call after every change of the state. `WorkerLoop.#pass` in loop.ts then lets the queues act again.
@@ -153,7 +154,7 @@ export class HandlerRunner {
   /** Returns the verdict for a job that does not run, with its follow-ups or what it saved before. */
   #withUnrun(verdict: Verdict, { delivery }: HeldJob): Verdict {
     const job = new ActiveJob(delivery, this.#deps.context);
-    return withWork(this.#deps, verdict, job, RETURNED);
+    return withWork(this.#deps, verdict, job, { kind: "interrupted" });
   }
 
   readonly #handlerStarts = (run: Run): void => {
@@ -167,14 +168,26 @@ export class HandlerRunner {
       if (job.isLastChance && attempt === state.options.maxAttempts)
         events.emit({ type: "lastChance", queue, jobId });
       // The broker's clock may be ahead.
-      const waitedMs = attempt === 1 ? Math.max(0, startedAt - enqueuedAt) : undefined;
+      const waitedMs =
+        attempt === 1 && !hasWaited(job.delivery) ? Math.max(0, startedAt - enqueuedAt) : undefined;
       events.emit({ type: "started", queue, jobId, leaseId, attempt, waitedMs });
     }
   };
 
+  /** See {@linkcode JobContext.leave}. */
+  leave(job: ActiveJob, error?: Error): void {
+    const { state, platform } = this.#deps;
+    const run = state.runs.all().find(({ jobs }) => jobs.includes(job));
+    if (run?.leave !== undefined) run.leave(error);
+    else if (run !== undefined)
+      this.#handlerEnded(run, error ? { kind: "threw", error } : RETURNED, platform.now());
+  }
+
   /** Waits for steps that still run. They would otherwise run again in the next attempt. */
   #handlerEnded(run: Run, ended: Outcome, now: number): void {
     if (!run.jobs.some(hasSteps)) return this.#endRun(run, ended, now);
+    if (run.isEnding) return run.jobs[0]?.waits?.handlerWentOn();
+    run.isEnding = true;
     const finished = run.jobs.map(({ steps, decision }) => steps?.finish(ended, decision));
     void Promise.all(finished).then(() => this.#endRun(run, ended, this.#deps.platform.now()));
   }
@@ -264,10 +277,11 @@ export class HandlerRunner {
       jobId: delivery.id,
       leaseId: delivery.leaseId,
       attempt: attemptOf(delivery),
-      verdict: verdict.kind,
+      verdict: reportedAs(verdict),
       ranMs,
     };
-    if (verdict.kind === "retry" || verdict.kind === "dead") {
+    if (outcome?.kind === "waiting") event.waiting = true;
+    else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);
       if (error !== undefined) event.error = error;
       const asked = verdict.kind === "retry" && outcome?.kind === "retry";

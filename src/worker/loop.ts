@@ -17,12 +17,13 @@ import { HistoryRecorder } from "../history/recorder.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
 import { settledWithin, withDeadline } from "../util/async.ts";
 import { addRunner, type JobRunner } from "../util/running_jobs.ts";
-import type { JobContext } from "./active_job.ts";
+import type { ActiveJob } from "./active_job.ts";
 import { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
 import { type Events, QueueEvents, type QueueStats } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { outsideHandlers } from "./job_budget.ts";
+import type { JobContext } from "./job_context.ts";
 import { WorkWatch } from "./polling.ts";
 import { QueueConsumer } from "./queue_consumer.ts";
 import { type Budget, NEVER, QueueState, WorkerState } from "./state.ts";
@@ -358,16 +359,19 @@ export class WorkerLoop implements JobRunner {
     state.schedules = keeper;
     const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
     const { timeoutMs = NEVER } = options;
-    const context: JobContext = {
+    const context: JobContext<ActiveJob> = {
       broker,
       platform,
       queue: handler.queue,
-      maxAttempts: options.maxAttempts,
+      options,
+      isBatch: handler.callback.kind === "batch",
       log,
       deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
       budget,
       pause: (forMs) => outsideHandlers(platform, () => consumer.pause(forMs)),
       save: (job, withinMs) => consumer.save(job, withinMs),
+      signal: (...signal) => outsideHandlers(platform, () => consumer.signal(...signal)),
+      leave: (job, error) => consumer.handlers.leave(job, error),
       mayBeLost: (job) => consumer.mayBeLost(job),
     };
     const queueEvents = new QueueEvents(queue.name, events);

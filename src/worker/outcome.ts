@@ -8,7 +8,10 @@ import type { JobTimeoutError } from "../errors.ts";
 /** How a handler ended. */
 export type Outcome =
   | { readonly kind: "returned"; readonly value?: unknown }
-  | { readonly kind: "threw"; readonly error: unknown }
+  /** With `isFinal`, no further attempt follows. */
+  | { readonly kind: "threw"; readonly error: unknown; readonly isFinal?: boolean }
+  /** The handler sleeps, or waits for a signal, a child or the next attempt of a step. */
+  | { readonly kind: "waiting" }
   /** The handler called `job.retry`. */
   | {
       readonly kind: "retry";

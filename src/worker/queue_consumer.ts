@@ -34,6 +34,7 @@ import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { Claim, HeldJob, Lease, OutgoingSave, OutgoingVerdict, Request } from "./records.ts";
 import { ScheduleLink } from "./schedule_link.ts";
 import { NEVER, type QueueState } from "./state.ts";
+import { reportedAs } from "./verdicts.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
 const LONGEST_PAUSE_MS = 3_000;
@@ -243,9 +244,15 @@ export class QueueConsumer {
     state.forgetJob(job);
     if (job.isCancelled) return;
     if (!isSchedule(job.delivery))
-      this.#deps.events.emit({ type: "settled", queue: state.name, jobId, leaseId, verdict: verdict.kind });
-    if (verdict.kind === "ack" && verdict.enqueue !== undefined)
-      for (const { queue } of verdict.enqueue) state.worker.pollAgain(queue);
+      this.#deps.events.emit({
+        type: "settled",
+        queue: state.name,
+        jobId,
+        leaseId,
+        verdict: reportedAs(verdict),
+      });
+    if ("enqueue" in verdict) for (const { queue } of verdict.enqueue ?? []) state.worker.pollAgain(queue);
+    if ("messages" in verdict) for (const { queue } of verdict.messages ?? []) state.worker.pollAgain(queue);
     const membership = job.delivery.headers[MEMBER_HEADER];
     if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
       state.worker.pollAgain(readMembership(membership).target);
@@ -392,6 +399,15 @@ export class QueueConsumer {
     await withDeadline(platform, requestTimeoutMs, broker, "pause", queue.pause?.(forMs) as Promise<void>);
     this.#release([...state.waiting], platform.now());
     changed();
+  }
+
+  /** See {@linkcode JobContext.signal}. */
+  async signal(id: string, name: string, value: string): Promise<void> {
+    const { state } = this;
+    if (!state.worker.canAfford("verdicts", state)) throw new OutOfBudgetError("requests");
+    await this.#deps.queue.signal?.(id, name, value);
+    state.worker.pollAgain(state.name);
+    this.#deps.changed();
   }
 
   /** See {@linkcode JobContext.save}. */

@@ -71,6 +71,10 @@ export class Run extends Chained {
   called: readonly HeldJob[] = [];
   /** The reason why each job's body is invalid. */
   faults: readonly (BodyFault | undefined)[] = [];
+  /** Makes the handler return or throw, as `around` sees it. Undefined without `around`. */
+  leave: ((error?: Error) => void) | undefined;
+  /** True once the handler has ended or was left, if it has steps. */
+  isEnding = false;
   isOver = false;
 
   constructor(held: readonly HeldJob[], jobs: readonly ActiveJob[], startedAt: number, timeoutAt: number) {

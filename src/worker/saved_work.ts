@@ -163,6 +163,22 @@ export class SavedWork {
     this.#text.setRecord(key, { ...(this.records.get(key) as StepRecord), ...change });
   }
 
+  /** Makes a step run again. Call only just before a verdict, because a save cannot remove anything. */
+  removeStep(key: string): void {
+    this.#text.records.delete(key);
+    this.#text.results.delete(key);
+    this.#add({});
+  }
+
+  get waiting(): Pick<Saved, "waits" | "suspension" | "sent"> {
+    return this.#saved;
+  }
+
+  /** Call only just before a verdict, which has to store this together with its own effects. */
+  setWaiting(change: SavedWork["waiting"]): void {
+    this.#add(change);
+  }
+
   /** Call when the job has done something that a later run does not repeat. */
   markProgress(): void {
     if (this.hasNewStep) return;

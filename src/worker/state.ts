@@ -647,9 +647,8 @@ function fittingRequest<T extends { readonly size: number }>(items: readonly T[]
 /** Returns how many characters a verdict carries besides the decision. */
 function sizeOf(verdict: Verdict): number {
   const saved = verdict.saved?.length ?? 0;
-  if (verdict.kind !== "ack") return saved;
-  const { keep, enqueue } = verdict;
-  if (keep === undefined && enqueue === undefined) return 0;
+  const { keep, enqueue, messages } = verdict as Extract<Verdict, { kind: "ack" }>;
+  if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
   const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;
-  return saved + followUps + (keep?.result?.length ?? 0);
+  return saved + followUps + (keep?.result?.length ?? 0) + (JSON.stringify(messages)?.length ?? 0);
 }

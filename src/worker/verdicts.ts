@@ -12,11 +12,13 @@ import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
-import { fullJitter, ignoreRejection } from "../util/async.ts";
+import { failureMessage, parentOf, resultMessage } from "../waits/answers.ts";
 import type { ActiveJob } from "./active_job.ts";
+import { retryDelay } from "./backoff.ts";
 import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { QueueState } from "./state.ts";
+import { withMessages } from "./waits/waits.ts";
 
 export interface VerdictContext {
   readonly attempt: number;
@@ -39,11 +41,14 @@ export function verdictOf(outcome: Outcome, context: VerdictContext): Verdict {
       return ACK;
     case "interrupted":
       return RELEASE;
+    case "waiting":
+      // `withWork` adds the delay and the wait.
+      return { kind: "retry", delayMs: 0, isFree: true };
     case "dead":
       return { kind: "dead", error: cutErrorText(outcome.reason) };
     case "threw": {
       const text = describeThrown(outcome.error);
-      if (isPermanent(outcome.error)) return { kind: "dead", error: cutErrorText(text) };
+      if (outcome.isFinal || isPermanent(outcome.error)) return { kind: "dead", error: cutErrorText(text) };
       return retryOrDead(context, text, undefined, outcome.error);
     }
     case "retry": {
@@ -80,18 +85,19 @@ export function verdictOf(outcome: Outcome, context: VerdictContext): Verdict {
  */
 export function withWork(
   { platform, state }: { readonly platform: Platform; readonly state: QueueState },
-  verdict: Verdict,
+  plain: Verdict,
   job: ActiveJob,
   outcome: Outcome,
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
+  const verdict = withAnswer(job.withWaits(plain, outcome), job, outcome, platform);
   if (job.hasStream) job.work.output?.runEnded(verdict, job.work.lastOrder);
   if (verdict.kind === "ack") {
     const { enqueue, member } = followUpsOf(job);
     if (enqueue.length === 0 && member === undefined && keepDone === undefined) return verdict;
     const result = keepDone && outcome.kind === "returned" ? writeResult(job, outcome.value) : undefined;
     return {
-      kind: "ack",
+      ...verdict,
       ...(enqueue.length === 0 ? {} : { enqueue }),
       ...(member === undefined ? {} : { member }),
       ...(keepDone === undefined ? {} : { keep: { ...keepDone, result }, saved: job.unsaved }),
@@ -109,6 +115,26 @@ export function withWork(
   job.work.setFreeAttempts(verdict.kind === "dead" ? 0 : job.freeAttempts);
   const saved = job.unsaved;
   return saved === undefined ? verdict : { ...verdict, saved };
+}
+
+/** Adds the message that tells a child's parent how it ended. */
+function withAnswer(verdict: Verdict, job: ActiveJob, outcome: Outcome, platform: Platform): Verdict {
+  const parent = parentOf(job.delivery);
+  if (parent === undefined || verdict.kind === "retry" || verdict.kind === "release") return verdict;
+  if (verdict.kind === "ack" && outcome.kind === "returned")
+    return withMessages(verdict, [resultMessage(parent, writeResult(job, outcome.value))]);
+  const why =
+    verdict.kind === "dead"
+      ? ({ reason: "failed", message: verdict.error } as const)
+      : ({ reason: "expired" } as const);
+  return withMessages(verdict, [
+    failureMessage(parent, { ...why, attempt: job.attempt, at: platform.wallNow() }),
+  ]);
+}
+
+/** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
+export function reportedAs(verdict: Verdict): Verdict["kind"] {
+  return verdict.kind === "retry" && verdict.wait !== undefined ? "release" : verdict.kind;
 }
 
 /** Returns the jobs that the handler enqueued, and how the job counts in its group. */
@@ -155,21 +181,4 @@ function retryOrDead(
 ): Verdict {
   if (context.attempt >= context.maxAttempts) return { kind: "dead", error: cutErrorText(reason) };
   return { kind: "retry", delayMs: delayMs ?? retryDelay(context, error), error: cutErrorText(reason) };
-}
-
-function retryDelay({ attempt, retryDelayMs, random }: VerdictContext, error?: unknown): number {
-  if (typeof retryDelayMs !== "function") {
-    return fullJitter(attempt, random(), retryDelayMs.baseMs ?? 1_000, retryDelayMs.maxMs ?? 600_000);
-  }
-  let ms: number;
-  try {
-    ms = retryDelayMs(attempt, error);
-    // An async function is a mistake here. Its rejection must not end the process.
-    ignoreRejection(ms);
-  } catch {
-    ms = Number.NaN;
-  }
-  // A faulty backoff function must not cost the job: use the default.
-  if (!Number.isFinite(ms) || ms < 0) return fullJitter(attempt, random(), 1_000, 600_000);
-  return Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER);
 }

@@ -25,6 +25,8 @@ export class ResultOrder {
   #isInTurn = false;
   #cancelTimer: CancelTimer | undefined;
   #isPatient = true;
+  /** Called when a turn has ended, and no result can be handed over. */
+  onQuiet: (() => void) | undefined;
 
   /** @param saved the keys of the steps that earlier attempts have saved, in order. */
   constructor(platform: Pick<Platform, "setTimer">, saved: readonly string[]) {
@@ -86,6 +88,7 @@ export class ResultOrder {
     this.#isInTurn = false;
     if (this.#ready.size > 0)
       this.#cancelTimer ??= this.#platform.setTimer(PATIENCE_MS, () => this.stopWaiting());
+    this.onQuiet?.();
   }
 
   /** Returns false if no result can be handed over now. */

@@ -1,18 +1,97 @@
 /**
- * The promise that `job.step` returns. A handler may start several steps and await them one by one. If a
- * later one fails first, an ordinary promise would end the process with an unhandled rejection.
+ * The promise that steps and waits return. It knows whether the handler still depends on it.
+ *
+ * That rests on two rules of the language. `await` reads a promise's `constructor`. `Promise.race`, `any` and
+ * `all` do so too, and then pass the same built-in function to the `then` of each member. Once that function
+ * has been called, the other members no longer matter.
  *
  * @module
  */
 
+/** The built-in functions that such promises have called. */
+const called = new WeakSet<object>();
+
+/** The functions that a combinator passed to `then`. */
+interface Reaction {
+  readonly fulfilled: object;
+  readonly rejected: object;
+}
+
 export class StepPromise<T> extends Promise<T> {
-  static override readonly [Symbol.species] = Promise;
   /** False as long as nobody could have seen its error. */
   isAwaited = false;
+  /** Called whenever code begins to depend on it. */
+  onAwait: (() => void) | undefined;
+  #awaits = 0;
+  #isOwnCall = false;
+  readonly #reactions: Reaction[] = [];
+  /** The promises that the handler's calls of `then` and `catch` have returned. */
+  readonly #derived: StepPromise<unknown>[] = [];
 
-  /** Reacts to its rejection without counting as awaited. */
-  onError(react: (error: unknown) => void): void {
-    super.then(undefined, react);
+  static {
+    Object.defineProperty(StepPromise.prototype, "constructor", {
+      get(this: object): PromiseConstructor {
+        if (#awaits in this && !this.#isOwnCall) this.#noteUse(1);
+        return Promise;
+      },
+    });
+  }
+
+  /** Returns the promise of a call that gets that very promise. */
+  static of(start: (promise: StepPromise<unknown>) => Promise<unknown>): StepPromise<unknown> {
+    let adopt: (call: Promise<unknown>) => void = () => {};
+    const promise = new StepPromise((resolve) => {
+      adopt = resolve;
+    });
+    try {
+      adopt(start(promise));
+    } catch (error) {
+      adopt(Promise.reject(error));
+    }
+    return promise;
+  }
+
+  #noteUse(awaits: number): void {
+    this.#awaits = Math.max(0, this.#awaits + awaits);
+    this.isAwaited = true;
+    this.onAwait?.();
+  }
+
+  /** False if nothing awaits it, or only a race that is decided. */
+  get isNeeded(): boolean {
+    return (
+      this.#awaits > 0 ||
+      this.#reactions.some(({ fulfilled, rejected }) => !called.has(fulfilled) && !called.has(rejected)) ||
+      this.#derived.some((one) => !one.isAwaited || one.isNeeded)
+    );
+  }
+
+  /** True if it only feeds a `Promise.all` that needs the other promise too. No code then runs after it. */
+  isJoinedWith(other: StepPromise<unknown>): boolean {
+    const [only, ...more] = this.#reactions;
+    if (only === undefined || this.#awaits + this.#derived.length + more.length > 0) return false;
+    return other.#reactions.some(
+      ({ fulfilled, rejected }) =>
+        rejected === only.rejected && !called.has(fulfilled) && !called.has(rejected),
+    );
+  }
+
+  /**
+   * Reacts to its end without counting as awaited. A handler may start several steps and await them one
+   * by one. If a later one fails first, an unhandled rejection would end the process.
+   */
+  onEnd(fulfilled: () => void, rejected: (error: unknown) => void): void {
+    this.#then(fulfilled, rejected);
+  }
+
+  #then<A, B>(
+    fulfilled?: ((value: T) => A | PromiseLike<A>) | null,
+    rejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    this.#isOwnCall = true;
+    const next = super.then(fulfilled, rejected);
+    this.#isOwnCall = false;
+    return next;
   }
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
@@ -20,7 +99,27 @@ export class StepPromise<T> extends Promise<T> {
     fulfilled?: ((value: T) => A | PromiseLike<A>) | null,
     rejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    this.isAwaited = true;
-    return super.then(fulfilled, rejected);
+    if (fulfilled && rejected && isBuiltIn(fulfilled) && isBuiltIn(rejected)) {
+      this.#reactions.push({ fulfilled, rejected });
+      // The combinator's look at `constructor` was no `await`.
+      this.#noteUse(-1);
+      return this.#then(noting(fulfilled), noting(rejected));
+    }
+    const next = new StepPromise<A | B>((resolve) => resolve(this.#then(fulfilled, rejected)));
+    next.onAwait = this.onAwait;
+    this.#derived.push(next);
+    this.#noteUse(0);
+    return next;
   }
+}
+
+function isBuiltIn(callback: (value: never) => unknown): boolean {
+  return callback.name === "" && String(callback).includes("[native code]");
+}
+
+function noting<In, Out>(callback: (value: In) => Out): (value: In) => Out {
+  return (value) => {
+    called.add(callback);
+    return callback(value);
+  };
 }

@@ -12,6 +12,7 @@ import type { Platform } from "../../platform.ts";
 import type { FollowUps } from "../follow_ups.ts";
 import type { Outcome } from "../outcome.ts";
 import type { SavedWork } from "../saved_work.ts";
+import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";
 import { Scope } from "./scope.ts";
@@ -44,8 +45,8 @@ export class Steps {
   readonly #running = new Set<Scope>();
   readonly #scopes = new WeakSet<Scope>();
   readonly #calledKeys = new Set<string>();
-  /** True while the broker does not know that a failure was caught. */
-  #hasNewCatch = false;
+  /** True while the broker does not know that a failure was caught, or how a wait ended. */
+  #mustStore = false;
   /** Set if the attempt has to begin again. */
   #restart: Error | undefined;
   #stopped: Error | undefined;
@@ -56,6 +57,7 @@ export class Steps {
   readonly #rejected: { readonly promise: StepPromise<unknown>; readonly error: unknown }[] = [];
   /** Fails the attempt, because the handler returned without awaiting this step. */
   #unseen: { readonly error: unknown } | undefined;
+  #onClosed: (() => void) | undefined;
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -79,18 +81,53 @@ export class Steps {
     return this.enqueuingScope.isClosed || (this.#scope !== this.#handler && this.#scope.isClosed);
   }
 
-  async step(name: string, run: () => unknown): Promise<unknown> {
-    if (this.#interruption) throw this.#interruption;
+  /** True if the caller runs inside a step's function. */
+  get isInStep(): boolean {
+    return this.#scope !== this.#handler;
+  }
+
+  get isClosed(): boolean {
+    return this.#handler.isClosed;
+  }
+
+  /** The number of the handler's calls that have not returned. */
+  get openCalls(): number {
+    return this.#handler.calls.size;
+  }
+
+  get calledCount(): number {
+    return this.#calledKeys.size;
+  }
+
+  /** Reports when the handler has reacted to all results, and when it has ended. */
+  listen({ quiet, closed }: Readonly<Record<"quiet" | "closed", () => void>>): void {
+    this.#handler.order.onQuiet = quiet;
+    this.#onClosed = closed;
+  }
+
+  prolongTurn(): void {
+    this.#handler.order.prolongTurn();
+  }
+
+  /** Call when the job begins to wait. The handler has outlived its failed steps, so they count as caught. */
+  waitsAt(key: string): void {
+    if (this.#rejected.every(({ promise }) => promise.isAwaited)) this.#handler.failures.called(key, "");
+  }
+
+  async step(call: StepCall): Promise<unknown> {
+    if (this.interruption) throw this.interruption;
+    const { name } = call;
     const scope = this.#scope;
     const { pending } = scope;
-    this.#checkOrder(scope, name);
+    if (!call.isInterchangeable) this.#checkOrder(scope, name);
     pending.set(name, (pending.get(name) ?? 0) + 1);
-    const call = this.#call(scope, name, run);
-    scope.calls.add(call);
+    const ending = this.#call(scope, call);
+    scope.calls.add(ending);
     try {
-      return await call;
+      const returned = await ending;
+      return returned === undefined ? never() : returned.value;
     } finally {
-      scope.calls.delete(call);
+      scope.calls.delete(ending);
       pending.set(name, (pending.get(name) as number) - 1);
     }
   }
@@ -99,39 +136,47 @@ export class Steps {
   #checkOrder(scope: Scope, name: string): void {
     const { work, log } = this.#deps;
     const path = scope.pathOf(name);
-    if (work.wasUnordered(path)) throw this.#fail(new PermanentError(ambiguous(name)));
+    if (work.wasUnordered(path)) throw this.fail(new PermanentError(ambiguous(name)));
     if (scope.pending.get(name) && !scope.order.isInTurn && work.addUnordered(path))
       log.warn(ambiguous(name));
   }
 
-  async #call(scope: Scope, name: string, run: () => unknown): Promise<unknown> {
+  /** Resolves to undefined if the run ends while the call waits. */
+  async #call(scope: Scope, call: StepCall): Promise<{ readonly value: unknown } | undefined> {
+    const { name, run } = call;
     const { work, followUps } = this.#deps;
     const key = scope.nextKey(name);
+    call.onKey?.(key);
     // Some of them may have ended, and wait for the broker.
     for (const one of scope.races.called(key, scope.order.isInTurn))
       if (work.records.has(one)) work.amendStep(one, { overtaken: scope.races.overtaken.get(one) });
     scope.order.prolongTurn();
-    if (scope.isShifted(name, key)) throw this.#fail(new PermanentError(ambiguous(name)));
+    if (scope.isShifted(name, key)) throw this.fail(new PermanentError(ambiguous(name)));
     const site = siteOf(name, run);
     this.#calledKeys.add(key);
-    if (scope.failures.called(key, site)) this.#hasNewCatch = true;
+    if (scope.failures.called(key, site)) this.#mustStore = true;
     // Earlier releases saved results under their plain name, without a record.
     if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
-      return decodeResult(work.resultOf(name));
+      return { value: decodeResult(work.resultOf(name)) };
 
-    const namesakes = scope.order.countInTurn(name);
+    const namesakes = call.isInterchangeable ? Promise.resolve(1) : scope.order.countInTurn(name);
     const saved = work.records.get(key);
     const isReplayed = saved !== undefined && isFinal(saved);
     if (isReplayed && saved.overtaken) await scope.races.untilOvertaken(saved.overtaken);
-    const ended = isReplayed ? this.#replay(key, saved) : await this.#run(scope, key, run, namesakes);
+    const ended = isReplayed
+      ? this.#replay(key, saved)
+      : await (call.wait
+          ? this.#wait(scope, key, call.wait, namesakes)
+          : this.#run(scope, key, call, namesakes));
+    if (ended === undefined) return undefined;
     const [together] = await Promise.all([namesakes, scope.order.turnOf(key)]);
     if (this.#stopped !== undefined) throw this.#stopped;
     // The numbers have shifted if a list has changed, or if a branch had failed before its step.
     if (isReplayed && saved.namesakes !== 0 && (saved.namesakes ?? 1) !== together)
-      throw this.#fail(new PermanentError(ambiguous(name)));
+      throw this.fail(new PermanentError(ambiguous(name)));
     followUps.lastStep = Math.max(followUps.lastStep, (work.records.get(key) as StepRecord).order);
     scope.returned(key, "error" in ended);
-    if ("value" in ended) return ended.value;
+    if ("value" in ended) return ended;
     scope.failures.add({ key, error: ended.error, site, isReplayed });
     throw ended.error;
   }
@@ -140,23 +185,64 @@ export class Steps {
     return error ? { error: restoreError(error) } : { value: decodeResult(this.#deps.work.resultOf(key)) };
   }
 
-  async #run(outer: Scope, key: string, run: () => unknown, namesakes: Promise<number>): Promise<Ended> {
+  async #wait(
+    outer: Scope,
+    key: string,
+    wait: NonNullable<StepCall["wait"]>,
+    namesakes: Promise<number>,
+  ): Promise<Ended | undefined> {
+    const { work } = this.#deps;
+    const { after } = outer;
+    const end = await wait(key, namesakes);
+    if (end === undefined) return undefined;
+    const { value, child, failure, hasTimedOut } = end;
+    const together = await namesakes;
+    this.#record(
+      outer,
+      key,
+      { value },
+      { after, child, failure, namesakes: together === 1 ? undefined : together },
+    );
+    outer.order.add(key);
+    // Otherwise a replay would come to the same result, so it can travel with the next request.
+    if (hasTimedOut || failure || outer.calls.size > 1) this.#mustStore = true;
+    if (work.hasWaitingStep) await work.untilStored(this.#deps.store);
+    return { value };
+  }
+
+  async #run(
+    outer: Scope,
+    key: string,
+    call: StepCall,
+    namesakes: Promise<number>,
+  ): Promise<Ended | undefined> {
     const { platform, work, followUps, store, mayBeLost } = this.#deps;
     const { after } = outer;
+    if (call.untilDue && !(await call.untilDue(key))) return undefined;
     outer.races.started(key);
-    if (this.#hasNewCatch || mayBeLost()) {
-      if (this.#hasNewCatch) work.markProgress();
+    if (this.#mustStore || mayBeLost()) {
+      const { lastOrder } = work;
+      if (this.#mustStore) work.markProgress();
       await work.assertHeld(store);
-      this.#hasNewCatch = false;
+      this.#mustStore &&= work.lastOrder !== lastOrder;
     }
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
-    const ended = await this.#callFunction(scope, run);
+    const ended = await this.#callFunction(scope, call.run);
     const counted = await namesakes;
     const together = this.#stopped ? 0 : counted;
     // An interruption is neither a failure nor a result of the step.
-    if ("error" in ended && this.#interruption) throw ended.error;
-    if (scope.isSpoiled) throw this.#interruption;
-    this.#record(outer, scope, ended, { after, namesakes: together === 1 ? undefined : together });
+    if ("error" in ended && this.interruption) throw ended.error;
+    if (scope.isSpoiled) throw this.interruption;
+    work.output?.stepEnded(key, "error" in ended);
+    if ("error" in ended && call.triesAgain?.(key, ended.error)) {
+      outer.races.returned(key);
+      return this.#run(outer, key, call, namesakes);
+    }
+    this.#record(outer, key, ended, {
+      after,
+      followUps: scope.enqueuer.toSaved(),
+      namesakes: together === 1 ? undefined : together,
+    });
     outer.order.add(key);
     // A failure waits only for the results before it. It is stored when it is caught.
     if ("value" in ended || work.hasWaitingStep) await work.untilStored(store);
@@ -180,24 +266,21 @@ export class Steps {
     }
   }
 
-  #record(outer: Scope, scope: Scope, ended: Ended, call: Pick<StepRecord, "after" | "namesakes">): void {
+  #record(outer: Scope, key: string, ended: Ended, call: Omit<StepRecord, "order">): void {
     const { work } = this.#deps;
-    const key = scope.key as string;
-    work.output?.stepEnded(key, "error" in ended);
     const record = {
       ...call,
       overtaken: outer.races.overtaken.get(key),
       outer: outer.key,
-      followUps: scope.enqueuer.toSaved(),
     };
     try {
       if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
       else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
     } catch (cause) {
       // Another attempt would repeat the step's work, and fail in the same way.
-      if (cause instanceof TooLargeError) throw this.#fail(cause);
+      if (cause instanceof TooLargeError) throw this.fail(cause);
       const why = "JSON cannot hold a BigInt, a cycle or very deep nesting. Return plain data";
-      throw this.#fail(new PermanentError(`Cannot save the result of step ${key}: ${why}`, { cause }));
+      throw this.fail(new PermanentError(`Cannot save the result of step ${key}: ${why}`, { cause }));
     }
   }
 
@@ -206,12 +289,14 @@ export class Steps {
       this.#restart ??= new Error(NEEDS_REAL_ERROR);
   }
 
-  #fail(error: Error): Error {
+  /** Makes the job a dead letter, whatever the handler does. Returns the first such error. */
+  fail(error: Error): Error {
     this.#fatal ??= error;
     return this.#fatal;
   }
 
-  get #interruption(): Error | undefined {
+  /** Set if no further step may start. */
+  get interruption(): Error | undefined {
     return this.#fatal ?? this.#restart ?? this.#stopped;
   }
 
@@ -223,7 +308,7 @@ export class Steps {
 
   /** Call in the async context of a `job.step` that has thrown. */
   stepThrew(promise: StepPromise<unknown>, error: unknown): void {
-    if (this.#interruption === undefined) this.#rejected.push({ promise, error });
+    if (this.interruption === undefined) this.#rejected.push({ promise, error });
     else if (this.#deps.platform.asyncContext === undefined) this.spoilResult();
     else this.#scope.isSpoiled = true;
   }
@@ -238,6 +323,7 @@ export class Steps {
 
   /** Call when the handler has ended. Resolves when the steps that still run have ended too. */
   async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
+    this.#onClosed?.();
     if (ended.kind === "threw") return await this.#close(this.#handler, ended);
     if (decision?.kind === "retry" && !decision.isFree)
       this.#threw(this.#handler, new Error(` ${decision.reason ?? ""}`));
@@ -255,7 +341,7 @@ export class Steps {
     if (scope.calls.size === 0) return;
     const siblings = Promise.allSettled(scope.calls).then(() => scope.order.endOfTurn());
     // Without this error, the code would have waited for them too.
-    if ("error" in ended && (this.#interruption || scope.failures.explain(ended.error))) {
+    if ("error" in ended && (this.interruption || scope.failures.explain(ended.error))) {
       await siblings;
       return;
     }
@@ -277,18 +363,18 @@ export class Steps {
       if (stuck !== undefined) log.warn(what);
       if (!mustFail) continue;
       work.amendStep(key, { mustFail: undefined });
-      this.#fail(new PermanentError(`${what}. Check the effects of both, then redrive the job`));
+      this.fail(new PermanentError(`${what}. Check the effects of both, then redrive the job`));
     }
   }
 
   /** Returns the outcome that replaces the handler's own, if there is one. */
   get outcome(): Outcome | undefined {
-    if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal };
+    if (this.#fatal !== undefined) return { kind: "threw", error: this.#fatal, isFinal: true };
     if (this.#unseen !== undefined) return { kind: "threw", error: this.#unseen.error };
     return this.#restart && { kind: "retry", delayMs: 0, reason: NEEDS_REAL_ERROR, isFree: true };
   }
 }
 
-function ambiguous(name: string): string {
+export function ambiguous(name: string): string {
   return `Steps named "${name}" differ in order or number between attempts, so their results could be mixed up. Put an id into the name`;
 }

@@ -1,0 +1,54 @@
+/**
+ * Shows what a job waits for.
+ *
+ * @module
+ */
+import type { JobRef, PeekedJob } from "../broker.ts";
+import { readSaved } from "../define/saved.ts";
+import type { WaitKind } from "../define/saved_waits.ts";
+import { shownId } from "../names.ts";
+import { parentOf } from "./answers.ts";
+import { usersSignals } from "./signal.ts";
+
+/** A call of `job.sleep`, `job.waitFor` or `job.invoke` that has not returned, or a step in its backoff. */
+export interface JobWait {
+  readonly kind: WaitKind;
+  readonly name: string;
+  /** When it ends or times out, in Unix milliseconds. */
+  readonly until?: number;
+  readonly child?: JobRef;
+}
+
+export interface WaitDetails {
+  /** What the job waits for. Unset if it does not wait. */
+  readonly waitingFor?: readonly JobWait[];
+  /** The job that invoked this one. */
+  readonly parent?: JobRef;
+  /** The values of the signals that it has received, by name. */
+  readonly signals?: Readonly<Record<string, unknown>>;
+}
+
+/** Returns what a job waits for, or undefined if it does not wait. */
+export function waitingFor({ state, saved }: Pick<PeekedJob, "state" | "saved">): JobWait[] | undefined {
+  if (state !== "delayed") return undefined;
+  const { suspension, waits = {} } = readSaved(saved);
+  return suspension?.keys
+    .flatMap((key) => waits[key] ?? [])
+    .map(({ kind, name, until, child }) => ({
+      kind,
+      name,
+      ...(until !== undefined && { until }),
+      ...(child && { child: { queue: child.queue, id: child.id } }),
+    }));
+}
+
+export function waitDetailsOf(job: PeekedJob): WaitDetails {
+  const waits = waitingFor(job);
+  const parent = parentOf(job);
+  const signals = usersSignals(job.signals ?? []);
+  return {
+    ...(waits && { waitingFor: waits }),
+    ...(parent && { parent: { ...parent, id: shownId(parent.id) } }),
+    ...(signals.length > 0 && { signals: Object.fromEntries(signals) }),
+  };
+}

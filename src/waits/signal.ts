@@ -1,0 +1,71 @@
+/**
+ * Sends users' signals, and tells them apart from the answers of children.
+ *
+ * @module
+ */
+import { type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
+import { keepableJson } from "../define/result.ts";
+import { InvalidOptionError, NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { isJobId, shownId, storedId } from "../names.ts";
+import { invalid } from "../util/validate.ts";
+
+/** The longest value of a signal, in characters of JSON. */
+export const MOST_SIGNAL_LENGTH = 64_000;
+
+/** Stands before the JSON of a user's value. */
+const VALUE = "=";
+
+/**
+ * - `delivered`: the job has the signal now.
+ * - `repeated`: it had a signal of this name already, and keeps that value.
+ * - `ended`: the job is done, so the signal has no effect.
+ */
+export type Signalled = "delivered" | "repeated" | "ended";
+
+/** Returns a signal's name or a job's id as brokers store it. */
+export function storedName(what: "name" | "id", text: string): string {
+  const stored = storedId(text);
+  if (isJobId(stored)) return stored;
+  throw invalid(what, text, "for a signal", "expected a short text without control characters");
+}
+
+/** Sends a signal to a job of an open queue. See `Producer.signal`. */
+export async function sendSignal(
+  queue: BrokerQueue,
+  id: string,
+  name: string,
+  value: unknown = true,
+): Promise<Signalled> {
+  const stored = [storedName("id", id), storedName("name", name)] as const;
+  const what = `Cannot send signal "${name}" to job ${id}`;
+  if (queue.signal === undefined)
+    throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
+  const { json, why = "cannot be written as JSON" } = keepableJson(value);
+  if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
+  const advice = "Store the data elsewhere and send a reference to it";
+  if (json.length > MOST_SIGNAL_LENGTH)
+    throw new TooLargeError(
+      `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. ${advice}`,
+    );
+  const result = await queue.signal(...stored, VALUE + json);
+  if (result === "unknown") throw unknownReceiver(queue.name, id);
+  if (result !== "full") return result;
+  throw new TooLargeError(
+    `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}`,
+  );
+}
+
+export function unknownReceiver(queue: string, id: string): UnknownJobError {
+  return new UnknownJobError(queue, id, "It has ended or was not enqueued yet, so the signal was not kept");
+}
+
+export function signalValue([, text]: Signal): unknown {
+  return JSON.parse(text.slice(VALUE.length));
+}
+
+/** Returns the names and values of the signals that users have sent. */
+export function usersSignals(signals: readonly Signal[]): [string, unknown][] {
+  return signals
+    .filter(([, text]) => text.startsWith(VALUE))
+    .map((one) => [shownId(one[0]), signalValue(one)]);
+}

@@ -1,0 +1,35 @@
+/**
+ * The access that a running job has to its worker.
+ *
+ * @module
+ */
+import type { Broker } from "../broker.ts";
+import type { LogSink } from "../define/log.ts";
+import type { ResolvedOptions } from "../define/options.ts";
+import type { QueueDefinition } from "../define/queue.ts";
+import type { Platform } from "../platform.ts";
+import type { JobBudget } from "./job_budget.ts";
+
+/** Shared by all jobs of a queue. */
+export interface JobContext<Job = never> {
+  readonly broker: Pick<Broker, "name" | "capabilities">;
+  readonly platform: Platform;
+  readonly queue: QueueDefinition;
+  readonly options: ResolvedOptions;
+  readonly isBatch: boolean;
+  readonly log: LogSink | undefined;
+  /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
+  deadline(): number;
+  /** Undefined in a long-lived worker. */
+  readonly budget: JobBudget | undefined;
+  /** Pauses the queue for a time, for all workers. */
+  pause(forMs: number): Promise<void>;
+  /** Has the broker store what a job saved, within this time. */
+  save(job: Job, withinMs: number): void;
+  /** True if the job's lease expired while the event loop was blocked, and the broker was not asked yet. */
+  mayBeLost(job: Job): boolean;
+  /** Ends a job's run as if its handler had returned, or thrown this error. */
+  leave(job: Job, error?: Error): void;
+  /** Sends a signal to a job of this queue. */
+  signal(id: string, name: string, value: string): Promise<void>;
+}

@@ -1,0 +1,40 @@
+/**
+ * Checks the arguments of waits.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import type { WaitOptions } from "../../define/wait_options.ts";
+import { type Duration, durationMs } from "../../util/duration.ts";
+import { invalid, options, validate } from "../../util/validate.ts";
+
+const MOST_NAME_LENGTH = 200;
+/** A larger number is probably a point in time, such as `Date.now() + 1000`. */
+const LONGEST_WAIT_MS = 20 * 366 * 86_400_000;
+
+const WAIT = options({ timeout: v.optional(v.any()) });
+
+export function checkName(name: string, call: string): void {
+  if (typeof name !== "string" || name === "" || name.length > MOST_NAME_LENGTH)
+    throw invalid(
+      "name",
+      name,
+      `for ${call}`,
+      `expected a text of 1 to ${MOST_NAME_LENGTH} characters as the first argument`,
+    );
+}
+
+/** Returns the end of a wait that begins now, in Unix milliseconds. */
+export function endOf(option: string, time: Duration | Date, purpose: string, now: number): number {
+  // A remaining time that the handler computes is negative in a replay.
+  const isPast = typeof time === "number" && time < 0;
+  const until =
+    time instanceof Date ? time.getTime() : now + (isPast ? 0 : durationMs(option, time, purpose));
+  if (until - now <= LONGEST_WAIT_MS) return Math.floor(until);
+  throw invalid(option, time, purpose, "expected a duration or a valid Date, at most 20 years from now");
+}
+
+export function timeoutOf(given: WaitOptions, purpose: string, now: number): number | undefined {
+  const { timeout } = validate(WAIT, given, purpose);
+  return timeout === undefined ? undefined : endOf("timeout", timeout, purpose, now);
+}

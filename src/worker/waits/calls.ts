@@ -1,0 +1,185 @@
+/**
+ * `job.sleep`, `job.waitFor`, `job.invoke`, and steps with their own attempts.
+ *
+ * @module
+ */
+import type { QueueRef } from "../../define/enqueue_options.ts";
+import type { Log } from "../../define/log.ts";
+import { resolveStepOptions } from "../../define/options.ts";
+import type { SavedWait } from "../../define/saved_waits.ts";
+import type { InvokeOptions, StepOptions, WaitOptions } from "../../define/wait_options.ts";
+import { cutErrorText, describeThrown, PermanentError, TooLargeError } from "../../errors.ts";
+import type { Duration } from "../../util/duration.ts";
+import { errorOfChild } from "../../waits/answers.ts";
+import { storedName } from "../../waits/signal.ts";
+import { retryDelay } from "../backoff.ts";
+import { isPermanent } from "../permanent_errors.ts";
+import type { StepCall, WaitEnd } from "../steps/call.ts";
+import { isCausedBy } from "../steps/causes.ts";
+import type { StepPromise } from "../steps/step_promise.ts";
+import { ambiguous, type Steps } from "../steps/steps.ts";
+import { checkName, endOf, timeoutOf } from "./arguments.ts";
+import { Children, type ChildrenDeps } from "./children.ts";
+import type { Parking } from "./parking.ts";
+
+const MOST_OPEN_WAITS = 2_000;
+
+export interface CallsDeps extends ChildrenDeps {
+  readonly steps: Steps;
+  readonly parking: Parking;
+  readonly log: Log;
+}
+
+type Caller = StepPromise<unknown>;
+
+/** An error of a child, or of a step that has used all of its attempts. */
+interface FinalFailure {
+  readonly key: string;
+  readonly name: string;
+  readonly error: unknown;
+  /** How many steps the handler had called when it was thrown. */
+  readonly afterCalls: number;
+}
+
+/** Each method throws at once if an argument cannot be used. */
+export class WaitCalls {
+  readonly #deps: CallsDeps;
+  readonly #children: Children;
+  /** The signals that the handler has certainly seen. */
+  readonly #received = new Set<string>();
+  readonly #failures: FinalFailure[] = [];
+
+  constructor(deps: CallsDeps) {
+    this.#deps = deps;
+    this.#children = new Children(deps);
+  }
+
+  get #now(): number {
+    return this.#deps.context.platform.wallNow();
+  }
+
+  sleep(caller: Caller, name: string, time: Duration | Date): Promise<unknown> {
+    checkName(name, "job.sleep");
+    const until = endOf("duration", time, `for job.sleep("${name}", duration)`, this.#now);
+    return this.#wait(caller, { kind: "sleep", name, until });
+  }
+
+  waitFor(caller: Caller, name: string, options: WaitOptions): Promise<unknown> {
+    const { followUps, work } = this.#deps;
+    storedName("name", name);
+    const until = timeoutOf(options, `for job.waitFor("${name}")`, this.#now);
+    if (this.#received.has(name)) {
+      throw new PermanentError(
+        `The job has received the signal "${name}" already, and each name arrives only once. Number the names, as in "${name} 2"`,
+      );
+    }
+    const before = followUps.lastStep;
+    let ownKey = "";
+    const onKey = (key: string): void => {
+      ownKey = key;
+    };
+    return this.#wait(caller, { kind: "signal", name, until }, { onKey }).then((value) => {
+      // After another result, this wait may have lost a race.
+      if (value !== undefined && work.records.get(ownKey)?.order === before + 1) this.#received.add(name);
+      return value;
+    });
+  }
+
+  invoke(
+    caller: Caller,
+    name: string,
+    queue: QueueRef,
+    body: unknown,
+    given: InvokeOptions,
+  ): Promise<unknown> {
+    const { steps, work, open, parking } = this.#deps;
+    checkName(name, "job.invoke");
+    const purpose = `for job.invoke("${name}")`;
+    const { timeout, ...options } = given;
+    const saved: SavedWait = { kind: "child", name, until: timeoutOf({ timeout }, purpose, this.#now) };
+    const planned = this.#children.plan(name, queue, body, options, purpose);
+    const mixedUp = (): Error => steps.fail(new PermanentError(ambiguous(name)));
+    let ownKey = "";
+    const onKey = (key: string): void => {
+      ownKey = key;
+      if (this.#children.hasChangedPlaces(key, planned)) throw mixedUp();
+    };
+    const wait = async (key: string, counted: Promise<number>): Promise<WaitEnd | undefined> => {
+      const namesakes = await counted;
+      if (!steps.interruption && (open.all.get(key)?.namesakes ?? namesakes) !== namesakes) throw mixedUp();
+      await this.#children.start(key, { ...saved, namesakes }, planned);
+      return parking.park(key, caller);
+    };
+    return this.#wait(caller, saved, { onKey, wait, isInterchangeable: false }).then((value) => {
+      const { child, failure } = work.records.get(ownKey) ?? {};
+      if (!child || !failure) return value;
+      const error = errorOfChild(child, failure);
+      this.#failures.push({ key: ownKey, name, error, afterCalls: steps.calledCount });
+      throw error;
+    });
+  }
+
+  #wait(caller: Caller, saved: SavedWait, hooks: Partial<StepCall> = {}): Promise<unknown> {
+    const { steps, open, parking } = this.#deps;
+    if (steps.openCalls >= MOST_OPEN_WAITS)
+      throw new TooLargeError(
+        `A job can have ${MOST_OPEN_WAITS} waits that have not ended. Split the work into several jobs`,
+      );
+    const wait = (key: string): Promise<WaitEnd | undefined> => {
+      if (!open.all.has(key)) open.set(key, saved);
+      return parking.park(key, caller);
+    };
+    return steps.step({
+      name: `${saved.kind}: ${saved.name}`,
+      run: () => {},
+      wait,
+      isInterchangeable: true,
+      ...hooks,
+    });
+  }
+
+  step(caller: Caller, name: string, run: () => unknown, options: StepOptions): Promise<unknown> {
+    const { steps, open, parking, context, log, work } = this.#deps;
+    const { maxAttempts, retryDelayMs } = resolveStepOptions(options, context.options, `for step ${name}`);
+    const untilDue = async (key: string): Promise<boolean> =>
+      !open.all.has(key) || (await parking.park(key, caller)) !== undefined;
+    const triesAgain = (key: string, error: unknown): boolean => {
+      const attempt = (open.all.get(key)?.failed ?? 0) + 1;
+      // A step with `mustFail` has used its attempts. It only runs for its error.
+      if (attempt >= maxAttempts || isPermanent(error) || work.records.get(key)?.mustFail) {
+        open.delete(key);
+        this.#failures.push({ key, name, error, afterCalls: steps.calledCount });
+        return false;
+      }
+      const retryInMs = retryDelay({ attempt, retryDelayMs, random: () => context.platform.random() }, error);
+      open.set(key, { kind: "retry", name, until: Math.floor(this.#now + retryInMs), failed: attempt });
+      const message = cutErrorText(describeThrown(error));
+      work.setFailure({ message: `Step ${key}: ${message}`, attempt, at: this.#now });
+      log.warn("A step failed and will be tried again", {
+        step: key,
+        stepAttempt: attempt,
+        retryInMs,
+        error: message,
+      });
+      return true;
+    };
+    return steps.step({ name, run, untilDue, triesAgain });
+  }
+
+  /** True if the handler passed on a failure that another attempt of the job would not change. */
+  isFinal(thrown: unknown): boolean {
+    return this.#failures.some(({ error }) => isCausedBy(thrown, error));
+  }
+
+  /** Call when the job becomes a dead letter. Forgets the failures of children that have led to that. */
+  reopenChildren(thrown: unknown): void {
+    const { work, open, steps } = this.#deps;
+    for (const { key, name, error, afterCalls } of this.#failures) {
+      const child = work.records.get(key)?.child;
+      const wasHandled = afterCalls < steps.calledCount && !isCausedBy(thrown, error);
+      if (child === undefined || wasHandled) continue;
+      work.removeStep(key);
+      open.set(key, { kind: "child", name, child });
+    }
+  }
+}

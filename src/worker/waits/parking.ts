@@ -1,0 +1,116 @@
+/**
+ * Holds the calls that wait, and decides when the handler can do nothing more, so that its run ends.
+ *
+ * Work outside of steps is invisible. So where the handler may be busy with some, the run ends only after a
+ * while.
+ *
+ * @module
+ */
+import type { CancelTimer, Platform } from "../../platform.ts";
+import { LONGEST_TIMER_MS } from "../../util/validate.ts";
+import type { WaitEnd } from "../steps/call.ts";
+import type { StepPromise } from "../steps/step_promise.ts";
+import type { Steps } from "../steps/steps.ts";
+import type { OpenWaits } from "./open_waits.ts";
+
+/** How long a handler may be silent after a result while older waits are open, in milliseconds. */
+const SILENCE_MS = 1_000;
+
+export interface ParkingDeps {
+  readonly platform: Platform;
+  readonly steps: Steps;
+  readonly open: OpenWaits;
+  /** See `Job.deadline`. */
+  readonly deadline: number;
+  /** Ends the run, to wait for the calls with these keys. */
+  readonly suspend: (keys: readonly string[]) => void;
+  /** Ends the run, because the job must not go on. */
+  readonly interrupt: (error: Error) => void;
+}
+
+interface Parked {
+  readonly promise: StepPromise<unknown>;
+  readonly resume: (end: WaitEnd | undefined) => void;
+}
+
+export class Parking {
+  readonly #deps: ParkingDeps;
+  readonly #parked = new Map<string, Parked>();
+  /** The call that returned last, unless the handler has awaited a wait since. */
+  #returned: StepPromise<unknown> | undefined;
+  #cancelTimer: CancelTimer | undefined;
+  #isClosed = false;
+
+  constructor(deps: ParkingDeps) {
+    this.#deps = deps;
+    deps.steps.listen({ quiet: () => this.#decide(), closed: () => this.#close() });
+  }
+
+  /** Resolves when the wait is over, or to undefined when the run is. */
+  park(key: string, promise: StepPromise<unknown>): Promise<WaitEnd | undefined> {
+    if (this.#isClosed) return Promise.resolve(undefined);
+    this.#deps.steps.prolongTurn();
+    return new Promise((resume) => this.#parked.set(key, { promise, resume }));
+  }
+
+  /** Call when the handler awaits a call that may be parked. */
+  readonly awaited = (): void => {
+    this.#returned = undefined;
+    this.#deps.steps.prolongTurn();
+  };
+
+  /** Call when any step or wait returns or throws. */
+  returned(promise: StepPromise<unknown>): void {
+    this.#returned = promise;
+    this.#deps.steps.prolongTurn();
+  }
+
+  /** The keys of the calls that nothing has ever awaited. */
+  get forgotten(): string[] {
+    return [...this.#parked].filter(([, { promise }]) => !promise.isAwaited).map(([key]) => key);
+  }
+
+  #decide(wasSilent = false): void {
+    const { platform, steps, open, suspend, interrupt } = this.#deps;
+    this.#cancelTimer?.();
+    if (this.#isClosed || this.#parked.size === 0) return;
+    const needed = [...this.#parked].filter(([, { promise }]) => promise.isNeeded);
+    if (steps.interruption) return needed.length > 0 ? interrupt(steps.interruption) : undefined;
+    const now = platform.wallNow();
+    if (this.#resumeEnded(now)) return;
+    const isBlocked = needed.length > 0 && steps.openCalls === this.#parked.size;
+    const silenceMs = isBlocked ? this.#silenceMs(needed, now) : Infinity;
+    if (isBlocked && (wasSilent || silenceMs <= 0)) return suspend(needed.map(([key]) => key));
+    const ms = Math.min(silenceMs, ...[...this.#parked.keys()].map((key) => open.timerOf(key) - now));
+    if (ms <= LONGEST_TIMER_MS)
+      this.#cancelTimer = platform.setTimer(ms, () => this.#decide(ms === silenceMs));
+  }
+
+  /** Returns true if any wait was over. */
+  #resumeEnded(now: number): boolean {
+    const ended = [...this.#parked].flatMap(([key, { resume }]) => {
+      const end = this.#deps.open.endOf(key, now);
+      return end === undefined ? [] : { key, resume, end };
+    });
+    for (const { key, resume, end } of ended.sort((a, b) => a.end.rank - b.end.rank)) {
+      this.#parked.delete(key);
+      resume(end);
+    }
+    if (ended.length > 0) this.#deps.steps.prolongTurn();
+    return ended.length > 0;
+  }
+
+  #silenceMs(needed: readonly (readonly [string, Parked])[], now: number): number {
+    const { open, deadline } = this.#deps;
+    const last = this.#returned;
+    const isCertain = last === undefined || needed.some(([, { promise }]) => last.isJoinedWith(promise));
+    const latenessMs = Math.max(0, ...open.lateness);
+    return isCertain && latenessMs === 0 ? 0 : Math.min(SILENCE_MS + 2 * latenessMs, (deadline - now) * 0.8);
+  }
+
+  #close(): void {
+    this.#isClosed = true;
+    this.#cancelTimer?.();
+    for (const { resume } of this.#parked.values()) resume(undefined);
+  }
+}
