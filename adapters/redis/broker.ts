@@ -18,7 +18,13 @@ import { surveyQueues } from "./survey.ts";
 /** The part of the Redis brokers that is the same over HTTP and TCP. */
 export abstract class BaseRedisBroker implements Broker {
   readonly name = "redis";
-  readonly capabilities: ReadonlySet<Capability> = new Set([...ALL_BUT_WAITS, "append", "groups", "history"]);
+  readonly capabilities: ReadonlySet<Capability> = new Set([
+    ...ALL_BUT_WAITS,
+    "append",
+    "groups",
+    "history",
+    "signals",
+  ]);
   readonly #connection: Connection;
 
   constructor(connection: Connection) {

@@ -4,15 +4,15 @@
  * @module
  */
 
-import type { NewGroup, NewJob } from "../../src/broker.ts";
+import { type NewGroup, type NewJob, PARENT_HEADER } from "../../src/broker.ts";
 import { fromSavedFollowUp } from "../../src/define/saved.ts";
 import { writeCounts } from "../../src/groups/headers.ts";
 import { newRecord } from "./record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
-export const OVERHEAD_BYTES = 60_000;
+export const OVERHEAD_BYTES = 66_000;
 /** The same for an exchange, which has a longer script and may carry a summary of the history. */
-export const EXCHANGE_OVERHEAD_BYTES = 120_000;
+export const EXCHANGE_OVERHEAD_BYTES = 130_000;
 /** A character takes at most six bytes in JSON, as in `\u0000`. */
 const MAX_BYTES_PER_CHARACTER = 6;
 
@@ -24,7 +24,8 @@ const UNIQUE_MARKS = { untilStarted: "w", latest: "l" } as const;
 /** Returns a job as the two arguments that `add` in `scripts/add.ts` takes: its delay and its record. */
 export function jobArgs(job: NewJob): [string, string] {
   const unique = job.dedupe ? (job.unique === undefined ? "u" : UNIQUE_MARKS[job.unique]) : "";
-  return [`${Math.ceil(job.delayMs)}${unique}${job.key === undefined ? "" : "="}`, newRecord(job)];
+  const child = PARENT_HEADER in job.headers ? "c" : "";
+  return [`${Math.ceil(job.delayMs)}${unique}${job.key === undefined ? "" : "="}${child}`, newRecord(job)];
 }
 
 /** Returns a group as `open_group` in `scripts/groups.ts` takes it. */

@@ -31,6 +31,8 @@
  *   taken while its job waits, `id:ID` is a list with the job.
  * - `lines` (hash), `waiting` and `paces` (sorted sets): the jobs that wait for another one of their key,
  *   their order, and when the next job of a key may run.
+ * - `messages` (list): messages from other jobs that are not delivered yet. See `scripts/sending.ts`.
+ * - `ended:ID` (string, expires): marks an acked job that had signals.
  * - `outlook` (string, expires): when the queue next has work. See `scripts/survey.ts`.
  * - `part:ID:N` (list): a part of an enqueue that is too large for one request.
  *

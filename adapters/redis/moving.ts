@@ -5,7 +5,7 @@
  */
 import type { MovedBatch, MovedJob } from "../../src/broker.ts";
 import { readPeeked } from "./peek.ts";
-import { newRecord } from "./record.ts";
+import { newRecord, readRecord } from "./record.ts";
 
 /** Returns the batch in a reply. Undefined if there is none. */
 export function readBatch([id, ...texts]: readonly string[]): MovedBatch | undefined {
@@ -26,7 +26,12 @@ function readMoved(time: string, record: string): MovedJob {
   const { state: _, ...job } = peeked as NonNullable<typeof peeked>;
   // See `scripts/records.ts` for the format.
   const mark = /^(?:[^|]*\|){7}([ ~]?)/.exec(record)?.[1];
-  return { ...job, dedupe: Boolean(mark), ...(mark === "~" && { unique: "untilStarted" }) };
+  return {
+    ...job,
+    ...readRecord(record).waits,
+    dedupe: Boolean(mark),
+    ...(mark === "~" && { unique: "untilStarted" }),
+  };
 }
 
 /** Returns the jobs of a batch as the arguments of `MOVE_IN`. */
@@ -39,8 +44,9 @@ export function movedArgs(jobs: readonly MovedJob[]): string[] {
   const args = jobs.flatMap((job) => {
     const { enqueuedAt, attempts, dueAt = "", diedAt, error = "" } = job;
     const time = diedAt === undefined ? String(dueAt) : `${diedAt}|${JSON.stringify(error)}`;
+    const record = newRecord({ ...job, delayMs: 0 });
     // A new record begins with the attempts, which are 0.
-    return [time, `${"0".repeat(12)}|${enqueuedAt}|${attempts}${newRecord({ ...job, delayMs: 0 }).slice(1)}`];
+    return [time, `${"0".repeat(12)}|${enqueuedAt}|${attempts}${record.slice(1)}`];
   });
   return [String(marked), ...args];
 }

@@ -59,7 +59,7 @@ function readReason(json: string): string {
 }
 
 function peekedJob(state: JobState, record: ReadRecord): PeekedJob {
-  const { id, attempts, enqueuedAt, priority, key, headers, body, saved } = record;
+  const { id, attempts, enqueuedAt, priority, key, headers, body, saved, waits } = record;
   return {
     id: id === "" ? "malformed" : id,
     state,
@@ -70,5 +70,6 @@ function peekedJob(state: JobState, record: ReadRecord): PeekedJob {
     headers,
     body,
     ...(saved === undefined ? {} : { saved }),
+    ...(waits?.signals && { signals: waits.signals }),
   };
 }

@@ -25,11 +25,13 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  SignalResult,
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
+import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { lowerCase } from "../kit/search.ts";
 import type { RedisClient } from "./client.ts";
@@ -45,6 +47,7 @@ import {
 import { exceedsRequest, splitIntoParts } from "./enqueue_parts.ts";
 import { missingRights, RequestFailure } from "./errors.ts";
 import { changeGroup, listGroups } from "./groups.ts";
+import { deliverMessages, hasMessages } from "./messages.ts";
 import { movedArgs, readBatch } from "./moving.ts";
 import { readPeeked } from "./peek.ts";
 import { PermissionCheck } from "./permissions.ts";
@@ -166,7 +169,7 @@ export class RedisQueue implements BrokerQueue {
       String(parts.length - 1),
       ...(parts[parts.length - 1] as string[]),
     ]);
-    const [, generation, digits, persistence] = reply;
+    const [, generation, digits, persistence, receivers] = reply;
     if (typeof generation !== "string" || typeof digits !== "string") {
       throw this.#unexpectedReply("enqueue");
     }
@@ -174,6 +177,7 @@ export class RedisQueue implements BrokerQueue {
     this.#isChecked = true;
     if (checks.length > 0) this.#permissions.pass();
     this.#warnOfLoss(persistence);
+    if (hasMessages(receivers)) await this.#deliver("enqueue", receivers);
     return jobs.map((job, at) => ({ id: job.id, duplicate: digits[at] === "1" }));
   }
 
@@ -257,11 +261,15 @@ export class RedisQueue implements BrokerQueue {
 
   async clear(states: readonly ClearedState[]): Promise<number> {
     let cleared = 0;
-    for (;;) {
-      const [, removed, more] = await this.#run("clear", CLEAR, [...states]);
+    const receivers = new Set<string>();
+    for (let hasMore = true; hasMore; ) {
+      const [, removed, more, queues] = await this.#run("clear", CLEAR, [...states]);
       cleared += Number(removed);
-      if (more !== 1) return cleared;
+      if (hasMessages(queues)) for (const name of queues) receivers.add(name);
+      hasMore = more === 1;
     }
+    await this.#deliver("clear", [...receivers]);
+    return cleared;
   }
 
   async redrive(options: { readonly ids?: readonly string[]; readonly limit: number }): Promise<number> {
@@ -280,12 +288,19 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async find(id: string, states: readonly JobState[] = ALL_STATES): Promise<PeekedJob | undefined> {
-    const { state, texts } = await this.#search("find", id, states);
-    return state && readPeeked(state, texts)[0];
+    const { state, details } = await this.#search("find", id, states);
+    return state && readPeeked(state, details.map(String))[0];
   }
 
   async cancel(id: string): Promise<JobState | undefined> {
-    return (await this.#search("cancel", id, ALL_STATES)).state;
+    const { state, details } = await this.#search("cancel", id, ALL_STATES);
+    await this.#deliver("cancel", details[0]);
+    return state;
+  }
+
+  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+    const { details } = await this.#search("signal", id, ALL_STATES, [name, value]);
+    return (details[0] ?? "unknown") as SignalResult;
   }
 
   async runNow(id: string): Promise<JobState | undefined> {
@@ -327,6 +342,10 @@ export class RedisQueue implements BrokerQueue {
     const maxBytes = Math.min(MOST_MOVED_BYTES, this.#connection.options.maxReplyBytes);
     const args = [String(limit), String(maxBytes), arrivedId, crypto.randomUUID()];
     const [, batch] = await this.#run("moveOut", MOVE_OUT, args);
+    if (batch === "messages") {
+      await deliverMessages(this.#run.bind(this, "moveOut"), [this.name]);
+      return this.moveOut(limit);
+    }
     if (!Array.isArray(batch)) throw this.#unexpectedReply("moveOut");
     return readBatch(batch.map(String));
   }
@@ -344,17 +363,22 @@ export class RedisQueue implements BrokerQueue {
     return checks;
   }
 
-  /**
-   * Carries out `find`, `cancel` or `runNow`. Returns the job's state, and for `find` what the script found.
-   */
+  /** Never rejects: the call that sent the messages has taken effect, and claims deliver them too. */
+  async #deliver(verb: string, queues: unknown): Promise<void> {
+    await deliverMessages(this.#run.bind(this, verb), queues).catch(() => {});
+  }
+
+  /** Carries out a call for one job. Returns the job's state, and the rest of the script's reply. */
   async #search(
-    verb: "find" | "cancel" | "runNow",
+    verb: "find" | "cancel" | "runNow" | "signal",
     id: string,
     states: readonly JobState[],
-  ): Promise<{ state: JobState | undefined; texts: string[] }> {
-    const [, next, , state, ...texts] = await searchById(this.#run.bind(this, verb), verb, id, states);
+    signal?: readonly string[],
+  ): Promise<{ state: JobState | undefined; details: unknown[] }> {
+    const run = this.#run.bind(this, verb);
+    const [, next, , state, ...details] = await searchById(run, verb, id, states, signal);
     if (next !== 0) throw this.#unexpectedReply(verb);
-    return { state: ALL_STATES.find((one) => one === state), texts: texts.map(String) };
+    return { state: ALL_STATES.find((one) => one === state), details };
   }
 
   async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
@@ -413,7 +437,9 @@ export class RedisQueue implements BrokerQueue {
         "The job's saved text, its result or its next jobs are larger than a request may be " +
         `(${this.#connection.options.maxRequestBytes} bytes); make them smaller, or raise maxRequestBytes`;
       const { delivery } = first;
-      return this.#exchange(verb, { ...request, settle: [{ delivery, verdict: { kind: "dead", error } }] });
+      const messages = messagesOfDeleted({ queue: this.name, id: delivery.id }, delivery.headers);
+      const verdict = { kind: "dead", error, messages } as const;
+      return this.#exchange(verb, { ...request, settle: [{ delivery, verdict }] });
     }
     const half = settle.length >> 1;
     const { settled } = await this.#exchange(verb, { settle: settle.slice(0, half), renew: [] });
@@ -536,7 +562,7 @@ function deliveriesOf(leaseId: string, records: readonly unknown[]): Delivery[] 
   for (let at = 0; at < records.length; at++) {
     const text = records[at];
     if (typeof text !== "string" || text === SETTLED) continue;
-    const { id, attempts, suspect, enqueuedAt, headers, body, priority, key, saved, holdsId, broken } =
+    const { id, attempts, suspect, enqueuedAt, headers, body, priority, key, saved, waits, holdsId, broken } =
       readRecord(text);
     const delivery: Delivery = {
       id: id === "" ? `malformed:${at + 1}:${leaseId}`.slice(0, 200) : id,
@@ -550,6 +576,7 @@ function deliveriesOf(leaseId: string, records: readonly unknown[]): Delivery[] 
       priority,
       key,
       saved,
+      signals: waits?.signals,
     };
     deliveries.push(broken === undefined ? delivery : { ...delivery, broken });
   }

@@ -6,6 +6,7 @@
 
 import { isJobId, type NewJob, type Priority, type RawBody } from "../../src/broker.ts";
 import { fromBase64, toBase64 } from "../../src/util/base64.ts";
+import { readWaits, type Waits, writeWaits } from "./waits.ts";
 
 const PRIORITIES: readonly Priority[] = ["high", "normal", "low"];
 const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({});
@@ -25,6 +26,7 @@ export interface ReadRecord {
   readonly body: RawBody;
   /** The text that was last saved with the job. */
   readonly saved: string | undefined;
+  readonly waits: Waits | undefined;
   /** True if the caller chose the id, so that it keeps other jobs out until this one has ended. */
   readonly holdsId: boolean;
   /** Why the job cannot run, if its record is malformed. */
@@ -32,7 +34,7 @@ export interface ReadRecord {
 }
 
 /** Returns a new job's record, without its place and time: Redis adds them. */
-export function newRecord(job: NewJob): string {
+export function newRecord(job: NewJob & Waits): string {
   const level = PRIORITIES.indexOf(job.priority);
   let encoding = "t";
   let body: string | undefined;
@@ -50,8 +52,9 @@ export function newRecord(job: NewJob): string {
   }
   if (job.key !== undefined) headers = `=${job.key}|${headers}`;
   if (job.dedupe) headers = `${job.unique === undefined ? " " : "~"}${headers || "{}"}`;
+  const waits = (job.wait ?? job.signals) ? writeWaits(job) : "";
   const saved = job.saved === undefined ? "" : `\t${JSON.stringify(job.saved)}`;
-  return `0|0|${level}|${encoding}|${job.id}|${headers}${saved}\n${body}`;
+  return `0|0|${level}|${encoding}|${job.id}|${headers}${waits}${saved}\n${body}`;
 }
 
 /**
@@ -84,6 +87,7 @@ export function readRecord(record: string): ReadRecord {
   let body: RawBody = record.slice(end + 1);
   let key: string | undefined;
   let saved: string | undefined;
+  let waits: Waits | undefined;
   let broken: string | undefined;
   if (encoding !== "t" || end > d + 1) {
     try {
@@ -91,7 +95,10 @@ export function readRecord(record: string): ReadRecord {
       key = marks[1];
       const line = record.slice(d + 1 + marks[0].length, end);
       const tab = line.indexOf("\t");
-      const json = tab < 0 ? line : line.slice(0, tab);
+      const front = tab < 0 ? line : line.slice(0, tab);
+      const waitsAt = front.indexOf("\r");
+      if (waitsAt >= 0) waits = readWaits(front.slice(waitsAt));
+      const json = waitsAt < 0 ? front : front.slice(0, waitsAt);
       if (json !== "") headers = readHeaders(json);
       if (tab >= 0) saved = readText(line.slice(tab + 1));
       body = decode(encoding, body);
@@ -103,7 +110,21 @@ export function readRecord(record: string): ReadRecord {
   }
   const suspect = record.charCodeAt(c + 1) === 49;
   const holdsId = record.charCodeAt(d + 1) === 32;
-  return { place, enqueuedAt, attempts, suspect, priority, id, key, headers, body, saved, holdsId, broken };
+  return {
+    place,
+    enqueuedAt,
+    attempts,
+    suspect,
+    priority,
+    id,
+    key,
+    headers,
+    body,
+    saved,
+    waits,
+    holdsId,
+    broken,
+  };
 }
 
 /** Returns the number at this position, or -1 if there is none. */
@@ -143,6 +164,7 @@ function malformed(record: string): ReadRecord {
     headers: NO_HEADERS,
     body: record,
     saved: undefined,
+    waits: undefined,
     holdsId: false,
     broken: "the stored record is malformed",
   };

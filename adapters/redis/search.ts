@@ -1,5 +1,5 @@
 /**
- * Sends the requests that find, cancel or run a job by its id.
+ * Sends the requests that find, cancel, run or signal a job by its id.
  *
  * @module
  */
@@ -18,10 +18,11 @@ export async function searchById(
   verb: string,
   id: string,
   states: readonly JobState[],
+  signal: readonly string[] = [],
 ): Promise<unknown[]> {
   for (let [place, skipped, mayScan] = [1, 0, false]; ; ) {
     const args = [verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""];
-    const reply = await run(SEARCH, args);
+    const reply = await run(SEARCH, [...args, ...signal]);
     const [, next, skip] = reply;
     if (next === NEEDS_INDEX && !mayScan) {
       // The search also works without an index, and reports an error that lasts.

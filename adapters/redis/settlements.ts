@@ -10,10 +10,10 @@ import {
   MEMBER_HEADER,
   type Settlement,
   type SettleResult,
-  type Verdict,
 } from "../../src/broker.ts";
 import { readMembership } from "../../src/groups/headers.ts";
 import { groupText, jobArgs } from "./enqueue_parts.ts";
+import { waitTexts } from "./waits.ts";
 
 /** Ends the token of a job that holds its id. When such a job is acked, the script needs its id. */
 export const HOLDS_ID = "i";
@@ -61,7 +61,9 @@ export function planSettlements(settlements: readonly Settlement[]): SettlementP
       ]);
       args.push(group.leaseId, String(members.length), String(names.length), ...names);
     } else {
-      args.push(group.leaseId, "0", String(members.length), ...members.flatMap(verdictArgs));
+      args.push(group.leaseId, "0", String(members.length));
+      // With many children, they are too many for one call.
+      for (const arg of members.flatMap(verdictArgs)) args.push(arg);
     }
   }
   return { args, results: (reply) => readResults(groups, settlements, reply) };
@@ -103,13 +105,16 @@ function slotOf({ delivery }: Settlement): number {
 function acksWholeLease(members: readonly Settlement[]): boolean {
   const { token } = (members[0] as Settlement).delivery;
   const slots = Number.parseInt(token.slice(token.indexOf("/") + 1), 10);
-  if (slots !== members.length || !members.every(({ verdict }) => isPlainAck(verdict))) return false;
+  if (slots !== members.length || !members.every(isPlainAck)) return false;
   // The same delivery may be settled twice.
   return new Set(members.map(slotOf)).size === slots;
 }
 
-function isPlainAck(verdict: Settlement["verdict"]): boolean {
-  return verdict.kind === "ack" && (verdict.keep ?? verdict.enqueue ?? verdict.member) === undefined;
+function isPlainAck({ verdict, delivery }: Settlement): boolean {
+  if (verdict.kind !== "ack") return false;
+  return (
+    (verdict.keep ?? verdict.enqueue ?? verdict.member ?? verdict.messages ?? delivery.signals) === undefined
+  );
 }
 
 /** Returns a verdict as the script's arguments, which `scripts/settle.ts` describes. */
@@ -118,41 +123,52 @@ function verdictArgs(settlement: Settlement): string[] {
   const args = argsOf(verdict, delivery);
   // An acked job that is not kept needs no text.
   const isSaved = verdict.saved !== undefined && (verdict.kind !== "ack" || verdict.keep !== undefined);
-  args[0] = `${slotOf(settlement)}${args[0]}${isSaved ? "+" : ""}`;
-  if (isSaved) args.push(JSON.stringify(verdict.saved));
-  return args;
+  const followUps = followUpsOf(settlement);
+  const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? "+" : ""}`;
+  args[0] = `${slotOf(settlement)}${args[0]}${marks}`;
+  return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
 }
 
-/** Returns the arguments without the slot and without the saved text. */
+/** Returns the arguments without the slot, the follow-ups and the saved text. */
 function argsOf(verdict: Settlement["verdict"], delivery: Delivery): string[] {
   switch (verdict.kind) {
-    case "ack":
-      return ackArgs(verdict, delivery);
+    case "ack": {
+      if (verdict.keep === undefined) return ["a"];
+      const { forMs, most, result } = verdict.keep;
+      return [
+        "k",
+        wholeMs(Math.max(1, forMs)),
+        String(most),
+        result === undefined ? "" : JSON.stringify(result),
+      ];
+    }
     case "save":
       return [verdict.isAppended ? "p" : "s"];
     case "release":
       return ["g"];
-    case "retry":
-      return [`${verdict.isFree ? "f" : "r"}${wholeMs(verdict.delayMs)}`];
+    case "retry": {
+      const { isFree, delayMs, wait } = verdict;
+      const retry = `${isFree ? "f" : "r"}${wholeMs(delayMs)}`;
+      return wait === undefined ? [retry] : [`${retry}?`, ...waitTexts(wait), String(wait.seen)];
+    }
     case "dead":
       return [`d${verdict.attempts ?? ""}`, JSON.stringify(verdict.error), delivery.id];
   }
 }
 
-function ackArgs(
-  { keep, enqueue = [], member }: Extract<Verdict, { kind: "ack" }>,
-  { headers }: Delivery,
-): string[] {
-  const followUps = enqueue.flatMap(followUpArgs);
-  const membership = headers[MEMBER_HEADER];
-  if (member !== undefined && membership !== undefined)
-    followUps.push([readMembership(membership).target, "", String(member), "member", membership]);
-  const args = [`${keep === undefined ? "a" : "k"}${followUps.length || ""}`];
-  if (keep !== undefined) {
-    const result = keep.result === undefined ? "" : JSON.stringify(keep.result);
-    args.push(wholeMs(Math.max(1, keep.forMs)), String(keep.most), result);
+/** Returns the arguments of each follow-up, as `scripts/follow_ups.ts` takes them. */
+function followUpsOf({ verdict, delivery }: Settlement): string[][] {
+  if (verdict.kind === "save" || verdict.kind === "release") return [];
+  const followUps = verdict.kind === "dead" ? [] : (verdict.enqueue ?? []).flatMap(followUpArgs);
+  const membership = delivery.headers[MEMBER_HEADER];
+  if (verdict.kind === "ack" && verdict.member !== undefined && membership !== undefined)
+    followUps.push([readMembership(membership).target, "", String(verdict.member), "member", membership]);
+  for (const message of verdict.messages ?? []) {
+    const kind = message.kind === "cancel" && verdict.kind === "ack" ? "orphan" : message.kind;
+    const value = message.kind === "answer" ? message.value : "";
+    followUps.push([message.queue, kind, `${delivery.id}|${message.id}`, "message", value]);
   }
-  return args.concat(followUps.flat());
+  return followUps;
 }
 
 function followUpArgs({ queue, job, dedupeWindowMs, group }: FollowUp): string[][] {

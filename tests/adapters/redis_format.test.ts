@@ -18,7 +18,7 @@ test("a queue has the number, whether an open, an enqueue or a follow-up created
   await put(queue, "a");
   await settle(queue, await take(queue), ackInto("followed"));
   for (const name of [queue.name, "enqueued", "followed"]) {
-    expect(await onHash("HGET", name, "format")).toBe("2");
+    expect(await onHash("HGET", name, "format")).toBe("3");
   }
 });
 
@@ -29,7 +29,7 @@ test("a queue without a number gets one, and its keys keep their order", async (
   const held = await take(queue);
   await onHash("HDEL", queue.name, "format", "counted");
   expect(await take(queue)).toEqual([]);
-  expect(await onHash("HGET", queue.name, "format")).toBe("2");
+  expect(await onHash("HGET", queue.name, "format")).toBe("3");
   await settle(queue, held, ACK);
   expect(ids(await take(queue))).toEqual(["b"]);
 });
@@ -38,7 +38,7 @@ test("a newer format is refused, also by open handles and for follow-ups, and no
   const [queue, other] = [(await redis.fresh()) as Required<BrokerQueue>, await redis.fresh()];
   await put(queue, "a");
   await put(other, "b");
-  await onHash("HSET", queue.name, "format", "3");
+  await onHash("HSET", queue.name, "format", "4");
   for (const send of [
     () => redis.connect().queue(queue.name, LONG).open(),
     () => put(queue, "c"),
@@ -48,10 +48,10 @@ test("a newer format is refused, also by open handles and for follow-ups, and no
   ]) {
     const error = await send().catch((caught: unknown) => caught);
     expect(error).toBeInstanceOf(BrokerRefusedError);
-    expect(String(error)).toContain("in format 3, but this Eddy only knows format 2; upgrade Eddy");
+    expect(String(error)).toContain("in format 4, but this Eddy only knows format 3; upgrade Eddy");
   }
   await onHash("HSET", queue.name, "format", "1");
   expect(ids(await take(queue))).toEqual(["a"]);
-  expect(await onHash("HGET", queue.name, "format")).toBe("2");
+  expect(await onHash("HGET", queue.name, "format")).toBe("3");
   expect(await other.sizes?.()).toMatchObject({ held: 1, dead: 0 });
 });

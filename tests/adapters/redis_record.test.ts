@@ -182,9 +182,9 @@ describe("settlements", () => {
     const argsOf = (verdict: Settlement["verdict"]) =>
       planSettlements([{ delivery: delivery("a", 1, 1), verdict }]).args.slice(4);
     const next = ["next", "5", "3|g|1", "2u", "0|0|1|t|b| {}\nb"];
-    expect(argsOf({ kind: "ack", enqueue, saved: "x" })).toEqual(["1a1", ...next]);
+    expect(argsOf({ kind: "ack", enqueue, saved: "x" })).toEqual(["1a*1", ...next]);
     expect(argsOf({ kind: "ack", enqueue, keep, saved: "x" })).toEqual([
-      ...["1k1+", "1", "9", '"1"', ...next],
+      ...["1k*1+", "1", "9", '"1"', ...next],
       '"x"',
     ]);
     expect(argsOf({ kind: "retry", delayMs: 2, isFree: true, saved: "\n" })).toEqual(["1f2+", '"\\n"']);

@@ -5,6 +5,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { group } from "../../conformance/group_steps.ts";
+import { invoke, ref, waitFor } from "../../conformance/signal_steps.ts";
 import { ACK, DEAD, job, leaseId, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
@@ -114,6 +115,14 @@ function ackingMembers(count: number): Scenario {
   };
 }
 
+/** Lets a0 wait for a child in the other queue. */
+async function startChild({ queue, other }: World) {
+  await settle(queue, await take(queue, 1), {
+    ...invoke(ref(queue, "a0"), ref(other, "child")),
+    delayMs: 9 * HOUR,
+  });
+}
+
 async function arrivals() {
   await command("RPUSH", "eddy:{main}:inbox", "i1", "i2");
   await command("LPUSH", "source", "s1", "s2");
@@ -178,6 +187,32 @@ const SCENARIOS: Record<string, Scenario> = {
   },
   "count a member of a stored group": ackingMembers(1),
   "complete a stored group": ackingMembers(2),
+  async "signal jobs in every state"(world) {
+    await spread(world);
+    return async () => {
+      for (const id of ["a0", "a2", "a3", "b2", "later2"]) await world.queue.signal(id, "x", "1");
+    };
+  },
+  async "signal a waiting job"({ queue }) {
+    await settle(queue, await take(queue, 1), { ...waitFor(["x"]), delayMs: 9 * HOUR });
+    return () => queue.signal("a0", "x", "1");
+  },
+  "enqueue a child": (world) =>
+    settling({ ...invoke(ref(world.queue, "a0"), ref(world.other, "child")), delayMs: HOUR })(world),
+  async "answer a parent"(world) {
+    await startChild(world);
+    const held = await take(world.other);
+    const messages = [{ ...ref(world.queue, "a0"), kind: "answer", value: "1" }] as const;
+    return () => settle(world.other, held, { kind: "ack", messages });
+  },
+  async "answer for a cancelled child"(world) {
+    await startChild(world);
+    return () => world.other.cancel("child");
+  },
+  async "cancel a parent"(world) {
+    await startChild(world);
+    return () => world.queue.cancel("a0");
+  },
   async abandon({ queue }) {
     await take(queue, 2, "lease");
     return () => queue.abandon(["lease", "unknown"]);
@@ -228,7 +263,11 @@ async function runAll(world: World, hasFollowUps: boolean): Promise<string[]> {
       if (dead > 0) await queue.redrive({ limit: 100 });
       await passTime();
       const deliveries = await take(queue);
-      ran.push(...deliveries.map(({ body }) => String(body).trim()));
+      ran.push(
+        ...deliveries.map(
+          ({ body, signals = [] }) => `${String(body).trim()}${[...new Set(signals.map(String))]}`,
+        ),
+      );
       await queue.settle(
         deliveries.map((delivery) => ({
           delivery,
@@ -277,8 +316,8 @@ describe.each(Object.entries(FEATURES))("with %s, no refused write harms", (_, f
         expect([nth, once.ran, once.takenIds]).toEqual([nth, expected.ran, []]);
 
         for (const kind of ["full", "command"] as const) {
-          // An enqueue or a move that failed has to be sent again. All other requests may be forgotten.
-          const crashes = kind === "command" && !/^(enqueue|move)/.test(name);
+          // A failed request that brings jobs or signals has to be sent again. All others may be forgotten.
+          const crashes = kind === "command" && !/^(enqueue|move|signal|answer)/.test(name);
           const { ran, takenIds } = await play(features, name, { kind, nth }, crashes);
           const lost = expected.ran.filter((body) => !ran.includes(body));
           expect({ kind, nth, lost, takenIds }).toEqual({ kind, nth, lost: [], takenIds: [] });

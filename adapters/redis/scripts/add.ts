@@ -1,13 +1,14 @@
-import { lua } from "./lua.ts";
+import { exposing, lua } from "./lua.ts";
+import { SENDING } from "./sending.ts";
 
 /**
  * The Lua code that adds new jobs to a queue.
  *
  * Each job is a pair: its delay in milliseconds with some marks, and its record without place and time. The
  * first mark is `u` if the id must be unique until the job has ended, `w` if only while it waits, and `l` if
- * the job also replaces the one that waits. The last is `=` if the job has a key.
+ * the job also replaces the one that waits. Then comes `=` if the job has a key, and `c` if it is a child.
  */
-export const ADD = lua`
+const ADDING = lua`
 -- Raises q.keys, which says what features the queue's jobs use.
 local function mark(q, marked)
   if marked <= (q.keys or '0') then return end
@@ -27,6 +28,7 @@ local function field_with(q, record)
 end
 
 local function delete_waiting(q, record)
+  tell_family(q, record, 'deleted')
   if call('ZSCORE', q.prefix .. 'delayed', record) then
     on_commit({'ZREM', q.prefix .. 'delayed', record})
     return leave(q, record, 'delayed')
@@ -55,6 +57,7 @@ local function expect_jobs(q, jobs)
   local keys = {}
   for i = 1, #jobs, 2 do
     if string.find(jobs[i], '[wl]') then mark(q, '2') end
+    if contains(jobs[i], 'c') then mark_related(q) end
     if contains(jobs[i], '=') then
       keys[#keys + 1] = string.match(jobs[i + 1], '^0|0|.|.|[^|]+|[ ~]?=([^|]+)|')
     end
@@ -82,7 +85,7 @@ local function add(q, jobs, window, may_jump)
 
   expect_jobs(q, jobs)
   for i = 1, #jobs, 2 do
-    local delay, unique, keyed = string.match(jobs[i], '^([%d.e+]+)([uwl]?)(=?)$')
+    local delay, unique, keyed = string.match(jobs[i], '^([%d.e+]+)([uwl]?)(=?)c?$')
     local record = place(number) .. '|' .. at .. '|' .. jobs[i + 1]
     local is_new = unique == '' or is_free(id_of(record), unique)
     digits[#digits + 1] = is_new and '0' or '1'
@@ -103,3 +106,5 @@ local function add(q, jobs, window, may_jump)
   return table.concat(digits)
 end
 `;
+
+export const ADD = SENDING + exposing(["mark", "add"], ADDING);

@@ -4,23 +4,21 @@ import { lua } from "./lua.ts";
 export const ARRIVALS = lua`
 -- Adds jobs that are due to the end of their levels, or to the lines of their keys.
 local function append(records)
-  local admitted = records
-  if state.keys then
-    admitted = {}
-    load(state, keys_of(records))
-    for _, record in ipairs(records) do
-      local free = admit(state, record)
-      if free then admitted[#admitted + 1] = free end
-    end
+  local admitted = {}
+  if state.keys then load(state, keys_of(records)) end
+  for _, record in ipairs(records) do
+    if contains(record, '\r') then record = with_waits(record, {names = ''}) end
+    if state.keys then record = admit(state, record) end
+    if record then admitted[#admitted + 1] = record end
   end
   to_end(state, admitted)
 end
 
--- Makes delayed jobs due.
-local function undelay(records)
+-- Makes delayed jobs due. Other records may take their place.
+local function undelay(records, others)
   in_parts(on_commit, 'ZREM', DELAYED, records)
   for _, record in ipairs(records) do untrack(state, record) end
-  append(records)
+  append(others or records)
 end
 
 -- Turns bodies in the inbox into jobs, at least one. True if some are left.

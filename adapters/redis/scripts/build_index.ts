@@ -1,20 +1,12 @@
 import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
-import { lua } from "./lua.ts";
+import { exposing, lua } from "./lua.ts";
 import { script } from "./script.ts";
 
 /** One request indexes about this many jobs or bytes, so that it does not block Redis for long. */
 const MOST_JOBS = 4_000;
 const MOST_BYTES = 1_500_000;
 
-/**
- * Indexes some more jobs, as `id_index.ts` describes. Redis keeps the progress, so any caller can continue.
- *
- * Argument: generation. Reply: `ok`, and how many jobs are left.
- */
-export const BUILD_INDEX = script(
-  [LOOKUP],
-  lua`
-change.brings_jobs = true
+const STEPS = lua`
 local seen, bytes = 0, 0
 
 -- Returns how many jobs to read next, or 0 if this request has read enough.
@@ -79,13 +71,31 @@ local function move_list(key)
   return length
 end
 
-prepare()
-if not indexed_keys[DELAYED] then
-  must({'HSET', QUEUE, 'indexed', 1})
-  keep_indexes(PREFIX)
+-- Returns how many jobs are left.
+local function index_more()
+  if not indexed_keys[DELAYED] then
+    must({'HSET', QUEUE, 'indexed', 1})
+    keep_indexes(PREFIX)
+  end
+  local left = index_set(DELAYED) + index_set(WAITING) + index_set(RETURNED)
+  for level = 0, 2 do left = left + move_list(PREFIX .. 'ready:' .. level) end
+  return left
 end
-local left = index_set(DELAYED) + index_set(WAITING) + index_set(RETURNED)
-for level = 0, 2 do left = left + move_list(ready(level)) end
-return {'ok', left}
+`;
+
+/** Needs `LOOKUP`. */
+export const INDEX_MORE = exposing(["index_more"], STEPS);
+
+/**
+ * Indexes some more jobs, as `id_index.ts` describes. Redis keeps the progress, so any caller can continue.
+ *
+ * Argument: generation. Reply: `ok`, and how many jobs are left.
+ */
+export const BUILD_INDEX = script(
+  [LOOKUP, INDEX_MORE],
+  lua`
+change.brings_jobs = true
+prepare()
+return {'ok', index_more()}
 `,
 );

@@ -29,16 +29,17 @@ local function take_back_expired(id, limit)
   return deadline
 end
 
--- Makes delayed jobs ready, from this one on. Returns when the next one is due.
+-- Makes delayed jobs ready, from this one on. Returns when the next one is due, and true if all were plain.
 local function move_due(record, limit)
-  local records, bytes, due = {}, 0, now
+  local records, bytes, due, is_plain = {}, 0, now, not state.keys
   while due <= now and #records < limit and bytes < MOST_MOVED do
     records[#records + 1] = record
     bytes = bytes + #record
+    is_plain = is_plain and level_of(record) == '1'
     record, due = timed(DELAYED, #records)
   end
   undelay(records)
-  return due
+  return due, is_plain
 end
 
 -- Makes jobs ready that have arrived, expired or come due. Each move is limited; the next claim continues it.
@@ -61,8 +62,10 @@ local function gather(max, found)
   end
   if found.deadline > now then expect(found.deadline)
   else move(function() expect(take_back_expired(found.lease, limit)) end) end
-  if found.due > now then expect(found.due)
-  else move(function() expect(move_due(found.delayed, limit)) end) end
+  local was_plain, due, adds_plain = result.is_plain, found.due, true
+  if due <= now then move(function() due, adds_plain = move_due(found.delayed, limit) end) end
+  expect(due)
+  result.is_plain = was_plain and adds_plain
   return result
 end
 
@@ -94,6 +97,10 @@ end
 local function claim(request)
   if state.rules and state.keys then open_up() end
   local found = inspected or inspect_queue(request.id)
+  if state.related and not found.is_plain then
+    state.has_messages = true
+    if deliver_messages() then found = inspect_queue(request.id) end
+  end
   local repeated = not found.is_plain and claimed_before(request)
   if repeated then return repeated, in_sight() end
   if state.paused then
@@ -102,6 +109,7 @@ local function claim(request)
   end
 
   local gathered = gather(request.max, found)
+  gathered.refusal = gathered.refusal or state.refusal
   local records, is_full = pick(request, gathered.is_plain)
   -- The queue is not empty, and the worker should learn why it gets nothing.
   if #records == 0 and gathered.refusal then

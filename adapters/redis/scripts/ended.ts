@@ -20,6 +20,13 @@ local function bury(record, id, why, had)
   end_id(held_id(record))
 end
 
+-- Returns the record with which a dead letter runs again, and takes its id.
+local function revive(record)
+  local number, at, _, _, level, rest = read(record)
+  retake_id(held_id(record))
+  return record_of(number, at, 0, '0', level, rest)
+end
+
 -- Returns the fields of the dead letters with this id.
 local function dead_fields(id)
   local fields = call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')

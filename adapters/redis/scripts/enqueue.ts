@@ -38,8 +38,8 @@ return {'ok'}
  * number of stored parts. Then the jobs, as `add` takes them. A group to store is `open` and its text.
  *
  * Reply: `ok`, the generation, and a digit for each job (1 for a duplicate), or `''` if there is no
- * duplicate. After a check also the section `persistence` of INFO. If the check failed: `unsafe`, the section
- * `memory` of INFO, and the denied commands.
+ * duplicate. Then the section `persistence` of INFO after a check, and the queues with messages. If the check
+ * failed: `unsafe`, the section `memory` of INFO, and the denied commands.
  */
 export const ENQUEUE = script(
   [INFO, PERMISSIONS, ADD, GROUPS],
@@ -87,6 +87,6 @@ if not answer then
 end
 -- A part that cannot be deleted expires.
 for part = 1, parts do try('UNLINK', part_key(part)) end
-return {'ok', state.generation, answer, persistence}
+return {'ok', state.generation, answer, persistence, announce_messages()}
 `,
 );

@@ -16,10 +16,12 @@ import { GROUPS } from "./groups.ts";
 import { HISTORY } from "./history.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { exposing, lua } from "./lua.ts";
+import { MESSAGES } from "./messages.ts";
 import { PICK } from "./pick.ts";
 import { SAVES } from "./saves.ts";
 import { script } from "./script.ts";
 import { SETTLE } from "./settle.ts";
+import { SIGNAL_NAMES } from "./waits.ts";
 
 /**
  * Arguments: generation; lease in milliseconds; `=` and the memo to store, or `''`; number of leases to
@@ -32,20 +34,22 @@ import { SETTLE } from "./settle.ts";
  */
 export const EXCHANGE = script(
   [
-    INFO,
-    HISTORY,
-    ENDING_LEASES,
-    ARRIVALS,
+    exposing(["undelay", "move_inbox", "move_source"], ARRIVALS),
     ENDED,
     ADD,
     GROUPS,
-    exposing(["settle"], FOLLOW_UPS + SAVES + SETTLE),
-    exposing(["pick"], PICK),
-    CLAIM,
+    SIGNAL_NAMES,
+    MESSAGES,
+    ENDING_LEASES,
+    exposing(["settle"], exposing(["why_unreachable", "add_follow_ups"], FOLLOW_UPS) + SAVES + SETTLE),
+    exposing(["claim"], exposing(["pick"], PICK) + CLAIM),
+    INFO,
+    HISTORY,
   ],
   lua`
 prepare()
 for i = #settled + 1, to_settle do settled[i] = settle() end
+deliver_messages()
 
 -- A letter for each lease: h if it is held, l if it is lost.
 local renewed = ''
@@ -70,8 +74,10 @@ local records, next_due = {}, -1
 if request.max > 0 then records, next_due = claim(request) end
 -- The claim may have buried a member.
 update_groups()
+if state.has_messages and not state.refusal then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
+announce_messages()
 return exchange_reply(records, next_due, renewed, stats, memory, write_history())
 `,
   FAST_PATH,

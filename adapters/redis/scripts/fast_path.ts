@@ -31,7 +31,7 @@ local function ms_until(time) return time == math.huge and -1 or math.max(0, tim
 -- the claim is new, and only the list of normal priority has ready jobs.
 local function inspect_queue(id)
   local exists, has_rare =
-    existing({LEASES, DELAYED}, {lease_key(id), INBOX, RETURNED, ready(0), ready(2), SOURCE})
+    existing({LEASES, DELAYED}, {lease_key(id), INBOX, MESSAGES, RETURNED, ready(0), ready(2), SOURCE})
   local found = {is_plain = not has_rare, deadline = math.huge, due = math.huge}
   if exists[LEASES] then found.lease, found.deadline = timed(LEASES, 0) end
   if exists[DELAYED] then found.delayed, found.due = timed(DELAYED, 0) end

@@ -2,10 +2,11 @@ import { REMEMBER_GROUP_MS } from "../../kit/remembered.ts";
 import { lua } from "./lua.ts";
 
 /**
- * The Lua code for the jobs that acks add. Needs `GROUPS`.
+ * The Lua code for the jobs that verdicts add. Needs `GROUPS`.
  *
- * Two kinds of follow-ups are no jobs, and have a word in place of the delay. With `open`, the record is a
- * group to store. With `member`, it is the acked job's membership, and the field `group` is its event.
+ * Three kinds of follow-ups are no jobs, and have a word in place of the delay. With `open`, the record is a
+ * group to store. With `member`, it is the acked job's membership, and the field `group` is its event. With
+ * `message`, it is the value, `window` is the kind, and `group` is `SENDER|RECEIVER`.
  */
 export const FOLLOW_UPS = lua`
 -- Returns the error of a dead letter as JSON, if one of the follow-ups can never be added.
@@ -18,7 +19,8 @@ local function why_unreachable(follow_ups)
       q, refusal = reach(name)
     end
     if not q then
-      return '"The job ran, but Redis refused to add its next job to the queue ' .. name ..
+      return '"The job ran, but Redis refused to add its ' ..
+        (follow_up.when == 'message' and 'message' or 'next job') .. ' to the queue ' .. name ..
         ' (' .. string.gsub(refusal, '[%c"\\]', ' ') ..
         '). That needs a Redis without cluster mode, and a token for both queues"'
     end
@@ -50,7 +52,7 @@ local function save_groups(groups)
   end
 end
 
--- Adds the follow-ups of a lease's acks, many at once. Leaves out those whose group has unfinished jobs.
+-- Adds the follow-ups of a lease's verdicts, many at once. Leaves out those whose group has unfinished jobs.
 local function add_follow_ups(follow_ups, lease)
   local batches, by_name, groups = {}, {}, {}
   for _, follow_up in ipairs(follow_ups) do
@@ -59,6 +61,9 @@ local function add_follow_ups(follow_ups, lease)
       open_group(q, follow_up.record)
     elseif follow_up.when == 'member' then
       note_event(follow_up.record, follow_up.group)
+    elseif follow_up.when == 'message' then
+      local sender, receiver = string.match(follow_up.group, '^([^|]+)(|[^|]+)')
+      send_message(follow_up.window, follow_up.queue .. receiver, state, sender, follow_up.record)
     elseif follow_up.group == '' or completes(groups, q, follow_up.group) then
       local name = q.prefix .. follow_up.window
       if not by_name[name] then
@@ -72,6 +77,7 @@ local function add_follow_ups(follow_ups, lease)
     local digits = add_to(batch.q, batch.jobs, batch.window, lease)
     for i = 1, #digits do note_new(batch.q, batch.jobs[2 * i], string.sub(digits, i, i) == '0') end
   end
+  change.post_messages()
   update_groups()
   -- Last, because a full database cannot take a count back.
   save_groups(groups)

@@ -96,14 +96,9 @@ const RULES = lua`
 -- Pairs of a membership and an event.
 local events = {}
 
--- Returns where the value of a header begins in a record, with or without its place and time.
-local function header_at(record, name)
-  local from = string.match(record, '^[%d|]+[tbx]|[^|]+|[ ~]?()')
-  from = from and (string.match(record, '^[=>][^|]+|()', from) or from)
-  if not from or string.sub(record, from, from) ~= '{' then return end
-  local headers = string.sub(record, from, (string.find(record, '[\t\n]', from)))
-  local _, last = contains(headers, '"' .. name .. '":"')
-  return last and from + last
+local function forget_events()
+  events = {}
+  loaded = {}
 end
 
 local function membership_of(record)
@@ -173,8 +168,7 @@ local function update_groups()
       on_undo(group.restore)
     end
   end
-  events = {}
-  loaded = {}
+  forget_events()
 end
 
 -- Carries out a GroupChange other than open, or runNow.
@@ -195,6 +189,8 @@ export const GROUPS = exposing(
   [
     "reach",
     "add_to",
+    "announce_messages",
+    "forget_events",
     "read_group",
     "open_group",
     "group_holding",

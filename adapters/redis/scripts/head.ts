@@ -39,6 +39,7 @@ const NAMED_KEYS = {
   WAITING: "waiting",
   LINES: "lines",
   PACES: "paces",
+  MESSAGES: "messages",
 };
 
 /** The ends of all keys that a queue has only one of. */
@@ -50,13 +51,14 @@ export const KEY_NAMES: readonly string[] = [
   ...Object.values(NAMED_KEYS),
 ];
 
-const NAMING = Object.entries(NAMED_KEYS).map(([name, end]) => `local ${name} = PREFIX .. '${end}'`);
+/** The assignments of those names. */
+export const NAMING = Object.entries(NAMED_KEYS).map(([name, end]) => `${name} = PREFIX .. '${end}'`);
 
 export const HEAD = lua`
 local call, try = redis.call, redis.pcall
 local QUEUE, SOURCE = KEYS[1], KEYS[2]
 local PREFIX = string.sub(QUEUE, 1, -6)
-${NAMING.join("\n")}
+local ${NAMING.join("\nlocal ")}
 local SETTLED = '\0settled'
 local SPAN = ${LEVEL_SPAN}
 local MOST_MOVED = ${MOST_MOVED_BYTES}
@@ -105,10 +107,12 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed')
+    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
-  if format and format ~= '${FORMAT}' and format ~= '1' then return nil, '${NEWER_FORMAT} ' .. format end
+  if format and format ~= '${FORMAT}' and format ~= '2' and format ~= '1' then
+    return nil, '${NEWER_FORMAT} ' .. format
+  end
   if counter and (#counter > 15 or not string.find(counter, '^%d+$')) then
     return nil, 'WRONGTYPE of the counter of places'
   end
@@ -146,6 +150,8 @@ local function read_state(prefix)
     records = fields[20],
     -- See survey.ts.
     surveyed = fields[21],
+    -- See sending.ts.
+    related = fields[22],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:
@@ -158,6 +164,6 @@ end
 local state, unreadable = read_state(PREFIX)
 if not state then return {err = unreadable} end
 if ARGV[1] ~= '' and state.generation ~= ARGV[1] then return {'vanished'} end
--- All queues that this script may change. Follow-ups add others.
+-- All queues that this script may change. Follow-ups and messages add others.
 local queues = {state}
 `;

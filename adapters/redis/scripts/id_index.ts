@@ -58,18 +58,30 @@ local function job_at(key, score, number)
   end
 end
 
--- Returns the job with this id or nil, true if the index could tell, and the field of a job in a line.
-local function look_up(key, id)
-  local index, size = index_of(key), call('ZCARD', key)
-  if size == 0 or try('ZCARD', index) ~= size then return nil, size == 0 end
-  local entry = table.remove(call('ZRANGEBYLEX', index, '[' .. id .. '|', '(' .. id .. '}'))
-  if not entry then return nil, true end
+-- Returns the number of jobs in a key, or false if its index is incomplete.
+local function indexed_size(key)
+  local size = call('ZCARD', key)
+  return (size == 0 or try('ZCARD', index_of(key)) == size) and size
+end
+
+local function index_entries(key, id)
+  return call('ZRANGEBYLEX', index_of(key), '[' .. id .. '|', '(' .. id .. '}')
+end
+
+-- Returns the job of an entry or nil, true unless the index is wrong, and the field of a job in a line.
+local function indexed_job(key, id, entry)
   local field = key == WAITING and string.sub(entry, #id + 2)
   local score, number = string.match(entry, '|([^|]+)|(%d+)$')
   local record
   if field then record = call('HGET', LINES, field) else record = job_at(key, score, tonumber(number)) end
   if record and id_of(record) == id then return record, true, field end
-  try('UNLINK', index)
+  try('UNLINK', index_of(key))
   return nil, false
+end
+
+-- Reads jobs without an index. Also returns the fields of jobs in lines.
+local function read_from_end(command, key, skip, count)
+  if key == WAITING then return in_line(state, -skip - count, -skip - 1) end
+  return call(command, key, -skip - count, -skip - 1)
 end
 `;

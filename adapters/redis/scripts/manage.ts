@@ -43,10 +43,11 @@ return {'ok'}
 );
 
 /**
- * Arguments: generation; the states. Reply: `ok`, how many jobs were removed, and `1` if some are left.
+ * Arguments: generation; the states. Reply: `ok`, how many jobs were removed, `1` if some are left, and the
+ * queues with messages.
  *
- * Lists are removed as a whole, unless the queue has keys, groups, or ids that callers chose. Then each job
- * is read, to free its id and to end its turn.
+ * Lists are removed as a whole, unless the queue has keys, groups, related jobs, or ids that callers chose.
+ * Then each job is read, to free its id, end its turn and tell its family.
  */
 export const CLEAR = script(
   [ENDED, SWEEP, ADD, GROUPS],
@@ -60,7 +61,7 @@ while wanted.done and has_room(sweep) and call('EXISTS', DONE) == 1 do
   removed = removed + drop_done(1000)
   sweep.jobs = sweep.jobs - 1000
 end
-if state.window or state.keys or state.grouped then
+if state.window or state.keys or state.grouped or state.related then
   if wanted.ready then
     sweep_waiting(sweep)
     sweep_ready(sweep)
@@ -68,7 +69,9 @@ if state.window or state.keys or state.grouped then
   if wanted.delayed then sweep_delayed(sweep) end
   if wanted.dead then sweep_dead(sweep) end
   for i = 1, #sweep.taken, 2 do
-    note_member(sweep.taken[i + 1], contains(sweep.taken[i], '|') and 'discarded' or 'cancelled')
+    local is_dead = contains(sweep.taken[i], '|')
+    note_member(sweep.taken[i + 1], is_dead and 'discarded' or 'cancelled')
+    tell_family(state, sweep.taken[i + 1], is_dead and 'discarded' or 'deleted')
   end
   update_groups()
   commit()
@@ -103,7 +106,7 @@ if is_complete and wanted.dead then
   call('UNLINK', DEAD, DEAD_ORDER, DEAD_IDS)
 end
 conclude()
-return {'ok', removed, is_complete and 0 or 1}
+return {'ok', removed, is_complete and 0 or 1, announce_messages()}
 `,
 );
 
@@ -131,10 +134,8 @@ while #fields < wanted and bytes < ${MOST_REDRIVEN_BYTES} do
   fields[#fields + 1] = field
   stored[#fields] = record
   if record ~= SETTLED then
-    local number, at, _, _, level, rest = read(record)
-    revived[#revived + 1] = record_of(number, at, 0, '0', level, rest)
+    revived[#revived + 1] = revive(record)
     bytes = bytes + #record
-    retake_id(held_id(record))
     note_member(record, 'revived')
   end
 end

@@ -12,6 +12,7 @@ export { EXCHANGE } from "./exchange.ts";
 export { CHANGE_GROUP, LIST_GROUPS } from "./groups.ts";
 export { PEEK } from "./inspect.ts";
 export { ABANDON, CLEAR, PAUSE, REDRIVE } from "./manage.ts";
+export { DELIVER } from "./messages.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";
 export { OPEN } from "./open.ts";
 export { QUEUE_RECORDS } from "./queue_records.ts";

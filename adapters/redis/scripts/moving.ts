@@ -8,6 +8,7 @@
  * @module
  */
 
+import { PARENT_HEADER } from "../../../src/broker.ts";
 import { REMEMBER_BATCH_MS } from "../../kit/remembered.ts";
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
@@ -23,7 +24,7 @@ const MOST_LEASES = 100;
 
 /**
  * Arguments: generation; the most jobs; their most bytes, roughly; the id of the batch that has arrived, or
- * `''`; a new random id. Reply: `ok`, and the list.
+ * `''`; a new random id. Reply: `ok`, and the list, or `messages` if those must be delivered first.
  */
 export const MOVE_OUT = script(
   [ENDING_LEASES, ARRIVALS, ENDED, SWEEP],
@@ -33,6 +34,8 @@ local arrived, name = arg(), arg()
 local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
 if sweep.jobs == 0 or call('EXISTS', BATCH) == 1 then return {'ok', call('LRANGE', BATCH, 0, -1)} end
+
+if state.related and call('EXISTS', MESSAGES) == 1 then return {'ok', 'messages'} end
 
 prepare()
 for _, id in ipairs(call('ZRANGEBYSCORE', LEASES, '-inf', whole(now), 'LIMIT', 0, ${MOST_LEASES})) do
@@ -79,6 +82,9 @@ for time in arg do
   if is_new then
     added = added + 1
     measure(state, #record)
+    if header_at(record, '${PARENT_HEADER}') or split_waits(record).children ~= '' then
+      mark_related(state)
+    end
     if is_dead then
       add_dead(time, record)
     elseif time ~= '' and tonumber(time) > now then

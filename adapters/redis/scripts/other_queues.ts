@@ -1,7 +1,8 @@
 import { NEWER_FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
+import { POSTING } from "./sending.ts";
 
-/** The Lua code that adds jobs to any queue of the broker. Needs `ADD`. */
+/** The Lua code that adds jobs and messages to any queue of the broker. Needs `ADD`. */
 export const OTHER_QUEUES = lua`
 local function prefix_of(name) return string.match(PREFIX, '^[^{]*') .. '{' .. name .. '}:' end
 
@@ -42,4 +43,4 @@ local function add_to(q, jobs, window, name)
   end
   return digits
 end
-`;
+${POSTING}`;

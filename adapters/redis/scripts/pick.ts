@@ -64,6 +64,7 @@ local function bury_oversized(record, most_bytes)
   local _, _, attempts = read(record)
   leave(state, record, 'ready')
   note_member(record, 'dead')
+  tell_family(state, record, 'buried')
   bury(record, nil, '"The job has ' .. #record .. ' bytes, more than a request brings (' ..
     whole(most_bytes) .. '); raise maxRequestBytes to have it"', attempts)
 end

@@ -10,6 +10,7 @@
 import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
 import { ADD } from "./add.ts";
 import { lua } from "./lua.ts";
+import { OTHER_QUEUES } from "./other_queues.ts";
 import { script } from "./script.ts";
 
 /**
@@ -20,7 +21,7 @@ import { script } from "./script.ts";
  *   with `''` for none; the jobs, as `add` takes them. Reply: `ok`, and 1 if it was written.
  */
 export const QUEUE_RECORDS = script(
-  [ADD],
+  [ADD, OTHER_QUEUES],
   lua`
 local TEXTS, NAMES, DUE = PREFIX .. 'records', PREFIX .. 'records:names', PREFIX .. 'records:due'
 
@@ -100,6 +101,7 @@ set_field(state, 'records', (call('ZRANGE', DUE, 0, 0, 'WITHSCORES')[2] or '') .
 if state.lines then open_up() end
 state.news = true
 conclude()
+announce_messages()
 return {'ok', 1}
 `,
 );

@@ -11,8 +11,8 @@
  *   record that was malformed, with its content as the body.
  * - `headers`: JSON, or nothing. A space in front marks a job that holds its id (see `NewJob.dedupe`), and
  *   `~` one that holds it only while it waits. Then comes `=KEY|` if the job has a key, or `>KEY|` if it is
- *   delayed and in turn (see `keys.ts`). A tab and the JSON of a text follow if a text is saved with the
- *   job.
+ *   delayed and in turn (see `keys.ts`). The job's wait and signals may follow (see `waits.ts`), and then a
+ *   tab and the JSON of the text that is saved with the job.
  *
  * @module
  */
@@ -107,6 +107,16 @@ local function marks(record)
   if not id then return end
   local sign, key = string.match(record, '^([=>])([^|]+)|', at)
   return unique == '~' and id, key, sign == '>'
+end
+
+-- Returns where the value of a header begins in a record, with or without its place and time, and the JSON.
+local function header_at(record, name)
+  local from = string.match(record, '^[%d|]+[tbx]|[^|]+|[ ~]?()')
+  from = from and (string.match(record, '^[=>][^|]+|()', from) or from)
+  if not from or string.sub(record, from, from) ~= '{' then return end
+  local headers = string.sub(record, from, (string.find(record, '[\r\t\n]', from)))
+  local _, last = contains(headers, '"' .. name .. '":"')
+  return last and from + last, headers
 end
 
 -- Returns the record of a job with a key, with the sign that says whether it is delayed and in turn.

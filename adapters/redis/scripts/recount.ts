@@ -107,9 +107,12 @@ end
 
 -- Counts again if that is needed, and then returns true. Call it before changing the queue.
 local function recount(q)
-  if q.counted and q.format ~= '${FORMAT}' then write({'HSET', q.prefix .. 'queue', 'format', ${FORMAT}}) end
-  if q.counted or not q.generation then return false end
-  local _, refusal = write({'HSET', q.prefix .. 'queue', 'format', ${FORMAT}, 'counted', 1})
+  if q.counted and q.format == '${FORMAT}' or not q.generation then return false end
+  local command = {'HSET', q.prefix .. 'queue', 'format', ${FORMAT}, 'counted', 1}
+  -- See survey.ts.
+  if q.format ~= '${FORMAT}' then add_pair(command, 'upgraded', 1) end
+  local _, refusal = write(command)
+  if q.counted then return false end
   if refusal then
     -- The database is still full. With wrong counters, only deleting is safe.
     change.blocked = refusal

@@ -49,7 +49,8 @@ end
 export const SAVES = lua`
 -- Returns the record with which a job leaves its lease.
 local function with_last_text(lease, record, verdict)
-  if verdict.saved then
+  -- The text of a wait lists its children. If they cannot be added, a redrive has to start them again.
+  if verdict.saved and not (verdict.wait and why_unreachable(verdict.follow_ups)) then
     local head, _, rest = split_saved(record)
     if head then record = head .. '\t' .. verdict.saved .. rest end
   elseif state.appends and (verdict.kind ~= 'a' or why_unreachable(verdict.follow_ups)) then

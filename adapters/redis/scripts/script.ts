@@ -17,11 +17,13 @@ import { READY } from "./ready.ts";
 import { RECORDS } from "./records.ts";
 import { RECOUNT } from "./recount.ts";
 import { STOPPING } from "./stopping.ts";
+import { WAITS } from "./waits.ts";
 import { WRITES } from "./writes.ts";
 
 const CHANGES = lua`
 -- Completes the current change. This queue's counters stay in memory until conclude, which saves commands.
 local function commit()
+  if change.messages[1] then change.post_messages() end
   for _, q in ipairs(queues) do
     if q.lines and (q ~= state or next(q.joined) or next(q.gone)) then save_lines(q) end
     if q.untracked then save_untracked(q) end
@@ -53,7 +55,7 @@ end
 -- undone, and this returns the error.
 local function optional(work)
   commit()
-  local before = copy(state)
+  local before = copy(queues)
   change.refusal = false
   local is_done, failure = pcall(function()
     work()
@@ -62,8 +64,11 @@ local function optional(work)
   if is_done then return end
   if not change.refusal then error(failure, 0) end
   undo()
-  for name in pairs(copy(state)) do state[name] = nil end
-  for name, value in pairs(before) do state[name] = value end
+  while #queues > #before do table.remove(queues) end
+  for i, q in ipairs(queues) do
+    for name in pairs(copy(q)) do q[name] = nil end
+    for name, value in pairs(before[i]) do q[name] = value end
+  end
   return change.refusal
 end
 
@@ -109,6 +114,7 @@ end
 const COMMON =
   WRITES +
   RECORDS +
+  WAITS +
   INDEXING +
   IDS +
   READY +

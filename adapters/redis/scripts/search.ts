@@ -1,12 +1,14 @@
-import { CANCELLED } from "../watch.ts";
+import { MOST_SIGNALS_LENGTH } from "../../../src/broker.ts";
 import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
+import { FOUND_JOBS } from "./found_jobs.ts";
 import { GROUPS } from "./groups.ts";
 import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
 import { lua } from "./lua.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
+import { SIGNAL_NAMES } from "./waits.ts";
 
 /**
  * One request of a search reads ready and delayed jobs until it has seen this many jobs or bytes. That blocks
@@ -16,14 +18,16 @@ const MOST_SEEN = 8_000;
 const MOST_SEEN_BYTES = 1_500_000;
 
 /**
- * Searches for one job by its id, and then finds, cancels or runs it.
+ * Searches for one job by its id, and then finds, cancels, runs or signals it.
  *
- * Arguments: generation; `find`, `cancel` or `runNow`; the id; the states to search; the number of the place
- * to start at; how many jobs to skip there; `1` to read long places that have no index.
+ * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search; the number of
+ * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name
+ * and the value of a signal.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
- * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time.
+ * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time. In place of
+ * the record, `signal` returns its result, and `cancel` the queues with messages.
  *
  * Long places have an index (see `id_index.ts`). A full database has no room for one, and a search may then
  * take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the end
@@ -35,36 +39,43 @@ const MOST_SEEN_BYTES = 1_500_000;
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */
 export const SEARCH = script(
-  [APPENDED, ARRIVALS, LOOKUP, ENDED, ADD, GROUPS],
+  [APPENDED, ARRIVALS, LOOKUP, ENDED, ADD, GROUPS, SIGNAL_NAMES, FOUND_JOBS],
   lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
 local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
 local function wants(where) return contains(states, where) end
-local function found(where, record, due) return {'ok', 0, 0, where, deed == 'find' and record or '', due} end
+local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
+change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
 
-local function conclude_cancel(record, is_dead)
-  free_id(record, is_dead)
-  note_member(record, is_dead and 'discarded' or 'cancelled')
-  update_groups()
+local function signal(job, name, value)
+  if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end
+  if not add_signal(job, name, value, ${MOST_SIGNALS_LENGTH}) then return 'full' end
+  save_jobs({job})
   conclude()
+  return 'delivered'
 end
 
-local function cancel_held(lease, slot, record)
-  local key = lease_key(lease)
-  on_commit({'LSET', key, slot, SETTLED})
-  on_commit({'LSET', key, 0, whole(call('LINDEX', key, 0) - 1)})
-  local _, job_key = marks(record)
-  local entry = ' ' .. lease .. '|' .. id .. '|' .. slot .. '|' .. (job_key or '')
-  on_commit({'HSET', QUEUE, 'cancelled', (state.cancelled or '') .. entry})
-  conclude_cancel(record)
-  call('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)
+-- Does the deed to a job that is not done, and returns the reply. A find returns the text.
+local function act(where, job, text, due)
+  if deed == 'find' then return found(where, text, due) end
+  if deed == 'signal' then return found(where, signal(job, arg(), arg())) end
+  if deed == 'cancel' then
+    cancel_job(job)
+    update_groups()
+  elseif where == 'delayed' then
+    undelay({job.record})
+    state.news = true
+  end
+  conclude()
+  return found(where, announce_messages())
 end
+
 for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
   for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
     if id_of(record) == id then
-      if deed == 'cancel' then cancel_held(lease, slot, record) end
-      return found('held', with_appended(lease, {record}, slot)[1])
+      local job = {key = lease_key(lease), lease = lease, index = slot, record = record}
+      return act('held', job, deed == 'find' and with_appended(lease, {record}, slot)[1])
     end
   end
 end
@@ -73,15 +84,10 @@ end
 local function ended()
   for _, field in ipairs(wants('dead') and dead_fields(id) or {}) do
     local letter = call('HGET', DEAD, field)
-    if letter and deed == 'cancel' then
-      local _, record = split_letter(letter)
-      remove_dead({field}, {record})
-      conclude_cancel(record, true)
-    end
-    if letter then return found('dead', letter) end
+    if letter then return act('dead', dead_job(field, letter), letter) end
   end
   local done = wants('done') and call('GET', PREFIX .. 'done:' .. id)
-  return done and found('done', done)
+  return done and found('done', deed == 'find' and done or 'ended')
 end
 -- If no unfinished job holds the id, an ended one saves the search.
 local holders = try('GET', id_key(state, id))
@@ -89,21 +95,22 @@ local group = wants('delayed') and group_holding(id)
 local known = not group and not error_in(holders) and (tonumber(holders) or 0) < 1 and ended()
 if known then return known end
 
--- Searches one place. Returns the job or nil, true unless there is more to read, and the field.
+-- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
 local seen, bytes = 0, 0
 local function seek(command, key)
-  if command == 'ZRANGE' and indexed_keys[DELAYED] then
-    local record, is_known, field = look_up(key, id)
+  local size = command == 'ZRANGE' and indexed_keys[DELAYED] and indexed_size(key)
+  if size then
+    local entry = size > 0 and table.remove(index_entries(key, id))
+    if not entry then return nil, true end
+    local record, is_known, field = indexed_job(key, id, entry)
     if is_known then return record, true, field end
   end
   while seen < ${MOST_SEEN} and bytes < ${MOST_SEEN_BYTES} and skip < most_read do
     local fitting = math.max(1, seen, math.floor(${MOST_SEEN_BYTES} / state.largest))
     local most = math.min(${MOST_SEEN}, most_read - skip, fitting)
-    local some, fields
-    if key == WAITING then some, fields = in_line(state, -skip - most, -skip - 1)
-    else some = call(command, key, -skip - most, -skip - 1) end
+    local some, fields = read_from_end(command, key, skip, most)
     for i = #some, 1, -1 do
-      if id_of(some[i]) == id then return some[i], true, fields and fields[i] end
+      if id_of(some[i]) == id then return some[i], true, fields and fields[i], i - #some - skip - 1 end
       bytes = bytes + #some[i]
     end
     seen = seen + #some
@@ -121,31 +128,23 @@ if wants('ready') then
 end
 for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
   local command, key = unpack(route[at])
-  local record, is_read, field = seek(command, key)
+  local record, is_read, field, index = seek(command, key)
   if record then
     local due = key == DELAYED and tonumber(call('ZSCORE', key, record)) or 0
     local where = due > now and 'delayed' or 'ready'
     if not wants(where) then break end
-    if deed == 'cancel' then
-      if field then
-        leave_line(state, field, record)
-      else
-        on_commit(command == 'LRANGE' and {'LREM', key, -1, record} or {'ZREM', key, record})
-        leave(state, record, key == DELAYED and 'delayed' or 'ready')
-      end
-      conclude_cancel(record)
-    elseif deed == 'runNow' and where == 'delayed' then
-      undelay({record})
-      state.news = true
-      conclude()
-    end
-    return found(where, record, where == 'delayed' and due or nil)
+    local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
+    return act(where, job, record, where == 'delayed' and due or nil)
   end
-  if not is_read and skip >= most_read then return {'ok', -1, 0} end
+  -- A signal prefers an index to several requests, between which it could miss its job.
+  if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
+    return {'ok', -1, 0}
+  end
   if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen / 100))} end
   skip = 0
 end
 if group then
+  if deed == 'signal' then return found('delayed', 'unknown') end
   local pending = call('HMGET', group.key, 'at', 'record')
   if deed ~= 'find' then
     change_group(group, deed)
@@ -153,6 +152,7 @@ if group then
   end
   return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
 end
-return ended() or {'ok', 0, 0}
+return ended() or
+  deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 and found('done', 'ended') or {'ok', 0, 0}
 `,
 );

@@ -1,3 +1,4 @@
+import { ENDED_KNOWN_MS } from "../../../src/broker.ts";
 import { lua } from "./lua.ts";
 
 /**
@@ -9,17 +10,21 @@ import { lua } from "./lua.ts";
  *
  * A verdict is the delivery's slot, a letter, and a number or nothing. Its other arguments follow:
  *
- * - `a`: ack. The number counts the jobs to add. Each has five arguments: its queue, the dedupe window there,
- *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
- * - `k`: ack and keep the finished job. Before the jobs to add, there are three arguments: for how many
- *   milliseconds, the most jobs to keep, and the JSON of the result or `''`.
+ * - `a`: ack.
+ * - `k`: ack and keep the finished job. Three arguments: for how many milliseconds, the most jobs to keep, and
+ *   the JSON of the result or `''`.
  * - `r` and `f`: retry after so many milliseconds. With `f`, the attempt does not count.
  * - `d`: dead, with the number of attempts if the claim does not count as one. Two arguments: the error and
  *   the job's id.
  * - `g`: release.
  * - `s` and `p`: save only. With `p`, the text is appended.
  *
- * A `+` at the end announces a last argument: the JSON of the text to save with the job.
+ * Marks at its end announce more arguments:
+ *
+ * - `?`: a wait. Its names and children as in `waits.ts`, and how many signals the delivery had.
+ * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
+ *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
+ * - `+`: the JSON of the text to save with the job.
  *
  * The result has a letter for each verdict, `d` done or `l` lost, or one capital letter for all.
  */
@@ -30,7 +35,8 @@ local function read_verdict()
   local verdict = {slot = tonumber(slot), kind = kind, number = tonumber(number), follow_ups = {}}
   if kind == 'd' then verdict.death = {why = arg(), id = arg(), attempts = verdict.number} end
   if kind == 'k' then verdict.keep = {ms = arg(), most = tonumber(arg()), result = arg()} end
-  for i = 1, (kind == 'a' or kind == 'k') and verdict.number or 0 do
+  if contains(text, '?') then verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg())} end
+  for i = 1, tonumber(string.match(text, '%*(%d+)') or 0) do
     verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
   end
   if string.sub(text, -1) == '+' then verdict.saved = arg() end
@@ -72,21 +78,51 @@ local function retry(record, delay, is_free)
   if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now + delay), later}) end
 end
 
--- Carries out a verdict. An ack only adds to the lists finished and follow_ups, which are stored together.
+-- Returns the record of a job that begins a wait, and its delay: none if a signal came while it ran.
+local function begin_wait(record, delay, wait)
+  local names = signal_names(split_waits(record).signals)
+  for i = wait.seen + 1, #names do
+    if is_listed(wait.names, names[i]) then delay = 0 end
+  end
+  if wait.children ~= '' then mark_related(state) end
+  record = with_waits(record, {names = delay > 0 and wait.names or '', children = wait.children})
+  measure(state, #record)
+  return record, delay
+end
+
+-- Returns the record of an acked job without its signals, and remembers that it had some.
+local function end_waits(record)
+  if not (contains(record, '\r') and level_of(record)) then return record end
+  if split_waits(record).signals ~= '' then
+    -- An ack must work in a full database.
+    on_commit(function() insist({'SET', PREFIX .. 'ended:' .. id_of(record), '', 'PX', ${ENDED_KNOWN_MS}}) end)
+  end
+  return with_waits(record, {children = '', signals = ''})
+end
+
+-- Carries out a verdict. It only adds to the lists finished and follow_ups, which are stored together.
 local function carry_out(record, verdict, finished, follow_ups)
   if verdict.kind == 'g' then
     state.news = true
     return put_back({record}, false)
-  elseif verdict.kind == 'r' or verdict.kind == 'f' then
-    return retry(record, verdict.number, verdict.kind == 'f')
+  end
+  local death = verdict.death or {why = why_unreachable(verdict.follow_ups)}
+  if death.why and not verdict.death then
+    tell_family(state, record, 'buried')
+  else
+    for _, follow_up in ipairs(verdict.follow_ups) do follow_ups[#follow_ups + 1] = follow_up end
+  end
+  if not death.why and (verdict.kind == 'r' or verdict.kind == 'f') then
+    local delay = verdict.number
+    if verdict.wait then record, delay = begin_wait(record, delay, verdict.wait) end
+    return retry(record, delay, verdict.kind == 'f')
   end
   leave(state, record, 'held')
-  local death = verdict.death or {why = why_unreachable(verdict.follow_ups)}
   if death.why then note_member(record, 'dead') end
   if death.why then return bury(record, death.id, death.why, death.attempts) end
   end_id(held_id(record))
+  record = end_waits(record)
   if verdict.keep then finished[#finished + 1] = {record = record, keep = verdict.keep} end
-  for _, follow_up in ipairs(verdict.follow_ups) do follow_ups[#follow_ups + 1] = follow_up end
 end
 
 -- Removes settled jobs from a lease. It stays while a cancelled job has no verdict.
@@ -161,7 +197,7 @@ local function settle()
   end
   local open = try('LINDEX', lease_key(id), 0)
   if not open then return 'L' end
-  if all > 0 and tonumber(open) == all then return ack_all(id, all, names) end
+  if all > 0 and open == whole(all) then return ack_all(id, all, names) end
   for slot = 1, all do verdicts[slot] = {slot = slot, kind = 'a', follow_ups = {}} end
   -- An ended lease is no list.
   if error_in(open) then return remembered(id, verdicts) end

@@ -16,9 +16,10 @@ import { lua } from "./lua.ts";
 
 /**
  * The longest life of an outlook, in milliseconds. Producers that know no formats leave it in place. EXISTS
- * shows their first delayed job, but one among others only shows when the outlook is rebuilt.
+ * shows their first delayed job, but one among others only shows when the outlook is rebuilt. So that
+ * happens more often in a queue that an earlier release has used, which has the field `upgraded`.
  */
-export const OUTLOOK_MS = { withDelayed: 15 * 60_000, without: 6 * 3_600_000 } as const;
+export const OUTLOOK_MS = { upgraded: 15 * 60_000, usual: 6 * 3_600_000 } as const;
 /** The most queues in one command. The stack of gopher-lua holds 5,120 values. */
 const MOST_QUEUES = 250;
 
@@ -43,7 +44,8 @@ end
  */
 export const SURVEY = lua`
 local call, try = redis.call, redis.pcall
-local WORK = {'ready:0', 'ready:1', 'ready:2', 'returned', 'inbox', 'waiting', 'leases', 'batch'}
+local WORK =
+  {'ready:0', 'ready:1', 'ready:2', 'returned', 'inbox', 'waiting', 'leases', 'batch', 'messages'}
 local function whole(number) return string.format('%.0f', number) end
 
 local clock
@@ -54,8 +56,8 @@ end
 
 -- Returns the reply for a queue without a usable outlook, and stores one if Redis has room.
 local function rebuild(q)
-  local format, generation, rules, records, surveyed =
-    unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed'))
+  local format, generation, rules, records, surveyed, upgraded =
+    unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed', 'upgraded'))
   if format ~= '${FORMAT}' or not generation or (rules or '{}') ~= q.rules then return 'unknown' end
   records = records or '|'
   local record_due = string.match(records, '^%d*')
@@ -71,7 +73,7 @@ local function rebuild(q)
   end
 
   local job_due = call('ZRANGE', q.prefix .. 'delayed', 0, 0, 'WITHSCORES')[2]
-  local life_ms, due = job_due and ${OUTLOOK_MS.withDelayed} or ${OUTLOOK_MS.without}, ''
+  local life_ms, due = job_due and upgraded and ${OUTLOOK_MS.upgraded} or ${OUTLOOK_MS.usual}, ''
   if job_due or record_due ~= '' then
     local ms = ms_until(math.min(tonumber(job_due or record_due), tonumber(record_due) or math.huge))
     -- A key still exists in the millisecond in which it expires.

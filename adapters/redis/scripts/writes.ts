@@ -27,7 +27,9 @@ ${FORGET_OUTLOOK}
 -- undos and removals hold commands, or functions that return an error if they fail.
 -- refusal: the error that ended the first phase. blocked: an error that forbids all further storing.
 -- brings_jobs: true in scripts that a Redis with a full memory should refuse.
-local change = {undos = {}, removals = {}, refusal = false, blocked = false, brings_jobs = false}
+-- messages: see sending.ts, which also adds the function post_messages.
+local change =
+  {undos = {}, removals = {}, messages = {}, refusal = false, blocked = false, brings_jobs = false}
 local function on_undo(action) change.undos[#change.undos + 1] = action end
 local function on_commit(action) change.removals[#change.removals + 1] = action end
 -- For a delete in an index. It is left out after a failure, so that a job that stays can still be found.
@@ -38,7 +40,7 @@ end
 
 -- Sends a write. Returns the answer, and the error if it is one.
 local function write(command)
-  local for_index = indexed_keys[command[2]] and index_command(command)
+  local for_index = indexed_keys[command[2]] and not command.keeps_index and index_command(command)
   local answer = try(unpack(command))
   if error_in(answer) and contains(answer.err, 'OOM ') and not change.brings_jobs then
     -- Workers have to empty a full Redis. It lets a script go on that has begun with a harmless write.
@@ -134,5 +136,6 @@ local function undo()
   for i = #change.undos, 1, -1 do insist(change.undos[i]) end
   change.undos = {}
   change.removals = {}
+  change.messages = {}
 end
 `;

@@ -1,0 +1,108 @@
+/**
+ * The Lua code that signals or cancels a job where it is stored. Needs `ARRIVALS`, `ENDED` and `GROUPS`.
+ *
+ * A found job has its `record` and the `key` that holds it. In a list it also has an `index`, and perhaps a
+ * `lease`. In a hash it has a `field`, and as a dead letter its first `line`.
+ *
+ * @module
+ */
+import { CANCELLED } from "../watch.ts";
+import { exposing, lua } from "./lua.ts";
+
+const CHANGES = lua`
+local function dead_job(field, letter)
+  local line, record = split_letter(letter)
+  return {key = DEAD, field = field, line = line, record = record}
+end
+
+local function cancel_held(job)
+  local id, _, job_key = id_of(job.record), marks(job.record)
+  local entry = ' ' .. job.lease .. '|' .. id .. '|' .. job.index .. '|' .. (job_key or '')
+  state.cancelled = (state.cancelled or '') .. entry
+  on_commit({'LSET', job.key, job.index, SETTLED})
+  on_commit(function() return insist({'LSET', job.key, 0, whole(call('LINDEX', job.key, 0) - 1)}) end)
+  on_commit({'HSET', QUEUE, 'cancelled', state.cancelled})
+  on_commit(function() return error_in(try('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)) end)
+end
+
+-- Deletes a job. For absent see tell_family.
+local function cancel_job(job, absent)
+  local record, is_dead = job.record, job.key == DEAD
+  if job.lease then cancel_held(job)
+  elseif is_dead then remove_dead({job.field}, {record})
+  elseif job.field then leave_line(state, job.field, record)
+  else
+    on_commit(job.index and {'LREM', job.key, -1, record} or {'ZREM', job.key, record})
+    leave(state, record, job.key == DELAYED and 'delayed' or 'ready')
+  end
+  free_id(record, is_dead)
+  note_member(record, is_dead and 'discarded' or 'cancelled')
+  tell_family(state, record, is_dead and 'discarded' or 'deleted', absent)
+end
+
+local function waits_of(job)
+  job.waits = job.waits or split_waits(job.record)
+  return job.waits
+end
+
+-- Adds a signal in memory, unless names and values would exceed most bytes. True if it was added.
+local function add_signal(job, name, value, most)
+  local waits = waits_of(job)
+  waits.length = waits.length or #waits.signals - 2 * #signal_names(waits.signals)
+  if waits.length + #name + #value > most then return false end
+  waits.length = waits.length + #name + #value
+  job.added = (job.added or '') .. '\r' .. name .. ' ' .. value
+  job.wakes = job.wakes or job.key == DELAYED and is_listed(waits.names, name)
+  return true
+end
+
+-- Replaces a job's record. The job keeps its place.
+local function rewrite(job, record)
+  if job.lease then
+    -- With a leading zero, the lease is not acked as a whole, so the ack sees the signal.
+    must({'LSET', job.key, 0, '0' .. whole(tonumber(call('LINDEX', job.key, 0)))})
+  elseif job.key ~= DEAD then
+    untrack(state, job.record)
+    track(state, record)
+  end
+  if job.field or job.index then
+    local name, key = job.field and 'HSET' or 'LSET', job.key == WAITING and LINES or job.key
+    local at, line = job.field or job.index, job.line and job.line .. '\n' or ''
+    must({name, key, at, line .. record, keeps_index = true})
+    on_undo({name, key, at, line .. job.record, keeps_index = true})
+  else
+    must({'ZADD', job.key, call('ZSCORE', job.key, job.record), record, keeps_index = true})
+    on_undo(function() if insist({'ZREM', job.key, record, keeps_index = true}) then distrust(state) end end)
+    on_commit({'ZREM', job.key, job.record, keeps_index = true})
+  end
+end
+
+-- Stores the signals that were added to these jobs, and makes those ready that have the flag wakes.
+local function save_jobs(jobs)
+  local woken, undelayed = {}, {}
+  for _, job in ipairs(jobs) do
+    local record = job.record
+    if job.added then record = with_waits(record, {signals = job.waits.signals .. job.added}) end
+    measure(state, #record)
+    if job.wakes and job.key == DEAD then
+      remove_dead({job.field}, {record})
+      note_member(record, 'revived')
+      woken[#woken + 1] = revive(record)
+    elseif job.wakes then
+      undelayed[#undelayed + 1] = job.record
+      woken[#woken + 1] = record
+    elseif job.added then
+      rewrite(job, record)
+    end
+  end
+  if #woken == 0 then return end
+  -- Last, because indexes count from the end of their list.
+  undelay(undelayed, woken)
+  state.news = true
+end
+`;
+
+export const FOUND_JOBS = exposing(
+  ["dead_job", "cancel_job", "waits_of", "add_signal", "save_jobs"],
+  CHANGES,
+);
