@@ -6,8 +6,23 @@
  */
 import { runScript } from "../support/script.ts";
 import { ADAPTERS } from "./engines.ts";
+import { FAMILY_ADAPTERS, runFamilies } from "./families/run.ts";
 import { broken, ending, reasons, table } from "./report.ts";
-import { runChaos } from "./run.ts";
+import { type ChaosOptions, runChaos } from "./run.ts";
+
+async function families(only: string | undefined, options: Omit<ChaosOptions, "adapter">): Promise<0 | 1> {
+  const adapters = FAMILY_ADAPTERS.filter((adapter) => adapter === (only ?? adapter));
+  if (adapters.length === 0)
+    throw new Error(`--families runs on ${FAMILY_ADAPTERS.join(", ")}, not on ${only}`);
+  const lines: string[] = [];
+  for (const adapter of adapters) {
+    const { problems, ...counts } = await runFamilies({ adapter, ...options });
+    console.log(`${adapter}, seed ${options.seed}: ${JSON.stringify(counts)}`);
+    lines.push(...problems.map((line) => `${adapter}: ${line}`));
+  }
+  console.log([...lines, ending(lines)].join("\n"));
+  return lines.length === 0 ? 0 : 1;
+}
 
 await runScript({
   name: "chaos",
@@ -17,6 +32,7 @@ await runScript({
   exits: { 0: "PASS: every promise was kept", 1: "FAIL: a promise was broken, or the run itself failed" },
   flags: {
     adapter: { kind: "choice", of: ADAPTERS, help: "the engine; without it one after the other" },
+    families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
     seconds: { kind: "count", unit: "seconds", least: 1, default: 120, help: "how long the faults last" },
     workers: { kind: "count", unit: "", least: 1, default: 3, help: "how many workers, where there are any" },
     producers: { kind: "count", unit: "", least: 1, default: 2, help: "how many producers" },
@@ -29,6 +45,7 @@ await runScript({
   },
   async run({ flags }) {
     const { seconds, workers, producers, seed = 1 + (Date.now() % 1_000_000) } = flags;
+    if (flags.families) return await families(flags.adapter, { seconds, seed, workers, producers });
     const reports = [];
     for (const adapter of ADAPTERS) {
       if (flags.adapter !== undefined && flags.adapter !== adapter) continue;

@@ -10,7 +10,11 @@ import type { ProcessSettings } from "./process.ts";
 import { FROZEN, KILLED, type Troubles } from "./troubles.ts";
 
 /** The program of its processes. */
-export type Program = "worker_main.ts" | "producer_main.ts" | "http_producer_main.ts";
+export type Program =
+  | "worker_main.ts"
+  | "producer_main.ts"
+  | "http_producer_main.ts"
+  | "families/worker_main.ts";
 
 export interface MemberOptions {
   readonly program: Program;

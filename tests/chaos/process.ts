@@ -5,7 +5,14 @@
  * @module
  */
 import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts";
-import { type Broker, BrokerRefusedError, type Platform } from "../../src/mod.ts";
+import {
+  type Broker,
+  BrokerRefusedError,
+  type Platform,
+  startWorker,
+  type WorkerDefinition,
+} from "../../src/mod.ts";
+import type { noteTaker } from "./notes.ts";
 
 export interface ProcessSettings {
   /** The broker on a command line, or the URL of an HTTP API. */
@@ -49,4 +56,31 @@ export async function untilDone<T>(what: () => Promise<T>): Promise<T> {
       await Bun.sleep(50);
     }
   }
+}
+
+/** Runs a worker until the process is stopped, and notes its acks and lost leases. */
+export async function runWorker(
+  { settings, platform, broker }: ChaosProcess,
+  definition: WorkerDefinition,
+  note: ReturnType<typeof noteTaker>,
+): Promise<void> {
+  const worker = await untilDone(() =>
+    startWorker(definition, {
+      broker,
+      platform,
+      on: (event) => {
+        if (event.type === "settled" && event.verdict === "ack") note("ack", [event.jobId]);
+        if (event.type === "lost") note("lost", [event.jobId]);
+      },
+    }),
+  );
+  worker.done.catch((error: unknown) => {
+    console.error(`${settings.name}: ${error instanceof Error ? error.message : "ended by an error"}`);
+    process.exit(3);
+  });
+  platform.onStop(async (reason) => {
+    await worker.stop(reason);
+    await broker.close();
+    process.exit(0);
+  });
 }

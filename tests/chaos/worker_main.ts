@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { defineWorker, startWorker } from "../../src/mod.ts";
+import { defineWorker } from "../../src/mod.ts";
 import { Dice } from "../simulation/dice.ts";
 import { noteTaker } from "./notes.ts";
-import { beginProcess, untilDone } from "./process.ts";
+import { beginProcess, runWorker } from "./process.ts";
 import { LEASE_MS, POISON_ATTEMPTS, poison, work } from "./settings.ts";
 import { watchStalls } from "./troubles.ts";
 
@@ -37,22 +37,4 @@ const definition = defineWorker({
     ),
   ],
 });
-const worker = await untilDone(() =>
-  startWorker(definition, {
-    broker,
-    platform,
-    on: (event) => {
-      if (event.type === "settled" && event.verdict === "ack") note("ack", [event.jobId]);
-      if (event.type === "lost") note("lost", [event.jobId]);
-    },
-  }),
-);
-worker.done.catch((error: unknown) => {
-  console.error(`${settings.name}: ${error instanceof Error ? error.message : "ended by an error"}`);
-  process.exit(3);
-});
-platform.onStop(async (reason) => {
-  await worker.stop(reason);
-  await broker.close();
-  process.exit(0);
-});
+await runWorker({ settings, platform, broker }, definition, note);

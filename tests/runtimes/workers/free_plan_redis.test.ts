@@ -1,6 +1,8 @@
 /** Tests the template `workers-redis` on the free plan. */
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { bunPlatform } from "../../../runtimes/bun/mod.ts";
+import { Producer, queue } from "../../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { startTemplate } from "./free_plan.ts";
 import { freePlanCases } from "./free_plan_cases.ts";
@@ -13,6 +15,33 @@ afterAll(() => redis?.stop());
 beforeEach(() => redis.server.command("FLUSHALL"));
 
 freePlanCases(() => ({ redis: redis.gateway }));
+
+test("cron drains onboard 40 users, with no repeated or refused call", async () => {
+  await using app = await startTemplate({ redis: redis.gateway });
+  await app.enqueue(Array(40).fill({ calls: 0, onboards: true }));
+  while (app.calls.length < 40) await app.work();
+  const ids = app.calls.map((path) => path.split("/")[1]!);
+  const producer = new Producer({ broker: redis.connect(), platform: bunPlatform() });
+  for (const id of ids) await producer.signal(queue("q0"), id, "click", "thanks");
+  expect(await app.finish()).toBe(0);
+  const expected = ids.flatMap((id) => ["welcome", "thanks", "tips"].map((what) => `/${id}/${what}`));
+  expect(app.calls.sort()).toEqual(expected.sort());
+  expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
+});
+
+test.each([1, 2])(
+  "cron drains of %d queues finish a small family at once, and a large one later",
+  async (queues) => {
+    await using app = await startTemplate({ redis: redis.gateway, queues });
+    await app.enqueue([{ calls: 1, children: 5 }]);
+    await app.work();
+    expect(app.calls.splice(0).at(-1)).toEndWith("/5-results");
+    await app.enqueue([{ calls: 1, children: 300 }]);
+    expect(await app.finish()).toBe(0);
+    expect([new Set(app.calls).size, app.calls.length]).toEqual([301, 301]);
+    expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
+  },
+);
 
 test("a consumer object takes a job of another queue while one runs, without polling", async () => {
   const second = Promise.withResolvers<void>();

@@ -17,10 +17,31 @@ export interface Calls {
   by?: keyof typeof CALLERS;
   /** Makes the calls in steps of this size. */
   perStep?: number;
+  /** Waits for a click and sleeps, with a call before, between and after. */
+  onboards?: boolean;
+  /** Invokes so many jobs of the last queue, which make the calls. Then reports their number. */
+  children?: number;
 }
 
 export default (env: { API: string; QUEUES: string; OPTIONS: string }) => {
+  const report = (job: Job<Calls>, what: string) =>
+    job.step(what, async () => (await fetch(`${env.API}/${job.id}/${what}`)).ok);
+  const onboard = async (job: Job<Calls>) => {
+    await report(job, "welcome");
+    await report(job, (await job.waitFor<string>("click", { timeout: "3d" })) ?? "reminder");
+    await job.sleep("pause", "2s");
+    await report(job, "tips");
+  };
+  const fanOut = async (job: Job<Calls>, length: number) => {
+    const last = queue<Calls>(`q${Number(env.QUEUES) - 1}`);
+    const results = await Promise.all(
+      Array.from({ length }, (_, n) => job.invoke(`${n}`, last, { calls: job.body.calls })),
+    );
+    await report(job, `${results.length}-results`);
+  };
   const handler = async (job: Job<Calls>) => {
+    if (job.body.onboards) return await onboard(job);
+    if (job.body.children) return await fanOut(job, job.body.children);
     const { calls, by = "fetch", perStep } = job.body;
     const call = async (from: number, to: number) => {
       for (let at = from; at < to; at++) await CALLERS[by](`${env.API}/${job.queue}/${job.id}/${at}`);
