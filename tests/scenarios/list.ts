@@ -9,6 +9,7 @@ import { jobFor, PermanentError, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { GROUP_SCENARIOS } from "./groups.ts";
 import type { App, Scenario } from "./scenario.ts";
+import { WAIT_SCENARIOS } from "./waits.ts";
 
 const jobsOf = <T>(bodies: readonly T[]) => bodies.map((body) => ({ body }));
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n);
@@ -234,6 +235,7 @@ export const SCENARIOS: readonly Scenario[] = [
     expected: { recorded: ["good"], dead: [{ attempts: 1, error: "unreadable" }] },
   },
   ...GROUP_SCENARIOS,
+  ...WAIT_SCENARIOS,
   {
     name: "a call that Eddy always refuses is not retried",
     app: ({ record }) => {

@@ -23,7 +23,7 @@ export interface World {
 }
 
 /** A user's program. No two scenarios have a queue of the same name. */
-export interface App extends Pick<WorkerOptions, "schedules"> {
+export interface App extends Pick<WorkerOptions, "schedules" | "log"> {
   readonly queues: readonly QueueHandler[];
   readonly start: (producer: Producer) => Promise<unknown>;
 }

@@ -3,63 +3,28 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { MemoryBroker } from "../../adapters/memory.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { bunPlatform } from "../../runtimes/bun/mod.ts";
-import { defineWorker, Producer, startWorker } from "../../src/mod.ts";
-import { eventually } from "../support/eventually.ts";
 import { Workerd } from "../support/workerd.ts";
 import { SCENARIOS } from "./list.ts";
-import { type Progress, progressOf, type Scenario } from "./scenario.ts";
+import { echo, expectOutcome, MODES, testScenarios } from "./run.ts";
+import type { Progress } from "./scenario.ts";
+import { WAIT_SCENARIOS } from "./waits.ts";
 
-const echo = Bun.serve({
-  hostname: "127.0.0.1",
-  port: 0,
-  fetch: async (request) => new Response(await request.text()),
-});
-afterAll(() => echo.stop(true));
+const folder = mkdtempSync(join(tmpdir(), "eddy-scenarios-"));
+afterAll(() => rmSync(folder, { recursive: true }));
 
-async function expectOutcome(
-  { expected }: Scenario,
-  starting: Promise<unknown>,
-  read: () => Promise<Progress>,
-) {
-  const { recorded = [], dead = [], results = {} } = expected;
-  const isOver = (now: Progress) =>
-    now.left === 0 && now.recorded.length + now.dead.length >= recorded.length + dead.length;
-  await Promise.all([starting, eventually(read, isOver)]);
-  // The queues are read one by one, so the first reading may have missed a job between two of them.
-  expect(await eventually(read, isOver)).toEqual({
-    recorded,
-    dead: dead.map(({ attempts, error }) => ({ attempts, error: expect.stringContaining(error) })),
-    results,
-    left: 0,
-  });
-}
-
-describe("in a long-lived worker", () => {
-  const folder = mkdtempSync(join(tmpdir(), "eddy-scenarios-"));
-  afterAll(() => rmSync(folder, { recursive: true }));
-
-  for (const scenario of SCENARIOS) {
-    test(scenario.name, async () => {
-      const recorded: unknown[] = [];
-      const app = scenario.app({ record: (value) => void recorded.push(value), echoUrl: echo.url.href });
-      const { start, ...definition } = app;
-      const broker = new SqliteBroker({
-        database: bunSqlite({ file: join(folder, `${SCENARIOS.indexOf(scenario)}.db`) }),
-      });
-      const deps = { broker, platform: bunPlatform() };
-      const worker = await startWorker(defineWorker({ ...definition, log: () => {} }), deps);
-      try {
-        await expectOutcome(scenario, start(new Producer(deps)), () => progressOf(app, broker, recorded));
-      } finally {
-        await worker.stop();
-        await broker.close();
-      }
-    });
-  }
-});
+const sqlite = () => new SqliteBroker({ database: bunSqlite({ file: join(folder, crypto.randomUUID()) }) });
+testScenarios("SQLite", "a long-lived worker", SCENARIOS, sqlite);
+testScenarios("SQLite", "drains", WAIT_SCENARIOS, sqlite);
+for (const mode of MODES)
+  testScenarios(
+    "memory",
+    mode,
+    WAIT_SCENARIOS,
+    () => new MemoryBroker({ now: () => performance.now(), wallNow: Date.now }),
+  );
 
 describe.each([
   ["in cron drains", "Stores"],

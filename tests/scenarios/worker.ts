@@ -32,7 +32,12 @@ function load(scenario: Scenario, env: Env) {
   return {
     app,
     recorded,
-    handler: createCronHandler<Env>({ definition: defineWorker(worker), broker, drain }),
+    handler: createCronHandler<Env>({
+      definition: defineWorker(worker),
+      broker,
+      drain,
+      ...(app.log && { log: app.log }),
+    }),
   };
 }
 
@@ -48,6 +53,9 @@ export class Stores extends queueObject<Env>() {}
 
 /** Runs the jobs of all scenarios. Only one of them may have schedules. */
 export class Runs extends queueObject<Env>({
+  log: (...line) => {
+    for (const one of loaded) one?.app.log?.(...line);
+  },
   definition: (env) => {
     const apps = SCENARIOS.map((_, index) => scenarioAt(index, env).app);
     const schedules = apps.find((app) => app.schedules !== undefined)?.schedules;

@@ -1,0 +1,19 @@
+import { afterAll, beforeAll } from "bun:test";
+import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
+import { MODES, testScenarios } from "./run.ts";
+import { WAIT_SCENARIOS } from "./waits.ts";
+
+let engine: PostgresServer;
+beforeAll(async () => {
+  engine = await startPostgres();
+});
+afterAll(() => engine?.stop());
+
+for (const mode of MODES) {
+  testScenarios("Postgres", mode, WAIT_SCENARIOS, async () => {
+    const sql = engine.client(1);
+    await sql`drop schema if exists eddy cascade`;
+    await sql.end();
+    return engine.connect();
+  });
+}

@@ -1,0 +1,17 @@
+import { afterAll, beforeAll } from "bun:test";
+import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
+import { MODES, testScenarios } from "./run.ts";
+import { WAIT_SCENARIOS } from "./waits.ts";
+
+let engine: RedisOverHttp;
+beforeAll(async () => {
+  engine = await startRedisOverHttp();
+});
+afterAll(() => engine?.stop());
+
+for (const mode of MODES) {
+  testScenarios("Redis", mode, WAIT_SCENARIOS, async () => {
+    await engine.server.command("FLUSHALL");
+    return engine.connect();
+  });
+}
