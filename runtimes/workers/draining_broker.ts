@@ -25,12 +25,17 @@ export class DrainingBroker implements Broker {
   readonly capabilities: ReadonlySet<Capability>;
   readonly #broker: Broker;
   readonly #confirm: () => Promise<void>;
+  readonly #signalled: () => void;
 
-  /** @param confirm resolves when everything written so far is on disk. */
-  constructor(broker: Broker, confirm: () => Promise<void>) {
+  /**
+   * @param confirm resolves when everything written so far is on disk.
+   * @param signalled is called when a handler has woken its own job. The drain may have ended by then.
+   */
+  constructor(broker: Broker, confirm: () => Promise<void>, signalled: () => void = () => {}) {
     this.capabilities = broker.capabilities;
     this.#broker = broker;
     this.#confirm = confirm;
+    this.#signalled = signalled;
   }
 
   get requests(): number {
@@ -51,6 +56,7 @@ export class DrainingBroker implements Broker {
         if (request.settle.length > 0 || reply.claimed?.deliveries.length) await this.#confirm();
         return reply;
       },
+      signal: (id, name, value) => queue.signal(id, name, value).finally(this.#signalled),
     }));
   }
 

@@ -162,12 +162,16 @@ function makeRuns<Env>(
   const { plan, limits, budget, on } = options;
   const log = options.log ?? consoleLog;
   const platform = workersPlatform({ ctx, plan, trigger: "alarm", limits });
-  const broker = new DrainingBroker(queues.broker, () => ctx.storage.sync());
+  const broker = new DrainingBroker(
+    queues.broker,
+    () => ctx.storage.sync(),
+    () => runs.touched(),
+  );
   const names = definition.queues.map((one) => one.handler.queue.name);
   const once = new SchedulesOnce();
   const failed = (message: string, fields: Record<string, unknown>, error: unknown) =>
     log("error", message, { ...fields, error: error instanceof Error ? error.message : typeof error });
-  return new ObjectRuns({
+  const runs: ObjectRuns = new ObjectRuns({
     alarm,
     wallNow: () => Date.now(),
     dueMs: (now) => queues.dueMs(names, now, (queue, records) => once.dueMs(definition, queue, records)),
@@ -178,4 +182,5 @@ function makeRuns<Env>(
     },
     failed: (error, retryInMs) => failed("Could not drain the queue", { retryInMs }, error),
   });
+  return runs;
 }

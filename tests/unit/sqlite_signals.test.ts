@@ -42,7 +42,7 @@ afterEach(() => {
   expect(rowsIn("eddy_mailboxes")).toBe(rowsIn("eddy_jobs WHERE mailbox IS NOT NULL"));
 });
 
-test("a job that only sleeps needs no mailbox", async () => {
+test("a wait without names or children needs no mailbox", async () => {
   await put(queue, "a");
   await settle(queue, await take(queue), waitFor([]));
   expect([await stateOf(queue, "a"), rowsIn("eddy_mailboxes")]).toEqual(["delayed", 0]);

@@ -38,3 +38,15 @@ test("neither a job nor a dashboard reads the 2,000 delayed jobs beside it", asy
   // The alarm goes back to the delayed jobs afterwards.
   expect(job.written).toBe(6);
 });
+
+test("neither an idle claim nor a signal reads the jobs that wait", async () => {
+  const beside = (count: number) =>
+    workerd.json<{ idle: number; signal: number; sizes: QueueSizes }>("/waits", {
+      method: "POST",
+      body: JSON.stringify({ object: `waits-${count}`, count }),
+    });
+  const [few, many] = [await beside(100), await beside(2_000)];
+  expect(many).toMatchObject({ idle: few.idle, sizes: { ready: 1, delayed: 1_999 } });
+  // The index has only the ends of the ids, which a few jobs may share.
+  expect(many.signal).toBeLessThanOrEqual(few.signal + 5);
+});

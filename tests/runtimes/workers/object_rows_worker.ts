@@ -1,4 +1,6 @@
 /** Counts what Cloudflare bills for an object with default options: rows, and changes of the alarm. */
+import { waitFor } from "../../../conformance/signal_steps.ts";
+import { put, settle, take } from "../../../conformance/steps.ts";
 import {
   DurableObjectBroker,
   type ObjectContext,
@@ -6,13 +8,14 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../runtimes/workers/mod.ts";
-import { defineWorker, Producer, queue } from "../../../src/mod.ts";
+import { type BrokerQueue, defineWorker, Producer, queue } from "../../../src/mod.ts";
 
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 const jobs = queue("jobs");
 const cursors: { rowsRead: number; rowsWritten: number }[] = [];
 let counted = { ran: 0, alarmsSet: 0 };
 let isInAlarm = false;
+const rowsRead = () => cursors.reduce((sum, cursor) => sum + cursor.rowsRead, 0);
 
 /** Lasts until the alarm has joined the run, which is the most expensive order. */
 async function handle() {
@@ -44,6 +47,22 @@ export class Counted extends queueObject({ definition: defineWorker({ queues: [j
   }
 }
 
+/** Adds jobs that wait for a signal. Returns the rows that an idle claim and a signal read beside them. */
+async function readBeside(count: number, waits: BrokerQueue) {
+  await waits.open();
+  let ids: string[] = [];
+  for (let added = 0; added < count; added += 100) {
+    ids = Array.from({ length: 100 }, () => crypto.randomUUID());
+    await put(waits, ...ids);
+    await settle(waits, await take(waits, 100), waitFor(["click"]));
+    cursors.length = 0;
+  }
+  await take(waits);
+  const idle = rowsRead();
+  await waits.signal!(ids[0]!, "click", "1");
+  return { idle, signal: rowsRead() - idle, sizes: await waits.sizes!() };
+}
+
 export default {
   /** Enqueues `count` jobs and waits for those that are due. With 0, it polls as a dashboard does. */
   async fetch(request: Request, env: { QUEUES: ObjectNamespace }, ctx: ObjectContext) {
@@ -56,6 +75,8 @@ export default {
     cursors.length = 0;
     counted = { ran: 0, alarmsSet: 0 };
     const settings = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
+    if (request.url.endsWith("/waits"))
+      return Response.json(await readBeside(count, broker.queue("waits", settings)));
     const overview = count === 0 ? await broker.queue("jobs", settings).overview!() : undefined;
     const producer = new Producer({ broker, platform: workersPlatform({ ctx }) });
     await producer.enqueueMany(jobs, Array(count).fill({ body: {}, delayMs }));
@@ -63,7 +84,7 @@ export default {
     return Response.json({
       sizes: overview?.sizes,
       written: cursors.reduce((sum, { rowsWritten }) => sum + rowsWritten, counted.alarmsSet),
-      read: cursors.reduce((sum, { rowsRead }) => sum + rowsRead, 0),
+      read: rowsRead(),
     });
   },
 };
