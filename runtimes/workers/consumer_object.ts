@@ -11,10 +11,12 @@
  *
  * @module
  */
+
 import { DurableObject } from "cloudflare:workers";
 import type { Broker } from "../../src/broker.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
+import { LINGER_MS } from "../../src/drain/lingering.ts";
 import { noError } from "../../src/errors.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import type { EventListener } from "../../src/worker/events.ts";
@@ -194,7 +196,11 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
           const onStart = (wake: () => void): void => {
             this.#wake = wake;
           };
-          this.#lastReport = await hostedDrain(this.#once.of(definition), { ...deps, signal }, { onStart });
+          this.#lastReport = await hostedDrain(
+            this.#once.of(definition),
+            { ...deps, signal },
+            { onStart, lingerMs: LINGER_MS },
+          );
         } finally {
           await broker.close();
         }

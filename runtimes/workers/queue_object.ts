@@ -178,7 +178,11 @@ function makeRuns<Env>(
     drain: (due) => {
       // The alarm waits for later jobs, and the object sleeps meanwhile.
       const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
-      return hostedDrain(once.of(definition), deps, { watches: true, countsLeft: false });
+      return hostedDrain(once.of(definition), deps, {
+        watches: true,
+        countsLeft: false,
+        onWoken: () => runs.touched(),
+      });
     },
     failed: (error, retryInMs) => failed("Could not drain the queue", { retryInMs }, error),
   });

@@ -53,6 +53,8 @@ export interface StepRecord {
   readonly stuck?: { readonly times: number; readonly afterCalls: number } | undefined;
   /** The step that had returned last when this one was called. Only set after a failure. */
   readonly after?: string | undefined;
+  /** True if a wait returned undefined, which is saved as null. */
+  readonly isEmpty?: true | undefined;
   /** The child of a `job.invoke`, and why it has no result. */
   readonly child?: SavedChild | undefined;
   readonly failure?: ChildFailure | undefined;

@@ -31,6 +31,7 @@ import type { QueueState } from "../worker/state.ts";
 import type { DrainLimits } from "./budget.ts";
 import { DrainBudget } from "./budget.ts";
 import { IdleQueues } from "./idle_queues.ts";
+import { LINGER_MS, Lingering } from "./lingering.ts";
 import { buildReport, type DrainReport } from "./report.ts";
 import { Turns } from "./turns.ts";
 import { isLimitInDoubt } from "./waiting.ts";
@@ -109,6 +110,10 @@ export interface HostOptions {
   readonly countsLeft?: boolean;
   /** Receives a function that makes the drain poll its queues. It does nothing after the drain's end. */
   readonly onStart?: (wake: () => void) => void;
+  /** See `lingering.ts`. By default a drain lingers if it may wait. */
+  readonly lingerMs?: number;
+  /** Called when new work is reported. A job that wakes itself may do so after the drain's end. */
+  readonly onWoken?: () => void;
 }
 
 /**
@@ -131,7 +136,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watches = false, mayRunAlone = true, countsLeft = true, onStart }: HostOptions,
+  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs, onWoken }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -143,7 +148,10 @@ export async function hostedDrain(
   if (deps.on !== undefined) events.on(deps.on);
   let failure: Error | undefined;
   let failures = 0;
+  const lingering = new Lingering(platform, lingerMs ?? Math.min(LINGER_MS, limits.maxWaitMs));
   events.on((event) => {
+    lingering.hear(event);
+    if (event.type === "woken") onWoken?.();
     if (event.type === "claimed") failures = 0;
     if (event.type !== "brokerError") return;
     if (platform.requestMeter?.isLimitError(event.error)) return budget.hitRequestLimit(true);
@@ -192,14 +200,18 @@ export async function hostedDrain(
       idle.pollSoon();
       loop.poll(loop.state.queues.map(({ name }) => name));
     });
+    const isEnded = () => failure !== undefined || signal?.aborted === true;
     const isOver = () =>
-      failure !== undefined ||
-      signal?.aborted === true ||
+      isEnded() ||
       (loop.state.queues.every((queue) => queue.stoppedTaking !== undefined && queue.isIdle) &&
         !turns.isOpening &&
         !turns.hasRoom &&
         idle.isSettled);
-    const lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
+    let lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
+    while (lingering.until !== undefined && !isEnded() && platform.now() < budget.workEndsAt) {
+      await loop.until(Math.min(lingering.until ?? 0, budget.workEndsAt), () => isEnded() || !isOver());
+      lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
+    }
     isOutOfTime = !isOver();
     // Handlers get half of the reserve to react to their signal. The other half is for the last verdicts. A
     // drain without a time limit has no reserve.

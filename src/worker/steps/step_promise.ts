@@ -81,7 +81,7 @@ export class StepPromise<T> extends Promise<T> {
    * by one. If a later one fails first, an unhandled rejection would end the process.
    */
   onEnd(fulfilled: () => void, rejected: (error: unknown) => void): void {
-    this.#then(fulfilled, rejected);
+    void this.#then(fulfilled, rejected);
   }
 
   #then<A, B>(

@@ -181,7 +181,8 @@ export class Steps {
     throw ended.error;
   }
 
-  #replay(key: string, { error }: StepRecord): Ended {
+  #replay(key: string, { error, isEmpty }: StepRecord): Ended {
+    if (isEmpty) return { value: undefined };
     return error ? { error: restoreError(error) } : { value: decodeResult(this.#deps.work.resultOf(key)) };
   }
 
@@ -201,7 +202,13 @@ export class Steps {
       outer,
       key,
       { value },
-      { after, child, failure, namesakes: together === 1 ? undefined : together },
+      {
+        after,
+        child,
+        failure,
+        isEmpty: value === undefined || undefined,
+        namesakes: together === 1 ? undefined : together,
+      },
     );
     outer.order.add(key);
     // Otherwise a replay would come to the same result, so it can travel with the next request.
