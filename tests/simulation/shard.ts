@@ -1,12 +1,14 @@
 /**
- * Runs some of the seeds in its own process: `shard.ts ENGINE FROM COUNT STEP [limits]`. Prints a line for
- * the start and the result of each seed. With `limits` it skips the worlds that have none.
+ * Runs some of the seeds in its own process: `shard.ts ENGINE FROM COUNT STEP [limits|waits]`. Prints a line
+ * for the start and the result of each seed. With `limits` it skips the worlds that have none.
  *
  * @module
  */
+
 import { type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";
 import { hasLimits } from "./generate_limits.ts";
+import { playWaits } from "./waits/world.ts";
 
 const [engine, from, count, step, only] = process.argv.slice(2);
 
@@ -15,6 +17,10 @@ for (let seed = Number(from), left = Number(count); left > 0; seed += Number(ste
   if (only === "limits" && !hasLimits(plan)) continue;
   left -= 1;
   process.stdout.write(`seed ${seed}\n`);
+  if (only === "waits") {
+    process.stdout.write(`${JSON.stringify(await playWaits(seed))}\n`);
+    continue;
+  }
   const { violation, ms, starts, requests } = await playOn(engine as EngineName, plan);
   const line = { seed, ms, starts, requests, promised: violation?.promised, what: violation?.message };
   process.stdout.write(`${JSON.stringify(line)}\n`);
