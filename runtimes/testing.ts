@@ -23,7 +23,6 @@ import {
   type EventListener,
   type Platform,
   Producer,
-  type QueueDefinition,
   type QueueHandler,
   type QueueRef,
   type RawBody,
@@ -50,11 +49,7 @@ export interface TestResult {
 
 export interface TestWorker extends Pick<Producer, "signal" | "find" | "cancel" | "runNow"> {
   /** Enqueues a job, as `Producer.enqueue` does. */
-  enqueue<Input>(
-    queue: QueueDefinition<unknown, Input>,
-    body: NoInfer<Input>,
-    options?: EnqueueOptions,
-  ): Promise<Enqueued>;
+  enqueue<Input>(queue: QueueRef<Input>, body: NoInfer<Input>, options?: EnqueueOptions): Promise<Enqueued>;
   /**
    * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns
    * the results in the order in which the jobs were enqueued, and then those of jobs that handlers enqueued.

@@ -61,6 +61,7 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Free retries](retries.md)": can("save"),
   "[Follow-up jobs, groups](steps-and-follow-ups.md)": can("followUps", "save"),
   "Follow-up jobs and groups across queues": can("otherQueues", "save"),
+  "[Sleep, signals, children, retries per step](waiting.md)": can("signals"),
   "[Results](single-jobs.md#keep-results)": can("keepDone"),
   "[Find, cancel or run one job](single-jobs.md)": has("find", "cancel", "runNow"),
   "Count jobs": can("sizes"),
