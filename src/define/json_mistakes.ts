@@ -8,6 +8,7 @@
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/\0.\0/s, "It looks like UTF-16. Save it as UTF-8"],
   [/^\ufeff/, "It begins with a byte order mark. Remove that"],
+  [/^\s*```/, "Remove the Markdown fence"],
   [/^\s*#|(?:^|\s)\/[/*]/, "Remove the comment"],
   [/[“”„‘’]/, "Replace its typographic quotes by straight double quotes"],
   [/(?:^|[{[,:])\s*'/, "Replace its single quotes by double quotes"],

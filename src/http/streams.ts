@@ -5,7 +5,6 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { shownId } from "../names.ts";
 import { type StreamOptions, streamResponse } from "../streams/response.ts";
 import { type StreamSigner, streamToken } from "../streams/token.ts";
 import { options, whole } from "../util/validate.ts";
@@ -37,7 +36,7 @@ export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSi
     assertNoParameters(c, "Send options as JSON in the body");
     const queue = await registry.find(c.req.param("queue"));
     const { expiresInMs } = await jsonOptionsOf(c.req.raw, STREAM_TOKEN);
-    const id = shownId(idOf(c));
+    const id = idOf(c);
     const token = await streamToken(signer(), queue, id, { expiresIn: expiresInMs });
     return c.json({ queue: queue.name, id, token });
   });

@@ -65,6 +65,7 @@ test.each([
   [`// hush\n${pretty(JOBS)}`, "Remove the comment"],
   ["{'to':'hush'}", "single quotes"],
   ["{“to”:“hush”}", "typographic quotes"],
+  ["```json\n[\n  1\n]\n```", "Markdown fence"],
   ["{to:hush}", "A shell may have removed them"],
   ['{"to":"hush"},', "Remove the comma"],
   ['{"to":"hush"}{"to":"hush"}', "Two values"],

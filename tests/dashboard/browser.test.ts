@@ -143,6 +143,17 @@ test("a search counts all that it finds, and only they are changed", async () =>
   expect(faults).toEqual([]);
 });
 
+test.each(["..", "Müller|GmbH 😀"])("the job %s is found and opened", async (id) => {
+  await served.producer.enqueue(mails, { to: "" }, { id, key: "auth0|123", delay: "1h" });
+  const { page, faults } = await signedIn(`#/queues/mails/delayed?search=${encodeURIComponent(id)}`);
+  await page.locator("main a.job").click();
+  await page.waitForSelector(".timeline");
+  expect(await page.$eval("h1", ({ textContent }) => textContent)).toBe(id);
+  await sees(page, "auth0|123");
+  expect(faults).toEqual([]);
+  await served.producer.cancel(mails, id);
+});
+
 test("all failed attempts of a job are in its timeline", async () => {
   const { page } = await signedIn("#/queues/hostile/dead");
   await page.setRequestInterception(true);

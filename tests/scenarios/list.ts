@@ -124,6 +124,23 @@ export const SCENARIOS: readonly Scenario[] = [
     expected: { recorded: ["first", "other"] },
   },
   {
+    name: "ids, keys and durations work as people write them",
+    app: ({ record }) => {
+      const logins = queue("logins");
+      const greetings = queue("greetings");
+      return {
+        queues: [
+          logins.handle((job) =>
+            job.enqueue(greetings, null, { id: "Müller 😀", key: job.id, delay: "0.05 s" }),
+          ),
+          greetings.handle((job) => record([job.id, job.key])),
+        ],
+        start: (producer) => producer.enqueue(logins, null, { id: "auth0|123" }),
+      };
+    },
+    expected: { recorded: [["Müller 😀", "auth0|123"]] },
+  },
+  {
     name: "a rate limit spreads jobs out",
     app: ({ record }) => {
       const calls = queue<number>("calls");
