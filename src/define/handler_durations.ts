@@ -3,9 +3,11 @@
  *
  * @module
  */
+
 import type { QueueRules } from "../broker.ts";
 import type { Duration, DurationNames } from "../util/duration.ts";
 import type { BackoffFunction, BackoffOptions, HandlerOptions, KeepDoneOptions } from "./options.ts";
+import { BACKOFF_DURATIONS } from "./options.ts";
 
 type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
   /** The most jobs that start in a period, such as `{ jobs: 100, per: "1 minute" }`. */
@@ -31,7 +33,6 @@ export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits"> {
 
 const RATE: DurationNames = { per: "perMs" };
 export const LIMIT_DURATIONS: DurationNames = { rate: RATE, perKey: { rate: RATE } };
-export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };
 export const HANDLER_DURATIONS: DurationNames = {
   timeout: "timeoutMs",
   lease: "leaseMs",

@@ -7,7 +7,7 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerLimits, QueueRules, QueueSettings } from "../broker.ts";
-import type { Duration } from "../util/duration.ts";
+import { type Duration, type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import type { Job } from "./job.ts";
@@ -167,6 +167,7 @@ const BACKOFF = options({
   maxMs: v.optional(milliseconds(0)),
 });
 export const DEFAULT_KEEP_DONE: Required<KeepDoneOptions> = { forMs: 3_600_000, most: 10_000 };
+export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };
 const KEEP_DONE = options({
   forMs: v.optional(whole(1, undefined, "whole milliseconds"), DEFAULT_KEEP_DONE.forMs),
   most: v.optional(whole(1), DEFAULT_KEEP_DONE.most),
@@ -291,7 +292,8 @@ type Attempts = Pick<ResolvedOptions, "maxAttempts" | "retryDelayMs">;
 
 /** Checks a step's options. Those that it leaves out are its queue's. */
 export function resolveStepOptions(given: unknown, ofQueue: Attempts, purpose: string): Attempts {
-  const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, given, purpose);
+  const timed = inMilliseconds(given, { backoff: BACKOFF_DURATIONS }, purpose);
+  const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, timed, purpose);
   const own = typeof backoff === "object" ? resolveBackoff(backoff, purpose) : backoff;
   return { maxAttempts, retryDelayMs: own ?? ofQueue.retryDelayMs };
 }

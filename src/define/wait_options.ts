@@ -3,16 +3,18 @@
  *
  * @module
  */
+
 import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
-import type { BackoffFunction, BackoffOptions } from "./options.ts";
+import type { BackoffInput } from "./handler_durations.ts";
+import type { BackoffFunction } from "./options.ts";
 
 /** Gives a step attempts of its own, which do not count as the job's. */
 export interface StepOptions {
   /** How often the step runs before its error is thrown. Default: the queue's `maxAttempts`. */
   readonly maxAttempts?: number | undefined;
   /** The delay before its next attempt. Default: the queue's `backoff`. */
-  readonly backoff?: BackoffOptions | BackoffFunction | undefined;
+  readonly backoff?: BackoffInput | BackoffFunction | undefined;
 }
 
 export interface WaitOptions {

@@ -47,8 +47,10 @@ test("the stored form is fixed, and plain ids stay as they are", () => {
 });
 
 test("ids come back unchanged from memory", () => expectRoundTrip(memoryBroker()));
-test("ids come back unchanged from SQLite", () =>
-  expectRoundTrip(new SqliteBroker({ database: bunSqlite({ file: ":memory:" }) })));
+test("ids come back unchanged from SQLite", async () => {
+  await using folder = await scratch();
+  await expectRoundTrip(new SqliteBroker({ database: bunSqlite({ file: `${folder.path}/jobs.sqlite` }) }));
+});
 
 test("groups, schedules and errors show them", async () => {
   const deps = { broker: memoryBroker(), platform };

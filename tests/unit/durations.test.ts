@@ -81,6 +81,11 @@ test("enqueues, retries and waits for a result take durations", async () => {
   ).toBe(300_000);
 });
 
+test("a step's backoff takes durations", async () => {
+  const handler = work.handle((job) => job.step("a", () => 1, { backoff: { base: "2s", max: "1s" } }));
+  expect((await runOnce(handler, 1)).error?.message).toContain("which is 2000");
+});
+
 test("a schedule stores an interval that older workers read, and keeps those that they wrote", () => {
   const stored = ["1h30m", "3 days", "1 week", "60s"].map((text) => every("a", text, work, 1).every);
   expect(stored).toEqual(["90m", "3d", "7d", "60s"]);
