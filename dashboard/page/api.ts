@@ -87,14 +87,14 @@ export function urlOf(path: string): string {
 const TIMEOUT_MS = 30_000;
 
 /**
- * Sends a request. Its path is relative to the app, such as `v1/queues`.
+ * Sends a request. Its path is relative to the app, such as `v1/queues`. A text is sent as it is.
  *
  * @throws {ApiError} if it is refused or gets no response.
  */
 export async function call<T>(
   method: "GET" | "POST",
   path: string,
-  options?: object,
+  options?: object | string,
   signal?: AbortSignal,
 ): Promise<T> {
   const token = sessionStorage.getItem(TOKEN);
@@ -106,7 +106,9 @@ export async function call<T>(
       method,
       headers: token === null ? {} : { authorization: `Bearer ${token}` },
       signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),
-      ...(options === undefined ? {} : { body: JSON.stringify(options) }),
+      ...(options === undefined
+        ? {}
+        : { body: typeof options === "string" ? options : JSON.stringify(options) }),
     });
     text = await response.text();
   } catch {

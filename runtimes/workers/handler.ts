@@ -120,7 +120,9 @@ function isHealthCheck(request: Request): boolean {
 function mayHaveBroughtWork({ method, url }: Request, { ok, status }: Response): boolean {
   if (
     method !== "POST" ||
-    !/\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger)$/.test(new URL(url).pathname)
+    !/\/(?:jobs|batch|run-now|redrive|resume|cancel|clear|limits|trigger|signals\/[^/]+)$/.test(
+      new URL(url).pathname,
+    )
   )
     return false;
   return ok || status === 413 || status >= 500;

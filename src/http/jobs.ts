@@ -72,9 +72,13 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   return routes;
 }
 
-/** Returns a job without its result and what its handler saved. The names of its steps remain. */
-function withoutData({ result: _result, progress: _progress, notes: _notes, steps, ...job }: JobDetails) {
-  return { ...job, steps: Object.fromEntries(Object.keys(steps).map((name) => [name, null])) };
+/** Returns a job without its result and what its handler saved. The names of steps and signals remain. */
+function withoutData({ result: _result, progress: _progress, notes: _notes, ...job }: JobDetails) {
+  return { ...job, steps: onlyNames(job.steps), signals: job.signals && onlyNames(job.signals) };
+}
+
+function onlyNames(values: object): Record<string, null> {
+  return Object.fromEntries(Object.keys(values).map((name) => [name, null]));
 }
 
 async function find(c: Context, registry: QueueRegistry): Promise<JobDetails> {
@@ -95,7 +99,6 @@ async function change(c: Context, registry: QueueRegistry, verb: "cancel" | "run
 }
 
 /** Returns the id in the path, as the user gave it. */
-/** Returns the id in the path, as the broker stores it. */
 export function idOf(c: Context): string {
   const id = idFromSegment(c.req.param("id") ?? "");
   if (isJobId(storedId(id))) return id;

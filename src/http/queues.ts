@@ -19,6 +19,7 @@ import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
+import { type JobWait, waitingFor } from "../waits/details.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { assertFullAccess } from "./auth.ts";
@@ -251,15 +252,26 @@ export function supported<Args extends unknown[], Result>(
   throw new NotSupportedError(`This broker does not support ${name}`);
 }
 
+/** A job can wait for a thousand children. A list shows this many of its waits. */
+const LISTED_WAITS = 10;
+
+export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" | "signals"> {
+  /** The first of the job's `waitCount` waits. */
+  readonly waitingFor?: readonly JobWait[];
+  readonly waitCount?: number;
+}
+
 /**
  * Returns a job as lists show it, with its body only if that was asked for. Its result and what its handler
  * saved may be long, so only the lookup of a single job returns them.
  */
-export function shown(
-  { result: _result, saved: _saved, signals: _signals, ...job }: PeekedJob,
-  withBody: boolean,
-): Record<string, unknown> {
-  return shownWithBody(job, withBody);
+export function shown(peeked: PeekedJob, withBody: boolean): Record<string, unknown> {
+  const { result: _result, saved: _saved, signals: _signals, ...job } = peeked;
+  const waits = waitingFor(peeked);
+  const listed: ListedJob = waits
+    ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
+    : job;
+  return shownWithBody({ ...listed, body: job.body }, withBody);
 }
 
 /** Returns a job's fields, with its body only if that was asked for. */

@@ -25,7 +25,7 @@ export class JobEvents {
   /** Without a usable id, the reader gets everything. */
   constructor(lastEventId: string, now: number) {
     const numbers = /^([\da-z]{1,9}\.){4}[\da-z]{1,9}$/.test(lastEventId) ? lastEventId.split(".") : [];
-    const [length = 0, text = hashOf(""), state = 0, progress = 0, at = now] = numbers.map((digits) =>
+    const [length = 0, text = fnv1a(""), state = 0, progress = 0, at = now] = numbers.map((digits) =>
       Number.parseInt(digits, 36),
     );
     this.#seen = { length, text, state, progress };
@@ -49,7 +49,7 @@ export class JobEvents {
 
   #valueEvent(type: "state" | "progress", value: unknown, now: number): string {
     if (value === undefined) return "";
-    const hash = hashOf(JSON.stringify(value));
+    const hash = fnv1a(JSON.stringify(value));
     if (hash === this.#seen[type]) return "";
     this.#seen[type] = hash;
     return this.#event(type, value, now);
@@ -58,12 +58,12 @@ export class JobEvents {
   #textEvent(text: string, now: number): string {
     const seen = this.#seen;
     const start = text.slice(0, seen.length);
-    const isKept = this.#text === undefined ? hashOf(start) === seen.text : start === this.#text;
+    const isKept = this.#text === undefined ? fnv1a(start) === seen.text : start === this.#text;
     const added = text.slice(seen.length);
     this.#text = text;
     if (isKept && added === "") return "";
     seen.length = text.length;
-    seen.text = isKept ? hashOf(added, seen.text) : hashOf(text);
+    seen.text = isKept ? fnv1a(added, seen.text) : fnv1a(text);
     return isKept ? this.#event("text", added, now) : this.#event("reset", text, now);
   }
 
@@ -96,8 +96,8 @@ function message(id: string, type: string, data: unknown): string {
   return `id: ${id}\nevent: ${type}\ndata: ${JSON.stringify(data)}\n\n`;
 }
 
-/** Returns the FNV-1a hash of a text. It can continue the hash of the text before. */
-function hashOf(text: string, before = 0x811c9dc5): number {
+/** Returns the hash of a text. It can continue the hash of the text before. */
+function fnv1a(text: string, before = 0x811c9dc5): number {
   let hash = before;
   for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193);
   return hash >>> 0;

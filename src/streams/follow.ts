@@ -9,6 +9,7 @@ import type { LogSink } from "../define/log.ts";
 import { newest, sleep } from "../enqueue/wait_for_end.ts";
 import { describeThrown } from "../errors.ts";
 import type { Platform } from "../platform.ts";
+import { waitingFor } from "../waits/details.ts";
 import { JobEvents, lastEvent } from "./events.ts";
 import { type Activity, pollInMs } from "./pace.ts";
 import type { Grant } from "./token.ts";
@@ -101,5 +102,6 @@ function activityOf(job: PeekedJob | undefined): Activity {
   if (job === undefined) return { kind: "waiting", size: 0 };
   const size = job.body.length + (job.saved?.length ?? 0);
   if (job.state !== "delayed") return { kind: job.state === "held" ? "running" : "waiting", size };
-  return { kind: "sleeping", dueAt: job.dueAt, size };
+  const mayWake = waitingFor(job)?.some(({ kind }) => kind === "signal" || kind === "child");
+  return { kind: mayWake ? "waiting" : "sleeping", dueAt: job.dueAt, size };
 }

@@ -24,6 +24,8 @@ export interface WaitDetails {
   readonly waitingFor?: readonly JobWait[];
   /** The job that invoked this one. */
   readonly parent?: JobRef;
+  /** The jobs that this one has invoked, also those that have ended. */
+  readonly children?: readonly JobRef[];
   /** The values of the signals that it has received, by name. */
   readonly signals?: Readonly<Record<string, unknown>>;
 }
@@ -42,13 +44,21 @@ export function waitingFor({ state, saved }: Pick<PeekedJob, "state" | "saved">)
     }));
 }
 
+function childrenOf({ saved }: PeekedJob): JobRef[] {
+  const { records, waits } = readSaved(saved);
+  const calls = Object.values({ ...records, ...waits });
+  return calls.flatMap((call) => call?.child ?? []).map(({ queue, id }) => ({ queue, id }));
+}
+
 export function waitDetailsOf(job: PeekedJob): WaitDetails {
   const waits = waitingFor(job);
   const parent = parentOf(job);
+  const children = childrenOf(job);
   const signals = usersSignals(job.signals ?? []);
   return {
     ...(waits && { waitingFor: waits }),
     ...(parent && { parent: { ...parent, id: shownId(parent.id) } }),
+    ...(children.length > 0 && { children }),
     ...(signals.length > 0 && { signals: Object.fromEntries(signals) }),
   };
 }

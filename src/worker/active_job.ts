@@ -302,7 +302,9 @@ export class ActiveJob implements Job<unknown> {
   progress(value: unknown): void {
     this.#mustSupport("save", "job.progress");
     this.work.setProgress(value);
-    this.#saveLive(SAVE_WITHIN_MS);
+    // A replay repeats old values, which would make a progress bar go back.
+    const lastSaved = this.work.earlierSteps(undefined).findLast(([, { error }]) => error === undefined);
+    if ((this.#followUps?.lastStep ?? 0) >= (lastSaved?.[1].order ?? 0)) this.#saveLive(SAVE_WITHIN_MS);
   }
 
   write(text: string): void {

@@ -1,7 +1,9 @@
 /** The routes for streams, and what their tokens allow. */
-import { expect, test } from "bun:test";
-import { queue, streamToken } from "../../src/mod.ts";
-import { ask, expectRefusal, openApp, platform, post } from "./fixture.ts";
+import { expect, spyOn, test } from "bun:test";
+import { queue, streamResponse, streamToken } from "../../src/mod.ts";
+import { closeAfter } from "../../src/streams/close_after.ts";
+import { eventually } from "../support/eventually.ts";
+import { ask, expectRefusal, memoryBroker, openApp, platform, post } from "./fixture.ts";
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 const app = openApp({ requireToken: true, token: "full", readToken: "read" });
@@ -49,6 +51,30 @@ test("an app without a token streams too, until its process stops", async () => 
     if (text.includes("event:")) stop.abort();
   }
   expect(text).toContain('event: state\ndata: "ready"');
+});
+
+test("a reader that hangs up leaves no timer and no open broker", async () => {
+  const timers = new Set<() => void>();
+  const setTimer = (_: number, fire: () => void) => {
+    timers.add(fire);
+    return () => void timers.delete(fire);
+  };
+  const ports = {
+    secret: "full",
+    broker: memoryBroker(),
+    platform: { ...platform, setTimer, wallNow: () => 0 },
+  };
+  const close = spyOn(ports.broker, "close");
+  const request = new Request(`http://127.0.0.1/?token=${await streamToken(ports, notes, "a")}`);
+  const reader = (
+    await closeAfter(ports.broker, platform, () => streamResponse(ports, request))
+  ).body!.getReader();
+  await reader.read();
+  await eventually(() => timers.size, Boolean);
+  expect(close).not.toHaveBeenCalled();
+  await reader.cancel();
+  await eventually(() => close.mock.calls.length, Boolean);
+  expect(timers.size).toBe(0);
 });
 
 test("streamToken names the argument that it cannot use", async () => {

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../runtimes/simulated.ts";
 import { type Job, PermanentError } from "../../src/mod.ts";
+import { sendSignal } from "../../src/waits/signal.ts";
 import { define, drained } from "../support/draining.ts";
 import { noStrayRejections, World, type WorldOptions } from "../support/world.ts";
 import { Reader } from "./reader.ts";
@@ -206,6 +207,50 @@ describe("when a job runs again", () => {
       const page = await (await Reader.open(world)).untilClosed();
       expect([seed, ...page.of("done")]).toEqual([seed, page.text]);
     }
+  });
+});
+
+describe("a job that waits", () => {
+  test("repeats neither text nor progress when it wakes", async () => {
+    const page = await watch(async (job, say) => {
+      for (const n of [1, 2, 3]) {
+        job.progress(n);
+        await say(`${n}`.repeat(40));
+        await job.step("line", () => job.write("\n"));
+        await job.sleep("pause", "20s");
+      }
+    });
+    expect(page.text).toBe([1, 2, 3].map((n) => `${`${n}`.repeat(40)}\n`).join(""));
+    expect([page.of("progress"), page.of("reset"), page.of("done")]).toEqual([[1, 2, 3], [], [null]]);
+  });
+
+  test("shows only the last attempt of a step with its own retries", async () => {
+    let tries = 0;
+    const page = await watch(async (job, say) => {
+      job.write("intro ");
+      const answer = async () => {
+        await say(`try ${++tries}`);
+        if (tries < 3) throw new Error("overloaded");
+      };
+      await job.step("answer", answer, { maxAttempts: 3, backoff: () => 10_000 });
+    });
+    expect([page.text, page.of("reset")]).toEqual(["intro try 3", ["intro ", "intro "]]);
+  });
+
+  test.each([{}, FREE_PLAN])("is polled rarely while it sleeps, and on time, with %j", async (limits) => {
+    const world = await start((job) => job.sleep("hour", "1h").then(() => job.write("awake")), {
+      simulated: { limits },
+    });
+    const page = await (await Reader.open(world)).pass(3_602_000, 500);
+    expect(page.text).toBe("awake");
+    expect(page.polls.reduce((sum, polls) => sum + polls)).toBeLessThan(170);
+  });
+
+  test("shows its answer to a signal within seconds", async () => {
+    const world = await start(async (job) => job.write(String(await job.waitFor("go"))));
+    const page = await (await Reader.open(world)).pass(600_000, 500);
+    await sendSignal(await world.engineQueue(), "job0", "go", "gone");
+    expect((await page.pass(5_500)).text).toBe("gone");
   });
 });
 

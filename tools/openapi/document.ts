@@ -153,6 +153,7 @@ function bodyOf({ id, options }: Operation): DescribedOperation["requestBody"] {
     const content = { "application/json": {}, "application/octet-stream": {}, "application/x-ndjson": lines };
     return { required: true, content };
   }
+  if (id === "signalJob") return { required: false, content: { "application/json": {} } };
   if (options === undefined) return undefined;
   const schema = toSchema(options);
   const required = (schema.required ?? []).length > 0;

@@ -7,7 +7,7 @@
 /** Each code with its status and its meaning. */
 export const ERRORS = {
   "invalid-option": [400, "a header, parameter or option cannot be used"],
-  "malformed-json": [400, "the options in the body are not JSON"],
+  "malformed-json": [400, "the options or the signal in the body are not JSON"],
   "cut-off": [400, "the request ended before its body was complete, or the caller stopped waiting"],
   "invalid-host": [400, "the header `Host` is missing or malformed"],
   unauthorized: [401, "the token is missing or wrong"],

@@ -50,6 +50,7 @@ export const PATH_PARAMETERS: Readonly<Record<string, v.GenericSchema>> = {
   queue: v.pipe(v.string(), v.regex(QUEUE_NAME)),
   id: v.pipe(ID, v.description("The ids `.` and `..` are written `~eddy~.` and `~eddy~..`")),
   group: GROUP_ID,
+  signal: ID,
   state: response.STATE,
   name: v.pipe(v.string(), v.minLength(1)),
 };
@@ -175,6 +176,14 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Makes a delayed job or a dead letter ready",
     responses: { 200: response.CHANGED_JOB },
     errors: ["job-done", "not-supported"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/signals/{signal}": {
+    id: "signalJob",
+    tag: "Jobs",
+    summary: "Gives a value to the job's `job.waitFor`. Only the first signal of a name counts",
+    description: "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`.",
+    responses: { 200: response.SIGNALLED },
+    errors: [...OPTIONS_ERRORS, "not-supported"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/stream-token": {
     id: "createStreamToken",

@@ -9,8 +9,8 @@ import type {
   Enqueued,
   GroupCounts,
   GroupRef,
+  JobRef,
   KeyRules,
-  PeekedJob,
   QueueRules,
   QueueSizes,
   Rate,
@@ -26,8 +26,10 @@ import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
-import type { QueueReport, Redriven } from "../../src/http/queues.ts";
+import type { ListedJob, QueueReport, Redriven } from "../../src/http/queues.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
+import type { JobWait } from "../../src/waits/details.ts";
+import type { Signalled } from "../../src/waits/signal.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
@@ -131,8 +133,15 @@ const body: Fields<ShownBody> = {
   bodyBase64: v.optional(described(text, "The same for a body that is not text")),
 };
 
-type ListedJob = Omit<PeekedJob, "body" | "result" | "saved" | "signals">;
-const job: Fields<Omit<ListedJob, "error">> = {
+const JOB_REF = shape<JobRef>({ queue: text, id: text });
+const WAIT = shape<JobWait>({
+  kind: v.picklist(["sleep", "signal", "child", "retry"]),
+  name: text,
+  until: v.optional(described(time, "When it ends or times out, in Unix milliseconds")),
+  child: v.optional(JOB_REF),
+});
+
+const job: Fields<Omit<ListedJob, "error" | "waitCount">> = {
   id: text,
   state: STATE,
   attempts: count,
@@ -143,11 +152,13 @@ const job: Fields<Omit<ListedJob, "error">> = {
   dueAt: v.optional(time),
   diedAt: v.optional(time),
   doneAt: v.optional(time),
+  waitingFor: v.optional(described(v.array(WAIT), "What the job waits for. A list has the first ten")),
 };
 
 const LISTED_JOB = shape<ListedJob & ShownBody>({
   ...job,
   error: v.optional(described(text, "Why the job became a dead letter")),
+  waitCount: v.optional(described(count, "The number of all its waits")),
   ...body,
 });
 
@@ -179,9 +190,12 @@ export const GROUP = shape<GroupDetails>({
 });
 export const GROUPS = v.object({ queue: text, groups: v.array(GROUP) });
 
-const JOB = shape<Omit<JobDetails, "body" | "signals"> & ShownBody>({
+const JOB = shape<Omit<JobDetails, "body"> & ShownBody>({
   queue: text,
   ...job,
+  parent: v.optional(described(JOB_REF, "The job that invoked this one")),
+  children: v.optional(described(v.array(JOB_REF), "The jobs that this one has invoked")),
+  signals: v.optional(described(v.record(v.string(), v.unknown()), "The values of its signals, by name")),
   memberOf: v.optional(described(GROUP_REF, "The group that the job is a member of")),
   waitsFor: v.optional(described(GROUP_REF, "The group that this whenDone job still waits for")),
   group: v.optional(described(shape<GroupCounts>(members), "How the group before this whenDone job ended")),
@@ -279,6 +293,7 @@ export const COMPONENTS = {
   Error: ERROR,
   Job: JOB,
   JobFailure: FAILURE,
+  JobWait: WAIT,
   ListedJob: LISTED_JOB,
   Queue: QUEUE,
   QueueRules: RULES,
@@ -361,6 +376,12 @@ export const RESULT_OF_JOB = v.object({
   queue: text,
   id: text,
   result: described(v.unknown(), "The value that the handler returned"),
+});
+export const SIGNALLED = v.object({
+  queue: text,
+  id: text,
+  signal: text,
+  outcome: v.picklist(["delivered", "repeated", "ended"] satisfies Signalled[]),
 });
 export const STREAM_TOKEN = v.object({ queue: text, id: text, token: text });
 export const CHANGED_SCHEDULE = v.object({ queue: text, schedule: text });

@@ -5,11 +5,12 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { ListedJob } from "../../../src/http/queues.ts";
 import type { Queue } from "../api.ts";
 import { call, queuePath } from "../api.ts";
 import { count, counted } from "../format.ts";
 import { linkTo } from "../route.ts";
-import { JobLine, type ListedJob } from "./jobs.tsx";
+import { JobLine } from "./jobs.tsx";
 
 /** So many jobs of each queue are shown. The page of its dead letters has the others. */
 const SHOWN_PER_QUEUE = 5;

@@ -13,6 +13,7 @@ import { queuePath, usePolled } from "../api.ts";
 import { clock, counted, duration, fromNow, visible } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
 import { Json, LongText } from "../parts/text.tsx";
+import { canSkip, JobLink, ShortList, skipWait, Waits } from "../parts/waits.tsx";
 import { linkTo } from "../route.ts";
 
 /** Callers who may only read get no notes. */
@@ -72,14 +73,19 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
   );
 }
 
-function Actions({ queue, id, state, onCancel }: Job & { onCancel(): void }) {
+function Actions({ queue, id, state, waitingFor, onCancel }: Job & { onCancel(): void }) {
   if (!useCanChange() || state === "done") return null;
   return (
     <div class="actions">
       <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
         <Icon name="cross" /> {state === "held" ? "Stop" : "Delete"}
       </button>
-      {state === "delayed" && (
+      {waitingFor !== undefined && canSkip(waitingFor) && (
+        <button type="button" onClick={() => skipWait({ queue, id }, waitingFor)}>
+          <Icon name="play" /> Skip wait
+        </button>
+      )}
+      {state === "delayed" && waitingFor === undefined && (
         <button type="button" class="primary" onClick={() => runNow(queue, id)}>
           <Icon name="play" /> Run now
         </button>
@@ -150,7 +156,9 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
       more: <Progress value={job.progress} />,
     });
   if (state === "ready") past.push({ kind: "next", title: "Waits for a free worker" });
-  if (state === "delayed" && dueAt !== undefined)
+  if (job.waitingFor !== undefined)
+    past.push({ kind: "next", title: "Waiting", more: <Waits job={job} waits={job.waitingFor} /> });
+  else if (state === "delayed" && dueAt !== undefined)
     past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });
   return past;
 }
@@ -216,12 +224,12 @@ function Facts(job: Job) {
     ["Enqueued", fromNow(enqueuedAt)],
     ["Attempts", attempts],
     ["Priority", priority],
+    ...(job.parent === undefined ? [] : [["Parent", <JobLink key="parent" {...job.parent} />] as const]),
     ...(key === undefined ? [] : [["Key", <code key="key">{key}</code>] as const]),
     ...Object.entries(headers).map(
       ([name, value]) => [name, <code key={name}>{firstOf(value)}</code>] as const,
     ),
   ];
-  const names = Object.keys(steps);
   return (
     <aside>
       <dl class="pairs">
@@ -238,21 +246,45 @@ function Facts(job: Job) {
           <Progress value={progress} />
         </section>
       )}
-      {names.length > 0 && (
+      <Values title="Finished steps" values={steps} />
+      <Values title="Signals" values={job.signals ?? {}} />
+      {job.children !== undefined && (
         <section>
-          <h2>Finished steps</h2>
-          <ol class="steps">
-            {names.map((name) => (
-              <li key={name}>
-                {visible(name)}{" "}
-                {(steps[name] ?? null) !== null && <Hidden label="Value" value={steps[name]} />}
+          <h2>Children</h2>
+          <ShortList>
+            {job.children.map((child) => (
+              <li key={child.id}>
+                <JobLink {...child} />
               </li>
             ))}
-          </ol>
+          </ShortList>
         </section>
       )}
       <Body queue={queue} id={id} />
     </aside>
+  );
+}
+
+function Values({
+  title,
+  values,
+}: {
+  readonly title: string;
+  readonly values: Job["steps"];
+}): JSX.Element | null {
+  const entries = Object.entries(values);
+  if (entries.length === 0) return null;
+  return (
+    <section>
+      <h2>{title}</h2>
+      <ol class="steps">
+        {entries.map(([name, value]) => (
+          <li key={name}>
+            {visible(name)} {value !== null && <Hidden label="Value" value={value} />}
+          </li>
+        ))}
+      </ol>
+    </section>
   );
 }
 

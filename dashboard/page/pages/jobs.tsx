@@ -5,7 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { JobState, PeekedJob } from "../../../src/broker.ts";
+import type { JobState } from "../../../src/broker.ts";
+import type { ListedJob } from "../../../src/http/queues.ts";
 import { useCanChange } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
 import { queuePath, usePolled } from "../api.ts";
@@ -22,10 +23,8 @@ import {
 } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
 import { SearchField } from "../parts/search_field.tsx";
+import { waitText } from "../parts/waits.tsx";
 import { linkTo, replaceSearch } from "../route.ts";
-
-/** A job of a list. Its body is not asked for. */
-export type ListedJob = Omit<PeekedJob, "body" | "result" | "saved" | "signals">;
 
 /** How many jobs are shown at first, and after each "Show more". */
 const STEPS = [50, 200, 1_000] as const;
@@ -76,7 +75,7 @@ export function JobList({ queue, state, search, total }: JobListProps): JSX.Elem
 const EMPTY: Record<JobState, string> = {
   ready: "No job waits for a worker.",
   held: "No worker has a job now.",
-  delayed: "No job waits for its time.",
+  delayed: "No job waits for its time, a signal or a child.",
   dead: "No dead letters. Jobs that fail on their last attempt end here.",
   done: "No finished job is kept. Handlers with the option keepDone keep them for a while.",
 };
@@ -233,11 +232,18 @@ export function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
 
 /** A job in a list, as a link to its page. */
 export function JobLine({ queue, job }: { readonly queue: string; readonly job: ListedJob }): JSX.Element {
-  const { id, error, attempts, key, priority } = job;
+  const { id, error, attempts, key, priority, waitCount = 0 } = job;
+  const wait = job.waitingFor?.[0];
   return (
     <a class="job" href={linkTo(["queues", queue, "jobs", id])}>
       <span class="what">
         {error !== undefined && <strong>{firstLine(withoutName(error))}</strong>}
+        {wait !== undefined && (
+          <strong>
+            {waitText(wait)}
+            {waitCount > 1 && ` and ${count(waitCount - 1)} more`}
+          </strong>
+        )}
         <code>{id}</code>
       </span>
       <span class="more">
@@ -250,8 +256,11 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
   );
 }
 
-function Moment({ state, enqueuedAt, dueAt, diedAt, doneAt }: ListedJob) {
+function Moment({ state, enqueuedAt, dueAt, diedAt, doneAt, waitingFor }: ListedJob) {
+  const wakesAt = waitingFor && Math.min(...waitingFor.map(({ until = Infinity }) => until));
+  if (wakesAt === Infinity) return <span class="more">no timeout</span>;
   const at =
+    wakesAt ??
     (state === "delayed" ? dueAt : state === "dead" ? diedAt : state === "done" ? doneAt : undefined) ??
     enqueuedAt;
   return (
