@@ -61,7 +61,7 @@ export class Connection {
   /** True if the schema is older than version 4, and was not upgraded. Undefined until a queue was opened. */
   isOutdated: boolean | undefined;
   /** The same for version 5. */
-  lacksSignals: boolean | undefined;
+  isBeforeVersion5: boolean | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -150,7 +150,7 @@ export class Connection {
   /** @throws {BrokerRefusedError} if the schema needs a newer Eddy, or texts would be refused. */
   checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
     this.isOutdated = installed === undefined;
-    this.lacksSignals = (installed ?? 0) < 5;
+    this.isBeforeVersion5 = (installed ?? 0) < 5;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")

@@ -122,7 +122,7 @@ export class PostgresBroker implements Broker {
   }
 
   get capabilities(): ReadonlySet<Capability> {
-    if (!this.#connection.lacksSignals) return this.#capabilities;
+    if (!this.#connection.isBeforeVersion5) return this.#capabilities;
     const lacking = this.#connection.isOutdated ? ["signals", "groups"] : ["signals"];
     return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
   }

@@ -38,7 +38,7 @@ import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
-import { type Acks, addAck, storable, verdictOf } from "./verdicts.ts";
+import { type Acks, addAck, appendsOf, storable, verdictOf } from "./verdicts.ts";
 
 /** The largest body. SQLite has the same limit. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024;
@@ -244,8 +244,8 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async #assertStoresSignals(verb: string): Promise<void> {
-    if (this.#connection.lacksSignals !== false) await this.open();
-    if (this.#connection.lacksSignals) throw schemaTooOld(verb, "signals");
+    if (this.#connection.isBeforeVersion5 !== false) await this.open();
+    if (this.#connection.isBeforeVersion5) throw schemaTooOld(verb, "signals");
   }
 
   get lacksRecords(): boolean {
@@ -301,10 +301,14 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<number>("moveIn", args, { name: "move_in", bodies })).reply;
   }
 
-  async #exchange(
-    verb: string,
-    { settle, renew, claim, remember, history }: ExchangeRequest,
-  ): Promise<ExchangeReply> {
+  async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
+    const { settle, renew, claim, remember, history } = request;
+    const appends = !this.#connection.isBeforeVersion5 && appendsOf(request);
+    if (appends) {
+      const { reply } = await this.#call<number[] | null>(verb, appends, { name: "append" });
+      const isLost = ({ delivery }: Settlement): boolean => reply?.includes(Number(delivery.token)) === false;
+      return { settled: settle.map((one) => (isLost(one) ? "lost" : "done")), renewed: [] };
+    }
     const isSpent = claim !== undefined && this.#claims.get(claim.leaseId, performance.now()) === "spent";
     const acks: Acks[] = [];
     const others: { readonly position: number; readonly verdict: object }[] = [];

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { FollowUp, Settlement } from "../../src/broker.ts";
+import type { ExchangeRequest, FollowUp, Settlement } from "../../src/broker.ts";
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { groupRow } from "./groups.ts";
 import { type Bodies, wholeMs } from "./jobs.ts";
@@ -31,6 +31,17 @@ export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position
   group.places.push(token);
   group.positions.push(position);
   return true;
+}
+
+/** Returns the arguments of the database's function `append`, if a request only appends under one lease. */
+export function appendsOf({ settle, renew, claim, remember, history }: ExchangeRequest): object | undefined {
+  const lease = settle[0]?.delivery.leaseId;
+  if (lease === undefined || renew.length > 0 || (claim ?? remember ?? history) !== undefined)
+    return undefined;
+  const fits = ({ delivery, verdict }: Settlement): boolean =>
+    delivery.leaseId === lease && verdict.kind === "save" && verdict.isAppended === true;
+  if (!settle.every(fits)) return undefined;
+  return { lease, parts: settle.map(({ delivery, verdict }) => [delivery.token, verdict.saved]) };
 }
 
 /** Returns a settlement as the database's function `settle` reads it. */

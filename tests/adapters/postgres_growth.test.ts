@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
+import { waitFor } from "../../conformance/signal_steps.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../src/broker.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
@@ -70,6 +71,21 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
       return pages(async () => {
         expect(await all()).toEqual(["delayed", "delayed", "ready"]);
         expect(await all()).toEqual([undefined, undefined, undefined]);
+      });
+    };
+    expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));
+  });
+
+  test("an idle claim and a signal, beside waiting jobs", async () => {
+    const cost = async (count: number) => {
+      const queue = await open();
+      await fill(queue, count, (n) => ({ delayMs: n < 100 ? 0 : 1_000 }));
+      await settle(queue, await take(queue), waitFor(["x"]));
+      await take(queue);
+      return pages(async () => {
+        expect(await take(queue)).toEqual([]);
+        await queue.signal!(`of-${count}-1`, "x", "1");
+        expect(await drain(queue)).toHaveLength(1);
       });
     };
     expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));

@@ -192,6 +192,17 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     expect(await version()).toBe(VERSION);
   });
 
+  test("refuses signals by name until it is upgraded", async () => {
+    const broker = new PostgresBroker({ client: sql });
+    await sql.begin(async (tx) => {
+      const within = broker.within(tx);
+      await expect((await opened(within)).signal!("old", "x", "1")).rejects.toThrow("Cannot store signals");
+      expect(within.capabilities.has("signals")).toBe(false);
+    });
+    expect(await (await opened(broker)).signal!("old", "x", "1")).toBe("delivered");
+    expect(ids(await drain(await openOld()))).toEqual(["old"]);
+  });
+
   test("is upgraded after all tables were published", async () => {
     await sql`create publication everything for all tables`;
     const queue = await opened(new PostgresBroker({ client: sql }));

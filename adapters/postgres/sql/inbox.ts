@@ -97,7 +97,7 @@ begin
       select place from eddy.jobs where place = any (_older) and ${WAITS_AS_UNIQUE} for update skip locked
     )) returning * loop
       perform eddy.deleted(_queue, _job, _now);
-      perform eddy.notify_family(_queue.name, _job);
+      perform eddy.notify_family(_job);
       _older := array_remove(_older, _job.place);
     end loop;
     -- Otherwise another request is changing one of them, and the next one tries again.

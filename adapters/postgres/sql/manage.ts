@@ -196,8 +196,8 @@ begin
 end $$;
 
 -- Deletes a job. It must be locked, and so must its lease.
-create or replace function eddy.cancel_job(_queue eddy.queues, _job eddy.jobs, _now bigint) returns void
-language plpgsql as $$
+create or replace function eddy.cancel_job(_queue eddy.queues, _job eddy.jobs, _now bigint, _answers boolean)
+returns void language plpgsql as $$
 begin
   if _job.state = 'held' then
     update eddy.leases set cancelled = cancelled || _job.id where queue = _queue.n and n = _job.lease and is_open;
@@ -209,7 +209,7 @@ begin
   else delete from eddy.jobs where place = _job.place;
   end if;
   perform eddy.deleted(_queue, _job, _now);
-  perform eddy.notify_family(_queue.name, _job);
+  perform eddy.notify_family(_job, _answers);
   perform eddy.note_deleted(_job);
   perform eddy.update_groups(_now);
 end $$;
@@ -227,7 +227,7 @@ begin
   _job := eddy.lock_job(_queue, _args->>'id', '{ready,delayed,held,dead,done}', _now);
   reply := to_json(eddy.state_of(_job, _now));
   if _job.id is null or _job.state = 'done' then return; end if;
-  perform eddy.cancel_job(_queue, _job, _now);
+  perform eddy.cancel_job(_queue, _job, _now, true);
   ${DELIVER}
 end $$;
 
@@ -308,7 +308,7 @@ begin
     _deleted := _deleted + 1;
     if _job.headers is not null then perform eddy.note_deleted(_job); end if;
     if _job.state <> 'done' and (_job.headers is not null or _job.children is not null) then
-      perform eddy.notify_family(_name, _job);
+      perform eddy.notify_family(_job);
     end if;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;

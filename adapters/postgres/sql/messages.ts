@@ -57,16 +57,17 @@ create or replace function eddy.gone(_queue text, _id text) returns jsonb langua
 $$;
 
 -- Call when a job was cancelled, cleared or replaced. Cancels its children, and answers its parent.
-create or replace function eddy.notify_family(_queue text, _job eddy.jobs) returns void
+-- The cancels name no queue to answer to, because a later job may have this one's id by then.
+create or replace function eddy.notify_family(_job eddy.jobs, _answers boolean default true) returns void
 language plpgsql as $$
 declare _parent text[];
 begin
   if _job.children is not null then
-    perform eddy.post(_queue, _job.id, c || '{"kind": "cancel"}') from jsonb_array_elements(_job.children) c;
+    perform eddy.post(null, _job.id, c || '{"kind": "cancel"}') from jsonb_array_elements(_job.children) c;
   end if;
-  if strpos(_job.headers, ${beforeValueOf(PARENT_HEADER)}) > 0 then
+  if _answers and strpos(_job.headers, ${beforeValueOf(PARENT_HEADER)}) > 0 then
     _parent := string_to_array(_job.headers::jsonb->>${headerName(PARENT_HEADER)}, '|');
-    if _parent[2] <> '' then perform eddy.post(_queue, _job.id, eddy.gone(_parent[1], _parent[2])); end if;
+    if _parent[2] <> '' then perform eddy.post(null, _job.id, eddy.gone(_parent[1], _parent[2])); end if;
   end if;
 end $$;
 
@@ -98,7 +99,7 @@ begin
         perform eddy.remember_ended(_queue.n, _m.id, _now);
       end if;
     elsif _m.kind = 'cancel' then
-      perform eddy.cancel_job(_queue, _job, _now);
+      perform eddy.cancel_job(_queue, _job, _now, _m.sender_queue is not null);
       _job := null;
     elsif eddy.is_for(_m, _job) then
       if _m.kind = 'answer' and _length + length(_m.name || _m.value) > ${2 * MOST_SIGNALS_LENGTH} then

@@ -1,6 +1,6 @@
 import { MOVED_JOBS } from "./claim.ts";
 import { NEVER, PLANS } from "./constants.ts";
-import { ADDING_LOCK } from "./floors.ts";
+import { ADDING_LOCK, OPEN_LEASES } from "./floors.ts";
 import { SIGNALLING_LOCK } from "./signals.ts";
 
 const SIZE = "octet_length(j.body) + octet_length(concat(j.headers, j.saved, j.signals, j.children))";
@@ -59,12 +59,14 @@ begin
     delete from eddy.leases where queue = -_queue.n;
     _batch := null;
   end if;
+  if exists (select from eddy.leases where ${OPEN_LEASES} and until <= _now) then
+    perform eddy.take_back(_queue, _now);
+  end if;
   if _batch.id is null and _limit > 0 then
     if exists (select from eddy.messages where queue = _name) then
       perform from eddy.queues where n = _queue.n for no key update;
       loop exit when eddy.deliver(_name); end loop;
     end if;
-    perform eddy.take_back(_queue, _now);
     if _queue.is_serial then perform eddy.move_due(_queue, _now); end if;
     foreach _state in array array['ready', 'delayed', 'dead'] loop
       _places := eddy.put_aside(_queue, _state, _limit, (_args->>'maxBytes')::bigint, _now);

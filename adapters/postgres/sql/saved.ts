@@ -1,3 +1,6 @@
+import { COMMIT_DURABLY, PLANS } from "./constants.ts";
+import { HAS_MESSAGES } from "./messages.ts";
+
 /** The whole saved text of the job `j`. */
 export const SAVED_TEXT =
   "case when j.state = 'held' then eddy.saved_text(j.place, j.saved) else j.saved end";
@@ -27,6 +30,30 @@ begin
     if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
     update eddy.jobs set saved = greatest(saved collate "C", _text) where place = _place and lease = _lease.n;
   end if;
+end $$;
+
+-- A shortcut for an exchange that only appends under one lease. Returns null if the lease is open, and
+-- otherwise the places of the jobs that it did not lose.
+create or replace function eddy.append(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+declare _lease record;
+begin
+  select queue, id, n, is_open, lost, places, has_appends, ${HAS_MESSAGES} as has_messages
+  into _lease from eddy.leases
+  where queue = (select n from eddy.queues where name = _name) and id = _args->>'lease' for update;
+  reply := 'null';
+  if _lease.is_open is not true then
+    reply := to_json(array(select unnest(_lease.places) except select unnest(_lease.lost)));
+    return;
+  end if;
+  ${COMMIT_DURABLY}
+  insert into eddy.appends (place, n, part)
+  select (p->>0)::bigint, nextval('eddy.places'), p->>1 from jsonb_array_elements(_args->'parts') p
+  where (select lease = _lease.n and state = 'held' from eddy.jobs where place = (p->>0)::bigint);
+  if not _lease.has_appends then
+    update eddy.leases set has_appends = true where queue = _lease.queue and id = _lease.id;
+  end if;
+  if _lease.has_messages then perform eddy.deliver(_name); end if;
 end $$;
 
 -- Moves the appends into the jobs' own rows. Call it before jobs leave their lease.
