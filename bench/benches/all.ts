@@ -20,6 +20,7 @@ import { nats } from "./nats.ts";
 import { postgres } from "./postgres.ts";
 import { requests } from "./requests.ts";
 import { rule } from "./rule.ts";
+import { steps } from "./steps.ts";
 import { tcp } from "./tcp.ts";
 
 export const BENCHES: readonly Bench[] = [
@@ -30,6 +31,7 @@ export const BENCHES: readonly Bench[] = [
   loopback,
   tcp,
   postgres,
+  steps,
   endurance,
   nats,
   latency,

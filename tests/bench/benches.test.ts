@@ -16,6 +16,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   loopback: 13,
   tcp: 6,
   postgres: 10,
+  steps: 4,
   endurance: 1,
   nats: 12,
   latency: 14,
