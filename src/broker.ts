@@ -709,7 +709,8 @@ interface MovingMethods {
    *
    * Without `fenced`, only this queue object knows the batch. If it ends, the jobs are back in the queue.
    *
-   * @param limit the most jobs of a new batch. With 0, none is made.
+   * @param limit the most jobs of a new batch. With 0, none is made. With `signals`, such a call still ends
+   * expired leases, also in a paused queue.
    * @param arrivedId the id of the batch that has arrived.
    */
   moveOut?(limit: number, arrivedId?: string): Promise<MovedBatch | undefined>;

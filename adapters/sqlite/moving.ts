@@ -30,6 +30,7 @@ export function moveOut(
   now: number,
 ): MovedBatch | undefined {
   const { sql, queue } = tables;
+  if (limit === 0) takeBackRunOut(tables, now, Number.MAX_SAFE_INTEGER, MOST_MOVED_BYTES);
   const batch = sql.batch.get(-queue);
   const seqs = batch === undefined ? [] : (JSON.parse(String(batch.held)) as number[]);
   if (batch !== undefined && batch.id !== arrivedId) {

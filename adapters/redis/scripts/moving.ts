@@ -33,14 +33,21 @@ local sweep = {jobs = tonumber(arg()), bytes = tonumber(arg()), taken = {}}
 local arrived, name = arg(), arg()
 local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
+local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now), 'LIMIT', 0, ${MOST_LEASES})
+local function end_expired()
+  for _, id in ipairs(expired) do take_back(id, true) end
+end
+if sweep.jobs == 0 and #expired > 0 then
+  prepare()
+  end_expired()
+  conclude()
+end
 if sweep.jobs == 0 or call('EXISTS', BATCH) == 1 then return {'ok', call('LRANGE', BATCH, 0, -1)} end
 
 if state.related and call('EXISTS', MESSAGES) == 1 then return {'ok', 'messages'} end
 
 prepare()
-for _, id in ipairs(call('ZRANGEBYSCORE', LEASES, '-inf', whole(now), 'LIMIT', 0, ${MOST_LEASES})) do
-  take_back(id, true)
-end
+end_expired()
 local refusal = optional(function()
   move_inbox(sweep.jobs, sweep.bytes)
   move_source(sweep.jobs)

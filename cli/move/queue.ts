@@ -1,0 +1,153 @@
+import {
+  type Broker,
+  type BrokerQueue,
+  hasRecords,
+  type MovedBatch,
+  type MovedJob,
+} from "../../src/broker.ts";
+import { byteLength } from "../../src/define/body.ts";
+import { hasWaited, readSaved } from "../../src/define/saved.ts";
+import { isSchedule } from "../../src/define/schedule.ts";
+import { mustSupport } from "../../src/enqueue/new_jobs.ts";
+import type { GroupMove } from "../../src/groups/moving.ts";
+import { shownId } from "../../src/names.ts";
+import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
+import { countDoubled, hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
+import { ScheduleStore } from "../../src/schedules/store.ts";
+import type { Context } from "../command.ts";
+import { CommandError, UsageError } from "../flags.ts";
+import { counted } from "../printable.ts";
+import { progressBar, steadyProgress } from "../progress.ts";
+import { offered } from "../queues.ts";
+import type { FamilyMove } from "./families.ts";
+
+/** The most jobs that travel together. */
+const BATCH_SIZE = 1_000;
+
+export interface Move {
+  readonly from: Broker;
+  readonly to: Broker;
+  readonly source: BrokerQueue;
+  readonly target: BrokerQueue;
+  readonly groups: GroupMove;
+  readonly families: FamilyMove;
+}
+
+export interface Result {
+  readonly queue: string;
+  readonly moved: number;
+  /** How many were dropped, because the new broker has jobs with their ids. */
+  readonly duplicates: number;
+  /** How many jobs workers hold at the old broker. */
+  readonly held: number;
+  /** How many schedules were moved. Left out if there were none. */
+  readonly schedules?: number;
+}
+
+/** Moves all jobs of a queue that no worker holds. */
+export async function moveQueue(context: Context, move: Move): Promise<Result> {
+  const { io, platform } = context;
+  const { from, to, source, target, groups, families } = move;
+  const moveOut = offered(from, source, "moving jobs to another broker", source.moveOut);
+  const moveIn = offered(to, target, "taking in jobs of another broker", target.moveIn);
+  // Schedules go first, so that they add no more jobs at the old broker.
+  await rescueSchedules(source, platform);
+  let schedules = await moveOwnSchedules(context, move);
+  const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
+  const showProgress = steadyProgress(io, platform);
+  let taken = 0;
+  let grouped = 0;
+  let moved = 0;
+  await families.keepPaused();
+  for (let batch = await moveOut(BATCH_SIZE); batch; batch = await moveOut(BATCH_SIZE, batch.id)) {
+    const jobs = batch.jobs.filter((job) => !isSchedule(job) || !hasRecords(source));
+    if (jobs.length < batch.jobs.length) {
+      // A batch that an earlier release left in flight hides its schedules from a search.
+      await adopt(new ScheduleStore(source, platform), batch.jobs, true);
+      schedules += await moveOwnSchedules(context, move);
+    }
+    const fault = await faultOf({ ...batch, jobs }, move);
+    if (fault !== undefined) {
+      await offered(from, source, "taking in jobs of another broker", source.moveIn)(batch);
+      await moveOut(0, batch.id);
+      throw fault;
+    }
+    try {
+      await groups.copyFor(batch.jobs);
+      await families.prepareFor(source.name, jobs);
+      moved += await moveIn({ id: batch.id, jobs });
+    } catch (error) {
+      const count = counted(batch.jobs.length, "job");
+      io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
+      throw error;
+    }
+    await families.keepPaused();
+    taken += jobs.length;
+    grouped += batch.jobs.filter(({ saved }) => readSaved(saved).group !== undefined).length;
+    showProgress(() => progressBar(taken, Math.max(taken, ready + delayed + dead)));
+  }
+  if (grouped > 0) {
+    io.err(
+      `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
+    );
+  }
+  const held = (await source.sizes?.())?.held ?? 0;
+  return {
+    queue: source.name,
+    moved,
+    duplicates: Math.max(0, taken - moved),
+    held,
+    ...(schedules > 0 && { schedules }),
+  };
+}
+
+/** Returns why a batch cannot be moved, if anything prevents that. */
+async function faultOf(
+  { id, jobs }: MovedBatch,
+  { to, source, target, families }: Move,
+): Promise<Error | undefined> {
+  // A broker can have several addresses.
+  if ((await target.moveOut?.(0))?.id === id) return sameBroker();
+  try {
+    for (const job of jobs) assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
+    families.assertWhole(source.name, jobs);
+    return undefined;
+  } catch (error) {
+    return error as Error;
+  }
+}
+
+function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQueue, purpose: string): void {
+  if (job.key !== undefined) mustSupport(to, "keys", "key", purpose);
+  if (job.signals || job.wait || hasWaited(job)) mustSupport(to, "signals", "a wait or a signal", purpose);
+  const { steps, group } = readSaved(job.saved);
+  if (steps !== undefined || group !== undefined) mustSupport(to, "save", "a saved step or a group", purpose);
+  if (job.unique !== undefined) mustSupport(to, "unique", "unique", purpose);
+  if (byteLength(body) <= limits.maxBodyBytes) return;
+  throw new CommandError(
+    `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
+  );
+}
+
+export function sameBroker(): UsageError {
+  return new UsageError("--from and --to are the same broker");
+}
+
+/** Returns how many schedules were moved. */
+async function moveOwnSchedules({ io, platform }: Context, { to, source, target }: Move): Promise<number> {
+  const [own, other] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
+  if (!hasRecords(source) || !(await hasSchedules(own))) return 0;
+  if (!hasRecords(target)) {
+    io.err(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
+    return 0;
+  }
+  if (await isSameStore(other, own)) throw sameBroker();
+  const doubled = await countDoubled(own, other);
+  if (doubled > 0) {
+    io.err(
+      `${counted(doubled, "schedule")} of ${source.name} already ran at the new broker. ` +
+        "Times that were due while both brokers had workers got a job at each",
+    );
+  }
+  return await moveSchedules(own, other);
+}
