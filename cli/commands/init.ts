@@ -3,27 +3,21 @@
  *
  * @module
  */
-import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
+import { join } from "node:path";
 import { defineCommand } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
+import { UsageError } from "../flags.ts";
 import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
+import { EDDY, packInto } from "../own_package.ts";
 import { printable } from "../printable.ts";
-
-/** The folder of Eddy's package.json and templates. Built modules are one level deeper, in `dist`. */
-const EDDY = fileURLToPath(
-  new URL(import.meta.url.endsWith(".ts") ? "../../" : "../../../", import.meta.url),
-);
 
 /** The command that installs each template's packages and runs its first job. */
 const FIRST_JOB = {
   bun: "bun install && bun run hello",
   node: "npm install && npm run hello",
-  deno: "deno install && deno task hello",
+  // Deno installs no packages from files.
+  deno: "npm install && deno task hello",
   workers: "npm install && npm run hello",
   "workers-redis": "npm install && npm run hello",
 } as const;
@@ -75,7 +69,7 @@ export default defineCommand({
     const manifest = join(folder, "package.json");
     const former = existsSync(manifest) ? JSON.parse(await readFile(manifest, "utf8")) : undefined;
     // Comes first, because it can fail. The folder is then as before, so the same command works later.
-    const file = (await isUnpublished()) ? await packInto(folder) : undefined;
+    const file = await packInto(folder);
     await cp(join(EDDY, "templates", template), folder, { recursive: true });
     if (former !== undefined) await mergeInto(manifest, former);
     await writeFile(join(folder, ".gitignore"), GITIGNORE);
@@ -83,17 +77,12 @@ export default defineCommand({
       const secrets = await readFile(join(folder, ".dev.vars.example"), "utf8");
       await writeFile(join(folder, ".dev.vars"), secrets.replace("EDDY_TOKEN=", "EDDY_TOKEN=dev"));
     }
-    let firstJob: string = FIRST_JOB[template];
-    if (file !== undefined) {
-      await installFrom(file, manifest);
-      io.out(`The project has its own copy of Eddy: ${file}`);
-      // Deno installs no packages from files.
-      firstJob = firstJob.replace("deno install", "npm install");
-    }
+    await installFrom(file, manifest);
+    io.out(`The project has its own copy of Eddy: ${file}`);
     if (template === "workers-redis")
       io.out(`Set the address and token of your Redis in ${printable(join(folder, ".dev.vars"))}.`);
     const enter = folder === "." ? "" : `cd ${shellWord(folder)} && `;
-    io.out(`Run your first job:\n\n  ${printable(enter)}${firstJob}\n`);
+    io.out(`Run your first job:\n\n  ${printable(enter)}${FIRST_JOB[template]}\n`);
     return 0;
   },
 });
@@ -111,32 +100,11 @@ async function mergeInto(path: string, former: Manifest): Promise<void> {
   await writeFile(path, `${JSON.stringify(merged, null, 2)}\n`);
 }
 
-/** True if this Eddy is a checkout, or was installed from a file. The registry may not have it. */
-async function isUnpublished(): Promise<boolean> {
-  const modules = dirname(EDDY);
-  if (basename(modules) !== "node_modules") return true;
-  const text = await readFile(join(modules, "../package.json"), "utf8").catch(() => "{}");
-  const { dependencies, devDependencies } = JSON.parse(text);
-  // A file's path has a colon or a slash: `file:../eddy-0.1.0.tgz`. A version has neither.
-  return /[:/]/.test({ ...devDependencies, ...dependencies }.eddy ?? "");
-}
-
-/** Packs this Eddy into a project's folder. Returns the file's name. */
-async function packInto(folder: string): Promise<string> {
-  const pack = ["pack", "--silent", "--ignore-scripts", EDDY];
-  try {
-    return (await promisify(execFile)("npm", pack, { cwd: folder })).stdout.trim();
-  } catch {
-    throw new CommandError(
-      `Cannot copy Eddy into the project: npm pack failed. Run it in ${EDDY} to see why`,
-    );
-  }
-}
-
-/** Makes a project install Eddy from a file in its folder. */
+/** Makes a project install Eddy from a file in its folder. A version could name someone else's package. */
 async function installFrom(file: string, path: string): Promise<void> {
   const manifest = JSON.parse(await readFile(path, "utf8"));
   manifest.dependencies.eddy = `file:${file}`;
+  delete manifest.devDependencies?.eddy;
   await writeFile(path, `${JSON.stringify(manifest, null, 2)}\n`);
 }
 

@@ -1,8 +1,6 @@
-// needs: solo
-// `init` calls `npm pack`, which in older versions may rebuild `dist` despite `--ignore-scripts`.
 /** Without --template, `eddy init` chooses a runtime that the new project can use. */
 import { expect, test } from "bun:test";
-import { mkdir, readdir, symlink } from "node:fs/promises";
+import { mkdir, readdir, rm, symlink, writeFile } from "node:fs/promises";
 import { delimiter, dirname } from "node:path";
 import { NODE } from "../runtimes/node/process.ts";
 import { eddy, scratch } from "./process.ts";
@@ -27,6 +25,10 @@ test("Node, if Bun only belongs to Eddy's checkout", async () => {
 test("Bun, if it is installed", async () => {
   const { out } = await initWith({ node: NODE, npm: NPM, bun: process.execPath });
   expect(out).toEndWith("  cd eddy-app && bun install && bun run hello\n\n");
+});
+
+test("Bun packs Eddy on a machine without npm", async () => {
+  expect((await initWith({ bun: process.execPath })).out).toContain("its own copy of Eddy: eddy-");
 });
 
 test("no runtime is installed: the message asks for a template", async () => {
@@ -60,9 +62,11 @@ test("a folder with only npm's files, as after `npm install node`, is taken with
 test("if npm cannot pack Eddy, the message says so, and the same command works later", async () => {
   await using folder = await scratch();
   await mkdir(folder.file("bin"));
+  await writeFile(folder.file("bin/npm"), "#!/bin/sh\nexit 1\n", { mode: 0o755 });
   const env = { PATH: [dirname(NODE), folder.file("bin")].join(delimiter) };
   const init = () => eddy(["init", "--template", "node"], { cwd: folder.path, env });
   expect(await init()).toMatchObject({ code: 1, err: expect.stringContaining("npm pack failed") });
+  await rm(folder.file("bin/npm"));
   await symlink(NPM, folder.file("bin/npm"));
   expect(await init()).toMatchObject({ code: 0 });
 });

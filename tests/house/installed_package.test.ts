@@ -268,7 +268,7 @@ test("eddy demo plays with the package's own worker", async () => {
   expect(output).toMatch(/^All 6 checks passed.+\n.+\n\n {3}npx eddy init /m);
 });
 
-test("npm create eddy does the same as eddy init", async () => {
+test("create-eddy does the same as eddy init", async () => {
   await cp(join(ROOT, "create-eddy"), join(folder, "node_modules/create-eddy"), { recursive: true });
   const output = await succeeds("node node_modules/create-eddy/index.js created", folder);
   expect(output).toContain("cd created && npm install && npm run hello");
@@ -280,17 +280,17 @@ test("npm create eddy does the same as eddy init", async () => {
   );
 });
 
-test("a project of a published Eddy installs it from the registry", async () => {
+test("init copies Eddy even if a version named it, as with a private registry", async () => {
   const published = join(folder, "published");
-  await mkdir(join(published, "node_modules"), { recursive: true });
+  await cp(join(folder, "node_modules/eddy"), join(published, "node_modules/eddy"), { recursive: true });
   await writeFile(join(published, "package.json"), '{ "devDependencies": { "eddy": "^0.1.0" } }');
-  for (const name of ["eddy", "hono", "valibot"])
-    await cp(join(folder, "node_modules", name), join(published, "node_modules", name), { recursive: true });
-  expect(await succeeds("node node_modules/eddy/dist/runtimes/main.js init --template deno", published)).toBe(
-    "Run your first job:\n\n  cd eddy-app && deno install && deno task hello\n\n",
+  expect(
+    await succeeds("node node_modules/eddy/dist/runtimes/main.js init . --template deno", published),
+  ).toEndWith("  npm install && deno task hello\n\n");
+  const { dependencies, devDependencies } = JSON.parse(
+    await readFile(join(published, "package.json"), "utf8"),
   );
-  const { dependencies } = JSON.parse(await readFile(join(published, "eddy-app/package.json"), "utf8"));
-  expect(dependencies).toEqual({ eddy: `^${manifest.version}` });
+  expect([dependencies, devDependencies]).toEqual([{ eddy: `file:eddy-${manifest.version}.tgz` }, {}]);
 });
 
 test.each(["workers", "workers-redis"])("%s fits a Deploy to Cloudflare button", async (template) => {
@@ -328,6 +328,7 @@ test("a package that only some users need is missing: the message says how to in
   const calls = {
     "nats.ws": "stats greetings --broker ws://127.0.0.1:9",
     "@cloudamqp/amqp-client": "stats greetings --broker amqp://127.0.0.1:9",
+    "@redis/client": "stats greetings --broker redis://127.0.0.1:9",
     postgres: "stats greetings --broker postgres://127.0.0.1:9/app",
     "@hono/node-server": "worker --broker memory: --http 0",
   };
