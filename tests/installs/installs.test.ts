@@ -7,7 +7,8 @@ import { VERSION } from "../../cli/version.ts";
 import { scratch } from "../cli/process.ts";
 import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 
-/** From git, npm and pnpm install all development dependencies. */
+/** From git, npm and pnpm install all development dependencies. Those for tests would take minutes. */
+const FOR_BUILD = /^(bun|@types\/bun|@valibot\/.+|preact|typescript|uplot)$/;
 const LIMIT_MS = 600_000;
 const PACKED = `eddy-${VERSION}.tgz`;
 const env = cleanEnv({
@@ -40,6 +41,10 @@ beforeAll(async () => {
   for (const path of (await sh("git ls-files --cached --others --exclude-standard", ROOT)).split("\n")) {
     if (await Bun.file(`${ROOT}/${path}`).exists()) await cp(`${ROOT}/${path}`, repository.file(path));
   }
+  const manifest = await Bun.file(`${ROOT}/package.json`).json();
+  for (const name of Object.keys(manifest.devDependencies))
+    if (!FOR_BUILD.test(name)) delete manifest.devDependencies[name];
+  await Bun.write(repository.file("package.json"), JSON.stringify(manifest));
   await sh("git init && git add . && git -c user.name=test -c user.email= commit -m test", repository.path);
   gitUrl = `git+file://${repository.path}#${await sh("git rev-parse HEAD", repository.path)}`;
   await symlink(`${ROOT}/node_modules`, repository.file("node_modules"));
@@ -51,7 +56,7 @@ test("the page has two commands for each package manager", () => {
   expect(commands).toHaveLength(6);
 });
 
-test.each([...commands, "bun add GIT_URL && bun pm trust eddy"])(
+test.each([...commands, "bun add GIT_URL && bun pm trust eddy && bun install"])(
   "%s",
   async (command) => {
     await using project = await scratch();
