@@ -13,7 +13,7 @@ import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
 import { idToSegment } from "../src/util/id_paths.ts";
-import { expectedDuration, parseDuration } from "../src/util/parse_duration.ts";
+import { parseDuration } from "../src/util/parse_duration.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -281,7 +281,7 @@ function startClock(): () => number {
 function timeoutOf(timeout: number | string): number {
   const ms = typeof timeout === "string" ? parseDuration(timeout) : timeout;
   if (ms >= 0) return ms;
-  throw new TypeError(`Invalid timeout: expected ${expectedDuration(timeout)}`);
+  throw new TypeError("Invalid timeout: expected a duration, such as 90s or 1h30m");
 }
 
 function rootOf(url: string): string {

@@ -6,16 +6,13 @@
 
 import type { QueueRules } from "../broker.ts";
 import type { Duration, DurationNames } from "../util/duration.ts";
-import type { BackoffFunction, BackoffOptions, HandlerOptions, KeepDoneOptions } from "./options.ts";
-import { BACKOFF_DURATIONS } from "./options.ts";
+import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffInput } from "./backoff_options.ts";
+import type { HandlerOptions, KeepDoneOptions } from "./options.ts";
 
 type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
   /** The most jobs that start in a period, such as `{ jobs: 100, per: "1 minute" }`. */
   readonly rate?: QueueRules["rate"] | { readonly jobs: number; readonly per: Duration };
 };
-
-/** The delays before retries. `base` and `max` are `baseMs` and `maxMs` as durations. */
-export type BackoffInput = BackoffOptions & { readonly base?: Duration; readonly max?: Duration };
 
 /** The options that `handle` takes: {@linkcode HandlerOptions}, with times also as durations. */
 export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits"> {

@@ -6,18 +6,18 @@
 
 /** What a mistake looks like once the strings are emptied, and what to do about it. */
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
-  [/\0.\0/s, "It looks like UTF-16. Save it as UTF-8"],
-  [/^\ufeff/, "It begins with a byte order mark. Remove that"],
+  [/\0.\0/s, "It looks like UTF-16, so save it as UTF-8"],
+  [/^\ufeff/, "Remove its byte order mark"],
   [/^\s*```/, "Remove the Markdown fence"],
   [/^\s*#|(?:^|\s)\/[/*]/, "Remove the comment"],
   [/[“”„‘’]/, "Replace its typographic quotes by straight double quotes"],
   [/(?:^|[{[,:])\s*'/, "Replace its single quotes by double quotes"],
-  [/[{,]\s*\w+\s*:/, "Put names in double quotes. A shell may have removed them"],
+  [/[{,]\s*\w+\s*:/, "Put names in double quotes, which a shell may have removed"],
   [/,\s*(?:[}\]]|$)/, "Remove the comma after the last value"],
   [/\b(?:NaN|Infinity|undefined|None|True|False)\b/, "The only words that JSON has are true, false and null"],
-  [/[}\]]\s*[{[]/, "Two values follow each other. Separate jobs by line feeds, and elements by commas"],
+  [/[}\]]\s*[{[]/, "Two values follow each other: separate jobs by line feeds, and elements by commas"],
   [/\u00a0/, "Replace its non-breaking spaces by plain ones"],
-  [/^[^{[,;\t]+[,;\t][^{[:]+$/, "It looks like CSV. Convert each row to JSON"],
+  [/^[^{[,;\t]+[,;\t][^{[:]+$/, "It looks like CSV, so convert each row to JSON"],
 ];
 
 /** Returns a sentence on how to fix a text that is not JSON, or undefined if the cause is unknown. */

@@ -7,26 +7,15 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerLimits, QueueRules, QueueSettings } from "../broker.ts";
-import { type Duration, type DurationNames, inMilliseconds } from "../util/duration.ts";
+import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
+import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
 import type { Job } from "./job.ts";
 import type { LogSink } from "./log.ts";
 import type { WorkerSchedules } from "./schedule.ts";
 
-/** The delay before a retry is random, between 0 and an upper end that doubles with each attempt. */
-export interface BackoffOptions {
-  /** The upper end of the first delay, in milliseconds. Default 1,000. */
-  readonly baseMs?: number;
-  /** The longest delay, in milliseconds. Default 600,000 (ten minutes). */
-  readonly maxMs?: number;
-}
-
-/**
- * Returns the delay before a retry in milliseconds, given the attempt that just failed (1, 2, …) and what its
- * handler threw.
- */
-export type BackoffFunction = (attempt: number, error: unknown) => number;
+export type { BackoffFunction, BackoffOptions };
 
 /** Which finished jobs a queue keeps. */
 export interface KeepDoneOptions {
@@ -167,7 +156,6 @@ const BACKOFF = options({
   maxMs: v.optional(milliseconds(0)),
 });
 export const DEFAULT_KEEP_DONE: Required<KeepDoneOptions> = { forMs: 3_600_000, most: 10_000 };
-export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };
 const KEEP_DONE = options({
   forMs: v.optional(whole(1, undefined, "whole milliseconds"), DEFAULT_KEEP_DONE.forMs),
   most: v.optional(whole(1), DEFAULT_KEEP_DONE.most),

@@ -5,9 +5,8 @@
  */
 
 import type { Duration } from "../util/duration.ts";
+import type { BackoffFunction, BackoffInput } from "./backoff_options.ts";
 import type { EnqueueOptions } from "./enqueue_options.ts";
-import type { BackoffInput } from "./handler_durations.ts";
-import type { BackoffFunction } from "./options.ts";
 
 /** Gives a step attempts of its own, which do not count as the job's. */
 export interface StepOptions {

@@ -66,7 +66,7 @@ test.each([
   ["{'to':'hush'}", "single quotes"],
   ["{“to”:“hush”}", "typographic quotes"],
   ["```json\n[\n  1\n]\n```", "Markdown fence"],
-  ["{to:hush}", "A shell may have removed them"],
+  ["{to:hush}", "a shell may have removed"],
   ['{"to":"hush"},', "Remove the comma"],
   ['{"to":"hush"}{"to":"hush"}', "Two values"],
   ['{"to":None}', "true, false and null"],

@@ -1,0 +1,25 @@
+/**
+ * The option `backoff` of a handler or a step.
+ *
+ * @module
+ */
+import type { Duration, DurationNames } from "../util/duration.ts";
+
+/** The delay before a retry is random, between 0 and an upper end that doubles with each attempt. */
+export interface BackoffOptions {
+  /** The upper end of the first delay, in milliseconds. Default 1,000. */
+  readonly baseMs?: number;
+  /** The longest delay, in milliseconds. Default 600,000 (ten minutes). */
+  readonly maxMs?: number;
+}
+
+/**
+ * Returns the delay before a retry in milliseconds, given the attempt that just failed (1, 2, …) and what its
+ * handler threw.
+ */
+export type BackoffFunction = (attempt: number, error: unknown) => number;
+
+/** The delays before retries. `base` and `max` are `baseMs` and `maxMs` as durations. */
+export type BackoffInput = BackoffOptions & { readonly base?: Duration; readonly max?: Duration };
+
+export const BACKOFF_DURATIONS: DurationNames = { base: "baseMs", max: "maxMs" };
