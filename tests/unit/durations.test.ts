@@ -1,13 +1,16 @@
 /** Tests durations, and the options that take them. */
+
 import { expect, test } from "bun:test";
+import { MemoryBroker } from "../../adapters/memory.ts";
 import { createClient } from "../../runtimes/client.ts";
 import { runOnce } from "../../runtimes/testing.ts";
 import { defineWorker, Producer, queue } from "../../src/mod.ts";
 import { every } from "../../src/schedules/mod.ts";
 import { durationMs } from "../../src/util/duration.ts";
-import { ask, expectRefusal, memoryBroker, openApp, platform, post } from "../http/fixture.ts";
+import { ask, expectRefusal, openApp, platform, post } from "../http/fixture.ts";
 
 const work = queue("work");
+const frozenBroker = () => new MemoryBroker({ now: () => 0, wallNow: () => 0 });
 
 test.each([
   "1h30m",
@@ -62,13 +65,10 @@ test("queues, handlers and workers take durations", () => {
 });
 
 test("enqueues, retries and waits for a result take durations", async () => {
-  const producer = new Producer({ broker: memoryBroker(), platform });
+  const producer = new Producer({ broker: frozenBroker(), platform });
   const { id } = await producer.enqueue(work, 1, { delay: "1h30m", expires: "2h" });
   const job = (await producer.find(work, id))!;
-  expect([Math.round(job.dueAt! - job.enqueuedAt), job.headers["eddy-expires-ms"]]).toEqual([
-    5_400_000,
-    "7200000",
-  ]);
+  expect([job.dueAt, job.headers["eddy-expires-ms"]]).toEqual([5_400_000, "7200000"]);
   await expect(producer.result(work, id, { timeout: "5ms" })).rejects.toThrow("after 5 ms");
   await expect(producer.enqueue(work, 1, { delay: "1s", delayMs: 1 })).rejects.toThrow("not both");
   expect(
@@ -94,7 +94,7 @@ test("a schedule stores an interval that older workers read, and keeps those tha
 });
 
 test("the HTTP API and its client take durations", async () => {
-  const app = openApp();
+  const app = openApp({ broker: frozenBroker() });
   const client = createClient({
     url: "http://127.0.0.1",
     fetch: async (url, init) => app.request(url, init),
@@ -104,7 +104,7 @@ test("the HTTP API and its client take durations", async () => {
   await client.enqueue("notes", "hi", { id: "b", delay: "1h30m" });
   for (const id of ["a", "b"]) {
     const job = (await client.job("notes", id))!;
-    expect(Math.round(job.dueAt! - job.enqueuedAt)).toBe(5_400_000);
+    expect(job.dueAt).toBe(5_400_000);
   }
   await expect(client.result("notes", "a", { timeout: "5ms" })).rejects.toMatchObject({
     code: "result-timeout",
