@@ -73,6 +73,13 @@ export const BROKER_FLAG = {
   help: "the broker (default: $EDDY_BROKER, $UPSTASH_REDIS_REST_URL or sqlite:eddy.sqlite)",
 } as const;
 
+/** `--url`. */
+export const URL_FLAG = {
+  kind: "text",
+  value: "URL",
+  help: "use this HTTP API, with the token $EDDY_HTTP_TOKEN",
+} as const;
+
 /** `--json`. */
 export const JSON_FLAG = {
   kind: "switch",

@@ -23,6 +23,7 @@ export const COMMANDS: Commands = {
   job: () => import("./commands/job.ts"),
   cancel: () => import("./commands/cancel.ts"),
   "run-now": () => import("./commands/run_now.ts"),
+  signal: () => import("./commands/signal.ts"),
   groups: () => import("./commands/groups.ts"),
   redrive: () => import("./commands/redrive.ts"),
   pause: () => import("./commands/pause.ts"),

@@ -4,11 +4,13 @@
  * @module
  */
 
-import type { JobState, PeekedJob } from "../src/broker.ts";
-import { peekJobs } from "../src/enqueue/peek.ts";
-import { shown } from "../src/http/queues.ts";
+import { type JobState, PARENT_HEADER } from "../src/broker.ts";
+import { shownId } from "../src/names.ts";
+import { parentOf } from "../src/waits/answers.ts";
 import { printable, shownMoment } from "./printable.ts";
 import type { AtQueue } from "./queue_command.ts";
+import type { ListEntry } from "./store/store.ts";
+import { shownJobRef, shownWaits } from "./waits.ts";
 
 export const PEEK_FLAGS = {
   limit: { kind: "count", unit: "jobs", least: 1, default: 20, help: "maximum number of jobs to show" },
@@ -28,19 +30,18 @@ export interface PeekFlags {
 /** Prints up to `limit` jobs of a state. With `json`, each line is one job. */
 export async function peekAt(
   state: JobState,
-  { queue, io, able, maxAttempts }: AtQueue,
+  { queue, io, maxAttempts }: AtQueue,
   { limit, search, newest, bodies, json }: PeekFlags,
 ): Promise<number> {
   const options = { withBodies: bodies, search, newestFirst: newest };
-  const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
+  const jobs = await queue.peek(state, limit, options);
   for (const job of jobs) {
-    const fields = shown(job, bodies);
     if (json) {
-      io.out(JSON.stringify(fields));
+      io.out(JSON.stringify(job));
       continue;
     }
     io.out(printable(`${job.id}  ${detailsOf(job, maxAttempts)}`));
-    const body = fields.body ?? fields.bodyBase64;
+    const body = job.body ?? job.bodyBase64;
     if (body !== undefined) io.out(`  ${printable(String(body))}`);
   }
   if (jobs.length === 0 && !json) {
@@ -54,21 +55,26 @@ export async function peekAt(
  * Returns a job's attempts, priority, key, headers and time. Headers' values may be secret, so only their
  * names are shown.
  */
-function detailsOf(job: PeekedJob, maxAttempts: number | undefined): string {
+function detailsOf(job: ListEntry, maxAttempts: number | undefined): string {
   const [what, when] = latestMoment(job);
-  const headers = Object.keys(job.headers);
+  const headers = Object.keys(job.headers).filter((name) => name !== PARENT_HEADER);
+  const parent = parentOf(job);
+  const [wait] = shownWaits(job);
+  const { waitCount = 0 } = job;
+  const more = waitCount > 1 ? ` and ${waitCount - 1} more` : "";
   const parts = [
     `attempts ${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`,
     ...(job.priority === "normal" ? [] : [`priority ${job.priority}`]),
     ...(job.key === undefined ? [] : [`key ${job.key}`]),
     ...(headers.length === 0 ? [] : [`headers ${headers.join(" ")}`]),
-    `${what} ${shownMoment(when)}`,
+    ...(parent === undefined ? [] : [`parent ${shownJobRef({ ...parent, id: shownId(parent.id) })}`]),
+    wait === undefined ? `${what} ${shownMoment(when)}` : `waits for ${wait}${more}`,
   ];
   return `${parts.join(", ")}${job.error === undefined ? "" : `: ${job.error}`}`;
 }
 
 /** Returns what happened to a job last, or will happen next, with the time. */
-function latestMoment({ enqueuedAt, dueAt, diedAt, doneAt }: PeekedJob): [string, number] {
+function latestMoment({ enqueuedAt, dueAt, diedAt, doneAt }: ListEntry): [string, number] {
   if (doneAt !== undefined) return ["done", doneAt];
   if (diedAt !== undefined) return ["died", diedAt];
   if (dueAt !== undefined) return ["due", dueAt];

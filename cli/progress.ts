@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { BrokerQueue, QueueSizes } from "../src/broker.ts";
+import type { QueueSizes } from "../src/broker.ts";
 import type { Platform } from "../src/platform.ts";
 import type { Io } from "./io.ts";
+import type { ManagedQueue } from "./store/store.ts";
 
 /** The length of a bar in characters. */
 const LENGTH = 24;
@@ -40,7 +41,7 @@ export function steadyProgress(io: Io, platform: Pick<Platform, "now">): (text: 
 export interface CountedWork {
   readonly io: Io;
   readonly platform: Pick<Platform, "setTimer">;
-  readonly queue: BrokerQueue;
+  readonly queue: Pick<ManagedQueue, "sizes">;
   /** Returns how many jobs the work has left. */
   readonly left: (sizes: QueueSizes) => number;
   /** The most jobs that the work changes. */

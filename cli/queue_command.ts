@@ -4,9 +4,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, QueueSizes } from "../src/broker.ts";
-import { QueueAbsentError } from "../src/errors.ts";
-import { didYouMean } from "../src/util/validate.ts";
+import type { QueueSizes } from "../src/broker.ts";
 import {
   ANY_QUEUE_FLAG,
   BROKER_FLAG,
@@ -15,24 +13,19 @@ import {
   defineCommand,
   FAILED_HELP,
   JSON_FLAG,
+  URL_FLAG,
   WORKER_FLAG,
 } from "./command.ts";
-import { CommandError, type Flags, type ParsedArgs, UsageError } from "./flags.ts";
+import { type Flags, type ParsedArgs, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";
 import { showingProgress } from "./progress.ts";
-import {
-  assertThere,
-  defineQueue,
-  knownWorker,
-  listQueues,
-  offered,
-  openQueue,
-  withBroker,
-} from "./queues.ts";
+import type { ManagedQueue } from "./store/store.ts";
+import { withStore } from "./store/with_store.ts";
 
 /** The flags of all commands that look at queues. */
 export const QUEUE_FLAGS = {
   broker: BROKER_FLAG,
+  url: URL_FLAG,
   worker: WORKER_FLAG,
   "any-queue": ANY_QUEUE_FLAG,
   json: JSON_FLAG,
@@ -47,21 +40,11 @@ export interface QueueArgs<F extends Flags> {
 
 /** The open queue, and what a command needs to work with it. */
 export interface AtQueue {
-  readonly broker: Broker;
-  readonly queue: BrokerQueue;
+  readonly queue: ManagedQueue;
   readonly io: Io;
   readonly platform: Context["platform"];
   /** The attempts that each job has. Undefined if the worker is not known. */
   readonly maxAttempts: number | undefined;
-  /**
-   * Returns an optional method of the queue.
-   *
-   * @throws {RangeError} if the broker does not have it.
-   */
-  able<Args extends unknown[], Result>(
-    capability: string,
-    method: ((...args: Args) => Promise<Result>) | undefined,
-  ): (...args: Args) => Promise<Result>;
   /**
    * Waits for long work, and shows its progress on a terminal.
    *
@@ -113,54 +96,25 @@ export function defineQueueCommand<const F extends Flags = Record<never, never>>
       }
       const args: QueueArgs<F> = { flags: given, rest: others };
       command.check?.(args);
-      const known = await knownWorker(given, context);
-      const definition = defineQueue(name, known?.definition, { found: known?.found });
-      return await withBroker(context, given.broker, async (broker, spec) => {
-        const makes = command.makes === true;
-        if (!makes) assertThere(spec);
-        const queue = await openQueue(broker, definition, known?.definition, makes).catch((error) =>
-          refuseAbsent(error, broker, definition.name, known !== undefined),
-        );
-        const handled = known?.definition.queues.find((one) => one.handler.queue === definition);
-        const { maxAttempts } = handled?.options ?? {};
-        return await command.run({ ...atQueue(broker, queue, context, given.json), maxAttempts }, args);
+      if (name === undefined) throw new UsageError("Missing argument: QUEUE");
+      return await withStore(context, given, [name], async (store, worker) => {
+        const queue = await store.open(name, command.makes === true);
+        const { maxAttempts } = worker?.queues.find((one) => one.handler.queue.name === name)?.options ?? {};
+        return await command.run({ ...atQueue(queue, context, given.json), maxAttempts }, args);
       });
     },
   });
 }
 
-/**
- * Throws the error again. For a missing queue, it names the queues that exist.
- *
- * @param isDeclared true if the worker has the queue, so that its name is right.
- */
-export async function refuseAbsent(
-  error: unknown,
-  broker: Broker,
-  name: string,
-  isDeclared: boolean,
-): Promise<never> {
-  if (!(error instanceof QueueAbsentError)) throw error;
-  if (isDeclared)
-    throw new CommandError(`Queue "${name}" is not created yet. The first worker or enqueue creates it`);
-  // The list may not be permitted.
-  const names = await listQueues(broker).catch(() => []);
-  if (names.length === 0) throw error;
-  throw new CommandError(`There is no queue "${name}". ${didYouMean(name, names)}`);
-}
-
 function atQueue(
-  broker: Broker,
-  queue: BrokerQueue,
+  queue: ManagedQueue,
   { io, platform }: Context,
   json: boolean,
 ): Omit<AtQueue, "maxAttempts"> {
   return {
-    broker,
     queue,
     io,
     platform,
-    able: (capability, method) => offered(broker, queue, capability, method),
     showingProgress: (work, left, limit = Number.POSITIVE_INFINITY) =>
       showingProgress(work, { io, platform, queue, left, limit }),
     print: (text, fields) => io.out(json ? JSON.stringify({ queue: queue.name, ...fields }) : text),

@@ -15,11 +15,13 @@ import { connectBroker } from "../runtimes/brokers.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../src/broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../src/define/queue.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";
-import { BrokerRefusedError, NotSupportedError } from "../src/errors.ts";
+import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../src/errors.ts";
 import { didYouMean } from "../src/util/validate.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
+import type { Io } from "./io.ts";
 import { brokerOfWorker, loadWorker, WORKER_FILES } from "./load_worker.ts";
+import { printable } from "./printable.ts";
 
 /**
  * Calls `use` with the chosen broker and closes it afterwards.
@@ -200,4 +202,43 @@ export function offered<Args extends unknown[], Result>(
 ): (...args: Args) => Promise<Result> {
   if (method !== undefined) return method.bind(owner);
   throw new NotSupportedError(`The ${broker.name} broker does not support ${capability}`);
+}
+
+/** Returns the worker's queues, and then the broker's others. */
+export async function allQueues(
+  broker: Broker,
+  worker: WorkerDefinition | undefined,
+  io: Pick<Io, "err">,
+): Promise<readonly QueueDefinition[]> {
+  const own = worker?.queues.map((one) => one.handler.queue) ?? [];
+  try {
+    const names = await listQueues(broker);
+    const others = names.filter((name) => !own.some((one) => one.name === name));
+    return [...own, ...others.map((name) => queue(name))];
+  } catch (error) {
+    const cannotList = error instanceof NotSupportedError || error instanceof BrokerRefusedError;
+    if (!cannotList || own.length === 0) throw error;
+    io.err(printable(`Only the worker's queues are shown. ${error.message}`));
+    return own;
+  }
+}
+
+/**
+ * Throws the error again. For a missing queue, it names the queues that exist.
+ *
+ * @param isDeclared true if the worker has the queue, so that its name is right.
+ */
+export async function refuseAbsent(
+  error: unknown,
+  broker: Broker,
+  name: string,
+  isDeclared: boolean,
+): Promise<never> {
+  if (!(error instanceof QueueAbsentError)) throw error;
+  if (isDeclared)
+    throw new CommandError(`Queue "${name}" is not created yet. The first worker or enqueue creates it`);
+  // The list may not be permitted.
+  const names = await listQueues(broker).catch(() => []);
+  if (names.length === 0) throw error;
+  throw new CommandError(`There is no queue "${name}". ${didYouMean(name, names)}`);
 }

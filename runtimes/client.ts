@@ -14,6 +14,7 @@ import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
 import { idToSegment } from "../src/util/id_paths.ts";
 import { parseDuration } from "../src/util/parse_duration.ts";
+import type { Signalled } from "../src/waits/signal.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -73,6 +74,15 @@ export interface GroupClient {
   cancelGroup(queue: AnyQueue, id: string): Promise<boolean>;
 }
 
+/** Sends signals to jobs that wait for them. */
+export interface SignalClient {
+  /**
+   * Makes the job's `waitFor(name)` return this value. Default true. If a response was lost, the result can
+   * be `"repeated"` for the first call. An unknown job is an error with the code `"unknown-job"`.
+   */
+  signal(queue: AnyQueue, id: string, name: string, value?: unknown): Promise<Signalled>;
+}
+
 /** The HTTP API refused a call, or could not be reached. The message says why, and never holds the token. */
 export class ClientError extends Error {
   override name = "ClientError";
@@ -120,7 +130,7 @@ interface Call {
  * ```
  * @throws {TypeError} when an option cannot be used.
  */
-export function createClient(options: ClientOptions): Client & GroupClient {
+export function createClient(options: ClientOptions): Client & GroupClient & SignalClient {
   const { token, retryForMs = 30_000 } = options;
   const send = options.fetch ?? ((url, init) => fetch(url, init));
   const root = rootOf(options.url);
@@ -194,13 +204,13 @@ export function createClient(options: ClientOptions): Client & GroupClient {
     }
   }
 
-  const client: Client & GroupClient = {
+  const client: Client & GroupClient & SignalClient = {
     async enqueue(queue, body, options) {
       const [enqueued] = await client.enqueueMany(queue, [{ ...options, body }]);
       return enqueued as Enqueued;
     },
     async enqueueMany(queue, jobs) {
-      const body = batchOf(jobs.map(withBase64));
+      const body = jsonOf("A body", { requestId: crypto.randomUUID(), jobs: jobs.map(withBase64) });
       const { jobs: enqueued = [] } = await call(`${pathOf(queue)}/batch`, {
         expects: "jobs",
         method: "POST",
@@ -227,6 +237,11 @@ export function createClient(options: ClientOptions): Client & GroupClient {
     },
     cancel: (queue, id) => change(queue, id, "cancel"),
     runNow: (queue, id) => change(queue, id, "run-now"),
+    async signal(queue, id, name, value = true) {
+      const path = `${pathOf(queue, id)}/signals/${idToSegment(name)}`;
+      const body = jsonOf("The signal's value", value);
+      return (await call(path, { expects: "outcome", method: "POST", body })).outcome as Signalled;
+    },
     async groups(queue, { after, limit } = {}) {
       const query = new URLSearchParams();
       if (after !== undefined) query.set("after", after);
@@ -253,6 +268,7 @@ interface Reply {
   readonly jobs?: readonly Enqueued[];
   readonly groups?: readonly GroupDetails[];
   readonly id?: string;
+  readonly outcome?: Signalled;
   readonly was?: JobState;
   readonly state?: JobState;
   readonly result?: unknown;
@@ -307,13 +323,11 @@ function absent(error: unknown): undefined {
   if (!["unknown-job", "unknown-group"].includes((error as ClientError).code)) throw error;
 }
 
-/** Returns the request that enqueues these jobs. */
-function batchOf(jobs: readonly object[]): string {
-  const requestId = crypto.randomUUID();
+function jsonOf(what: string, value: unknown): string {
   try {
-    return JSON.stringify({ requestId, jobs });
+    return JSON.stringify(value);
   } catch (error) {
-    throw new TypeError(`A body cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
+    throw new TypeError(`${what} cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
   }
 }
 

@@ -1,9 +1,3 @@
-/**
- * `cancel`: cancels a job.
- *
- * @module
- */
-import { storedId } from "../../src/names.ts";
 import { changedFrom, ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
@@ -13,9 +7,9 @@ export default defineQueueCommand({
   summary: "Cancel a job",
   about: `Deletes a job that waits, and a dead letter. If the job runs, its worker aborts the handler's signal and ignores its
 result.`,
-  async run({ queue, able, print }, { rest }) {
+  async run({ queue, print }, { rest }) {
     const [id = ""] = rest;
-    const was = changedFrom(await able("cancel", queue.cancel)(storedId(id)), queue.name, id);
+    const was = changedFrom(await queue.cancel(id), queue.name, id);
     print(`Cancelled ${id}, which was ${was}`, { id, was });
     return 0;
   },

@@ -1,9 +1,3 @@
-/**
- * `clear`: deletes jobs.
- *
- * @module
- */
-import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { UsageError } from "../flags.ts";
 import { counted } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
@@ -20,12 +14,10 @@ export default defineQueueCommand({
     if (flags.state.length > 0) return;
     throw new UsageError(`Missing --state: expected one of ${STATES.join(", ")}`);
   },
-  async run({ queue, platform, able, showingProgress, print }, { flags }) {
-    const clear = able("clear", queue.clear);
+  async run({ queue, showingProgress, print }, { flags }) {
     const states = STATES.filter((state) => flags.state.includes(state));
-    await rescueSchedules(queue, platform, states);
     const cleared = await showingProgress(
-      () => clear(states),
+      () => queue.clear(states),
       (sizes) => states.reduce((sum, state) => sum + (state === "done" ? 0 : sizes[state]), 0),
     );
     print(`Deleted ${counted(cleared, "job")}`, { cleared });

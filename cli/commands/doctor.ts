@@ -28,7 +28,6 @@ from EDDY_HTTP_TOKEN, or else from EDDY_TOKEN.`,
     "130, 143": "SIGINT or SIGTERM stopped the checks",
   },
   flags: {
-    url: { kind: "text", value: "URL", help: "the address of a deployed HTTP API, instead of a broker" },
     strict: { kind: "switch", help: "treat warnings as failures" },
     ...QUEUE_FLAGS,
   },

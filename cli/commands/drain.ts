@@ -8,6 +8,7 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { type DrainReport, drain } from "../../src/drain/drain.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import type { EventListener } from "../../src/worker/events.ts";
+import { announceBroker } from "../broker_notice.ts";
 import {
   BROKER_FLAG,
   type Context,
@@ -17,6 +18,7 @@ import {
   HANDLER_OPTIONS,
   JSON_FLAG,
   SIGNAL_EXITS,
+  URL_FLAG,
 } from "../command.ts";
 import { EventLog } from "../event_log.ts";
 import { millisecondsAlias, UsageError } from "../flags.ts";
@@ -25,6 +27,7 @@ import { printingLog } from "../log.ts";
 import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { checkSources, defineQueue, openQueue, withBroker } from "../queues.ts";
+import { chosenApi, request } from "../store/api.ts";
 import { logStrayFaults } from "../stray_faults.ts";
 
 /** The exit code if ready jobs are left, whatever keeps them back. */
@@ -51,6 +54,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
   },
   flags: {
     broker: BROKER_FLAG,
+    url: URL_FLAG,
     queue: { kind: "list", value: "QUEUE", help: "drain only this queue" },
     "max-time": { kind: "duration", help: "time limit, such as 30s or 10m" },
     "max-ms": millisecondsAlias("max-time", 1),
@@ -74,6 +78,23 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
   async run(context, { flags, positionals }) {
     const { io, platform } = context;
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
+    const budget = {
+      maxMs: flags["max-time"],
+      maxWaitMs: flags["no-wait"] ? 0 : undefined,
+      maxRequests: flags["max-requests"],
+      maxJobs: flags["max-jobs"],
+    };
+    const queues = flags.queue.length === 0 ? undefined : flags.queue;
+    const finish = (report: DrainReport) => {
+      io.out(flags.json ? JSON.stringify(report) : readable(report));
+      return exitCode(report);
+    };
+    const api = chosenApi(flags, context);
+    if (api !== undefined) {
+      if (positionals.length > 0) throw new UsageError("Use either --url or FILE, not both");
+      const body = { ...budget, queues };
+      return finish(await request<DrainReport>(api, "/drain", { expects: "stopped", body, signal: null }));
+    }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);
     for (const name of flags.queue) defineQueue(name, definition);
     const log = printingLog({
@@ -93,6 +114,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
         context,
         flags.broker,
         async (broker, spec) => {
+          announceBroker(context, flags, spec);
           checkSources(spec, definition);
           const showProgress = await progressOf(context, broker, definition, flags);
           return await drain(definition, {
@@ -104,20 +126,14 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
               showProgress(event);
             },
             signal: stop.signal,
-            budget: {
-              maxMs: flags["max-time"],
-              maxWaitMs: flags["no-wait"] ? 0 : undefined,
-              maxRequests: flags["max-requests"],
-              maxJobs: flags["max-jobs"],
-            },
-            queues: flags.queue.length === 0 ? undefined : flags.queue,
+            budget,
+            queues,
           });
         },
         (text) => log("warn", text, {}),
       );
       events.close();
-      io.out(flags.json ? JSON.stringify(report) : readable(report));
-      return exitCode(report);
+      return finish(report);
     } catch (error) {
       if (!(error instanceof BrokerRefusedError) || !events.loggedRefusal) throw asMisuse(error);
       io.err("Stopped: the broker refused the worker. See the log");

@@ -13,8 +13,10 @@ import type { QueueDefinition } from "../../src/define/queue.ts";
 import { ingestLines, lineId } from "../../src/enqueue/ndjson.ts";
 import { ID, JOB_OPTIONS } from "../../src/enqueue/new_jobs.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
+import { sendSkippingInvalid } from "../../src/enqueue/skip_invalid.ts";
 import { SPLIT_VALUE } from "../../src/enqueue/split_values.ts";
 import { storedId } from "../../src/names.ts";
+import { announceBroker } from "../broker_notice.ts";
 import {
   ANY_QUEUE_FLAG,
   BROKER_FLAG,
@@ -22,6 +24,7 @@ import {
   defineCommand,
   FAILED_HELP,
   JSON_FLAG,
+  URL_FLAG,
   WORKER_FLAG,
 } from "../command.ts";
 import { checkFlag, millisecondsAlias, UsageError } from "../flags.ts";
@@ -31,8 +34,12 @@ import { counted, printable } from "../printable.ts";
 import { bar, steadyProgress } from "../progress.ts";
 import { defineQueue, knownWorker, openQueue, withBroker } from "../queues.ts";
 import { StoppedError, unlessStopped } from "../stop_signal.ts";
+import { chosenApi } from "../store/api.ts";
+import { apiProducer } from "../store/api_producer.ts";
 
 const NOTHING = "Nothing to enqueue: pass a BODY, or one job per line on standard input";
+
+const RAISE_LIMIT = ". Raise the limit with --max-body-bytes";
 
 /** The most ids in the summary. Standard input may be endless. */
 const MOST_IDS = 1_000;
@@ -63,6 +70,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
   },
   flags: {
     broker: BROKER_FLAG,
+    url: URL_FLAG,
     worker: WORKER_FLAG,
     "any-queue": ANY_QUEUE_FLAG,
     codec: {
@@ -74,7 +82,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     id: {
       kind: "text",
       value: "ID",
-      help: "the job's id; a second job with this id is not added. For a single BODY",
+      help: "the id of a single BODY; a second job with this id is not added",
     },
     ids: {
       kind: "text",
@@ -85,7 +93,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     "delay-ms": millisecondsAlias("delay", 0),
     expires: {
       kind: "duration",
-      help: "drop jobs that have not started after this time, such as 90s, 10m or 2h",
+      help: "drop jobs that have not started after this time",
     },
     unique: {
       kind: "choice",
@@ -109,7 +117,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
       unit: "bytes",
       least: 1,
       default: 1_048_576,
-      help: "largest body in bytes; the broker's own limit may be lower",
+      help: "largest body, if the broker takes it",
     },
     json: JSON_FLAG,
   },
@@ -118,7 +126,8 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     if (flags.worker !== undefined && flags.codec !== undefined) {
       throw new UsageError("Use either --codec or --worker, not both: the worker's queue has a codec");
     }
-    const known = await knownWorker(flags, context);
+    const api = chosenApi(flags, context);
+    const known = api === undefined ? await knownWorker(flags, context) : undefined;
     if (known?.found !== undefined && flags.codec !== undefined) {
       throw new UsageError(
         `Cannot use --codec: the queue in ${known.found} has a codec. Remove the flag, or pass --any-queue`,
@@ -152,6 +161,12 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     if (bodies.length === 0 && context.io.stdinIsTerminal) {
       throw new UsageError(NOTHING);
     }
+    const send = (producer: Source["producer"], maxBodyBytes: number, limitNote: string) => {
+      const { ids, array: isArray, json } = flags;
+      const source = { context, producer, definition, maxBodyBytes, limitNote, job, ids, isArray, json };
+      return bodies.length > 0 ? fromArguments(source, bodies, flags.id) : fromInput(source);
+    };
+    if (api !== undefined) return await send(apiProducer(api), flags["max-body-bytes"], RAISE_LIMIT);
     return await withBroker(
       context,
       flags.broker,
@@ -161,22 +176,13 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
             "Cannot enqueue to memory: because its jobs end with this command. Use another broker",
           );
         }
-        const opened = await openQueue(broker, definition, worker, true);
-        const maxBodyBytes = Math.min(flags["max-body-bytes"], opened.limits.maxBodyBytes);
-        const limitNote = noteOfLimit(spec.kind, flags["max-body-bytes"], opened.limits.maxBodyBytes);
-        const producer = new Producer({ broker, platform: context.platform });
-        const source = {
-          context,
-          producer,
-          definition,
-          maxBodyBytes,
-          limitNote,
-          job,
-          ids: flags.ids,
-          isArray: flags.array,
-          json: flags.json,
-        };
-        return bodies.length > 0 ? await fromArguments(source, bodies, flags.id) : await fromInput(source);
+        announceBroker(context, flags, spec);
+        const { limits } = await openQueue(broker, definition, worker, true);
+        return await send(
+          new Producer({ broker, platform: context.platform }),
+          Math.min(flags["max-body-bytes"], limits.maxBodyBytes),
+          noteOfLimit(spec.kind, flags["max-body-bytes"], limits.maxBodyBytes),
+        );
       },
       // Users who enqueue must know if the broker can lose accepted jobs.
       (text) => context.io.err(printable(text)),
@@ -186,7 +192,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
 
 interface Source {
   readonly context: Context;
-  readonly producer: Producer;
+  readonly producer: Pick<Producer, "enqueueRaw">;
   readonly definition: QueueDefinition;
   readonly maxBodyBytes: number;
   readonly limitNote: string;
@@ -216,23 +222,29 @@ async function fromArguments(
   id: string | undefined,
 ): Promise<number> {
   const { context, producer, definition, maxBodyBytes, limitNote, job } = source;
-  const fit: string[] = [];
+  const fit: { index: number; body: string }[] = [];
   let rejected = 0;
-  for (const [i, body] of bodies.entries()) {
+  const reject = ({ index }: { index: number }, why: string) => {
+    rejected += 1;
+    context.io.err(`body ${index + 1}: ${printable(why)}`);
+  };
+  for (const [index, body] of bodies.entries()) {
     const tooLong = new TextEncoder().encode(body).byteLength > maxBodyBytes;
     const why = tooLong
       ? `The body is larger than ${maxBodyBytes} bytes${limitNote}`
       : (await faultOf(definition, body))?.reason;
-    if (why === undefined) fit.push(body);
-    else {
-      rejected += 1;
-      context.io.err(`body ${i + 1}: ${printable(why)}`);
-    }
+    if (why === undefined) fit.push({ index, body });
+    else reject({ index }, why);
   }
   const named = id === undefined ? {} : { id };
-  const results = await producer.enqueueRaw(
-    withoutSchema(definition),
-    fit.map((body) => ({ body, ...job, ...named })),
+  const results = await sendSkippingInvalid(
+    fit,
+    (left) =>
+      producer.enqueueRaw(
+        withoutSchema(definition),
+        left.map(({ body }) => ({ body, ...job, ...named })),
+      ),
+    reject,
   );
   const duplicates = results.filter((result) => result.duplicate).length;
   const ids = results.map((result) => result.id);
@@ -356,7 +368,7 @@ function readHeaders(given: readonly string[]): Record<string, string> {
 
 /** Returns where the limit on bodies comes from, and how to raise it. */
 function noteOfLimit(kind: BrokerSpec["kind"], flag: number, broker: number): string {
-  if (flag < broker) return ". Raise the limit with --max-body-bytes";
+  if (flag < broker) return RAISE_LIMIT;
   const reference = "store the data elsewhere and enqueue a reference to it";
   if (kind === "nats") {
     return `, which is the server's max_payload (or the stream's max_msg_size) less 16 KiB for headers. Raise that, or ${reference}`;

@@ -4,13 +4,7 @@
  * @module
  */
 import { GROUP_COUNTS } from "../../src/broker.ts";
-import {
-  allGroups,
-  cancelGroup,
-  findGroup,
-  type GroupDetails,
-  groupDetailsOf,
-} from "../../src/groups/lookup.ts";
+import type { GroupDetails } from "../../src/groups/lookup.ts";
 import { FAILED_HELP } from "../command.ts";
 import { CommandError } from "../flags.ts";
 import { ONE_ID } from "../one_job.ts";
@@ -36,10 +30,10 @@ export default defineQueueCommand({
       else for (const line of linesOf(groups)) io.out(printable(line));
     };
     if (id === undefined) {
-      show((await allGroups(queue)).map((group) => groupDetailsOf(queue.name, group)));
+      show(await queue.groups());
       return 0;
     }
-    const found = flags.cancel ? await cancelGroup(queue, id) : await findGroup(queue, id);
+    const found = flags.cancel ? await queue.cancelGroup(id) : await queue.group(id);
     if (!found) throw new CommandError(`Queue ${queue.name} has no group "${id}". It may have ended`);
     if (found === true) print(`Cancelled group ${id}`, { id });
     else show([found]);

@@ -5,16 +5,15 @@
  */
 
 import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
-import { detailsOf, type JobDetails } from "../../src/enqueue/single_jobs.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
-import { shownWithBody } from "../../src/http/queues.ts";
-import { storedId } from "../../src/names.ts";
 import { shownDuration } from "../duration.ts";
 import { withoutOwnCode } from "../log.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
 import { PEEK_FLAGS } from "../peeking.ts";
 import { printable, shownMoment } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,
@@ -23,17 +22,15 @@ export default defineQueueCommand({
   about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done
 is only there if its handler has the option keepDone.`,
   flags: { bodies: PEEK_FLAGS.bodies },
-  async run({ queue, io, platform, able, maxAttempts }, { flags, rest }) {
+  async run({ queue, io, platform, maxAttempts }, { flags, rest }) {
     const [id = ""] = rest;
-    const found = await able("looking up single jobs", queue.find)(storedId(id));
-    if (found === undefined) throw noSuchJob(queue.name, id);
-    const job = detailsOf(queue.name, found);
-    const fields = shownWithBody(job, flags.bodies);
+    const job = await queue.job(id, flags.bodies);
+    if (job === undefined) throw noSuchJob(queue.name, id);
     if (flags.json) {
-      io.out(JSON.stringify(fields));
+      io.out(JSON.stringify(job));
       return 0;
     }
-    const body = fields.body ?? fields.bodyBase64;
+    const body = job.body ?? job.bodyBase64;
     const rows = [
       ...rowsOf(job, maxAttempts, platform.wallNow()),
       ["body", ...(body === undefined ? [] : [String(body)])],
@@ -48,8 +45,13 @@ is only there if its handler has the option keepDone.`,
 });
 
 /** Returns the name and the lines of each fact. A fact without lines is unknown. */
-export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: number): string[][] {
-  const { failure, failures = [], progress, result } = job;
+export function rowsOf(
+  job: Omit<JobDetails, "body">,
+  maxAttempts: number | undefined,
+  now: number,
+): string[][] {
+  // The HTTP API shows no notes to a read token.
+  const { failure, failures = [], notes = [], signals = {}, parent, progress, result } = job;
   // Headers' values may be secret, so only their names are shown.
   const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
   const when = (at: number | undefined) =>
@@ -57,6 +59,8 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
   const group = (ref: JobDetails["memberOf"]) =>
     ref === undefined ? [] : [`group ${ref.id} of ${ref.queue}`];
   const json = (value: unknown) => (value === undefined ? [] : [JSON.stringify(value)]);
+  const byName = (values: object) =>
+    Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
   return [
     ["id", job.id],
     ["state", job.state],
@@ -64,7 +68,9 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
     ["priority", job.priority],
     ["key", ...(job.key === undefined ? [] : [job.key])],
     ["member of", ...group(job.memberOf)],
-    ["waits for", ...group(job.waitsFor)],
+    ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
+    ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
+    ["signals", ...byName(signals)],
     ["group", ...json(job.group)],
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],
@@ -73,8 +79,8 @@ export function rowsOf(job: JobDetails, maxAttempts: number | undefined, now: nu
     ["died", ...when(job.diedAt)],
     ["done", ...when(job.doneAt)],
     ["progress", ...json(progress)],
-    ["steps", ...Object.entries(job.steps).map(([name, value]) => `${name}: ${JSON.stringify(value)}`)],
-    ["notes", ...job.notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
+    ["steps", ...byName(job.steps)],
+    ["notes", ...notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
     ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
     ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
     ["failure", ...(failure === undefined ? [] : failureLines(failure, now))],

@@ -15,9 +15,17 @@ import { UsageError } from "../flags.ts";
 import { FamilyMove } from "../move/families.ts";
 import { type Move, moveQueue, type Result, sameBroker } from "../move/queue.ts";
 import { counted, printable } from "../printable.ts";
-import { QUEUE_FLAGS, refuseAbsent } from "../queue_command.ts";
-import { assertThere, defineQueue, knownWorker, listQueues, openQueue, withBroker } from "../queues.ts";
-import { allQueues } from "./stats.ts";
+import { QUEUE_FLAGS } from "../queue_command.ts";
+import {
+  allQueues,
+  assertThere,
+  defineQueue,
+  knownWorker,
+  listQueues,
+  openQueue,
+  refuseAbsent,
+  withBroker,
+} from "../queues.ts";
 
 /** The exit code if workers still hold jobs. */
 const WORK_LEFT = 3;

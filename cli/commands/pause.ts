@@ -1,9 +1,3 @@
-/**
- * `pause`: stops the claims of a queue.
- *
- * @module
- */
-import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { exactDuration } from "../duration.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
@@ -16,11 +10,9 @@ can be paused before its first job.`,
     for: { kind: "duration", help: "end the pause after this time, such as 90s, 10m or 2h" },
   },
   makes: true,
-  async run({ broker, queue, able, print }, { flags }) {
+  async run({ queue, print }, { flags }) {
     const { for: forMs } = flags;
-    const pause = able("pause", queue.pause);
-    if (forMs !== undefined) mustSupport(broker, "limits", "--for", "for a pause");
-    await pause(forMs);
+    await queue.pause(forMs);
     const length = forMs === undefined ? "" : ` for ${exactDuration(forMs)}`;
     print(`Paused ${queue.name}${length}`, { paused: true, forMs });
     return 0;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MOST_REDRIVEN, redriveByIds } from "../../src/http/queues.ts";
+import { MOST_REDRIVEN } from "../../src/http/queues.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
@@ -28,19 +28,18 @@ export default defineQueueCommand({
     if (rest.length === 0 || flags.limit === undefined) return;
     throw new UsageError("Use either --limit or IDs, not both");
   },
-  async run({ queue, io, able, showingProgress, print }, { flags, rest }) {
-    const redrive = able("redrive", queue.redrive);
+  async run({ queue, io, showingProgress, print }, { flags, rest }) {
     if (rest.length === 0) {
       const limit = flags.limit ?? MOST_REDRIVEN;
       const redriven = await showingProgress(
-        () => redrive({ limit }),
+        () => queue.redriveOldest(limit),
         (sizes) => sizes.dead,
         limit,
       );
       print(`Requeued ${counted(redriven, "job")}`, { redriven });
       return 0;
     }
-    const { redriven, absent } = await redriveByIds(redrive, rest);
+    const { redriven, absent } = await queue.redrive(rest);
     for (const id of absent) io.err(`"${printable(id)}" is not a dead letter`);
     print(`Requeued ${counted(redriven, "job")}`, { redriven, absent });
     return absent.length > 0 ? 1 : 0;

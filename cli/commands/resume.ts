@@ -9,8 +9,8 @@ export default defineQueueCommand({
   name: "resume",
   summary: "End the pause of a queue",
   about: "Workers notice it at once if the broker notifies them, otherwise within seconds.",
-  async run({ queue, able, print }) {
-    await able("resume", queue.resume)();
+  async run({ queue, print }) {
+    await queue.resume();
     print(`Resumed ${queue.name}`, { paused: false });
     return 0;
   },

@@ -1,21 +1,12 @@
-/**
- * `schedules`: shows the schedules of queues, and changes one.
- *
- * @module
- */
-import type { Broker } from "../../src/broker.ts";
-import type { QueueDefinition } from "../../src/define/queue.ts";
-import { QueueAbsentError } from "../../src/errors.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
-import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { printable, shownMoment } from "../printable.ts";
-import { defineQueueCommand, type QueueArgs, refuseAbsent } from "../queue_command.ts";
-import { assertThere, defineQueue, type KnownWorker, knownWorker, openQueue, withBroker } from "../queues.ts";
+import { defineQueueCommand, type QueueArgs } from "../queue_command.ts";
+import type { QueueSchedules, ScheduleAction } from "../store/store.ts";
+import { withStore } from "../store/with_store.ts";
 import { table } from "../table.ts";
-import { allQueues } from "./stats.ts";
 
 const DONE = {
   pause: "Paused",
@@ -23,7 +14,6 @@ const DONE = {
   trigger: "Enqueued a job of",
   remove: "Removed",
 } as const;
-type Action = keyof typeof DONE;
 
 const changeOne = defineQueueCommand({
   name: "schedules",
@@ -45,15 +35,14 @@ schedule with this NAME:
     if (others.length > 0) throw new UsageError("Too many arguments: expected one QUEUE, ACTION and NAME");
   },
   async run(at, { rest: [action, name = ""] }) {
-    const schedules = scheduleEditor(at.broker, at.queue, at.platform);
-    const done = await schedules[action as Action](name);
+    const done = await at.queue.changeSchedule(action as ScheduleAction, name);
     if (done === false || done === undefined) {
-      const names = (await schedules.list()).map((one) => one.name);
+      const names = (await at.queue.schedules()).map((one) => one.name);
       const hint = names.length === 0 ? "It has none" : didYouMean(name, names);
       throw new CommandError(`Queue ${at.queue.name} has no schedule "${name}". ${hint}`);
     }
     const job = typeof done === "string" ? { id: done } : {};
-    at.print(`${DONE[action as Action]} ${name}`, { schedule: name, action, ...job });
+    at.print(`${DONE[action as ScheduleAction]} ${name}`, { schedule: name, action, ...job });
     return 0;
   },
 });
@@ -68,13 +57,6 @@ export default defineCommand({
   },
 });
 
-interface Listed {
-  readonly queue: string;
-  readonly schedules: readonly ScheduleDetails[];
-  /** True if the queue does not exist. */
-  readonly absent?: true;
-}
-
 /** Shows the schedules of a queue, or of all queues. */
 async function showAll(
   context: Context,
@@ -82,51 +64,25 @@ async function showAll(
   flags: QueueArgs<Record<never, never>>["flags"],
 ): Promise<number> {
   const { io } = context;
-  const known = await knownWorker(flags, context);
-  const worker = known?.definition;
-  const named = name === undefined ? undefined : defineQueue(name, worker, { found: known?.found });
-  return await withBroker(context, flags.broker, async (broker, spec) => {
-    assertThere(spec);
-    const queues = named === undefined ? await allQueues(broker, worker, io) : [named];
-    const all: Listed[] = [];
-    for (const queue of queues) all.push(await listOf(broker, queue, known, context));
+  return await withStore(context, flags, name === undefined ? [] : [name], async (store, worker) => {
+    const all = await store.schedules();
     if (flags.json) {
-      io.out(JSON.stringify(named === undefined ? all : all[0]));
+      io.out(JSON.stringify(name === undefined ? all : all[0]));
       return 0;
     }
     const rows = all.flatMap((listed) => {
       const inCode = worker?.schedules?.namesOf(listed.queue) ?? [];
-      return rowsOf(listed, inCode).map((row) => (named === undefined ? [listed.queue, ...row] : row));
+      return rowsOf(listed, inCode).map((row) => (name === undefined ? [listed.queue, ...row] : row));
     });
-    const head = [...(named === undefined ? ["queue"] : []), "name", "when", "next", "last"];
+    const head = [...(name === undefined ? ["queue"] : []), "name", "when", "next", "last"];
     if (rows.length === 0) io.out("There are no schedules");
     else for (const line of table(head, rows)) io.out(printable(line));
     return 0;
   });
 }
 
-async function listOf(
-  broker: Broker,
-  queue: QueueDefinition,
-  known: KnownWorker | undefined,
-  { platform }: Context,
-): Promise<Listed> {
-  const { name } = queue;
-  const worker = known?.definition;
-  try {
-    const opened = await openQueue(broker, queue, worker, false);
-    const schedules = scheduleEditor(broker, opened, platform, worker?.schedules?.namesOf(name));
-    return { queue: name, schedules: await schedules.list() };
-  } catch (error) {
-    // A queue of the worker may be unused so far.
-    if (error instanceof QueueAbsentError && known !== undefined)
-      return { queue: name, schedules: [], absent: true };
-    return await refuseAbsent(error, broker, name, false);
-  }
-}
-
 /** Returns the rows of a queue's schedules, and of those that begin when a worker starts. */
-function rowsOf({ schedules }: Listed, inCode: readonly string[]): string[][] {
+function rowsOf({ schedules }: QueueSchedules, inCode: readonly string[]): string[][] {
   const rows = schedules.map((schedule) => {
     const { name, every, cron, timeZone, lastAt } = schedule;
     const when = every === undefined ? `${cron} ${timeZone}` : `every ${every}`;

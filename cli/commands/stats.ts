@@ -3,24 +3,12 @@
  *
  * @module
  */
-import type { Broker, KeyRules, QueueSizes } from "../../src/broker.ts";
-import { type QueueDefinition, queue } from "../../src/define/queue.ts";
-import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
+import type { KeyRules, QueueSizes } from "../../src/broker.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { exactDuration, shownDuration } from "../duration.ts";
-import type { Io } from "../io.ts";
 import { printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
-import {
-  assertThere,
-  defineQueue,
-  knownWorker,
-  listQueues,
-  offered,
-  openQueue,
-  withBroker,
-} from "../queues.ts";
+import { withStore } from "../store/with_store.ts";
 import { table } from "../table.ts";
 
 export default defineCommand({
@@ -32,16 +20,8 @@ says if a queue is paused, which limits it has, and how many of its ready jobs w
   exits: { 0: "success", 1: FAILED_HELP },
   flags: QUEUE_FLAGS,
   async run(context, { flags, positionals }) {
-    const known = await knownWorker(flags, context);
-    const worker = known?.definition;
-    const named = [...new Set(positionals)].map((name) => defineQueue(name, worker, { found: known?.found }));
-    return await withBroker(context, flags.broker, async (broker, spec) => {
-      assertThere(spec);
-      const definitions = named.length > 0 ? named : await allQueues(broker, worker, context.io);
-      const rows = [];
-      for (const definition of definitions) {
-        rows.push({ queue: definition.name, ...(await sizesOf(broker, definition, worker)) });
-      }
+    return await withStore(context, flags, positionals, async (store) => {
+      const rows = await store.sizes();
       if (flags.json) context.io.out(JSON.stringify(rows));
       else if (rows.length === 0) context.io.out("There are no queues yet");
       else {
@@ -81,43 +61,4 @@ function limitsOf({ running, rate, ordered }: KeyRules): string {
     ...(rate === undefined ? [] : [`${rate.jobs.toLocaleString("en")} per ${exactDuration(rate.perMs)}`]),
     ...(ordered ? ["one by one, in order"] : []),
   ].join(", ");
-}
-
-interface Sizes extends QueueSizes {
-  /** True if the queue does not exist. Left out if it does, or if the broker does not know. */
-  readonly absent?: true;
-}
-
-async function sizesOf(
-  broker: Broker,
-  definition: QueueDefinition,
-  worker: WorkerDefinition | undefined,
-): Promise<Sizes> {
-  try {
-    const opened = await openQueue(broker, definition, worker, false);
-    return await offered(broker, opened, "counting jobs", opened.sizes)();
-  } catch (error) {
-    // A queue of the worker may be unused so far.
-    if (!(error instanceof QueueAbsentError)) throw error;
-    return { ready: 0, delayed: 0, held: 0, dead: 0, paused: false, absent: true };
-  }
-}
-
-/** Returns the worker's queues, and then the broker's others. */
-export async function allQueues(
-  broker: Broker,
-  worker: WorkerDefinition | undefined,
-  io: Pick<Io, "err">,
-): Promise<readonly QueueDefinition[]> {
-  const own = worker?.queues.map((one) => one.handler.queue) ?? [];
-  try {
-    const names = await listQueues(broker);
-    const others = names.filter((name) => !own.some((one) => one.name === name));
-    return [...own, ...others.map((name) => queue(name))];
-  } catch (error) {
-    const cannotList = error instanceof NotSupportedError || error instanceof BrokerRefusedError;
-    if (!cannotList || own.length === 0) throw error;
-    io.err(printable(`Only the worker's queues are shown. ${error.message}`));
-    return own;
-  }
 }

@@ -7,11 +7,13 @@
 import { describeBroker } from "../../runtimes/broker_spec.ts";
 import { isEddyError } from "../../src/errors.ts";
 import { type Context, defineCommand, FAILED_HELP } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
+import { CommandError } from "../flags.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import { assertThere, defineQueue, knownWorker, withBroker } from "../queues.ts";
+import { chosenApi } from "../store/api.ts";
+import { queueReports } from "../store/api_store.ts";
 import { picture, type View } from "../top/picture.ts";
-import { type Read, readBroker, readWorker } from "../top/readings.ts";
+import { type Read, readBroker } from "../top/readings.ts";
 import { RecentReadings } from "../top/recent.ts";
 import { isTerminal, Screen } from "../top/screen.ts";
 
@@ -31,22 +33,17 @@ is EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN.
 If the output is no terminal, it prints a table each time, or with --json a line.`,
   exits: { 0: "ended by q, a signal or --count", 1: FAILED_HELP },
   flags: {
-    url: { kind: "text", value: "URL", help: "a worker's HTTP API, such as http://127.0.0.1:8787" },
     every: { kind: "duration", help: "time between two readings (default 2s)" },
     count: { kind: "count", unit: "readings", least: 1, help: "end after N readings" },
     ...QUEUE_FLAGS,
   },
   async run(context, { flags, positionals }) {
-    const { io, platform, env } = context;
+    const { io, platform } = context;
     const { every: everyMs = DEFAULT_EVERY_MS, count = Number.POSITIVE_INFINITY, json } = flags;
-    if (flags.url !== undefined) {
-      if (flags.broker !== undefined || flags.worker !== undefined || flags["any-queue"]) {
-        throw new UsageError("Use either --url or the flags for a broker, not both");
-      }
-      const url = urlOf(flags.url);
-      const token = env.EDDY_HTTP_TOKEN || env.EDDY_HTTP_READ_TOKEN || undefined;
-      const read = readWorker({ url, token, named: positionals, platform });
-      return await watch(context, { read, source: url.origin, everyMs, count, json });
+    const api = chosenApi(flags, context);
+    if (api !== undefined) {
+      const read = () => queueReports(api, positionals);
+      return await watch(context, { read, source: api.url.origin, everyMs, count, json });
     }
     const known = await knownWorker(flags, context);
     const worker = known?.definition;
@@ -58,15 +55,6 @@ If the output is no terminal, it prints a table each time, or with --json a line
     });
   },
 });
-
-function urlOf(text: string): URL {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || !/^https?:$/.test(url.protocol)) {
-    throw new UsageError("Invalid --url: expected the address of a worker, such as http://127.0.0.1:8787");
-  }
-  if (url.username === "" && url.password === "") return url;
-  throw new UsageError("Invalid --url: it contains credentials. Put the token into EDDY_HTTP_TOKEN instead");
-}
 
 interface Watched {
   readonly read: Read;

@@ -10,6 +10,7 @@ import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { BrokerError, EnqueueError } from "../errors.ts";
 import type { Producer } from "./producer.ts";
+import { sendSkippingInvalid } from "./skip_invalid.ts";
 import { SPLIT_VALUE, SplitValues } from "./split_values.ts";
 
 export interface AcceptedLine {
@@ -51,7 +52,7 @@ export interface IngestStep {
 }
 
 export interface IngestOptions {
-  readonly producer: Producer;
+  readonly producer: Pick<Producer, "enqueueRaw">;
   readonly queue: QueueDefinition;
   /** The longest line, in bytes. */
   readonly maxBodyBytes: number;
@@ -137,10 +138,16 @@ async function enqueueLines(
     }
   }
   try {
-    const enqueued = await options.producer.enqueueRaw(
-      withoutSchema(queue),
-      jobs.map(({ body, id }) => ({ ...job, body, id })),
+    const enqueued = await sendSkippingInvalid(
+      jobs,
+      (left) =>
+        options.producer.enqueueRaw(
+          withoutSchema(queue),
+          left.map(({ body, id }) => ({ ...job, body, id })),
+        ),
+      ({ line }, reason) => rejected.push({ line, code: "mismatch", reason }),
     );
+    rejected.sort((a, b) => a.line - b.line);
     return { accepted: enqueued.map((one, i) => ({ line: jobs[i]!.line, ...one })), rejected };
   } catch (error) {
     if (!(error instanceof EnqueueError || error instanceof BrokerError)) throw error;

@@ -25,5 +25,5 @@ test("a reload by bun --hot stops the workers of the old code, and no others", a
   await hot.outputs(/stopped old.*stopped old/s);
   await eddy(["enqueue", "q"], { cwd: folder.path, input: "1\n".repeat(20) });
   await hot.outputs(/(ran \w+\n(?:st.*\n)*){20}/);
-  expect(hot.out.match(/ran \w+/g)).toEqual(Array(20).fill("ran new"));
+  expect<unknown>(hot.out.match(/ran \w+/g)).toEqual(Array(20).fill("ran new"));
 });

@@ -7,6 +7,8 @@ import { notesOf } from "../../cli/commands/stats.ts";
 import { exactDuration } from "../../cli/duration.ts";
 import { peekAt } from "../../cli/peeking.ts";
 import type { AtQueue } from "../../cli/queue_command.ts";
+import { managedQueue } from "../../cli/store/broker_store.ts";
+import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { defineWorker, drain, Producer, queue } from "../../src/mod.ts";
 import { platform } from "../http/fixture.ts";
 import { eddy, scratch } from "./process.ts";
@@ -58,9 +60,8 @@ test("peek and job show a job's key", async () => {
   await opened.open();
   const lines: string[] = [];
   const at = {
-    queue: opened,
+    queue: managedQueue(broker, opened, bunPlatform()),
     io: { out: (line: string) => lines.push(line) },
-    able: (_: string, method: () => unknown) => method.bind(opened),
   };
   await peekAt("ready", at as unknown as AtQueue, { limit: 1, bodies: false, json: false });
   expect(lines).toEqual([expect.stringMatching(/^a {2}attempts 0, key customer-7, enqueued /)]);

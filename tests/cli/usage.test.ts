@@ -19,6 +19,7 @@ const COMMANDS = [
   "job",
   "cancel",
   "run-now",
+  "signal",
   "groups",
   "redrive",
   "pause",
@@ -108,7 +109,7 @@ test("package.json's scripts use exec, so that signals reach the program", () =>
 
 describe("invalid usage exits with 2, says what is wrong and points to --help", () => {
   const wrong: [string[], string][] = [
-    [["enqueue", "emails", "{}", "--hush"], "Unknown flag --hush. Use one of --broker, --worker"],
+    [["enqueue", "emails", "{}", "--hush"], "Unknown flag --hush. Use one of --broker, --url, --worker"],
     [["enqueue", "emails", "{}", "-x"], "Unknown flag -x. Use one of "],
     [["enqueue", "emails", "-573"], "A negative number looks like a flag. Put it after all flags and --"],
     [["stats", "--constructor"], "Unknown flag --constructor. Use one of "],

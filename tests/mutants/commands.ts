@@ -93,9 +93,9 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-stats-known-queues",
     loses: "a misspelt queue does not show as an empty one",
-    file: "cli/commands/stats.ts",
+    file: "cli/store/with_store.ts",
     search: "const worker = known?.definition;",
-    replace: "const worker = positionals.length > 0 ? undefined : known?.definition;",
+    replace: "const worker = names.length > 0 ? undefined : known?.definition;",
     tests: ["tests/cli/folder_worker.test.ts"],
   },
   {

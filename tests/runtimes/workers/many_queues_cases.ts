@@ -1,6 +1,6 @@
 /** Tests the routes that need more requests than an invocation has on the free plan. */
 import { expect, test } from "bun:test";
-import { readWorker } from "../../../cli/top/readings.ts";
+import { queueReports } from "../../../cli/store/api_store.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 
 const headers = { authorization: "Bearer test" };
@@ -17,7 +17,7 @@ export function manyQueuesCases(store: () => TemplateOptions, forgetScripts = ()
     };
     await app.workerd.json("/v1/queues/q29/pause", { method: "POST", headers });
     await forgetScripts();
-    const reports = await readWorker({ url, token: "test", named: [], platform: { fetch } })();
+    const reports = await queueReports({ url, token: "test", platform: { fetch } }, []);
     expect(reports.map(({ queue, sizes }) => [queue, sizes?.paused])).toEqual(
       names.map((name) => [name, name === "q29"]),
     );

@@ -1,0 +1,136 @@
+/**
+ * Manages queues through the HTTP API.
+ *
+ * @module
+ */
+import type { JobState } from "../../src/broker.ts";
+import { GROUPS_PER_PAGE, type GroupDetails } from "../../src/groups/lookup.ts";
+import type { QueueReport, Redriven } from "../../src/http/queues.ts";
+import { idToSegment } from "../../src/util/id_paths.ts";
+import { didYouMean } from "../../src/util/validate.ts";
+import { CommandError } from "../flags.ts";
+import { type Api, ApiError, request } from "./api.ts";
+import type { ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
+
+/** The longest time that a page of the list of queues may take, in milliseconds. */
+const LIST_TIMEOUT_MS = 10_000;
+
+/** Each id costs a Worker one of its 50 requests. */
+const IDS_PER_REDRIVE = 20;
+
+export function apiStore(api: Api, named: readonly string[]): Store {
+  return {
+    async sizes() {
+      return (await queueReports(api, named)).map(({ queue, sizes }) => {
+        if (sizes === null) throw new CommandError(`The broker of ${api.url.origin} cannot count jobs`);
+        return { queue, ...sizes };
+      });
+    },
+    async schedules() {
+      const names = named.length > 0 ? named : (await queueReports(api, [])).map(({ queue }) => queue);
+      const all: QueueSchedules[] = [];
+      for (const queue of names) all.push({ queue, schedules: await apiQueue(api, queue).schedules() });
+      return all;
+    },
+    open: async (name) => apiQueue(api, name),
+  };
+}
+
+/** Returns the reports of the named queues, or of all if none is named. */
+export async function queueReports(api: Api, named: readonly string[]): Promise<readonly QueueReport[]> {
+  const reports: QueueReport[] = [];
+  for (let cursor = 0; ; ) {
+    const path = cursor === 0 ? "/queues" : `/queues?cursor=${cursor}`;
+    const page = await request<{ queues: QueueReport[]; cursor?: number }>(api, path, {
+      expects: "queues",
+      signal: AbortSignal.timeout(LIST_TIMEOUT_MS),
+    });
+    reports.push(...page.queues);
+    if (page.cursor === undefined || page.cursor <= cursor) break;
+    cursor = page.cursor;
+  }
+  if (named.length === 0) return reports;
+  const names = reports.map(({ queue }) => queue);
+  return [...new Set(named)].map((name) => {
+    const report = reports[names.indexOf(name)];
+    if (report !== undefined) return report;
+    throw new CommandError(`The worker has no queue "${name}". ${didYouMean(name, names)}`);
+  });
+}
+
+function apiQueue(api: Api, name: string): ManagedQueue {
+  const ask = <Reply>(path: string, expects: keyof Reply & string, body?: unknown) =>
+    request<Reply>(api, `/queues/${name}/${path}`, { expects, body });
+  /** Returns one field of the response. */
+  const field = async <T>(path: string, expects: string, body?: unknown) =>
+    (await ask<Record<string, T>>(path, expects, body))[expects] as T;
+  const change = (id: string, verb: string) =>
+    field<JobState>(`jobs/${idToSegment(id)}/${verb}`, "was", {})
+      .catch(on("job-done", "done"))
+      .catch(on("unknown-job", undefined));
+
+  return {
+    name,
+    peek(state, limit, { withBodies = false, search, newestFirst }) {
+      const query = new URLSearchParams({ limit: String(limit), bodies: String(withBodies) });
+      if (search) query.set("search", search);
+      if (newestFirst) query.set("newest", "true");
+      return field(`${state}?${query}`, "jobs");
+    },
+    job: (id, withBody) =>
+      ask<ShownJob>(`jobs/${idToSegment(id)}?bodies=${withBody}`, "state").catch(
+        on("unknown-job", undefined),
+      ),
+    cancel: (id) => change(id, "cancel"),
+    runNow: (id) => change(id, "run-now"),
+    signal: (id, signal, value) =>
+      field(`jobs/${idToSegment(id)}/signals/${idToSegment(signal)}`, "outcome", value),
+    redriveOldest: (limit) => field("redrive", "redriven", { limit }),
+    async redrive(given) {
+      const all: Redriven = { redriven: 0, absent: [] };
+      for (const left = [...new Set(given)]; left.length > 0; ) {
+        const ids = left.splice(0, IDS_PER_REDRIVE);
+        const { redriven, absent } = await ask<Redriven>("redrive", "redriven", { ids }).catch(
+          on("no-dead-letter", { redriven: 0, absent: ids }),
+        );
+        all.redriven += redriven;
+        all.absent.push(...absent);
+      }
+      return all;
+    },
+    clear: (states) => field("clear", "cleared", { states }),
+    pause: (forMs) => field("pause", "paused", { forMs }),
+    resume: () => field("resume", "paused", {}),
+    async groups() {
+      const all: GroupDetails[] = [];
+      for (;;) {
+        const last = all.at(-1);
+        const query = new URLSearchParams({
+          limit: String(GROUPS_PER_PAGE.most),
+          ...(last && { after: last.id }),
+        });
+        const page = await field<GroupDetails[]>(`groups?${query}`, "groups");
+        all.push(...page);
+        if (page.length < GROUPS_PER_PAGE.most) return all;
+      }
+    },
+    group: (id) => ask<GroupDetails>(`groups/${idToSegment(id)}`, "id").catch(on("unknown-group", undefined)),
+    cancelGroup: (id) =>
+      field(`groups/${idToSegment(id)}/cancel`, "id", {}).then(() => true, on("unknown-group", false)),
+    schedules: () => field("schedules", "schedules"),
+    changeSchedule: (action, schedule) =>
+      ask<{ schedule: string; id?: string }>(
+        `schedules/${idToSegment(schedule)}/${action}`,
+        "schedule",
+        {},
+      ).then(({ id }) => id ?? true, on("unknown-schedule", false)),
+  };
+}
+
+/** Returns an error handler that turns the API's refusal with this code into a value. */
+function on<const T>(code: string, value: T): (error: unknown) => T {
+  return (error) => {
+    if (error instanceof ApiError && error.reply.code === code) return value;
+    throw error;
+  };
+}

@@ -1,0 +1,118 @@
+/**
+ * Manages queues through a broker.
+ *
+ * @module
+ */
+import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
+import type { Broker, BrokerQueue } from "../../src/broker.ts";
+import type { QueueDefinition } from "../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { mustSupport } from "../../src/enqueue/new_jobs.ts";
+import { peekJobs } from "../../src/enqueue/peek.ts";
+import { detailsOf } from "../../src/enqueue/single_jobs.ts";
+import { QueueAbsentError } from "../../src/errors.ts";
+import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../src/groups/lookup.ts";
+import { redriveByIds, shown, shownWithBody } from "../../src/http/queues.ts";
+import { storedId } from "../../src/names.ts";
+import type { Platform } from "../../src/platform.ts";
+import { rescueSchedules } from "../../src/schedules/adopt.ts";
+import { scheduleEditor } from "../../src/schedules/editor.ts";
+import { sendSignal } from "../../src/waits/signal.ts";
+import type { Context } from "../command.ts";
+import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
+import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
+
+interface AtBroker {
+  readonly broker: Broker;
+  readonly spec: BrokerSpec;
+  readonly worker: WorkerDefinition | undefined;
+  readonly named: readonly QueueDefinition[];
+}
+
+export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, platform }: Context): Store {
+  async function readEach<T>(
+    read: (queue: BrokerQueue) => Promise<T>,
+    ifAbsent: (name: string, error: QueueAbsentError) => T | Promise<T>,
+  ): Promise<T[]> {
+    assertThere(spec);
+    const all: T[] = [];
+    for (const definition of named.length > 0 ? named : await allQueues(broker, worker, io)) {
+      try {
+        all.push(await read(await openQueue(broker, definition, worker, false)));
+      } catch (error) {
+        if (!(error instanceof QueueAbsentError)) throw error;
+        all.push(await ifAbsent(definition.name, error));
+      }
+    }
+    return all;
+  }
+
+  return {
+    sizes: () =>
+      readEach<CountedQueue>(
+        async (queue) => ({
+          queue: queue.name,
+          ...(await offered(broker, queue, "counting jobs", queue.sizes)()),
+        }),
+        (queue) => ({ queue, ready: 0, delayed: 0, held: 0, dead: 0, paused: false, absent: true }),
+      ),
+    schedules: () =>
+      readEach<QueueSchedules>(
+        async (queue) => {
+          const editor = scheduleEditor(broker, queue, platform, worker?.schedules?.namesOf(queue.name));
+          return { queue: queue.name, schedules: await editor.list() };
+        },
+        // A queue of the worker may be unused so far.
+        (queue, error) =>
+          worker === undefined
+            ? refuseAbsent(error, broker, queue, false)
+            : { queue, schedules: [], absent: true },
+      ),
+    async open(name, create) {
+      if (!create) assertThere(spec);
+      const queue = await openQueue(broker, defineQueue(name, worker), worker, create).catch((error) =>
+        refuseAbsent(error, broker, name, worker !== undefined),
+      );
+      return managedQueue(broker, queue, platform);
+    },
+  };
+}
+
+/** The methods throw a `NotSupportedError` if the broker lacks what they need. */
+export function managedQueue(broker: Broker, queue: BrokerQueue, platform: Platform): ManagedQueue {
+  const able = <Args extends unknown[], Result>(what: string, method?: (...args: Args) => Promise<Result>) =>
+    offered(broker, queue, what, method);
+  return {
+    name: queue.name,
+    sizes: queue.sizes?.bind(queue),
+    async peek(state, limit, options) {
+      const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
+      return jobs.map((job) => shown(job, options.withBodies === true) as ListEntry);
+    },
+    async job(id, withBody) {
+      const found = await able("looking up single jobs", queue.find)(storedId(id));
+      return found && (shownWithBody(detailsOf(queue.name, found), withBody) as ShownJob);
+    },
+    cancel: (id) => able("cancel", queue.cancel)(storedId(id)),
+    runNow: (id) => able("run-now", queue.runNow)(storedId(id)),
+    signal: (id, name, value) => sendSignal(queue, id, name, value),
+    redriveOldest: (limit) => able("redrive", queue.redrive)({ limit }),
+    redrive: (ids) => redriveByIds(able("redrive", queue.redrive), ids),
+    async clear(states) {
+      const clear = able("clear", queue.clear);
+      await rescueSchedules(queue, platform, states);
+      return await clear(states);
+    },
+    pause(forMs) {
+      const pause = able("pause", queue.pause);
+      if (forMs !== undefined) mustSupport(broker, "limits", "--for", "for a pause");
+      return pause(forMs);
+    },
+    resume: () => able("resume", queue.resume)(),
+    groups: async () => (await allGroups(queue)).map((group) => groupDetailsOf(queue.name, group)),
+    group: (id) => findGroup(queue, id),
+    cancelGroup: (id) => cancelGroup(queue, id),
+    schedules: () => scheduleEditor(broker, queue, platform).list(),
+    changeSchedule: (action, name) => scheduleEditor(broker, queue, platform)[action](name),
+  };
+}

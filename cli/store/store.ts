@@ -1,0 +1,64 @@
+/**
+ * The queues as commands manage them, whether through a broker or through the HTTP API. Ids are those that
+ * users write.
+ *
+ * @module
+ */
+import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../src/broker.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
+import type { GroupDetails } from "../../src/groups/lookup.ts";
+import type { ListedJob, Redriven } from "../../src/http/queues.ts";
+import type { ScheduleDetails } from "../../src/schedules/details.ts";
+import type { Signalled } from "../../src/waits/signal.ts";
+
+/** The queues that the command line names, or all queues if it names none. */
+export interface Store {
+  sizes(): Promise<readonly CountedQueue[]>;
+  schedules(): Promise<readonly QueueSchedules[]>;
+  /** @param create true to create a missing file or queue. */
+  open(name: string, create: boolean): Promise<ManagedQueue>;
+}
+
+interface Listed {
+  readonly queue: string;
+  /** True if the queue does not exist. Left out if it does, or if the broker does not know. */
+  readonly absent?: true;
+}
+
+export type CountedQueue = Listed & QueueSizes;
+
+export interface QueueSchedules extends Listed {
+  readonly schedules: readonly ScheduleDetails[];
+}
+
+/** A job as JSON. It has a body only if that was asked for. */
+type Shown<Job> = Omit<Job, "body"> & { readonly body?: string; readonly bodyBase64?: string };
+export type ShownJob = Shown<JobDetails>;
+export type ListEntry = Shown<ListedJob>;
+
+export type ScheduleAction = "pause" | "resume" | "trigger" | "remove";
+
+/** Methods return undefined or false for a job, group or schedule that does not exist. */
+export interface ManagedQueue {
+  readonly name: string;
+  /** Counts the jobs for a progress bar. Left out if the store cannot do that cheaply. */
+  readonly sizes?: (() => Promise<QueueSizes>) | undefined;
+  peek(state: JobState, limit: number, options: PeekOptions): Promise<readonly ListEntry[]>;
+  job(id: string, withBody: boolean): Promise<ShownJob | undefined>;
+  /** Returns the state that the job was in, as does `runNow`. */
+  cancel(id: string): Promise<JobState | undefined>;
+  runNow(id: string): Promise<JobState | undefined>;
+  /** Throws if there is no such job. */
+  signal(id: string, name: string, value: unknown): Promise<Signalled>;
+  redriveOldest(limit: number): Promise<number>;
+  redrive(ids: readonly string[]): Promise<Redriven>;
+  clear(states: readonly ClearedState[]): Promise<number>;
+  pause(forMs: number | undefined): Promise<unknown>;
+  resume(): Promise<unknown>;
+  groups(): Promise<readonly GroupDetails[]>;
+  group(id: string): Promise<GroupDetails | undefined>;
+  cancelGroup(id: string): Promise<boolean>;
+  schedules(): Promise<readonly ScheduleDetails[]>;
+  /** Returns the new job's id for `trigger`. */
+  changeSchedule(action: ScheduleAction, name: string): Promise<string | boolean | undefined>;
+}

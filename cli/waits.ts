@@ -1,0 +1,20 @@
+/**
+ * Describes what a job waits for.
+ *
+ * @module
+ */
+import type { JobDetails } from "../src/enqueue/single_jobs.ts";
+import { shownMoment } from "./printable.ts";
+
+/** Returns one text for each wait: `signal "clicked" until 2026-12-20T09:12:31.520Z`. */
+export function shownWaits({ waitingFor = [] }: Pick<JobDetails, "waitingFor">): string[] {
+  return waitingFor.map(({ kind, name, child, until }) => {
+    const job = child === undefined ? "" : ` (${shownJobRef(child)})`;
+    return `${kind} "${name}"${job}${until === undefined ? "" : ` until ${shownMoment(until)}`}`;
+  });
+}
+
+/** Returns a parent or a child as text: `job 42 of orders`. */
+export function shownJobRef({ queue, id }: NonNullable<JobDetails["parent"]>): string {
+  return `job ${id} of ${queue}`;
+}
