@@ -27,7 +27,9 @@ function buildInCopy() {
       if (name === "node_modules" || name === "package-lock.json") continue;
       cpSync(name, join(cwd, name), { recursive: true });
     }
-    const devDependencies = Object.fromEntries(BUILD_TOOLS.map((name) => [name, manifest.devDependencies[name]]));
+    const devDependencies = Object.fromEntries(
+      BUILD_TOOLS.map((name) => [name, manifest.devDependencies[name]]),
+    );
     writeFileSync(join(cwd, "package.json"), JSON.stringify({ ...manifest, devDependencies }));
     bun("install", "--ignore-scripts");
     bun("--bun", "run", "build");
