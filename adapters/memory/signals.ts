@@ -26,6 +26,7 @@ export interface SignalsDeps {
   now(): number;
   /** Returns the job with this id, unless it is done. */
   find(id: string): Job | undefined;
+  findAll(id: string): readonly Job[];
   isKept(id: string): boolean;
   cancel(id: string): void;
   /** Makes a delayed job or a dead letter ready. */
@@ -48,7 +49,9 @@ export class MemorySignals {
         return job && stateOf(job, deps.now());
       },
       answer: ({ id }, signal) => {
-        const job = deps.find(id);
+        const job =
+          deps.findAll(id).find(({ wait }) => wait?.children.some((child) => child.id === signal[0])) ??
+          deps.find(id);
         if (job !== undefined) this.#add(job, fittedAnswer(job.signals ?? [], signal));
       },
       cancel: ({ id }) => deps.cancel(id),

@@ -105,6 +105,7 @@ export class QueueStore {
       signalsOf: (name) => queue(name).signals,
       now: () => at().now,
       find: (id) => this.#findIn(["held", "ready", "delayed", "dead"], id, at().now),
+      findAll: (id) => this.#index.get(id),
       isKept: (id) => this.#done.get(id, at().now) !== undefined,
       cancel: (id) => this.cancel(id, at().now),
       makeReady: (job) => this.#makeReady(job, at().now),

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { GONE, type JobMessage, MOST_SIGNALS_LENGTH, TOO_LARGE } from "../../src/broker.ts";
+import { type Delivery, GONE, type JobMessage, MOST_SIGNALS_LENGTH, TOO_LARGE } from "../../src/broker.ts";
 import { same } from "../assert.ts";
 import type { CaseNeed, ConformanceCase } from "../case.ts";
 import { invoke, ref, signalsOf, stateOf, waitFor } from "../signal_steps.ts";
@@ -29,6 +29,25 @@ export const childCases: readonly ConformanceCase[] = [
       await theirs.redrive!({ limit: 1 });
       await settle(theirs, await take(theirs), { kind: "ack", messages: answer("yes") });
       same((await signalsOf(queue, "p")).map(String), ["c,no", "c,yes"], "the answers");
+    },
+  },
+  {
+    name: "children: answer their own parent, if two jobs have its id",
+    needs: [...NEEDS, "unique"],
+    async run({ queue, open }) {
+      const { queue: theirs } = await open();
+      const parent = ref(queue, "p");
+      const held: Delivery[] = [];
+      for (const saved of ["a", "b"]) {
+        await put(queue, job("p", { dedupe: true, unique: "untilStarted", saved }));
+        held.push(...(await take(queue)));
+      }
+      for (const one of held) await settle(queue, [one], invoke(parent, ref(theirs, one.saved!)));
+      for (const child of (await take(theirs)).toReversed()) {
+        await settle(theirs, [child], { kind: "ack", messages: [{ ...parent, kind: "answer", value: "1" }] });
+        const woken = (await take(queue)).map(({ saved, signals }) => `${saved} has ${signals}`);
+        same(woken, [`${child.id} has ${child.id},1`], "the woken jobs");
+      }
     },
   },
   {

@@ -181,7 +181,6 @@ function makeRuns<Env>(
       return hostedDrain(once.of(definition), deps, {
         watches: true,
         countsLeft: false,
-        onWoken: () => runs.touched(),
       });
     },
     failed: (error, retryInMs) => failed("Could not drain the queue", { retryInMs }, error),

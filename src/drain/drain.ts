@@ -112,8 +112,6 @@ export interface HostOptions {
   readonly onStart?: (wake: () => void) => void;
   /** See `lingering.ts`. By default a drain lingers if it may wait. */
   readonly lingerMs?: number;
-  /** Called when new work is reported. A job that wakes itself may do so after the drain's end. */
-  readonly onWoken?: () => void;
 }
 
 /**
@@ -136,7 +134,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs, onWoken }: HostOptions,
+  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -151,7 +149,6 @@ export async function hostedDrain(
   const lingering = new Lingering(platform, lingerMs ?? Math.min(LINGER_MS, limits.maxWaitMs));
   events.on((event) => {
     lingering.hear(event);
-    if (event.type === "woken") onWoken?.();
     if (event.type === "claimed") failures = 0;
     if (event.type !== "brokerError") return;
     if (platform.requestMeter?.isLimitError(event.error)) return budget.hitRequestLimit(true);

@@ -46,7 +46,8 @@ export interface Wait {
  * A message to the job that `queue` and `id` name. It takes effect once, if and only if its verdict does. It
  * may do so later, but not before the jobs and messages that its sender sent to that queue earlier.
  *
- * - `answer`: adds a signal whose name is the sender's id, even if the job has one of that name.
+ * - `answer`: adds a signal whose name is the sender's id, even if the job has one of that name. If several
+ *   jobs have the id, it goes to the one that lists the sender as a child.
  * - `cancel`: does what the method `cancel` does.
  * - `check`: if the job is absent, done or a dead letter, it answers {@linkcode GONE} to the sender.
  * - `revive`: like `check`, but a dead letter is made ready instead, as by `runNow`.

@@ -407,7 +407,6 @@ export class QueueConsumer {
     if (!state.worker.canAfford("verdicts", state)) throw new OutOfBudgetError("requests");
     await this.#deps.queue.signal?.(id, name, value);
     state.worker.pollAgain(state.name);
-    this.#deps.events.emit({ type: "woken", queue: state.name });
     this.#deps.changed();
   }
 

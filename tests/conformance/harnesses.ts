@@ -13,10 +13,10 @@ import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 286,
-  sqlite: 299,
-  redis: 299,
-  postgres: 299,
+  memory: 287,
+  sqlite: 300,
+  redis: 300,
+  postgres: 300,
   nats: 152,
   rabbitmq: 97,
 } as const;

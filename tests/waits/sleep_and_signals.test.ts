@@ -11,7 +11,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
     const { after, seen, producer, platform } = await flow(
       host,
       async (job, { see }) => {
-        if (job.id !== "p") return see("other");
+        if (job.id !== "p") return void see("other");
         try {
           await job.sleep("nap", "3d");
           await job.sleep("nap", new Date(job.enqueuedAt + 5 * 86_400_000));
