@@ -18,17 +18,19 @@ export const cost: Bench = {
       for (const { name, value, most } of figures)
         context.row({ case: name, value, unit, ...(most !== undefined && { bar: atMost(value, most) }) });
     };
+    const sleepers = context.pick(100_000, 10_000, 1_000);
     const redis = await startRedisOverHttp();
     try {
       context.progress("the template workers-redis");
-      report("commands", await redisTemplateCosts(redis, context.pick(1_440, 144, 72)));
+      report("commands", await redisTemplateCosts(redis, context.pick(1_440, 144, 72), sleepers));
       context.progress("a long-lived worker on Redis");
       report("commands", await redisWorkerCosts(redis, context.pick(60, 30, 10)));
     } finally {
       await redis.stop();
     }
     context.progress("the template workers");
-    report("rows", await objectTemplateCosts());
+    report("rows", await objectTemplateCosts(sleepers));
+    context.note(`The sleepers are ${sleepers} jobs in job.sleep.`);
     context.note("Commands inside scripts count. A job includes its enqueue and its share of the cron.");
   },
 };

@@ -75,6 +75,12 @@ export class Deployment {
     return this.call(`${path}/batch`, { requestId: crypto.randomUUID(), jobs: Array(count).fill(job) });
   }
 
+  /** Enqueues a job that waits for a signal. Returns the function that sends it. */
+  async enqueueWaiting(): Promise<() => Promise<unknown>> {
+    const { id } = (await this.enqueue(1, { body: { wait: "signal" } })) as { id: string };
+    return () => this.call(`/v1/queues/${this.#app}-0/jobs/${id}/signals/go`, {});
+  }
+
   /** Calls a route of the meter. Fails if a job was lost or ran twice, which would falsify the figures. */
   async expectRuns(path: string, jobs: number): Promise<void> {
     const ran = await this.call<number>(path);

@@ -76,10 +76,44 @@ async function ticks(app: Deployment): Promise<Figure> {
   return { name: "written per job of a schedule", value: rowsWritten / 10 };
 }
 
-export async function objectTemplateCosts(): Promise<Figure[]> {
+async function waits(app: Deployment, sleepers: number): Promise<Figure[]> {
+  const meter = new ObjectMeter(app);
+  const figures: Figure[] = [];
+  let ran = 0;
+  /** Waits for `now` more jobs to end, and lets the time pass in which `later` more do. */
+  const pass = (now: number, later = 0) => {
+    ran += now + later;
+    return app.expectRuns(`/pass?ran=${ran - later}&ms=${LONG_GAP_MS}`, ran);
+  };
+  const written = async (name: string, per: number, work: () => Promise<unknown>) => {
+    await work();
+    const { rowsWritten } = await meter.count(() => times(3, work));
+    figures.push({ name: `written per ${name}`, value: rowsWritten / (3 * per) });
+  };
+  const invoke = (children: number) => app.enqueue(1, { body: { children } }).then(() => pass(children + 1));
+  await written("job with a sleep", 1, () =>
+    app.enqueue(1, { body: { wait: "sleep" } }).then(() => pass(0, 1)),
+  );
+  await written("job with a signal", 1, async () => {
+    const send = await app.enqueueWaiting();
+    await pass(0);
+    await send();
+    await pass(1);
+  });
+  await written("job with a child", 1, () => invoke(1));
+  await written("child, among 40", 40, () => invoke(40));
+  await times(sleepers / 500, () => app.enqueue(500, { body: { wait: "long" } }).then(() => pass(500)));
+  const idle = await meter.count(() => app.call("/pass?ms=86400000"));
+  const name = "read or written in an idle day, beside the sleepers";
+  return [...figures, { name, value: idle.rowsRead + idle.rowsWritten, most: 0 }];
+}
+
+/** @param sleepers How many jobs sleep beside the last figure. A multiple of 500. */
+export async function objectTemplateCosts(sleepers: number): Promise<Figure[]> {
   return [
     ...(await Deployment.run("workers", { APP: "one" }, jobs)),
     await Deployment.run("workers", { APP: "unrecorded" }, withoutHistory),
     await Deployment.run("workers", { APP: "tick" }, ticks),
+    ...(await Deployment.run("workers", { APP: "one" }, (app) => waits(app, sleepers))),
   ];
 }

@@ -3,12 +3,14 @@
  *
  * @module
  */
+import { bunPlatform } from "../../runtimes/bun/mod.ts";
+import { startWorker } from "../../src/mod.ts";
 import type { RedisOverHttp } from "../../tests/support/gateway.ts";
 import { passRedisTime } from "../../tests/support/redis_clock.ts";
 import { commandsOf } from "../support/redis_cost.ts";
 import { Deployment, times } from "./deployment.ts";
 import type { Figure } from "./figure.ts";
-import type { App, Body } from "./worker.ts";
+import definitionOf, { type App, type Body, progress } from "./worker.ts";
 
 const FREE_COMMANDS_PER_MONTH = 500_000;
 const MINUTES_PER_DAY = 1_440;
@@ -49,6 +51,17 @@ class RedisMeter {
     const before = await this.#commands();
     await passRedisTime(this.#redis.server, ms);
     this.#own += (await this.#commands()) - before;
+  }
+
+  /** Lets a worker put jobs to sleep. Drains on the free plan would need many runs for that. */
+  async addSleepers(app: Deployment, count: number): Promise<void> {
+    await times(count / 500, () => app.enqueue(500, { body: { wait: "long" } }));
+    const broker = this.#redis.connect();
+    const before = progress.ran;
+    const worker = await startWorker(definitionOf({ APP: "waits" }), { broker, platform: bunPlatform() });
+    while (progress.ran < before + count) await Bun.sleep(10);
+    await worker.stop();
+    await broker.close();
   }
 
   async #commands(): Promise<number> {
@@ -109,7 +122,7 @@ async function waitingQueues(meter: RedisMeter, app: Deployment): Promise<void> 
   await meter.count("an empty drain with schedules and delayed jobs, in a new isolate", { most: 3 }, () =>
     minute(app, 0),
   );
-  await meter.count("the average of such drains over an hour", { per: 60 }, () =>
+  await meter.count("the average of such drains over an hour", { per: 60, most: 3 }, () =>
     times(60, () => meter.pass().then(() => minute(app, 0))),
   );
 }
@@ -132,13 +145,58 @@ async function ticks(meter: RedisMeter, app: Deployment): Promise<void> {
   await meter.count("a job of a schedule, with its drain", { per: 3 }, () => times(3, tick));
 }
 
-/** @param minutes How many minutes stand for the month. A multiple of 36 has a whole number of jobs. */
-export async function redisTemplateCosts(redis: RedisOverHttp, minutes: number): Promise<Figure[]> {
+async function waits(meter: RedisMeter, app: Deployment, sleepers: number): Promise<void> {
+  const sleep = async (size: number) => {
+    await app.enqueue(size, { body: { wait: "sleep" } });
+    await app.expectRuns("/cron", 0);
+    await times(11, async () => meter.pass(await app.call<number>("/minute")));
+    await app.expectRuns("/cron", size);
+  };
+  const signal = async () => {
+    const send = await app.enqueueWaiting();
+    await app.expectRuns("/cron", 0);
+    await send();
+    await app.expectRuns("/cron", 1);
+  };
+  const invoke = async (children: number, to = "waits-0") => {
+    await app.enqueue(1, { body: { children, to } });
+    await app.expectRuns("/cron", children + 1);
+  };
+  /** The first round loads scripts and builds indexes. */
+  const count = async (name: string, per: number, work: () => Promise<unknown>) => {
+    await work();
+    await meter.count(name, { per: 3 * per }, () => times(3, work));
+  };
+  await times(2, () => minute(app, 23));
+  await count("a job with a sleep", 1, () => sleep(1));
+  await count("a job with a sleep, in batches of 16", 16, () => sleep(16));
+  await count("a job with a signal", 1, signal);
+  await count("a job with a child", 1, () => invoke(1));
+  await count("a job with a child in another queue", 1, () => invoke(1, "waits-1"));
+  await count("one of 40 children", 40, () => invoke(40));
+  await meter.addSleepers(app, sleepers);
+  await count("a job with a signal, beside the sleepers", 1, signal);
+  await times(2, () => minute(app, 0));
+  await meter.count("an empty drain, beside the sleepers", { per: 4, most: 3 }, () =>
+    times(4, () => meter.pass(3_600_000).then(() => minute(app, 0))),
+  );
+}
+
+/**
+ * @param minutes How many minutes stand for the month. A multiple of 36 has a whole number of jobs.
+ * @param sleepers How many jobs sleep beside the last figures. A multiple of 500.
+ */
+export async function redisTemplateCosts(
+  redis: RedisOverHttp,
+  minutes: number,
+  sleepers: number,
+): Promise<Figure[]> {
   const meter = new RedisMeter(redis);
   await meter.deploy("one", (app) => oneQueue(meter, app));
   await meter.deploy("unrecorded", (app) => withoutHistory(meter, app));
   await meter.deploy("tick", (app) => ticks(meter, app));
   await meter.deploy("ten", (app) => tenQueues(meter, app, minutes));
   await meter.deploy("scheduled", (app) => waitingQueues(meter, app));
+  await meter.deploy("waits", (app) => waits(meter, app, sleepers));
   return meter.figures;
 }

@@ -10,13 +10,23 @@ export interface Body {
   /** How long the handler waits, in milliseconds. */
   readonly ms?: number;
   readonly steps?: number;
+  /** `sleep` lasts ten minutes. `long` lasts a month, and the job counts as run when it begins. */
+  readonly wait?: "sleep" | "signal" | "long";
+  readonly children?: number;
+  /** The queue of the children. Default: the job's own. */
+  readonly to?: string;
 }
 
 /** The number of jobs that have run in this isolate. */
 export const progress = { ran: 0 };
 
 async function run(job: Job<Body>): Promise<void> {
-  const { ms = 0, steps = 0 } = job.body;
+  const { ms = 0, steps = 0, wait, children: length = 0, to = job.queue } = job.body;
+  if (wait === "long") progress.ran += 1;
+  if (wait === "signal") await job.waitFor("go", { timeout: "3d" });
+  else if (wait) await job.sleep("rest", wait === "long" ? "30d" : "10m");
+  if (length > 0)
+    await Promise.all(Array.from({ length }, (_, n) => job.invoke(`${n}`, queue<Body>(to), {})));
   for (let step = 0; step < steps; step += 1) await job.step(`step-${step}`, () => step);
   if (ms > 0) await new Promise((resolve) => setTimeout(resolve, ms));
   progress.ran += 1;
@@ -36,6 +46,7 @@ const APPS = {
     queues: handlers("tick", 1),
     schedules: schedules(every("tick", "1m", queue<Body>("tick-0"), {})),
   }),
+  waits: defineWorker({ queues: handlers("waits", 2) }),
   ten: defineWorker({ queues: handlers("ten", 10) }),
   scheduled: defineWorker({
     queues: scheduled,

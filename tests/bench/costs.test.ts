@@ -10,6 +10,8 @@ import { pageAt } from "../support/pages.ts";
 
 /** Counts vary a little, for example if a new minute of history begins during a run. */
 const TOLERANCE = 0.15;
+/** Enough that Redis needs its index. */
+const SLEEPERS = 1_000;
 const TIMEOUT_MS = 300_000;
 
 const rows = pageAt("docs/costs.md").text.matchAll(/^\| (.+?) +\| ([\d.,]+) /gm);
@@ -29,7 +31,7 @@ test(
   async () => {
     const redis = await startRedisOverHttp();
     try {
-      check([...(await redisTemplateCosts(redis, 72)), ...(await redisWorkerCosts(redis, 30))]);
+      check([...(await redisTemplateCosts(redis, 72, SLEEPERS)), ...(await redisWorkerCosts(redis, 30))]);
     } finally {
       await redis.stop();
     }
@@ -37,4 +39,4 @@ test(
   TIMEOUT_MS,
 );
 
-test("rows of a Durable Object", async () => check(await objectTemplateCosts()), TIMEOUT_MS);
+test("rows of a Durable Object", async () => check(await objectTemplateCosts(SLEEPERS)), TIMEOUT_MS);

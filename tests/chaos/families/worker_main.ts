@@ -41,4 +41,5 @@ const definition = defineWorker({
     }, options),
   ],
 });
-await runWorker(chaos, definition, note);
+// The planned failures would fill the output.
+await runWorker({ ...chaos, platform: { ...chaos.platform, log: () => {} } }, definition, note);
