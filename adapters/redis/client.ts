@@ -3,7 +3,17 @@
  *
  * @module
  */
-import type { WatchOptions } from "./watch.ts";
+import type { BrokerError } from "../../src/errors.ts";
+
+export interface WatchOptions {
+  readonly channel: string;
+  /** How long to wait for any sign of life before the connection is tested, in milliseconds. */
+  readonly silenceMs: number;
+  readonly onWake: () => void;
+  readonly onCancel: (jobId: string) => void;
+  /** Called once if the subscription breaks after it was confirmed, but not when it is closed. */
+  readonly onEnd: (error: BrokerError) => void;
+}
 
 /** Sends each request once. Methods reject with a `BrokerError`, which names the broker's `verb`. */
 export interface RedisClient {

@@ -9,10 +9,9 @@
  */
 
 import type { Redis, Requester, UpstashRequest, UpstashResponse } from "@upstash/redis";
-import type { RedisClient } from "./client.ts";
+import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
 import { subscribe } from "./http_watch.ts";
-import type { WatchOptions } from "./watch.ts";
 
 export interface ClientOptions {
   readonly Redis: typeof Redis;

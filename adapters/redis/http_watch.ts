@@ -6,9 +6,14 @@
  * @module
  */
 import { BrokerError } from "../../src/errors.ts";
+import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, RequestFailure } from "./errors.ts";
-import type { HttpClient } from "./http_client.ts";
-import { deliver, PING, type WatchOptions } from "./watch.ts";
+import { deliver, PING } from "./watch.ts";
+
+interface StreamingClient extends RedisClient {
+  readonly timeoutMs: number;
+  post(path: string, options: { readonly accept: string; readonly signal: AbortSignal }): Promise<Response>;
+}
 
 /**
  * Subscribes to a channel. Resolves when Redis has confirmed it, so no later message is missed. Returns a
@@ -16,7 +21,7 @@ import { deliver, PING, type WatchOptions } from "./watch.ts";
  *
  * @throws {BrokerError} when the server has no subscriptions, or does not confirm in time.
  */
-export async function subscribe(client: HttpClient, options: WatchOptions): Promise<() => void> {
+export async function subscribe(client: StreamingClient, options: WatchOptions): Promise<() => void> {
   const connection = new AbortController();
   let isLate = false;
   const deadline = setTimeout(() => {
@@ -54,7 +59,7 @@ export function allowedSilenceMs(beatMs: number | undefined, silenceMs: number):
 const MAX_LINE = 65_536;
 
 class Subscription {
-  readonly #client: HttpClient;
+  readonly #client: StreamingClient;
   readonly #options: WatchOptions;
   readonly #connection: AbortController;
   readonly #confirmed = Promise.withResolvers<void>();
@@ -64,7 +69,7 @@ class Subscription {
   #beatAt = 0;
   #longestBeatMs: number | undefined;
 
-  constructor(client: HttpClient, options: WatchOptions, connection: AbortController) {
+  constructor(client: StreamingClient, options: WatchOptions, connection: AbortController) {
     this.#client = client;
     this.#options = options;
     this.#connection = connection;

@@ -3,23 +3,12 @@
  *
  * @module
  */
-import type { BrokerError } from "../../src/errors.ts";
-import type { RedisClient } from "./client.ts";
+import type { RedisClient, WatchOptions } from "./client.ts";
 
 /** Published by a silent subscription to test itself. It wakes nobody. */
 export const PING = "ping";
 /** Begins the news that a held job was cancelled. Its id follows. Any other text wakes the workers. */
 export const CANCELLED = "cancelled ";
-
-export interface WatchOptions {
-  readonly channel: string;
-  /** How long to wait for any sign of life before the connection is tested, in milliseconds. */
-  readonly silenceMs: number;
-  readonly onWake: () => void;
-  readonly onCancel: (jobId: string) => void;
-  /** Called once if the subscription breaks after it was confirmed, but not when it is closed. */
-  readonly onEnd: (error: BrokerError) => void;
-}
 
 /** Passes a message of the queue's channel on to the worker. */
 export function deliver(text: string, watch: WatchOptions): void {

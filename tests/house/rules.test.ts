@@ -128,6 +128,9 @@ describe("imports", () => {
     const allowed = (source: Source, to: string) => {
       const own = source.path.split("/")[1] as string;
       if (to.startsWith("src/")) return true;
+      // The rest of the Redis adapter also runs on Workers.
+      if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
+        return source.path.startsWith("adapters/redis/tcp/");
       return (
         to.startsWith("adapters/kit/") ||
         to.startsWith(`adapters/${own.replace(/\.ts$/, "")}/`) ||

@@ -4,8 +4,8 @@
  * @module
  */
 import { BrokerError } from "../../../src/errors.ts";
-import type { RedisClient } from "../client.ts";
-import { deliver, PING, type WatchOptions } from "../watch.ts";
+import type { RedisClient, WatchOptions } from "../client.ts";
+import { deliver, PING } from "../watch.ts";
 import type { Endpoint } from "./options.ts";
 import { RedisSocket } from "./socket.ts";
 
