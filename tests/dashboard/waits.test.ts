@@ -48,12 +48,12 @@ test("a wait leads to the child, which gets its signal and leads back", async ()
   const childId = await page.$eval("h1", ({ textContent }) => textContent);
   expect(await served.producer.result(checks, childId)).toEqual({ by: "Ada" });
   await page.locator(".pairs a").click();
-  await sees("Finished steps");
+  await sees("Skip wait");
   await sees(childId);
-  await page.locator("::-p-text(Skip wait)").click();
+  await page.locator(".actions button:last-child").click();
   await sees("Skip the wait “cooling off”?");
   await page.locator("dialog .primary").click();
-  await page.waitForSelector(".steps ::-p-text(cooling off)");
+  await sees("sleep: cooling off");
   expect(faults.filter((fault) => !fault.includes("status of 400"))).toEqual([]);
 
   const reader = await open("#/queues/orders/jobs/order-7", READ_TOKEN);

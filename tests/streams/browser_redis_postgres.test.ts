@@ -38,14 +38,21 @@ function follow(url: string) {
 
 /** Follows a story while it runs, and again after its end. `drain` is called until it has ended. */
 async function expectStory(api: string, drain?: () => Promise<unknown>) {
+  const headers = { authorization: `Bearer ${TOKEN}` };
   const post = async (path: string) => {
-    const init = { method: "POST", body: "{}", headers: { authorization: `Bearer ${TOKEN}` } };
+    const init = { method: "POST", body: "{}", headers };
     return (await fetch(`${api}v1/queues/stories/${path}`, init)).json();
   };
   const { page, faults } = await openPage(browser, site.url.href);
   const { id } = await post("jobs");
   const url = `${api}v1/stream?token=${(await post(`jobs/${id}/stream-token`)).token}`;
   const following = page.evaluate(follow, url);
+  const delayed = async () => {
+    await drain?.();
+    return (await (await fetch(`${api}v1/queues/stories/delayed`, { headers })).json()).jobs[0];
+  };
+  expect((await eventually(delayed, Boolean)).waitingFor).toEqual([{ kind: "signal", name: "approved" }]);
+  expect((await post(`jobs/${id}/signals/approved`)).outcome).toBe("delivered");
   while (!(await Promise.race([following, Bun.sleep(200)]))) await drain?.();
   const live = await following;
   const whole = { text: `Title\n${WORDS.join("")}Ending 2`, progress: [1], done: [{ words: WORDS.length }] };

@@ -1,4 +1,4 @@
-/** A job that streams for some seconds, and whose first attempt fails. */
+/** A job that streams for some seconds, waits for a signal, and then fails once. */
 import { defineWorker, queue } from "../../src/mod.ts";
 
 export const TOKEN = "full-access";
@@ -15,6 +15,7 @@ export const definition = defineWorker({
         }
       });
       job.progress(1);
+      await job.waitFor("approved");
       job.write(`Ending ${job.attempt}`);
       if (job.attempt === 1) throw new Error("overloaded");
       return { words: WORDS.length };
