@@ -6,7 +6,7 @@
 import type { Broker } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 
-/** Returns the result of `work`, and closes the broker. For a response with events, it waits for their end. */
+/** Returns the result of `work`, and closes the broker. A response with events is sent first. */
 export async function closeAfter<T>(broker: Broker, platform: Platform, work: () => Promise<T>): Promise<T> {
   let sent: Promise<void> | undefined;
   try {

@@ -19,7 +19,7 @@ const QUIET_SHARE = 0.2;
 /** Each poll reads the whole job. A stream reads at most this many characters per millisecond. */
 const READ_PER_MS = 500;
 
-/** Returns how long a change waits for its save, in milliseconds. It may travel with another request first. */
+/** Returns how long a change waits for its save, in milliseconds. Another request may take it along. */
 export function saveWithinMs(usedShareOfRequests: number): number {
   const used = usedShareOfRequests / LIVE_SHARE;
   return used < 1 ? LIVE_MS * 2 ** (DOUBLINGS * used) : Infinity;
@@ -34,7 +34,7 @@ export interface Activity {
   readonly size: number;
 }
 
-/** Returns the time until the next poll, in whole milliseconds. `changedAt` is when the last event was sent. */
+/** Returns the time until the next poll, in whole milliseconds. `changedAt` is the time of the last event. */
 export function pollInMs({ kind, dueAt = Infinity, size }: Activity, changedAt: number, now: number): number {
   // The broker's clock may be behind, so that a job seems overdue.
   const pauseMs = Math.min((now - changedAt) * QUIET_SHARE, LONGEST_PAUSE_MS[kind], Math.abs(dueAt - now));

@@ -51,7 +51,9 @@ async function expectStory(api: string, drain?: () => Promise<unknown>) {
     await drain?.();
     return (await (await fetch(`${api}v1/queues/stories/delayed`, { headers })).json()).jobs[0];
   };
-  expect((await eventually(delayed, Boolean)).waitingFor).toEqual([{ kind: "signal", name: "approved" }]);
+  expect(await eventually(delayed, Boolean)).toMatchObject({
+    waitingFor: [{ kind: "signal", name: "approved" }],
+  });
   expect((await post(`jobs/${id}/signals/approved`)).outcome).toBe("delivered");
   while (!(await Promise.race([following, Bun.sleep(200)]))) await drain?.();
   const live = await following;

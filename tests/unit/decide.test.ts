@@ -123,6 +123,7 @@ function budget(of: Partial<Budget> = {}): Budget {
   return {
     requests: 0,
     elapsedMs: 0,
+    usedShare: 0,
     isRemote: true,
     reserveForSchedules: () => undefined,
     openWithinMs: NEVER,
