@@ -118,7 +118,8 @@ function isJobs(value: unknown): value is Jobs {
 }
 
 async function exportOf(file: string, { env, shell }: Context): Promise<unknown> {
-  const loading = shell.importFile?.(file) ?? import(pathToFileURL(file).href);
+  const importNatively = () => import(pathToFileURL(file).href);
+  const loading = shell.importFile?.(file, importNatively) ?? importNatively();
   const module = (await loading) as { default?: unknown };
   const jobs = isDefinition(module.default)
     ? undefined

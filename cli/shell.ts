@@ -34,8 +34,8 @@ export interface Shell {
   readonly permits?: (kind: "read" | "env", name: string) => boolean;
   /** The `.env` files that the runtime loads by itself. Later ones override earlier ones. */
   readonly preloadedEnvFiles?: readonly string[];
-  /** Imports a file of the user. Default: `import()`. */
-  importFile?(path: string): Promise<unknown>;
+  /** Imports a file of the user, where the runtime's own `import()` may not be enough. */
+  importFile?(path: string, importNatively: () => Promise<unknown>): Promise<unknown>;
   /** Returns the runtime's arguments that start this program again. Default: from `process.execArgv`. */
   restartArgs?(): readonly string[];
   /** Returns standard input. */

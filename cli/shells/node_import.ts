@@ -6,7 +6,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
-import { pathToFileURL } from "node:url";
 
 /** Node's errors for code that was written for a bundler. */
 const NEEDS_COMPILER: ReadonlySet<unknown> = new Set([
@@ -24,12 +23,12 @@ const NEEDS_COMPILER: ReadonlySet<unknown> = new Set([
 const LATE_IMPORT = /\bimport\(\s*["'](?:[@~]\/|\.[^"']*(?<!\.[cm]?[jt]s|\.json)["'])/;
 
 /** Imports a file with Node's own loader if that can, and otherwise compiles it with jiti. */
-export async function importOnNode(file: string): Promise<unknown> {
+export async function importOnNode(file: string, importNatively: () => Promise<unknown>): Promise<unknown> {
   // Node would load the file, and fail only when a handler runs.
   if (LATE_IMPORT.test(readFileSync(file, "utf8"))) return await importCompiled(file);
   hideModuleTypeWarnings();
   try {
-    return await import(pathToFileURL(file).href);
+    return await importNatively();
   } catch (error) {
     if (!needsCompiler(error)) throw error;
     return await importCompiled(file);
