@@ -32,7 +32,7 @@ const PID = "pg_backend_pid() pid";
 
 const VACUUM = `vacuum (skip_locked, index_cleanup on, truncate off)
   eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues, eddy.inbox, eddy.appends, eddy.kept,
-  eddy.messages`;
+  eddy.messages, eddy.delay_counts`;
 
 export interface ServerState {
   /** The oldest version whose workers can use the schema. */

@@ -8,6 +8,7 @@
  *   key), `cancelled` (its handler may still run), `dead` or `done`. Jobs run in the order of `place`.
  * - `appends`: the latest steps of held jobs.
  * - `kept`: the number of each queue's finished jobs.
+ * - `delay_counts`: the number of delayed jobs, as a sum of rows.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
  * - `groups`: unfinished groups, with their pending jobs.
  * - `records`: the schedules.

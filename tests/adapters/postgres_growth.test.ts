@@ -76,7 +76,7 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
     expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));
   });
 
-  test("an idle claim and a signal, beside waiting jobs", async () => {
+  test("an idle claim, the sizes and a signal, beside waiting jobs", async () => {
     const cost = async (count: number) => {
       const queue = await open();
       await fill(queue, count, (n) => ({ delayMs: n < 100 ? 0 : 1_000 }));
@@ -84,6 +84,7 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
       await take(queue);
       return pages(async () => {
         expect(await take(queue)).toEqual([]);
+        expect((await queue.sizes!()).delayed).toBe(count);
         await queue.signal!(`of-${count}-1`, "x", "1");
         expect(await drain(queue)).toHaveLength(1);
       });
@@ -173,4 +174,31 @@ test("appends, which leave no rows behind", async () => {
     return read;
   };
   expect(await cost(1_000)).toBeLessThan(12 * (await cost(100)));
+});
+
+test("the sum that spares counting delayed jobs follows every change", async () => {
+  const queue = await open({ perKey: { rate: { jobs: 1, perMs: 600_000 } } });
+  const later = (id: string, more = {}) => job(id, { delayMs: 600_000, ...more });
+  const latest = later("latest", { dedupe: true, unique: "latest" });
+  const changes = [
+    () => put(queue, ...idsOf("a", 5).map((id) => later(id)), later("soon", { delayMs: 1 }), latest, latest),
+    () => put(queue, latest),
+    () => put(queue, job("first", { key: "k" }), job("paced", { key: "k" })),
+    async () => settle(queue, await take(queue), waitFor(["x"])),
+    () => queue.signal!("first", "x", "1"),
+    () => queue.runNow!("a1"),
+    () => queue.cancel!("a2"),
+    () => server.setClock(1_700_000_100_000).then(() => drain(queue)),
+    () => queue.clear!(["ready"]),
+    () => queue.moveOut!(2),
+    async () => queue.moveIn!((await queue.moveOut!(0))!),
+    () => sql.unsafe("delete from eddy.jobs where id = 'latest'; select eddy.tidy()"),
+    () => queue.clear!(["delayed"]),
+  ];
+  for (const change of changes) {
+    await change();
+    const [row] = await sql`select count(*), (select sum(jobs) from eddy.delay_counts) from eddy.jobs
+      where state = 'delayed' and queue > 0`;
+    expect(row!.sum, String(change)).toBe(row!.count);
+  }
 });

@@ -47,6 +47,7 @@ declare
   _place bigint;
   _keys text[];
   _key text;
+  _moved int;
 begin
   if not exists (select from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at <= _now)
   then return; end if;
@@ -63,7 +64,8 @@ begin
       state = case when key is null or turn = 0 then 'ready' else 'line' end
     from due where j.place = due.place returning j.place, j.key, j.turn
   )
-  select array_agg(key order by place) filter (where turn = 1) into _keys from moved;
+  select array_agg(key order by place) filter (where turn = 1), count(*) into _keys, _moved from moved;
+  perform eddy.count_delayed(_queue.n, -_moved);
   foreach _key in array coalesce(_keys, '{}') loop perform eddy.call_next(_queue, _key, _now, true); end loop;
 end $$;
 

@@ -60,6 +60,10 @@ begin
     case when dedupe < 0 then _place + at end
   from unnest(_new) where at <> all (_taken || _replaced);
   if not found then return _taken; end if;
+  if cardinality(_new) > 1 or (_new[1]).delay > 0 then
+    perform eddy.count_delayed(_queue.n, count(*)) from unnest(_new)
+    where delay > 0 and at <> all (_taken || _replaced);
+  end if;
   insert into eddy.new_in_line (queue, key, level, place)
   select _queue.n, key, min(level), _place + min(at) from unnest(_new) where key is not null group by key;
   if _last.id is not null then

@@ -1,4 +1,16 @@
 import { NEVER } from "./constants.ts";
+import { OPEN_LEASES } from "./floors.ts";
+
+/** A subquery for all jobs `j` of `_queue` with the id `_id`. */
+export const SAME_ID = `(
+    select j from eddy.with_id(_queue.n, _id) j
+    union all
+    -- A lease of an earlier version has no hashes.
+    select j from eddy.jobs j where id = _id and place = any (array(
+      select unnest(places) from eddy.leases
+      where ${OPEN_LEASES} and (id_hashes is null or hashtext(_id) = any (id_hashes))
+    )) and state = 'held'
+  ) same_id`;
 
 /** True for a job with `unique` that keeps out others. */
 export const WAITS_AS_UNIQUE = "dedupe_ms < 0 and state in ('ready', 'delayed', 'line')";

@@ -96,6 +96,7 @@ begin
     for _job in delete from eddy.jobs where place = any (array(
       select place from eddy.jobs where place = any (_older) and ${WAITS_AS_UNIQUE} for update skip locked
     )) returning * loop
+      if _job.state = 'delayed' then perform eddy.count_delayed(_queue.n, -1); end if;
       perform eddy.deleted(_queue, _job, _now);
       perform eddy.notify_family(_job);
       _older := array_remove(_older, _job.place);

@@ -1,7 +1,7 @@
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { FOUND_JOBS, SHOWN_JOBS } from "./claim.ts";
 import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
-import { OPEN_LEASES } from "./floors.ts";
+import { SAME_ID } from "./ids.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
 /** Delivers messages, except in a caller's transaction, which would keep the locks. */
@@ -126,7 +126,7 @@ begin
   select count(*) into _waiting from eddy.jobs where queue = _queue.n and turn = 1;
   reply := json_strip_nulls(json_build_object(
     'ready', _due + _waiting + (select count(*) from eddy.jobs where queue = _queue.n and state = 'ready'),
-    'delayed', (select count(*) from eddy.jobs where queue = _queue.n and state = 'delayed' and due_at > _now),
+    'delayed', eddy.delayed(_queue.n, _now),
     'held', eddy.held(_queue, false)
       + coalesce((select cardinality(places) from eddy.leases where queue = -_queue.n), 0),
     'dead', (select count(*) from eddy.jobs where queue = _queue.n and state = 'dead'),
@@ -148,15 +148,7 @@ create or replace function eddy.find_job(_queue eddy.queues, _id text, _states t
 returns eddy.jobs language plpgsql as $$
 declare _job eddy.jobs;
 begin
-  select (j).* into _job from (
-    select j from eddy.with_id(_queue.n, _id) j
-    union all
-    -- A lease of an earlier version has no hashes.
-    select j from eddy.jobs j where id = _id and place = any (array(
-      select unnest(places) from eddy.leases
-      where ${OPEN_LEASES} and (id_hashes is null or hashtext(_id) = any (id_hashes))
-    )) and state = 'held'
-  ) same_id where eddy.state_of(j, _now) = any (_states)
+  select (j).* into _job from ${SAME_ID} where eddy.state_of(j, _now) = any (_states)
   order by array_position(_states, eddy.state_of(j, _now)), (j).place limit 1;
   return _job;
 end $$;
@@ -208,6 +200,7 @@ begin
     delete from eddy.appends where place = _job.place;
   else delete from eddy.jobs where place = _job.place;
   end if;
+  if _job.state = 'delayed' then perform eddy.count_delayed(_queue.n, -1); end if;
   perform eddy.deleted(_queue, _job, _now);
   perform eddy.notify_family(_job, _answers);
   perform eddy.note_deleted(_job);
@@ -242,6 +235,8 @@ begin
   where place = any (_places) and state = 'dead' and headers is not null;
   perform eddy.retake_id(j) from eddy.jobs j
   where place = any (_places) and state = 'dead' and dedupe_ms >= 0;
+  perform eddy.count_delayed(_queue.n, -count(*) filter (where state = 'delayed')) from eddy.jobs
+  where place = any (_places);
   update eddy.jobs j set place = _place + n - 1, suspect = suspect and state = 'delayed', error = null,
     attempts = case when state = 'dead' then 0 else attempts end, ended_at = null, due_at = null,
     state = case when key is null or turn = 0 then 'ready' else 'line' end,
@@ -312,6 +307,7 @@ begin
     end if;
     if _job.state <> 'done' and (_job.dedupe_ms is not null or _job.turn = 0) then perform eddy.deleted(_queue, _job, _now); end if;
   end loop;
+  if _args->>'state' in ('due', 'delayed') then perform eddy.count_delayed(_queue.n, -_deleted); end if;
   if _args->>'state' = 'done' then
     perform eddy.count_kept(-_deleted);
     perform eddy.trim_kept(_queue.n, null, _now);

@@ -13,6 +13,7 @@
 import { GONE, MOST_SIGNALS_LENGTH, PARENT_HEADER, TOO_LARGE } from "../../../src/broker.ts";
 import { PLANS } from "./constants.ts";
 import { beforeValueOf, headerName } from "./groups.ts";
+import { SAME_ID } from "./ids.ts";
 import { NOT_DONE } from "./signals.ts";
 
 /** The most jobs that get their messages in one request. */
@@ -128,19 +129,43 @@ begin
   return _job;
 end $$;
 
+-- Returns the job for the first of these messages, and the messages to give it now. If several jobs have the
+-- id, an answer is for the one that lists its sender as a child.
+create or replace function eddy.receiver(_queue eddy.queues, _id text, inout numbers bigint[], _now bigint,
+  out job eddy.jobs) language plpgsql as $$
+declare
+  _jobs eddy.jobs[] := array(select j from ${SAME_ID} where (j).state not in ('done', 'cancelled'));
+  _answers bigint[];
+begin
+  job := _jobs[1];
+  if cardinality(_jobs) < 2 then return; end if;
+  foreach job in array _jobs loop
+    _answers := array(select n from eddy.messages
+      where queue = _queue.name and id = _id and n = any (numbers) and kind = 'answer'
+        and name in (select c->>'id' from jsonb_array_elements(job.children) c));
+    if numbers[1] = any (_answers) then
+      numbers := _answers;
+      return;
+    end if;
+  end loop;
+  job := eddy.find_job(_queue, _id, ${NOT_DONE}, _now);
+  numbers := numbers[:1];
+end $$;
+
 -- Delivers the messages of up to _most jobs of a queue, which need not exist. Returns the number of jobs.
 create or replace function eddy.deliver_to(_name text, _most int, _now bigint) returns int
 language plpgsql as $$
 declare
   _queue eddy.queues;
   _to record;
+  _next record;
   _job eddy.jobs;
   _messages eddy.messages[];
   _count int := 0;
 begin
   select * into _queue from eddy.queues where name = _name for no key update skip locked;
   if found then _queue := eddy.catch_up(_queue, _now); end if;
-  for _to in select id, array_agg(n) as numbers, bool_or(kind = 'cancel') as cancels,
+  for _to in select id, array_agg(n order by n) as numbers, bool_or(kind = 'cancel') as cancels,
       id in (select job->>'id' from eddy.inbox where queue = _name) as is_parked,
       id in (select replaces from eddy.inbox where queue = _name) as is_replaced
     from eddy.messages
@@ -148,7 +173,8 @@ begin
     group by id order by min(n)
   loop
     exit when _count = _most;
-    _job := eddy.find_job(_queue, _to.id, ${NOT_DONE}, _now);
+    _next := eddy.receiver(_queue, _to.id, _to.numbers, _now);
+    _job := _next.job;
     continue when _to.is_replaced or _to.is_parked and (_job.id is null or _job.state = 'dead');
     if _job.id is not null then
       _job := eddy.try_lock(_job, _to.cancels);
@@ -156,7 +182,7 @@ begin
     end if;
     with taken as (
       delete from eddy.messages m where ctid = any (array(select ctid from eddy.messages
-        where queue = _name and id = _to.id and n = any (_to.numbers) for update skip locked)) returning m
+        where queue = _name and id = _to.id and n = any (_next.numbers) for update skip locked)) returning m
     )
     select array_agg(m order by (m).n) into _messages from taken;
     continue when _messages is null;

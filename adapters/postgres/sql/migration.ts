@@ -1,5 +1,6 @@
 import { CLAIM } from "./claim.ts";
 import { VERSION } from "./constants.ts";
+import { DELAY_TABLE, DELAYED } from "./delayed.ts";
 import { ENQUEUE } from "./enqueue.ts";
 import { FLOORS } from "./floors.ts";
 import { GROUP_TABLES, GROUPS } from "./groups.ts";
@@ -20,7 +21,7 @@ import { TURNS } from "./turns.ts";
 
 /** All tables that version 4 adds or changes. */
 const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE, RECORD_TABLE].join("");
-const STEP_5 = SIGNAL_COLUMNS + MESSAGE_TABLE;
+const STEP_5 = SIGNAL_COLUMNS + MESSAGE_TABLE + DELAY_TABLE;
 
 /**
  * Locks the tables. Workers queue up behind a waiting lock, so while a long transaction is in the way, this
@@ -109,6 +110,7 @@ begin
   end if;
   if _version < ${VERSION} then
     ${IDS}
+    ${DELAYED}
     ${ENQUEUE}
     ${INBOX}
     ${FLOORS}

@@ -34,6 +34,8 @@ begin
   );
   -- In the order of their ids, so that an enqueue does not wait for this.
   perform eddy.forget_id(j) from eddy.jobs j where place = any (_places) and dedupe_ms >= 0 order by id;
+  perform eddy.count_delayed(_queue.n, -count(*) filter (where state = 'delayed')) from eddy.jobs
+  where place = any (_places);
   update eddy.jobs set queue = -queue where place = any (_places);
   return _places;
 end $$;
@@ -126,6 +128,8 @@ begin
     error text, signals text, wait jsonb)
   where at <> all (_taken);
   get diagnostics _added = row_count;
+  perform eddy.count_delayed(_queue.n, count(*) filter (where state = 'delayed')) from eddy.jobs
+  where place between _place and _place + 1023;
   update eddy.seen set n = _added where queue = _queue.n and kind = 'batch' and id = _args->>'id';
   insert into eddy.new_in_line (queue, key, level, place) select queue, key, min(level), min(place)
   from eddy.jobs where place between _place and _place + 1023 and key is not null group by queue, key;

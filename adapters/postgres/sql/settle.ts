@@ -132,7 +132,9 @@ begin
         due_at = case when _delay > 0 then _now + _delay end
       where place = _place;
     end if;
-    if _kind = 'release' or _delay = 0 then perform eddy.announce(_queue); end if;
+    if _kind = 'release' or _delay = 0 then perform eddy.announce(_queue);
+    else perform eddy.count_delayed(_queue.n, 1);
+    end if;
   end if;
   if _kind = 'ack' then perform eddy.ended(_queue, _job, _now, coalesce(_verdict->>'member', 'done'));
   elsif _kind = 'dead' then perform eddy.ended(_queue, _job, _now, 'dead');

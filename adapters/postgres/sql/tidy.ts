@@ -36,6 +36,7 @@ begin
   if not found then return; end if;
   update eddy.queues set swept_at = _now, floor = 0 where n = _queue.n;
   ${deleteSome("leases", `queue = _queue.n and ${OLD_LEASES}`, MOST_SWEPT)};
+  perform eddy.sum_delayed(_queue.n);
   perform eddy.delete_expired(${MOST_SWEPT}, _now);
 end $$;
 
@@ -54,6 +55,7 @@ begin
     update eddy.kept set jobs = (select count(*) from eddy.jobs where queue = _queue and state = 'done')
     where queue = _queue;
   end loop;
+  perform eddy.recount_delayed();
   perform eddy.delete_expired(null, _now);
   return not exists (select from pg_stat_progress_vacuum where datname = current_database());
 end $$;

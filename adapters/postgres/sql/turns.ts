@@ -38,6 +38,7 @@ begin
     place = case when _is_new and place >= greatest(_queue.floor, _floors.in_turn) then place
       else nextval('eddy.places') end
   where place = _next;
+  if _at is not null then perform eddy.count_delayed(_queue.n, 1); end if;
   perform eddy.announce(_queue);
   return true;
 end $$;
