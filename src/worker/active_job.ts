@@ -277,6 +277,7 @@ export class ActiveJob implements Job<unknown> {
       context: this.#context,
       delivery: this.#delivery,
       deadline: this.deadline,
+      isFetching: () => (this.#spending?.inFlight ?? 0) > 0,
       work: this.work,
       steps: this.#allSteps,
       followUps: this.#allFollowUps,

@@ -10,6 +10,7 @@ import { jobSize } from "../enqueue/new_jobs.ts";
 import { TooLargeError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import type { SavedWork } from "./saved_work.ts";
+import { SentJobs } from "./waits/sent_jobs.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
 const MOST_FOLLOW_UPS = 1_000;
@@ -25,7 +26,7 @@ export class Enqueuer {
   readonly calls: Promise<unknown>[] = [];
   readonly #platform: Pick<Platform, "randomId">;
   readonly #ids: string[];
-  #usedIds = 0;
+  usedIds = 0;
   #savedIds: number;
 
   constructor(platform: Pick<Platform, "randomId">, savedIds: string[], sentIds: readonly string[] = []) {
@@ -36,8 +37,8 @@ export class Enqueuer {
 
   /** Returns the same ids as in earlier attempts, because a saved step may have stored them somewhere. */
   readonly randomId = (): string => {
-    if (this.#usedIds === this.#ids.length) this.#ids.push(this.#platform.randomId());
-    return this.#ids[this.#usedIds++] as string;
+    while (this.usedIds >= this.#ids.length) this.#ids.push(this.#platform.randomId());
+    return this.#ids[this.usedIds++] as string;
   };
 
   /** Returns the ids that no step has saved yet. */
@@ -63,8 +64,7 @@ export class FollowUps {
   readonly #work: SavedWork;
   /** The highest `order` of earlier attempts. */
   readonly #earlierSteps: number;
-  /** How many of the handler's follow-ups to each queue were sent by a wait, and not replayed yet. */
-  readonly #unreplayed: Map<string, number>;
+  readonly #sent: SentJobs;
   #count = 0;
   #bytes = 0;
 
@@ -73,7 +73,7 @@ export class FollowUps {
     this.#platform = platform;
     this.#work = work;
     this.#earlierSteps = work.lastOrder;
-    this.#unreplayed = new Map(work.waiting.sent?.counts);
+    this.#sent = new SentJobs(work.waiting.sent);
     this.ofHandler = this.enqueuerOf(undefined);
     for (const record of work.records.values()) this.#countSaved(record, 1);
   }
@@ -97,17 +97,15 @@ export class FollowUps {
 
   /** @throws {TooLargeError} if the ack could not carry them. */
   add(enqueuer: Enqueuer, followUps: readonly FollowUp[]): void {
-    const isReplay = enqueuer === this.ofHandler && this.lastStep <= (this.#work.waiting.sent?.upTo ?? -1);
-    const unsent = isReplay ? followUps.filter((one) => !this.#replays(one)) : followUps;
-    this.reserve(unsent);
-    for (const followUp of unsent) enqueuer.placed.push([this.lastStep, followUp]);
+    const isOfHandler = enqueuer === this.ofHandler;
+    this.reserve(isOfHandler ? this.#sent.surplus(followUps) : followUps);
+    if (isOfHandler) this.#sent.add(followUps, this.lastStep, enqueuer.usedIds);
+    for (const followUp of followUps) enqueuer.placed.push([this.lastStep, followUp]);
   }
 
-  /** Counts a follow-up as replayed. Returns false if all that were sent to its queue have been. */
-  #replays({ queue }: FollowUp): boolean {
-    const left = this.#unreplayed.get(queue) ?? 0;
-    if (left > 0) this.#unreplayed.set(queue, left - 1);
-    return left > 0;
+  /** Call for each step of the handler. Later follow-ups must not get the ids of those that it has skipped. */
+  called(key: string): void {
+    this.ofHandler.usedIds = Math.max(this.ofHandler.usedIds, this.#sent.called(key));
   }
 
   /** Counts jobs that the verdict will carry. Throws as {@linkcode FollowUps.add}. */
@@ -129,12 +127,9 @@ export class FollowUps {
     const all = this.all();
     for (const [key, { followUps }] of work.records)
       if (followUps) work.amendStep(key, { followUps: undefined });
-    if (this.ofHandler.placed.length === 0) return all;
-    const counts = new Map(work.waiting.sent?.counts);
-    for (const [, { queue }] of this.ofHandler.placed) counts.set(queue, (counts.get(queue) ?? 0) + 1);
-    work.setWaiting({
-      sent: { upTo: work.lastOrder, counts: [...counts], ids: this.ofHandler.takeNewIds() ?? [] },
-    });
+    const batches = this.#sent.batchesAfter(new Set(all));
+    if (batches !== undefined)
+      work.setWaiting({ sent: { upTo: work.lastOrder, batches, ids: this.ofHandler.takeNewIds() ?? [] } });
     return all;
   }
 
@@ -146,7 +141,9 @@ export class FollowUps {
     );
     // An outer step starts before its inner steps, but ends after them.
     records.sort((a, b) => (a.outer?.length ?? 0) - (b.outer?.length ?? 0) || a.order - b.order);
-    const placed = [...this.ofHandler.placed, ...records.flatMap(placedIn)];
+    const repeated = this.#sent.repeated();
+    const unsent = this.ofHandler.placed.filter(([, followUp]) => !repeated.has(followUp));
+    const placed = [...unsent, ...records.flatMap(placedIn)];
     return placed.sort(([a], [b]) => a - b).map(([, followUp]) => followUp);
   }
 

@@ -55,6 +55,8 @@ interface SpendingJob {
 export class JobSpending {
   /** The number of requests that the handler made. */
   requests = 0;
+  /** The number of its requests that have no response yet. */
+  inFlight = 0;
   /** Set if a request or a step was refused. The handler may have caught the error. */
   refusal: OutOfBudgetError | undefined;
   readonly #budget: JobBudget;
@@ -85,11 +87,14 @@ export class JobSpending {
     const request: Parameters<typeof send> = connections.isFull ? [new Request(input, init)] : [input, init];
     // Parallel steps that have begun go first. Otherwise the budget could end before any has finished.
     const isUrgent = this.#runningSteps > 1 && this.#hadResponse;
+    this.inFlight += 1;
     try {
       return await connections.run(() => this.#send(() => send(...request)), signal, isUrgent);
     } catch (error) {
       this.#job.callFailed();
       throw error;
+    } finally {
+      this.inFlight -= 1;
     }
   };
 

@@ -22,6 +22,8 @@ export interface StepCall {
   readonly untilDue?: (key: string) => Promise<boolean>;
   /** Called after a failed attempt. Returns true if another one follows. */
   readonly triesAgain?: (key: string, error: unknown) => boolean;
+  /** Called before the handler gets the step's error, also in a replay. */
+  readonly onError?: (key: string, error: unknown) => void;
   /** Called at once, also for a replay. */
   readonly onKey?: (key: string) => void;
   /** True if it does no harm when calls of this name change places. */

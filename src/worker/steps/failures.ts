@@ -9,6 +9,7 @@
 import type { StepRecord } from "../../define/saved.ts";
 import type { SavedWork } from "../saved_work.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
+import { hasLostClass } from "./saved_errors.ts";
 
 /** How many attempts have to end at the same place before a caught step runs again. */
 const STUCK = 4;
@@ -25,6 +26,8 @@ export interface Failure {
   /** See {@linkcode siteOf}. */
   readonly site: string;
   readonly isReplayed: boolean;
+  /** True if it counts as caught only because the job began to wait, as in `Promise.allSettled`. */
+  readonly wasOutlived: boolean;
 }
 
 /** The failed steps that a handler, or the function of an outer step, has seen in this attempt. */
@@ -72,7 +75,8 @@ export class Failures {
     if (passedOn.length === 0 && isImmediate)
       passedOn = distinct.filter(({ error }) => quotes(thrown, error)).slice(-1);
     const lacksField = passedOn.length === 0 && isImmediate && isTypeError(thrown);
-    const missed = this.#latest.filter((one) => one.isReplayed && (lacksField || passedOn.includes(one)));
+    const slipped = passedOn.filter(({ wasOutlived, error }) => !wasOutlived || hasLostClass(error));
+    const missed = this.#latest.filter((one) => one.isReplayed && (lacksField || slipped.includes(one)));
     for (const failure of missed) this.#change(failure, { mustFail: true });
     for (const failure of [...missed, ...passedOn]) this.#reopen(failure);
     if (missed.length === 0 && passedOn.every(({ isReplayed }) => isReplayed))

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SavedError } from "../../define/saved.ts";
-import { cutErrorText } from "../../errors.ts";
+import { cutErrorText, PermanentError } from "../../errors.ts";
 
 /** The field that names the class of a saved error. */
 const CLASS = "eddy:class";
@@ -18,10 +18,21 @@ const LEFT_OUT =
 
 /** The prototypes of the errors that steps have thrown in this process. A class cannot be saved. */
 const prototypes = new Map<string, object>(
-  [Error, TypeError, RangeError, SyntaxError, ReferenceError, URIError, AggregateError, DOMException].map(
-    ({ prototype }) => [classOf(prototype), prototype],
-  ),
+  [
+    Error,
+    TypeError,
+    RangeError,
+    SyntaxError,
+    ReferenceError,
+    URIError,
+    AggregateError,
+    DOMException,
+    PermanentError,
+  ].map(({ prototype }) => [classOf(prototype), prototype]),
 );
+
+/** The restored errors whose class this process does not know. */
+const classless = new WeakSet<object>();
 
 /** Returns the names of a class and its ancestors. Libraries often use the same name for their errors. */
 function classOf(prototype: object): string {
@@ -77,11 +88,16 @@ function fieldNames(value: object): string[] {
   return [...new Set([...usual, ...Object.keys(value), ...getters])].filter((name) => !LEFT_OUT.test(name));
 }
 
+export function hasLostClass(restored: unknown): boolean {
+  return classless.has(restored as object);
+}
+
 export function restoreError({ value }: SavedError): unknown {
   return JSON.parse(JSON.stringify({ value }), (_, one) => {
     if (one?.[CLASS] === undefined) return one;
     const { [CLASS]: name, ...fields } = one;
     const error = Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields));
+    if (!prototypes.has(name)) classless.add(error);
     return Object.setPrototypeOf(error, prototypes.get(name) ?? Error.prototype);
   }).value;
 }

@@ -24,6 +24,8 @@ export class StepPromise<T> extends Promise<T> {
   onAwait: (() => void) | undefined;
   #awaits = 0;
   #isOwnCall = false;
+  /** True if it follows a `then` that handles a result, and not only calls of `catch`. */
+  #followsThen = false;
   readonly #reactions: Reaction[] = [];
   /** The promises that the handler's calls of `then` and `catch` have returned. */
   readonly #derived: StepPromise<unknown>[] = [];
@@ -59,10 +61,21 @@ export class StepPromise<T> extends Promise<T> {
 
   /** False if nothing awaits it, or only a race that is decided. */
   get isNeeded(): boolean {
+    return this.#isUsed(true);
+  }
+
+  /** Like `isNeeded`, but a `catch` that nothing awaits does not count. */
+  get isBlocking(): boolean {
+    return this.#isUsed(false);
+  }
+
+  #isUsed(countsCatch: boolean): boolean {
     return (
       this.#awaits > 0 ||
       this.#reactions.some(({ fulfilled, rejected }) => !called.has(fulfilled) && !called.has(rejected)) ||
-      this.#derived.some((one) => !one.isAwaited || one.isNeeded)
+      this.#derived.some((one) =>
+        one.isAwaited ? one.#isUsed(countsCatch) : countsCatch || one.#followsThen,
+      )
     );
   }
 
@@ -107,9 +120,19 @@ export class StepPromise<T> extends Promise<T> {
     }
     const next = new StepPromise<A | B>((resolve) => resolve(this.#then(fulfilled, rejected)));
     next.onAwait = this.onAwait;
+    next.#followsThen = this.#followsThen || Boolean(fulfilled);
     this.#derived.push(next);
     this.#noteUse(0);
     return next;
+  }
+
+  /** The inherited method passes built-in functions to `then`, and would look like an undecided race. */
+  override finally(callback?: (() => void) | null): Promise<T> {
+    const run = async (): Promise<void> => (typeof callback === "function" ? callback() : undefined);
+    return this.then(
+      (value) => run().then(() => value),
+      (error) => run().then(() => Promise.reject(error)),
+    );
   }
 }
 

@@ -58,6 +58,8 @@ export class Steps {
   /** Fails the attempt, because the handler returned without awaiting this step. */
   #unseen: { readonly error: unknown } | undefined;
   #onClosed: (() => void) | undefined;
+  /** The number of the handler's steps and children that have not returned. */
+  openWork = 0;
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -123,10 +125,13 @@ export class Steps {
     pending.set(name, (pending.get(name) ?? 0) + 1);
     const ending = this.#call(scope, call);
     scope.calls.add(ending);
+    const isWork = scope === this.#handler && !call.isInterchangeable;
+    if (isWork) this.openWork += 1;
     try {
       const returned = await ending;
       return returned === undefined ? never() : returned.value;
     } finally {
+      if (isWork) this.openWork -= 1;
       scope.calls.delete(ending);
       pending.set(name, (pending.get(name) as number) - 1);
     }
@@ -147,6 +152,7 @@ export class Steps {
     const { work, followUps } = this.#deps;
     const key = scope.nextKey(name);
     call.onKey?.(key);
+    if (scope === this.#handler) followUps.called(key);
     // Some of them may have ended, and wait for the broker.
     for (const one of scope.races.called(key, scope.order.isInTurn))
       if (work.records.has(one)) work.amendStep(one, { overtaken: scope.races.overtaken.get(one) });
@@ -177,7 +183,9 @@ export class Steps {
     followUps.lastStep = Math.max(followUps.lastStep, (work.records.get(key) as StepRecord).order);
     scope.returned(key, "error" in ended);
     if ("value" in ended) return ended;
-    scope.failures.add({ key, error: ended.error, site, isReplayed });
+    const wasOutlived = isReplayed && this.#calledKeys.has(saved.next as string);
+    scope.failures.add({ key, error: ended.error, site, isReplayed, wasOutlived });
+    call.onError?.(key, ended.error);
     throw ended.error;
   }
 

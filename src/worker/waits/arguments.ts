@@ -12,6 +12,9 @@ const MOST_NAME_LENGTH = 200;
 /** A larger number is probably a point in time, such as `Date.now() + 1000`. */
 const LONGEST_WAIT_MS = 20 * 366 * 86_400_000;
 
+/** A `Date` in a job's body or a step's result becomes such a text. */
+const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
+
 const WAIT = options({ timeout: v.optional(v.any()) });
 
 export function checkName(name: string, call: string): void {
@@ -28,8 +31,8 @@ export function checkName(name: string, call: string): void {
 export function endOf(option: string, time: Duration | Date, purpose: string, now: number): number {
   // A remaining time that the handler computes is negative in a replay.
   const isPast = typeof time === "number" && time < 0;
-  const until =
-    time instanceof Date ? time.getTime() : now + (isPast ? 0 : durationMs(option, time, purpose));
+  const isDate = time instanceof Date || (typeof time === "string" && ISO_TIME.test(time));
+  const until = isDate ? new Date(time).getTime() : now + (isPast ? 0 : durationMs(option, time, purpose));
   if (until - now <= LONGEST_WAIT_MS) return Math.floor(until);
   throw invalid(option, time, purpose, "expected a duration or a valid Date, at most 20 years from now");
 }

@@ -45,8 +45,10 @@ interface FinalFailure {
 export class WaitCalls {
   readonly #deps: CallsDeps;
   readonly #children: Children;
-  /** The signals that the handler has certainly seen. */
-  readonly #received = new Set<string>();
+  /** The signals that the handler has certainly seen, and how many parallel branches may still ask for each. */
+  readonly #received = new Map<string, number>();
+  /** The steps with attempts of their own, by key. */
+  readonly #retryable = new Map<string, Caller>();
   readonly #failures: FinalFailure[] = [];
 
   constructor(deps: CallsDeps) {
@@ -65,14 +67,16 @@ export class WaitCalls {
   }
 
   waitFor(caller: Caller, name: string, options: WaitOptions): Promise<unknown> {
-    const { followUps, work } = this.#deps;
+    const { followUps, work, steps } = this.#deps;
     storedName("name", name);
     const until = timeoutOf(options, `for job.waitFor("${name}")`, this.#now);
-    if (this.#received.has(name)) {
+    const branches = this.#received.get(name);
+    if (branches === 0) {
       throw new PermanentError(
         `The job has received the signal "${name}" already, and each name arrives only once. Number the names, as in "${name} 2"`,
       );
     }
+    if (branches !== undefined) this.#received.set(name, branches - 1);
     const before = followUps.lastStep;
     let ownKey = "";
     const onKey = (key: string): void => {
@@ -80,7 +84,8 @@ export class WaitCalls {
     };
     return this.#wait(caller, { kind: "signal", name, until }, { onKey }).then((value) => {
       // After another result, this wait may have lost a race.
-      if (value !== undefined && work.records.get(ownKey)?.order === before + 1) this.#received.add(name);
+      const isSeen = value !== undefined && work.records.get(ownKey)?.order === before + 1;
+      if (isSeen && !this.#received.has(name)) this.#received.set(name, steps.openWork);
       return value;
     });
   }
@@ -148,7 +153,6 @@ export class WaitCalls {
       // A step with `mustFail` has used its attempts. It only runs for its error.
       if (attempt >= maxAttempts || isPermanent(error) || work.records.get(key)?.mustFail) {
         open.delete(key);
-        this.#failures.push({ key, name, error, afterCalls: steps.calledCount });
         return false;
       }
       const retryInMs = retryDelay({ attempt, retryDelayMs, random: () => context.platform.random() }, error);
@@ -163,7 +167,22 @@ export class WaitCalls {
       });
       return true;
     };
-    return steps.step({ name, run, untilDue, triesAgain });
+    return steps.step({
+      name,
+      run,
+      untilDue,
+      triesAgain,
+      onKey: (key) => this.#retryable.set(key, caller),
+      onError: (key, error) => this.#failures.push({ key, name, error, afterCalls: steps.calledCount }),
+    });
+  }
+
+  /** The key of a step that has failed and has attempts left, but that nothing has awaited. */
+  get abandonedStep(): string | undefined {
+    const { open, work } = this.#deps;
+    return [...this.#retryable].find(
+      ([key, { isAwaited }]) => !isAwaited && open.all.has(key) && !work.hasResult(key),
+    )?.[0];
   }
 
   /** True if the handler passed on a failure that another attempt of the job would not change. */

@@ -84,6 +84,12 @@ export class OpenWaits {
     return wait?.kind === "sleep" || wait?.kind === "retry" ? (wait.until as number) : Infinity;
   }
 
+  /** True if a wait has a timeout, or is the backoff of a step. */
+  hasDeadline(key: string): boolean {
+    const wait = this.#starting.get(key)?.wait ?? this.#waits.get(key);
+    return wait?.until !== undefined && wait.kind !== "sleep";
+  }
+
   /** Returns how a wait ends, if it is over. Signals rank by arrival, and before all times. */
   endOf(key: string, now: number): (WaitEnd & { readonly rank: number }) | undefined {
     if (this.#starting.has(key)) return undefined;

@@ -1,8 +1,8 @@
 /**
  * Holds the calls that wait, and decides when the handler can do nothing more, so that its run ends.
  *
- * Work outside of steps is invisible. So where the handler may be busy with some, the run ends only after a
- * while.
+ * Work outside of steps is invisible, except for requests in a drain. So where the handler may be busy with
+ * some, the run ends only after a while.
  *
  * @module
  */
@@ -15,6 +15,11 @@ import type { OpenWaits } from "./open_waits.ts";
 
 /** How long a handler may be silent after a result while older waits are open, in milliseconds. */
 const SILENCE_MS = 1_000;
+/** How long requests outside of steps can keep a job from waiting, in milliseconds. */
+const FETCHING_MS = 60_000;
+const FETCHING_POLL_MS = 100;
+/** The share of its remaining time that a run may spend on either. */
+const MOST_SHARE = 0.8;
 
 export interface ParkingDeps {
   readonly platform: Platform;
@@ -22,6 +27,8 @@ export interface ParkingDeps {
   readonly open: OpenWaits;
   /** See `Job.deadline`. */
   readonly deadline: number;
+  /** True if the handler is known to have a request in flight. */
+  readonly isFetching: () => boolean;
   /** Ends the run, to wait for the calls with these keys. */
   readonly suspend: (keys: readonly string[]) => void;
   /** Ends the run, because the job must not go on. */
@@ -40,6 +47,8 @@ export class Parking {
   #returned: StepPromise<unknown> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #isClosed = false;
+  /** Set once a request has kept the job from waiting: the time from which requests no longer do so. */
+  #fetchingUntil: number | undefined;
 
   constructor(deps: ParkingDeps) {
     this.#deps = deps;
@@ -78,12 +87,27 @@ export class Parking {
     if (steps.interruption) return needed.length > 0 ? interrupt(steps.interruption) : undefined;
     const now = platform.wallNow();
     if (this.#resumeEnded(now)) return;
-    const isBlocked = needed.length > 0 && steps.openCalls === this.#parked.size;
-    const silenceMs = isBlocked ? this.#silenceMs(needed, now) : Infinity;
-    if (isBlocked && (wasSilent || silenceMs <= 0)) return suspend(needed.map(([key]) => key));
-    const ms = Math.min(silenceMs, ...[...this.#parked.keys()].map((key) => open.timerOf(key) - now));
+    const isBlocked =
+      steps.openCalls === this.#parked.size && needed.some(([, { promise }]) => promise.isBlocking);
+    const isFetching = isBlocked && this.#staysForRequest(now);
+    const isIdle = isBlocked && !isFetching;
+    const silenceMs = isIdle ? this.#silenceMs(needed, now) : Infinity;
+    if (isIdle && (wasSilent || silenceMs <= 0)) {
+      // Timeouts and retries are due even if the handler awaits them only later.
+      const timed = this.forgotten.filter((key) => open.hasDeadline(key));
+      return suspend([...needed.map(([key]) => key), ...timed]);
+    }
+    const timers = [...this.#parked.keys()].map((key) => open.timerOf(key) - now);
+    const ms = Math.min(isFetching ? FETCHING_POLL_MS : silenceMs, ...timers);
     if (ms <= LONGEST_TIMER_MS)
       this.#cancelTimer = platform.setTimer(ms, () => this.#decide(ms === silenceMs));
+  }
+
+  #staysForRequest(now: number): boolean {
+    const { isFetching, deadline } = this.#deps;
+    if (!isFetching()) return false;
+    this.#fetchingUntil ??= now + Math.min(FETCHING_MS, (deadline - now) * MOST_SHARE);
+    return now < this.#fetchingUntil;
   }
 
   /** Returns true if any wait was over. */
@@ -105,7 +129,8 @@ export class Parking {
     const last = this.#returned;
     const isCertain = last === undefined || needed.some(([, { promise }]) => last.isJoinedWith(promise));
     const latenessMs = Math.max(0, ...open.lateness);
-    return isCertain && latenessMs === 0 ? 0 : Math.min(SILENCE_MS + 2 * latenessMs, (deadline - now) * 0.8);
+    if (isCertain && latenessMs === 0 && this.#fetchingUntil === undefined) return 0;
+    return Math.min(SILENCE_MS + 2 * latenessMs, (deadline - now) * MOST_SHARE);
   }
 
   #close(): void {

@@ -6,7 +6,7 @@
  */
 import type { JobMessage, Verdict } from "../../broker.ts";
 import { mustSupport } from "../../enqueue/new_jobs.ts";
-import { describeThrown, NotSupportedError } from "../../errors.ts";
+import { describeThrown, NotSupportedError, PermanentError } from "../../errors.ts";
 import { withoutTies } from "../../groups/headers.ts";
 import { asError } from "../../util/async.ts";
 import type { Outcome } from "../outcome.ts";
@@ -22,6 +22,7 @@ const MOST_LATE_RUNS = 5;
 
 export interface WaitsDeps extends Omit<CallsDeps, "open" | "parking"> {
   readonly deadline: number;
+  readonly isFetching: () => boolean;
   /** Ends the run as if the handler had returned, or thrown this error. */
   readonly leave: (error?: Error) => void;
 }
@@ -121,6 +122,11 @@ export class Waits {
   /** Returns the outcome that replaces the handler's own, if there is one. */
   outcomeAfter(ended: Outcome): Outcome | undefined {
     if (ended.kind === "returned" && this.#suspended) return { kind: "waiting" };
+    const step = ended.kind === "returned" ? this.#calls.abandonedStep : undefined;
+    if (step !== undefined) {
+      const message = `Step ${step} has failed, and the handler ended before its next attempt. Await job.step`;
+      return { kind: "threw", error: new PermanentError(message) };
+    }
     return ended.kind === "threw" && this.#calls.isFinal(ended.error)
       ? { ...ended, isFinal: true }
       : undefined;
