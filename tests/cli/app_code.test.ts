@@ -24,7 +24,8 @@ async function run(imports: string, value: string, manifest: object = { type: "m
     "worker.ts": `import { defineWorker, queue } from "eddy";
       ${imports}
       await 0;
-      export default defineWorker({ queues: [queue("q").handle(async () => console.log(\`\${${value}}\`))] });`,
+      const queues = [queue("q").handle(async () => console.log(\`\${${value}}\`))];
+      export default defineWorker({ queues });`,
   });
   await symlink(ROOT, folder.file("node_modules/eddy"));
   await symlink(`${ROOT}/node_modules/hono`, folder.file("node_modules/hono"));

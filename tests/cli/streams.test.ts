@@ -152,7 +152,7 @@ describe("an unexpected error is shown with", () => {
     ]) {
       expect(await failing(`throw ${made};`)).toMatch(
         new RegExp(
-          `^Failed: ${name} in Eddy or in the worker's code\n {4}at /.+worker\\.ts:3:\\d+\n {4}at /.+stats\\.ts:\\d+:\\d+\n`,
+          `^Failed: ${name} in Eddy or in the worker's code\n {4}at /.+worker\\.ts:3:\\d+\n {4}at /.+queues\\.ts:\\d+:\\d+\n`,
         ),
       );
     }
