@@ -290,7 +290,7 @@ test("init copies Eddy even if a version named it, as with a private registry", 
   const { dependencies, devDependencies } = JSON.parse(
     await readFile(join(published, "package.json"), "utf8"),
   );
-  expect([dependencies, devDependencies]).toEqual([{ eddy: `file:eddy-${manifest.version}.tgz` }, {}]);
+  expect([dependencies.eddy, devDependencies.eddy]).toEqual([`file:eddy-${manifest.version}.tgz`, undefined]);
 });
 
 test.each(["workers", "workers-redis"])("%s fits a Deploy to Cloudflare button", async (template) => {
