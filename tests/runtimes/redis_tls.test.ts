@@ -32,26 +32,37 @@ afterAll(async () => {
   await folder[Symbol.asyncDispose]();
 });
 
-test.each([
+const RUNTIMES: [string, string[]][] = [
   ["Bun", [process.execPath]],
   ["Node", [NODE]],
   ["Deno", [DENO, "run", "--no-prompt", "--allow-net=localhost,127.0.0.1", "--allow-read=."]],
-])("%s checks certificates, and a script that enqueues ends by itself", async (_, runtime) => {
-  await server.command("FLUSHALL");
-  const client = "cert=cert.pem&key=key.pem";
-  const outcomes = {
-    [server.url]: "accepted",
-    [`rediss://localhost:${port}?ca=ca.pem&${client}`]: "accepted",
-    [`rediss://localhost:${port}?${client}`]: "has a certificate that cannot be trusted",
-    [`rediss://127.0.0.1:${port}?ca=ca.pem&${client}`]: "has a certificate that cannot be trusted",
-    [`rediss://localhost:${port}?ca=ca.pem`]: "TLS handshake|closed the connection",
-    [`redis://localhost:${port}`]: "closed the connection",
-  };
-  const output = await $`${runtime} ${import.meta.dir}/tcp_producer.ts ${Object.keys(outcomes)}`
-    .cwd(folder.path)
-    .text();
-  expect(output.trim().split("\n")).toEqual(
-    Object.values(outcomes).map((text) => expect.stringMatching(new RegExp(text))),
-  );
-  expect(await server.command("LLEN", "eddy:{mail}:ready:1")).toBe(2);
+];
+
+test.each(RUNTIMES)(
+  "%s checks certificates, and a script that enqueues ends by itself",
+  async (_, runtime) => {
+    await server.command("FLUSHALL");
+    const client = "cert=cert.pem&key=key.pem";
+    const outcomes = {
+      [server.url]: "accepted",
+      [`rediss://localhost:${port}?ca=ca.pem&${client}`]: "accepted",
+      [`rediss://localhost:${port}?${client}`]: "has a certificate that cannot be trusted",
+      [`rediss://127.0.0.1:${port}?ca=ca.pem&${client}`]: "has a certificate that cannot be trusted",
+      [`rediss://localhost:${port}?ca=ca.pem`]: "TLS handshake|closed the connection",
+      [`redis://localhost:${port}`]: "closed the connection",
+    };
+    const output = await $`${runtime} ${import.meta.dir}/tcp_producer.ts ${Object.keys(outcomes)}`
+      .cwd(folder.path)
+      .text();
+    expect(output.trim().split("\n")).toEqual(
+      Object.values(outcomes).map((text) => expect.stringMatching(new RegExp(text))),
+    );
+    expect(await server.command("LLEN", "eddy:{mail}:ready:1")).toBe(2);
+  },
+);
+
+test.each(RUNTIMES)("%s survives TLS alerts that race with the first write", async (_, runtime) => {
+  const urls = Array(40).fill(`rediss://localhost:${port}?ca=ca.pem`);
+  const output = await $`${runtime} ${import.meta.dir}/tcp_producer.ts ${urls}`.cwd(folder.path).text();
+  expect(output.match(/TLS handshake|closed the connection/g)).toHaveLength(urls.length);
 });

@@ -29,6 +29,11 @@ export class RedisSocket {
   readonly #onEnd: () => void;
   /** Resolves after the login, or when the connection has ended. */
   readonly #connecting = Promise.withResolvers<void>();
+  /**
+   * Ends a socket that is still connecting. A socket with a signal also keeps a listener for errors. The
+   * library does not always have one, and on Deno a TLS alert would then end the process.
+   */
+  readonly #ending = new AbortController();
   /** Why the connection ended. */
   #failure: RequestFailure | undefined;
   #isRetired = false;
@@ -37,7 +42,13 @@ export class RedisSocket {
   /** Starts to connect. `onEnd` is called once, however the connection ends. */
   constructor(endpoint: Endpoint, connectTimeout: number, onEnd: () => void = () => {}) {
     const { host, port, username, password, database } = endpoint;
-    const plain = { host, port, connectTimeout, reconnectStrategy: false } as const;
+    const plain = {
+      host,
+      port,
+      connectTimeout,
+      reconnectStrategy: false,
+      signal: this.#ending.signal,
+    } as const;
     // Providers route by the server's name, which Node does not send by itself.
     const secure = { tls: true, ...(isIP(host) === 0 && { servername: host }), ...endpoint.tls } as const;
     this.#origin = endpoint.origin;
@@ -107,6 +118,7 @@ export class RedisSocket {
     this.#failure = failure;
     this.#connecting.resolve();
     this.#client.destroy();
+    this.#ending.abort();
     this.#onEnd();
   }
 }
