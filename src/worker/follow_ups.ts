@@ -103,7 +103,7 @@ export class FollowUps {
     for (const followUp of followUps) enqueuer.placed.push([this.lastStep, followUp]);
   }
 
-  /** Call for each step of the handler. Later follow-ups must not get the ids of those that it has skipped. */
+  /** Call for each step of the handler. Later follow-ups must not get the ids of skipped ones. */
   called(key: string): void {
     this.ofHandler.usedIds = Math.max(this.ofHandler.usedIds, this.#sent.called(key));
   }

@@ -124,3 +124,20 @@ test("a sleep takes a date that a step has turned into text", async () => {
 test("a saved PermanentError keeps its class in another process", () => {
   expect(restoreError({ value: { "eddy:class": "PermanentError Error" } })).toBeInstanceOf(PermanentError);
 });
+
+test("instanceof knows the class of a saved error that this process has never thrown", () => {
+  class BankError extends Error {}
+  class DeclinedError extends BankError {
+    advice = "";
+    explain() {
+      return this.advice;
+    }
+  }
+  class OtherError extends BankError {}
+  const error = restoreError({ value: { "eddy:class": "DeclinedError BankError Error", advice: "call" } });
+  const classes = [OtherError, TypeError, BankError, DeclinedError, Error];
+  expect(classes.map((one) => error instanceof one)).toEqual([false, false, true, true, true]);
+  expect((error as DeclinedError).explain()).toBe("call");
+  const others: unknown[] = [new BankError(), new Error(), null, "text"];
+  expect(others.map((one) => one instanceof BankError)).toEqual([true, false, false, false]);
+});

@@ -9,7 +9,7 @@
 import type { StepRecord } from "../../define/saved.ts";
 import type { SavedWork } from "../saved_work.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
-import { hasLostClass } from "./saved_errors.ts";
+import { hasLostClass } from "./error_classes.ts";
 
 /** How many attempts have to end at the same place before a caught step runs again. */
 const STUCK = 4;
@@ -64,7 +64,7 @@ export class Failures {
 
   /**
    * Call when the code has thrown. Returns true if it stumbled over a saved error that it had caught before,
-   * as `instanceof` does over an unknown class. That step has to run again, to throw the real error.
+   * as over a field that was not saved. That step has to run again, to throw the real error.
    *
    * @param isImmediate true if the code waited for nothing between its last step and the throw.
    */

@@ -4,7 +4,8 @@
  * @module
  */
 import type { SavedError } from "../../define/saved.ts";
-import { cutErrorText, PermanentError } from "../../errors.ts";
+import { cutErrorText } from "../../errors.ts";
+import { restoreClass, saveClass } from "./error_classes.ts";
 
 /** The field that names the class of a saved error. */
 const CLASS = "eddy:class";
@@ -15,30 +16,6 @@ const MOST_LENGTH = 2_000;
 /** HTTP and database clients attach these to their errors. They hold credentials, or are large. */
 const LEFT_OUT =
   /^(_.*|stack|config|options|request|req|client|socket|.*headers?)$|token|secret|password|auth|cookie/i;
-
-/** The prototypes of the errors that steps have thrown in this process. A class cannot be saved. */
-const prototypes = new Map<string, object>(
-  [
-    Error,
-    TypeError,
-    RangeError,
-    SyntaxError,
-    ReferenceError,
-    URIError,
-    AggregateError,
-    DOMException,
-    PermanentError,
-  ].map(({ prototype }) => [classOf(prototype), prototype]),
-);
-
-/** The restored errors whose class this process does not know. */
-const classless = new WeakSet<object>();
-
-/** Returns the names of a class and its ancestors. Libraries often use the same name for their errors. */
-function classOf(prototype: object): string {
-  const { name } = prototype.constructor;
-  return prototype === Error.prototype ? name : `${name} ${classOf(Object.getPrototypeOf(prototype))}`;
-}
 
 /** Never throws. */
 export function saveError(thrown: unknown): SavedError {
@@ -74,9 +51,7 @@ function plainCopy(thrown: unknown): unknown {
 
 function emptyCopy(value: object): object {
   if (!(value instanceof Error)) return Array.isArray(value) ? [] : {};
-  const prototype: object = Object.getPrototypeOf(value);
-  prototypes.set(classOf(prototype), prototype);
-  return { [CLASS]: classOf(prototype) };
+  return { [CLASS]: saveClass(value) };
 }
 
 function fieldNames(value: object): string[] {
@@ -88,16 +63,11 @@ function fieldNames(value: object): string[] {
   return [...new Set([...usual, ...Object.keys(value), ...getters])].filter((name) => !LEFT_OUT.test(name));
 }
 
-export function hasLostClass(restored: unknown): boolean {
-  return classless.has(restored as object);
-}
-
 export function restoreError({ value }: SavedError): unknown {
   return JSON.parse(JSON.stringify({ value }), (_, one) => {
     if (one?.[CLASS] === undefined) return one;
     const { [CLASS]: name, ...fields } = one;
     const error = Object.defineProperties(new Error(), Object.getOwnPropertyDescriptors(fields));
-    if (!prototypes.has(name)) classless.add(error);
-    return Object.setPrototypeOf(error, prototypes.get(name) ?? Error.prototype);
+    return restoreClass(error, name);
   }).value;
 }

@@ -45,7 +45,7 @@ interface FinalFailure {
 export class WaitCalls {
   readonly #deps: CallsDeps;
   readonly #children: Children;
-  /** The signals that the handler has certainly seen, and how many parallel branches may still ask for each. */
+  /** The signals that the handler has certainly seen, and how many other branches may still ask. */
   readonly #received = new Map<string, number>();
   /** The steps with attempts of their own, by key. */
   readonly #retryable = new Map<string, Caller>();

@@ -124,7 +124,7 @@ export class Waits {
     if (ended.kind === "returned" && this.#suspended) return { kind: "waiting" };
     const step = ended.kind === "returned" ? this.#calls.abandonedStep : undefined;
     if (step !== undefined) {
-      const message = `Step ${step} has failed, and the handler ended before its next attempt. Await job.step`;
+      const message = `Step ${step} failed, and the handler ended before its next attempt. Await job.step`;
       return { kind: "threw", error: new PermanentError(message) };
     }
     return ended.kind === "threw" && this.#calls.isFinal(ended.error)
