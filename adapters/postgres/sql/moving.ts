@@ -121,8 +121,8 @@ begin
   select _place + at, _queue.n,
     case when died is not null then 'dead' when due > _now then 'delayed' when key is null then 'ready' else 'line' end,
     case when due > _now then due end, case when key is not null and died is null and coalesce(due, 0) <= _now then 1 end,
-    enqueued, level, is_text, id, key, headers, saved, dedupe, attempts, error, died, substr(_bodies, start + 1, size),
-    signals, nullif(wait->'names', '[]'), nullif(wait->'children', '[]')
+    enqueued, level, is_text, id, key, headers, saved, dedupe, attempts, error, died,
+    substr(_bodies, start + 1, size), signals, nullif(wait->'names', '[]'), nullif(wait->'children', '[]')
   from jsonb_to_recordset(_args->'jobs') j (at int, id text, level smallint, headers text, dedupe bigint, key text,
     saved text, is_text boolean, start int, size int, attempts int, enqueued bigint, due bigint, died bigint,
     error text, signals text, wait jsonb)
