@@ -2,8 +2,8 @@
  * The Lua code that delivers the messages of `sending.ts`.
  *
  * An exchange delivers those of its verdicts at once. Other scripts name the queues with messages, and their
- * caller runs {@linkcode DELIVER}. Messages that stay behind, after a crash, a refused write or in a very large
- * family, are delivered by the next claim in their queue.
+ * caller runs {@linkcode DELIVER}. Messages that stay behind, after a crash, a refused write or in a very
+ * large family, are delivered by the next claim in their queue.
  *
  * @module
  */

@@ -152,7 +152,9 @@ if group then
   end
   return found('delayed', '0|' .. pending[1] .. '|' .. pending[2], '')
 end
-return ended() or
-  deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 and found('done', 'ended') or {'ok', 0, 0}
+local reply = ended()
+if reply then return reply end
+if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
+return {'ok', 0, 0}
 `,
 );

@@ -2,8 +2,8 @@
  * The Lua code that sends messages between jobs. `messages.ts` delivers them.
  *
  * A change notes its messages, and its commit adds them to the list `messages` of each receiver's queue. An
- * entry is `KIND|RECEIVER|QUEUE|SENDER|VALUE`, with the sender's queue. Beside the kinds of `JobMessage` there
- * is `orphan`: a `cancel` from a job that no longer exists, and so gets no answer.
+ * entry is `KIND|RECEIVER|QUEUE|SENDER|VALUE`, with the sender's queue. Beside the kinds of `JobMessage`
+ * there is `orphan`: a `cancel` from a job that no longer exists, and so gets no answer.
  *
  * A queue that ever had a parent, a child or a message has the field `related`. Others pay no command.
  *

@@ -11,8 +11,8 @@ import { lua } from "./lua.ts";
  * A verdict is the delivery's slot, a letter, and a number or nothing. Its other arguments follow:
  *
  * - `a`: ack.
- * - `k`: ack and keep the finished job. Three arguments: for how many milliseconds, the most jobs to keep, and
- *   the JSON of the result or `''`.
+ * - `k`: ack and keep the finished job. Three arguments: for how many milliseconds, the most jobs to keep,
+ *   and the JSON of the result or `''`.
  * - `r` and `f`: retry after so many milliseconds. With `f`, the attempt does not count.
  * - `d`: dead, with the number of attempts if the claim does not count as one. Two arguments: the error and
  *   the job's id.
@@ -94,8 +94,9 @@ end
 local function end_waits(record)
   if not (contains(record, '\r') and level_of(record)) then return record end
   if split_waits(record).signals ~= '' then
+    local key = PREFIX .. 'ended:' .. id_of(record)
     -- An ack must work in a full database.
-    on_commit(function() insist({'SET', PREFIX .. 'ended:' .. id_of(record), '', 'PX', ${ENDED_KNOWN_MS}}) end)
+    on_commit(function() insist({'SET', key, '', 'PX', ${ENDED_KNOWN_MS}}) end)
   end
   return with_waits(record, {children = '', signals = ''})
 end

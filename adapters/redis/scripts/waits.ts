@@ -14,7 +14,8 @@ export const WAITS = lua`
 -- Returns names, children and signals as they are stored, and the head and the tail of the record.
 local function split_waits(record)
   local first = string.find(record, '[\r\t\n]') or #record + 1
-  local waits, last = {head = string.sub(record, 1, first - 1), names = '', children = '', signals = ''}, first
+  local waits = {head = string.sub(record, 1, first - 1), names = '', children = '', signals = ''}
+  local last = first
   if string.sub(record, first, first) == '\r' then
     local function find(byte, from) return string.find(record, byte, from, true) or #record + 1 end
     last = math.min(find('\t', first), find('\n', first))

@@ -1,6 +1,6 @@
 /**
- * Runs families while workers and the server are killed and frozen. Checks that no signal is lost, no child is
- * enqueued twice, and no job is stranded.
+ * Runs families while workers and the server are killed and frozen. Checks that no signal is lost, no
+ * child is enqueued twice, and no job is stranded.
  *
  * @module
  */
