@@ -10,7 +10,7 @@ import type { Broker } from "../src/broker.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 import type { Platform } from "../src/platform.ts";
 import { type BrokerSpec, natsUrls, type OneNodeSpec } from "./broker_spec.ts";
-import { refuseMissingPackage } from "./missing_package.ts";
+import { assertImported, refuseMissingPackage } from "./missing_package.ts";
 import { connectRedisOverHttp } from "./redis_over_http.ts";
 
 /** Loads the runtime's driver for a SQLite file. */
@@ -62,9 +62,11 @@ export async function connectBroker(
       return await connectRedisOverHttp(spec, platform, onWarning);
     case "redis-tcp":
       try {
+        const library = await import("@redis/client");
+        assertImported("@redis/client", library.createClient);
         const { TcpBroker } = await import("../adapters/redis/tcp/broker.ts");
         const { kind: _, ...options } = spec;
-        return new TcpBroker(await import("@redis/client"), { ...options, onWarning });
+        return new TcpBroker(library, { ...options, onWarning });
       } catch (error) {
         return refuseMissingPackage("@redis/client", error, platform.name);
       }
@@ -72,6 +74,7 @@ export async function connectBroker(
       try {
         const { PostgresBroker } = await import("../adapters/postgres/mod.ts");
         const { default: postgres } = await import("postgres");
+        assertImported("postgres", postgres);
         // The client would send this parameter to the server.
         const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
         const isPolling = /[?&]listen=false\b/.test(spec.url);
@@ -90,6 +93,7 @@ export async function connectBroker(
     case "rabbitmq":
       try {
         const { AMQPClient } = await import("@cloudamqp/amqp-client");
+        assertImported("@cloudamqp/amqp-client", AMQPClient);
         const { BaseRabbitMqBroker } = await import("../adapters/rabbitmq/broker.ts");
         return new BaseRabbitMqBroker(AMQPClient, { url: spec.url });
       } catch (error) {
@@ -98,6 +102,7 @@ export async function connectBroker(
     case "nats":
       try {
         const library = await import("nats.ws");
+        assertImported("nats.ws", library.connect);
         // The login is checked before the broker exists.
         (await import("../adapters/nats/library.ts")).useLibrary(library);
         const { BaseNatsBroker } = await import("../adapters/nats/broker.ts");

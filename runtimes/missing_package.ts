@@ -5,6 +5,11 @@
  */
 import { InvalidOptionError } from "../src/errors.ts";
 
+/** Throws as the import should have. webpack in Next.js replaces a missing package by an empty module. */
+export function assertImported(name: string, exported: unknown): void {
+  if (typeof exported !== "function") throw new Error(`No such module ${name}`);
+}
+
 /**
  * Rethrows the error of an import. If the package is missing, the message says how to install it.
  *

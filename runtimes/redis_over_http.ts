@@ -6,7 +6,7 @@
 import type { Broker } from "../src/broker.ts";
 import type { Platform } from "../src/platform.ts";
 import type { BrokerSpec } from "./broker_spec.ts";
-import { refuseMissingPackage } from "./missing_package.ts";
+import { assertImported, refuseMissingPackage } from "./missing_package.ts";
 
 export async function connectRedisOverHttp(
   { kind: _, ...options }: Extract<BrokerSpec, { kind: "redis" }>,
@@ -15,6 +15,7 @@ export async function connectRedisOverHttp(
 ): Promise<Broker> {
   try {
     const { Redis } = await import("@upstash/redis");
+    assertImported("@upstash/redis", Redis);
     const { HttpBroker } = await import("../adapters/redis/http_broker.ts");
     return new HttpBroker(Redis, { ...options, ...(onWarning && { onWarning }) });
   } catch (error) {

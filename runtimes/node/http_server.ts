@@ -7,7 +7,7 @@ import { once } from "node:events";
 import type { Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type Address, cannotListen, type FetchHandler, type HttpServer, shownAddress } from "../address.ts";
-import { refuseMissingPackage } from "../missing_package.ts";
+import { assertImported, refuseMissingPackage } from "../missing_package.ts";
 
 /**
  * Listens on an address.
@@ -19,6 +19,7 @@ export async function serveHttp(address: Address, fetch: FetchHandler): Promise<
   let server: Server;
   try {
     const { createAdaptorServer } = await import("@hono/node-server");
+    assertImported("@hono/node-server", createAdaptorServer);
     server = createAdaptorServer({ fetch, overrideGlobalObjects: false }) as Server;
   } catch (error) {
     return refuseMissingPackage("@hono/node-server", error, "node");
