@@ -54,13 +54,14 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
       ? { token: token || apiToken(host.env) || crypto.randomUUID(), readToken: crypto.randomUUID() }
       : configuredTokens(host, token);
     const headers = new Headers(request.headers);
-    if (authorize !== undefined) {
+    const path = pathname.slice(base.length);
+    // A stream has a token of its own.
+    if (authorize !== undefined && path !== "/v1/stream") {
       const access = token && (await hasBearer(request, token)) ? true : await admit(request, authorize);
       if (typeof access === "object") return access;
       headers.set("authorization", `Bearer ${access === true ? tokens.token : tokens.readToken}`);
     }
 
-    const path = pathname.slice(base.length);
     const isPage = ["", "/", "/dashboard"].includes(path);
     url.pathname = isPage ? "/dashboard/" : path;
     const { method, body, signal } = request;

@@ -41,7 +41,7 @@ const HOSTS: Readonly<Record<string, string>> = {
   AWS_LAMBDA_FUNCTION_NAME: "AWS Lambda or Netlify",
   K_SERVICE: "Cloud Run",
   DENO_DEPLOYMENT_ID: "Deno Deploy",
-  DENO_TIMELINE: "Deno Deploy",
+  DENO_DEPLOY: "Deno Deploy",
   DYNO: "Heroku",
 };
 

@@ -154,3 +154,15 @@ test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
   await create({ ...options, timelines: ["git-branch/staging"] }).scheduled();
   expect(await jobs.find(doubles, id)).toMatchObject({ state: "done" });
 });
+
+test("a background drain takes a job through a sleep, a signal and a child", async () => {
+  const flows = queue("flows").handle(async (job) => {
+    await job.sleep("nap", 20);
+    return job.invoke("double", doubles, Number(await job.waitFor("number")));
+  }, kept);
+  const jobs = create({ queues: [flows, doubles] });
+  const { id } = await jobs.enqueue(flows, null);
+  expect(await jobs.signal(flows, id, "number", 4)).toBe("delivered");
+  jobs.drainInBackground();
+  expect((await jobs.result(flows, id)).toFixed()).toBe("8");
+});

@@ -91,3 +91,13 @@ test("a stream needs a secret and its token", async () => {
   expect(await response.text()).toContain("Hello");
   expect((await jobs.stream(get("/?token=wrong"))).status).toBe(401);
 });
+
+test("the API's stream needs its own token, but no login", async () => {
+  process.env.EDDY_TOKEN = "secret";
+  const jobs = create({ queues: [notes] });
+  const route = jobs.dashboard({ authorize: () => false });
+  const token = await jobs.streamToken(notes, (await jobs.enqueue(notes, "Hello")).id);
+  await jobs.drain();
+  expect(await (await route(get(`/v1/stream?token=${token}`))).text()).toContain("Hello");
+  expect((await route(get("/v1/stream"))).status).toBe(401);
+});
