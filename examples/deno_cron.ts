@@ -1,5 +1,5 @@
 /**
- * Drains the queues of `worker.ts` every minute, on Deno Deploy or on your machine. On Deploy, set
+ * Drains a queue every minute, on Deno Deploy or on your machine. On Deploy, set
  * `EDDY_BROKER` to Redis or Postgres. Runs never overlap.
  *
  * ```sh
@@ -8,23 +8,20 @@
  *
  * @module
  */
-import process from "node:process";
-import { chooseBroker, denoPlatform, drainOnDeploy, openBroker } from "../runtimes/deno/mod.ts";
-import worker from "./worker.ts";
+import { createJobs, queue } from "eddy/app";
 
 const SCHEDULE = "* * * * *";
 
+const emails = queue<{ to: string }>("emails").handle((job) => job.log.info("Sending"));
+const jobs = createJobs({ queues: [emails] });
+
 const stopping = new AbortController();
 const { signal } = stopping;
-denoPlatform().onStop(() => stopping.abort());
+for (const name of ["SIGINT", "SIGTERM"] as const)
+  Deno.addSignalListener(name, () => jobs.close().then(() => stopping.abort()));
 
 // Deploy only finds crons that the top level registers unconditionally, before the server starts.
-Deno.cron("drain", SCHEDULE, { signal }, async () => {
-  const report = await drainOnDeploy(worker, {
-    broker: (platform) => openBroker(chooseBroker(undefined, process.env), platform),
-  });
-  if (report !== undefined) console.log(JSON.stringify(report));
-});
+Deno.cron("drain", SCHEDULE, { signal }, jobs.scheduled);
 
 // Deploy waits for a server before it counts the app as started.
 Deno.serve(

@@ -1,18 +1,12 @@
-import { createWorkersHandler, DurableObjectBroker, queueObject } from "eddy/runtimes/workers";
-import worker from "./worker.ts";
+import { createJobs } from "eddy/app";
+import worker, { greetings } from "./worker.ts";
 
-/** The plan of your Cloudflare account, "free" or "paid". It decides how much one run may do. */
-const plan = "free";
-
-/** Keeps the jobs of one queue, and runs them. */
-export class EddyQueue extends queueObject<Env>({ definition: worker, plan }) {}
-
-/** Takes jobs by HTTP: `POST /v1/queues/greetings/jobs`. */
-export default createWorkersHandler<Env>({
-  definition: worker,
-  broker: (env) => new DurableObjectBroker({ namespace: env.EDDY_QUEUE }),
-  token: (env) => env.EDDY_TOKEN,
-  plan,
-  // The objects run the jobs.
-  drain: false,
-});
+const jobs = createJobs({ worker, plan: "free" });
+const dashboard = jobs.dashboard();
+export class EddyQueue extends jobs.QueueObject {}
+export default {
+  async fetch(request: Request): Promise<Response> {
+    if (new URL(request.url).pathname !== "/hello") return dashboard(request);
+    return Response.json(await jobs.enqueue(greetings, { name: "Ada" }));
+  },
+};

@@ -11,6 +11,7 @@ const ROOT = resolve(import.meta.dir, "../..");
 const MANY_QUEUES = `
   import { defineWorker, queue } from "eddy";
   const all = Array.from({ length: 30 }, (_, n) => queue("queue-" + n));
+  export const [greetings] = all;
   export default defineWorker({ queues: all.map((one) => one.handle(() => {})) });`;
 
 /** @param queues 1 for the template's own worker. */
@@ -50,6 +51,7 @@ export async function expectHealthy(template: string, queues: 1 | 30, options: P
 
 /** Returns the file for an import. For Eddy it is the source, so that the test needs no build. */
 function sourceOf(specifier: string) {
+  if (specifier === "eddy/app") return `${ROOT}/runtimes/app/workers.ts`;
   if (!specifier.startsWith("eddy")) return Bun.resolveSync(specifier, ROOT);
   return `${specifier.replace("eddy", /adapters|runtimes/.test(specifier) ? ROOT : `${ROOT}/src`)}/mod.ts`;
 }

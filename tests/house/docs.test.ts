@@ -93,7 +93,7 @@ test("programs are well typed", async () => {
   };
   await Bun.write(join(scratch, "tsconfig.json"), JSON.stringify(config));
   const deno =
-    "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: () => Response): void";
+    "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: (r: Request) => unknown): void";
   await Bun.write(join(scratch, "globals/deno.d.ts"), `declare const Deno: { ${deno} };`);
   const child = Bun.spawn([join(ROOT, "node_modules/.bin/tsc"), "-p", scratch], {
     stdio: ["ignore", "pipe", "pipe"],

@@ -85,7 +85,7 @@ test("projects beside the checkout", async () => {
   expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
   expect(output).toContain("1 accepted, 0 rejected");
   // A supervisor's signals reach this process, because npx is not in between.
-  const [supervised] = /^node node_modules\/\.bin\/eddy/m.exec(pageAt("docs/deploying.md").text) ?? [];
+  const [supervised] = /^node_modules\/\.bin\/eddy/m.exec(pageAt("docs/deploying.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
   expect(started).toEqual({ code: 0, output: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) });
 }, 120_000);

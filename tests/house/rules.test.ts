@@ -186,7 +186,12 @@ describe("imports", () => {
     const used = new Set<string>();
     for (const source of sources) {
       for (const one of source.imports) {
-        if (one.startsWith(".") || /^(bun|node|cloudflare):/.test(one) || one === "bun" || one === "eddy")
+        if (
+          one.startsWith(".") ||
+          /^(bun|node|cloudflare):/.test(one) ||
+          one === "bun" ||
+          /^eddy(\/|$)/.test(one)
+        )
           continue;
         used.add(
           one

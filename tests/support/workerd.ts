@@ -24,6 +24,8 @@ export interface WorkerdOptions {
   readonly consumes?: Readonly<Record<string, QueueConsumerSettings>>;
   /** The database of each Hyperdrive binding. */
   readonly hyperdrives?: Readonly<Record<string, string>>;
+  /** True to leave imports to workerd, as wrangler does. Miniflare would refuse optional ones. */
+  readonly hasMissingImports?: boolean;
   readonly rules?: Rules;
   /** Plugins for bundling the module. */
   readonly plugins?: readonly BunPlugin[];
@@ -81,10 +83,11 @@ export class Workerd {
     const bundle = await bundleOf(options, folder);
     const workerd = new Workerd(
       {
-        modules: true,
         // Miniflare would download the values of `request.cf` otherwise.
         cf: false,
-        script: bundle,
+        ...(options.hasMissingImports
+          ? { modules: [{ type: "ESModule", path: "main.js", contents: bundle }] }
+          : { modules: true, script: bundle }),
         ...(options.port === undefined ? {} : { port: options.port }),
         compatibilityDate: COMPATIBILITY_DATE,
         // Tells the rules which invocation a request belongs to.
