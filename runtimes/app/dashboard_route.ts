@@ -113,8 +113,8 @@ function isCrossOrigin({ headers, url }: Request): boolean {
 }
 
 /**
- * Points the page's links at its files in `dashboard/`. They stay relative, because a proxy or a framework may
- * have removed the start of the path.
+ * Points the page's links at its files in `dashboard/`. They stay relative, because a proxy or a framework
+ * may have removed the start of the path.
  */
 function withLinksFrom(pathname: string, pathInApi: string, page: string): string {
   const folder = pathInApi === "" ? `.${pathname.slice(pathname.lastIndexOf("/"))}/dashboard/` : "dashboard/";

@@ -87,7 +87,7 @@ async function openSession({ broker }: Settings, worker: () => WorkerDefinition)
   const spec = brokerSpec(broker, process.env);
   const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
   if (host !== undefined) {
-    const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they would be lost with the instance`;
+    const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they are lost with the instance`;
     throw new InvalidOptionError(
       `${why}. Set EDDY_BROKER, or the option broker, to the URL of Postgres or Redis`,
     );

@@ -1,5 +1,5 @@
 // needs: postgres, redis, registry
-/** Runs the guides for Hono, Deno Deploy and Supabase from the packed file, and bundles by Vite and wrangler. */
+/** Runs guides for Hono, Deno Deploy and Supabase from the packed file, also with Vite and wrangler. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { scratch } from "../cli/process.ts";
 import { ROOT } from "../runtimes/inside/process.ts";
@@ -27,7 +27,8 @@ beforeAll(async () => {
     "inline.config.js": "export default { ssr: { noExternal: true } };",
     "worker.js": `import app, { jobs } from "./app.ts";
       export { EddyQueue } from "./index.ts";
-      app.get("/token/:id", async (c) => c.text(await jobs.streamToken({ name: "emails" }, c.req.param("id"))));
+      app.get("/token/:id", async (c) =>
+        c.text(await jobs.streamToken({ name: "emails" }, c.req.param("id"))));
       app.get("/stream", (c) => jobs.stream(c.req.raw));
       export default { fetch: app.fetch, scheduled: jobs.scheduled };`,
   });
