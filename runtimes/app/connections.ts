@@ -8,9 +8,7 @@ import type { Broker } from "../../src/broker.ts";
 import {
   BrokerError,
   BrokerRefusedError,
-  type ErrorCode,
   InvalidOptionError,
-  isEddyError,
   NotSupportedError,
   QueueAbsentError,
   TooLargeError,
@@ -27,10 +25,21 @@ export interface Connection {
 
 interface Shared extends Pick<Connection, "workers"> {
   readonly opening: Promise<Broker>;
-  /** Identifies the copy of Eddy that opened the broker. */
-  readonly opener: unknown;
+  /** The error classes of the copy of Eddy that opened the broker. */
+  readonly errors: typeof ERRORS;
   users: number;
 }
+
+/** The classes of the errors that brokers throw. */
+const ERRORS: readonly object[] = [
+  BrokerError,
+  BrokerRefusedError,
+  QueueAbsentError,
+  InvalidOptionError,
+  NotSupportedError,
+  TooLargeError,
+];
+const copies = new Set([ERRORS]);
 
 const CONNECTIONS = Symbol.for("eddy.connections");
 
@@ -39,10 +48,10 @@ export async function sharedConnection(key: unknown, open: () => Promise<Broker>
   const globals = globalThis as { [CONNECTIONS]?: Map<unknown, Shared> };
   globals[CONNECTIONS] ??= new Map();
   const all = globals[CONNECTIONS];
-  const shared = all.get(key) ?? { opening: open(), opener: BrokerError, workers: new Map(), users: 0 };
+  const shared = all.get(key) ?? { opening: open(), errors: ERRORS, workers: new Map(), users: 0 };
   all.set(key, shared);
   shared.users += 1;
-  if (shared.opener !== BrokerError) recognizeErrorsByCode();
+  recognizeErrors(shared.errors);
   const broker = await shared.opening.catch((error) => {
     all.delete(key);
     throw error;
@@ -60,22 +69,16 @@ export async function sharedConnection(key: unknown, open: () => Promise<Broker>
 }
 
 /** Makes `instanceof` accept the errors of a broker that another copy of Eddy opened. */
-function recognizeErrorsByCode(): void {
-  const classes: readonly [object, ...ErrorCode[]][] = [
-    [BrokerError, "broker-failed", "broker-refused", "queue-absent"],
-    [BrokerRefusedError, "broker-refused", "queue-absent"],
-    [QueueAbsentError, "queue-absent"],
-    [InvalidOptionError, "invalid-option"],
-    [NotSupportedError, "not-supported"],
-    [TooLargeError, "too-large"],
-  ];
-  for (const [errorClass, ...codes] of classes) {
-    Object.defineProperty(errorClass, Symbol.hasInstance, {
+function recognizeErrors(theirs: typeof ERRORS): void {
+  if (copies.has(theirs)) return;
+  copies.add(theirs);
+  for (const [index, own] of ERRORS.entries()) {
+    Object.defineProperty(own, Symbol.hasInstance, {
       configurable: true,
       value(this: object, error: unknown): boolean {
         // Subclasses inherit this method.
-        if (this === errorClass && isEddyError(error) && codes.includes(error.code)) return true;
-        return Function.prototype[Symbol.hasInstance].call(this, error);
+        const classes = this === own ? [...copies].map((copy) => copy[index]) : [this];
+        return classes.some((one) => Function.prototype[Symbol.hasInstance].call(one, error));
       },
     });
   }

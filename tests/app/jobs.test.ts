@@ -1,9 +1,11 @@
 /** `createJobs` in a process: its connection, and the ways to run jobs. */
+
 import { afterEach, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { BrokerError, createJobs, queue, TooLargeError } from "../../runtimes/app/mod.ts";
+import { Refusal } from "../../src/http/request.ts";
 import { scratchJobs } from "./scratch.ts";
 
 const scratch = scratchJobs();
@@ -136,6 +138,7 @@ test("a reloaded copy of Eddy shares the connection, and replaces the worker", a
   expect(await jobs.result(doubles, id)).toBe(4);
   const absent = new copy.QueueAbsentError("memory", "open", "No such queue");
   expect([absent instanceof BrokerError, absent instanceof TooLargeError]).toEqual([true, false]);
+  expect(new Refusal(503, "broker-failed", "The same code") instanceof BrokerError).toBe(false);
 });
 
 test("a branch on Deno Deploy runs jobs only if it is listed", async () => {
