@@ -16,7 +16,7 @@ import { DurableObject } from "cloudflare:workers";
 import type { Broker } from "../../src/broker.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
-import { LINGER_MS } from "../../src/drain/lingering.ts";
+import { LONGEST_LINGER_MS } from "../../src/drain/lingering.ts";
 import { noError } from "../../src/errors.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import type { EventListener } from "../../src/worker/events.ts";
@@ -199,7 +199,7 @@ export function consumerObject<Env>(options: ConsumerObjectOptions<Env>): Consum
           this.#lastReport = await hostedDrain(
             this.#once.of(definition),
             { ...deps, signal },
-            { onStart, lingerMs: LINGER_MS },
+            { onStart, lingerMs: LONGEST_LINGER_MS },
           );
         } finally {
           await broker.close();

@@ -31,7 +31,7 @@ import type { QueueState } from "../worker/state.ts";
 import type { DrainLimits } from "./budget.ts";
 import { DrainBudget } from "./budget.ts";
 import { IdleQueues } from "./idle_queues.ts";
-import { LINGER_MS, Lingering } from "./lingering.ts";
+import { Lingering } from "./lingering.ts";
 import { buildReport, type DrainReport } from "./report.ts";
 import { Turns } from "./turns.ts";
 import { isLimitInDoubt } from "./waiting.ts";
@@ -110,7 +110,7 @@ export interface HostOptions {
   readonly countsLeft?: boolean;
   /** Receives a function that makes the drain poll its queues. It does nothing after the drain's end. */
   readonly onStart?: (wake: () => void) => void;
-  /** See `lingering.ts`. By default a drain lingers if it may wait. */
+  /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWaitMs`. */
   readonly lingerMs?: number;
 }
 
@@ -146,7 +146,7 @@ export async function hostedDrain(
   if (deps.on !== undefined) events.on(deps.on);
   let failure: Error | undefined;
   let failures = 0;
-  const lingering = new Lingering(platform, lingerMs ?? Math.min(LINGER_MS, limits.maxWaitMs));
+  const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
   events.on((event) => {
     lingering.hear(event);
     if (event.type === "claimed") failures = 0;

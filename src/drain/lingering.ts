@@ -7,30 +7,31 @@
 import type { Platform } from "../platform.ts";
 import type { EddyEvent } from "../worker/events.ts";
 
-export const LINGER_MS = 1_000;
+/** How long a drain stays, in milliseconds: after any wait, and if the handler may well be busy. */
+const LINGER_MS = 1_000;
+export const LONGEST_LINGER_MS = 15_000;
 
 export class Lingering {
   readonly #platform: Pick<Platform, "now">;
-  readonly #ms: number;
-  /** The jobs that have begun to wait, and have not started again. */
-  readonly #jobs = new Set<string>();
-  #lastAt = 0;
+  readonly #mostMs: number;
+  /** Until when to stay for each job that has begun to wait, and has not started again. */
+  readonly #jobs = new Map<string, number>();
 
-  constructor(platform: Pick<Platform, "now">, ms: number) {
+  constructor(platform: Pick<Platform, "now">, mostMs: number) {
     this.#platform = platform;
-    this.#ms = ms;
+    this.#mostMs = mostMs;
   }
 
   readonly hear = (event: EddyEvent): void => {
     if (event.type === "started" && this.#jobs.size > 0) this.#jobs.delete(`${event.queue} ${event.jobId}`);
     if (event.type !== "finished" || !event.waiting) return;
-    this.#jobs.add(`${event.queue} ${event.jobId}`);
-    this.#lastAt = this.#platform.now();
+    const ms = Math.min(this.#mostMs, event.mayBeBusy ? LONGEST_LINGER_MS : LINGER_MS);
+    this.#jobs.set(`${event.queue} ${event.jobId}`, this.#platform.now() + ms);
   };
 
   /** Until when the drain should last. Undefined if it may end now. */
   get until(): number | undefined {
-    const until = this.#lastAt + this.#ms;
-    return this.#jobs.size > 0 && until > this.#platform.now() ? until : undefined;
+    const until = [...this.#jobs.values()].reduce((a, b) => Math.max(a, b), -Infinity);
+    return until > this.#platform.now() ? until : undefined;
   }
 }

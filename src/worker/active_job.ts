@@ -26,15 +26,14 @@ import { inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
 import { JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import { JobCalls } from "./job_calls.ts";
 import type { JobContext } from "./job_context.ts";
 import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
 import { never } from "./steps/call.ts";
-import { StepPromise } from "./steps/step_promise.ts";
-import { Steps } from "./steps/steps.ts";
-import type { WaitCalls } from "./waits/calls.ts";
-import { Waits } from "./waits/waits.ts";
+import type { Steps } from "./steps/steps.ts";
+import type { Waits } from "./waits/waits.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);
 
@@ -53,11 +52,10 @@ export class ActiveJob implements Job<unknown> {
   #fetchController: AbortController | undefined;
   #abortReason: Error | undefined;
   #decision: Outcome | undefined;
-  // The next five are only made for handlers that use them.
+  // The next four are only made for handlers that use them.
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
-  #steps: Steps | undefined;
-  #waits: Waits | undefined;
+  #calls: JobCalls | undefined;
   #followUps: FollowUps | undefined;
   #hasEnded = false;
   /** True if `job.fetch` was used. Its callers can expect a refusal, while those of `fetch` cannot. */
@@ -156,7 +154,7 @@ export class ActiveJob implements Job<unknown> {
 
   /** Some SDKs return their errors. If an abort caused one, the step's result must not be saved. */
   callFailed(): void {
-    if (this.#abortReason !== undefined) this.#steps?.spoilResult();
+    if (this.#abortReason !== undefined) this.steps?.spoilResult();
   }
 
   retry(given: RetryOptions = {}): void {
@@ -194,25 +192,25 @@ export class ActiveJob implements Job<unknown> {
 
   step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>> {
     if (options !== undefined && typeof run === "function")
-      return this.#wait("job.step with options", (calls, caller) =>
+      return this.#allCalls.wait("job.step with options", (calls, caller) =>
         calls.step(caller, String(name), run, options),
       );
-    return this.#call(() => {
+    return this.#allCalls.call(() => {
       this.#mustSupport("save", "job.step");
       if (typeof run !== "function")
         throw invalid("run", typeof run, `for step ${name}`, "expected a function, such as () => send()");
       if (this.#abortReason !== undefined) throw this.#abortReason;
       this.#assertInTime("job.step");
-      return this.#allSteps.step({ name: String(name), run });
+      return this.#allCalls.allSteps.step({ name: String(name), run });
     });
   }
 
   sleep(name: string, duration: Duration | Date): Promise<void> {
-    return this.#wait("job.sleep", (calls, caller) => calls.sleep(caller, name, duration));
+    return this.#allCalls.wait("job.sleep", (calls, caller) => calls.sleep(caller, name, duration));
   }
 
   waitFor<T>(name: string, options: WaitOptions = {}): Promise<T> {
-    return this.#wait("job.waitFor", (calls, caller) => calls.waitFor(caller, name, options));
+    return this.#allCalls.wait("job.waitFor", (calls, caller) => calls.waitFor(caller, name, options));
   }
 
   invoke<Input, Result>(
@@ -221,82 +219,33 @@ export class ActiveJob implements Job<unknown> {
     body: NoInfer<Input>,
     options: InvokeOptions = {},
   ): Promise<JobResult<Result>> {
-    return this.#wait("job.invoke", (calls, caller) =>
+    return this.#allCalls.wait("job.invoke", (calls, caller) =>
       calls.invoke(caller, name, queue as QueueRef, body, options),
     );
   }
 
-  #wait<T>(
-    what: string,
-    start: (calls: WaitCalls, caller: StepPromise<unknown>) => Promise<unknown>,
-  ): Promise<T> {
-    return this.#call((caller) =>
-      // A branch that outlived the handler stays here, as it would have if it had come earlier.
-      this.#hasEnded || (this.#steps?.isClosed && !this.#steps.isInStep)
-        ? never()
-        : this.#allWaits.call(what, caller, (calls) => start(calls, caller)),
-    );
-  }
-
-  #call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
-    if (this.#isLeftBehind()) return never();
-    const promise = StepPromise.of(start);
-    // A call that was refused before any step began is an ordinary rejection.
-    if (this.#steps === undefined && this.#abortReason === undefined) return promise as Promise<T>;
-    const returned = (): void => this.#waits?.parking.returned(promise);
-    promise.onEnd(returned, (error) => {
-      if (error instanceof OutOfBudgetError && this.spending) this.spending.refusal ??= error;
-      this.#steps?.stepThrew(promise, error);
-      returned();
-    });
-    return promise as Promise<T>;
-  }
-
-  /** True if the caller is a branch of a handler whose job waits. The next run makes the call. */
-  #isLeftBehind(): boolean {
-    this.#waits?.handlerWentOn();
-    return this.#waits?.isSuspended === true;
-  }
-
-  get #allSteps(): Steps {
-    this.#steps ??= new Steps({
-      platform: this.#context.platform,
-      work: this.work,
+  get #allCalls(): JobCalls {
+    this.#calls ??= new JobCalls(this, {
+      context: this.#context,
       followUps: this.#allFollowUps,
-      log: this.log,
       store: () => this.#save(0),
       mayBeLost: () => this.#context.mayBeLost(this),
-      spend: (call) => this.spending?.step(call) ?? call(),
-    });
-    if (this.#abortReason !== undefined) this.#steps.stop(this.#abortReason);
-    return this.#steps;
-  }
-
-  get #allWaits(): Waits {
-    this.#waits ??= new Waits({
-      context: this.#context,
-      delivery: this.#delivery,
-      deadline: this.deadline,
-      isFetching: () => (this.#spending?.inFlight ?? 0) > 0,
-      work: this.work,
-      steps: this.#allSteps,
-      followUps: this.#allFollowUps,
-      log: this.log,
       leave: (error) => this.#context.leave(this, error),
+      hasEnded: () => this.#hasEnded,
     });
-    return this.#waits;
+    return this.#calls;
   }
 
   /** Undefined if the handler has called no wait. */
   get waits(): Waits | undefined {
-    return this.#waits;
+    return this.#calls?.waits;
   }
 
   /** See {@linkcode Waits.complete}. */
   withWaits(verdict: Verdict, outcome: Outcome): Verdict {
-    const hasWaits = this.#waits !== undefined || hasWaited(this.#delivery);
+    const hasWaits = this.waits !== undefined || hasWaited(this.#delivery);
     return hasWaits && this.#context.broker.capabilities.has("signals")
-      ? this.#allWaits.complete(verdict, outcome)
+      ? this.#allCalls.allWaits.complete(verdict, outcome)
       : verdict;
   }
 
@@ -312,12 +261,13 @@ export class ActiveJob implements Job<unknown> {
     this.#mustSupport("save", "job.write");
     if (typeof text !== "string") throw invalid("text", typeof text, "for job.write", "expected a string");
     if (this.#hasEnded) return;
-    const step = this.#steps?.enqueuingScope.key;
+    const step = this.steps?.enqueuingScope.key;
     if (this.work.write(text, this.#followUps?.lastStep ?? 0, step)) this.#saveLive(LIVE_MS);
   }
 
   note(text: string): void {
     this.#mustSupport("save", "job.note");
+    if (this.work.repeatsNote(String(text), this.#followUps?.lastStep ?? 0)) return;
     this.work.addNote({ at: this.#context.platform.wallNow(), text: String(text) });
     this.#saveLive(SAVE_WITHIN_MS);
   }
@@ -337,9 +287,9 @@ export class ActiveJob implements Job<unknown> {
     group: GroupOptions = {},
   ): Promise<readonly string[]> {
     this.#mustSupport("followUps", "job.enqueue");
-    if (this.#isLeftBehind()) return never();
+    if (this.#calls?.isLeftBehind()) return never();
     this.#assertInTime("job.enqueue");
-    const scope = this.#steps?.enqueuingScope;
+    const scope = this.steps?.enqueuingScope;
     const enqueuer = scope?.enqueuer ?? this.#allFollowUps.ofHandler;
     const call = this.#enqueueMany(enqueuer, queue, jobs, group);
     const ended = Promise.allSettled([call]);
@@ -358,11 +308,11 @@ export class ActiveJob implements Job<unknown> {
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
-    if (this.#isLeftBehind()) return never();
+    if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);
     this.hasContinuation ||=
-      this.#usesOwnFetch && this.#steps === undefined && this.refusal !== undefined && name === this.queue;
+      this.#usesOwnFetch && this.steps === undefined && this.refusal !== undefined && name === this.queue;
     return planned.ids;
   }
 
@@ -373,7 +323,7 @@ export class ActiveJob implements Job<unknown> {
 
   /** Undefined if the handler has called no step. */
   get steps(): Steps | undefined {
-    return this.#steps;
+    return this.#calls?.steps;
   }
 
   nextSave(): PendingSave {
@@ -437,11 +387,11 @@ export class ActiveJob implements Job<unknown> {
   /** Call when its handler has ended or is no longer waited for. It takes no more work after that. */
   end(): void {
     this.#hasEnded = true;
-    this.#steps?.stop(this.#endedBefore("job.step"));
+    this.steps?.stop(this.#endedBefore("job.step"));
   }
 
   #assertInTime(call: string): void {
-    if (this.#hasEnded || this.#steps?.isTooLate) throw this.#endedBefore(call);
+    if (this.#hasEnded || this.steps?.isTooLate) throw this.#endedBefore(call);
   }
 
   #endedBefore(call: string): Error {
@@ -493,12 +443,12 @@ export class ActiveJob implements Job<unknown> {
   abort(reason: Error): void {
     if (this.#abortReason === undefined) {
       this.#abortReason = reason;
-      this.#steps?.stop(reason);
+      this.steps?.stop(reason);
       this.#controller?.abort(reason);
     }
     // Requests in flight have been counted. Aborting them would only make their steps run again.
     const lacksRequests = reason instanceof OutOfBudgetError && reason.resource === "requests";
-    if (!lacksRequests || this.#steps === undefined) this.#fetchController?.abort(reason);
+    if (!lacksRequests || this.steps === undefined) this.#fetchController?.abort(reason);
   }
 
   /** Decodes and validates the body. Returns what is wrong with it, as a promise if the schema is async. */

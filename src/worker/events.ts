@@ -60,6 +60,8 @@ export type QueueEvent =
       readonly asked?: boolean;
       /** True if the job sleeps, or waits for a signal, a child or a step's backoff. It counts as released. */
       readonly waiting?: boolean;
+      /** True if the waiting job's handler may have gone on outside of steps, as after a race. */
+      readonly mayBeBusy?: boolean;
       /** In how many milliseconds the job runs again, if it is retried. At the latest, if it waits. */
       readonly retryInMs?: number;
     }

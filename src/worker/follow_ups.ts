@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { FollowUp } from "../broker.ts";
+import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../broker.ts";
 import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../define/saved.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
 import { TooLargeError } from "../errors.ts";
@@ -121,12 +121,19 @@ export class FollowUps {
     this.#bytes = bytes;
   }
 
-  /** Returns the follow-ups for a verdict that waits, and saves that later runs must not repeat them. */
-  takeForWait(): FollowUp[] {
+  /**
+   * Returns the follow-ups for a verdict that waits, and saves that later runs must not repeat them.
+   *
+   * @param isMember true if the job belongs to a group. Only its ack can nest its own groups, so these stay.
+   */
+  takeForWait(isMember: boolean): FollowUp[] {
     const work = this.#work;
-    const all = this.all();
+    const stays = ({ headers }: Pick<NewJob, "headers">): boolean =>
+      isMember && (MEMBER_HEADER in headers || AFTER_HEADER in headers);
+    const all = this.all().filter(({ job }) => !stays(job));
     for (const [key, { followUps }] of work.records)
-      if (followUps) work.amendStep(key, { followUps: undefined });
+      if (followUps?.length)
+        work.amendStep(key, { followUps: followUps.filter(([, { job }]) => stays(job)) });
     const batches = this.#sent.batchesAfter(new Set(all));
     if (batches !== undefined)
       work.setWaiting({ sent: { upTo: work.lastOrder, batches, ids: this.ofHandler.takeNewIds() ?? [] } });

@@ -280,6 +280,7 @@ export class HandlerRunner {
       verdict: reportedAs(verdict),
       ranMs,
     };
+    if (outcome?.kind === "waiting" && outcome.mayBeBusy) event.mayBeBusy = true;
     if (outcome?.kind === "waiting") event.waiting = true;
     else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);

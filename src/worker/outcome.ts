@@ -11,7 +11,7 @@ export type Outcome =
   /** With `isFinal`, no further attempt follows. */
   | { readonly kind: "threw"; readonly error: unknown; readonly isFinal?: boolean }
   /** The handler sleeps, or waits for a signal, a child or the next attempt of a step. */
-  | { readonly kind: "waiting" }
+  | { readonly kind: "waiting"; readonly mayBeBusy: boolean }
   /** The handler called `job.retry`. */
   | {
       readonly kind: "retry";

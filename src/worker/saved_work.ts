@@ -231,6 +231,14 @@ export class SavedWork {
     return (this.#saved.longRuns ?? 0) > 0;
   }
 
+  /** True if a handler that is on its way back to a wait has written this note before. */
+  repeatsNote(text: string, lastStep: number): boolean {
+    const { suspension, notes = [] } = this.#saved;
+    if (suspension === undefined || lastStep > (this.earlierSteps(undefined).at(-1)?.[1].order ?? 0))
+      return false;
+    return notes.length === MOST_NOTES || notes.some((note) => note.text === text.slice(0, MOST_NOTE_LENGTH));
+  }
+
   addNote(note: JobNote): void {
     const cut = { ...note, text: note.text.slice(0, MOST_NOTE_LENGTH) };
     const notes = [...(this.#saved.notes ?? []), cut].slice(-MOST_NOTES);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { drain, type Job, TooLargeError, UnknownJobError } from "../../src/mod.ts";
+import { drain, type Job, jobFor, TooLargeError, UnknownJobError } from "../../src/mod.ts";
 import { fail, failOnce } from "../steps/run.ts";
 import { noStrayRejections } from "../support/world.ts";
 import { children, flow, HOSTS, parents } from "./flow.ts";
@@ -135,6 +135,40 @@ describe.each([...HOSTS])("in a %s", (host) => {
       expect(seen).toEqual(expected);
     }
     expect(ids.size).toBe(1);
+  });
+
+  test("slow work after a wrapped race does not strand the job", async () => {
+    const { after } = await flow(host, async (job, { io }) => {
+      await Promise.race([(async () => await job.waitFor("x"))(), job.sleep("s", "1s")]);
+      await io(10_000);
+    });
+    expect((await after())?.state).toBe("done");
+  });
+
+  test("notes do not repeat with each wake-up", async () => {
+    const { after } = await flow(host, async (job) => {
+      for (const text of ["a", "b", "b"]) {
+        job.note(text);
+        await job.sleep("nap", "1s");
+      }
+    });
+    expect((await after())?.notes.map(({ text }) => text)).toEqual(["a", "b", "b"]);
+  });
+
+  test("an outer group waits for the groups that a member starts before a wait", async () => {
+    const start = (job: Job, body: number, delayMs: number) =>
+      job.enqueueMany(children, [{ body, delayMs }], { whenDone: jobFor(children, body + 1) });
+    const { after, seen } = await flow(host, (job) => start(job, 1, 0), {
+      async child(job, { see }) {
+        if (job.body > 1) return see(job.body);
+        await start(job, 10, 5_000);
+        await job.step("start", () => start(job, 20, 6_000));
+        await job.sleep("nap", "1s");
+        return 0;
+      },
+    });
+    await after();
+    expect(seen).toEqual([10, 11, 20, 21, 2]);
   });
 
   test("around ends with each run", async () => {

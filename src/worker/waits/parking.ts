@@ -41,6 +41,8 @@ interface Parked {
 }
 
 export class Parking {
+  /** True if the run ended only because the handler was silent. */
+  wasUnsure = false;
   readonly #deps: ParkingDeps;
   readonly #parked = new Map<string, Parked>();
   /** The call that returned last, unless the handler has awaited a wait since. */
@@ -93,6 +95,7 @@ export class Parking {
     const isIdle = isBlocked && !isFetching;
     const silenceMs = isIdle ? this.#silenceMs(needed, now) : Infinity;
     if (isIdle && (wasSilent || silenceMs <= 0)) {
+      this.wasUnsure = wasSilent;
       // Timeouts and retries are due even if the handler awaits them only later.
       const timed = this.forgotten.filter((key) => open.hasDeadline(key));
       return suspend([...needed.map(([key]) => key), ...timed]);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { JobMessage, Verdict } from "../../broker.ts";
+import { type JobMessage, MEMBER_HEADER, type Verdict } from "../../broker.ts";
 import { mustSupport } from "../../enqueue/new_jobs.ts";
 import { describeThrown, NotSupportedError, PermanentError } from "../../errors.ts";
 import { withoutTies } from "../../groups/headers.ts";
@@ -121,7 +121,8 @@ export class Waits {
 
   /** Returns the outcome that replaces the handler's own, if there is one. */
   outcomeAfter(ended: Outcome): Outcome | undefined {
-    if (ended.kind === "returned" && this.#suspended) return { kind: "waiting" };
+    if (ended.kind === "returned" && this.#suspended)
+      return { kind: "waiting", mayBeBusy: this.parking.wasUnsure };
     const step = ended.kind === "returned" ? this.#calls.abandonedStep : undefined;
     if (step !== undefined) {
       const message = `Step ${step} failed, and the handler ended before its next attempt. Await job.step`;
@@ -144,7 +145,10 @@ export class Waits {
     if (verdict.kind === "retry" && outcome.kind === "waiting") {
       const now = Math.floor(context.platform.wallNow());
       const { messages, ...parts } = open.suspend(this.#suspended?.keys ?? [], now);
-      const enqueue = [...followUps.takeForWait(), ...open.newChildren];
+      const enqueue = [
+        ...followUps.takeForWait(MEMBER_HEADER in this.#deps.delivery.headers),
+        ...open.newChildren,
+      ];
       return withMessages({ ...verdict, ...parts, ...(enqueue.length > 0 && { enqueue }) }, [
         ...cancels,
         ...messages,

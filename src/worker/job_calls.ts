@@ -1,0 +1,105 @@
+/**
+ * Connects a handler's calls of steps and waits to its job, and makes the promises that they return.
+ *
+ * @module
+ */
+import type { Delivery } from "../broker.ts";
+import type { Log } from "../define/log.ts";
+import { type JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import type { SavedWork } from "./saved_work.ts";
+import { never } from "./steps/call.ts";
+import { StepPromise } from "./steps/step_promise.ts";
+import type { StepsDeps } from "./steps/steps.ts";
+import { Steps } from "./steps/steps.ts";
+import type { WaitCalls } from "./waits/calls.ts";
+import type { WaitsDeps } from "./waits/waits.ts";
+import { Waits } from "./waits/waits.ts";
+
+interface CallingJob {
+  readonly delivery: Delivery;
+  readonly deadline: number;
+  readonly work: SavedWork;
+  readonly log: Log;
+  readonly spending: JobSpending | undefined;
+  readonly abortReason: Error | undefined;
+}
+
+interface JobCallsDeps
+  extends Pick<StepsDeps, "followUps" | "store" | "mayBeLost">,
+    Pick<WaitsDeps, "context" | "leave"> {
+  readonly hasEnded: () => boolean;
+}
+
+export class JobCalls {
+  /** Undefined until a step or a wait begins. */
+  steps: Steps | undefined;
+  /** Undefined until a wait begins. */
+  waits: Waits | undefined;
+  readonly #job: CallingJob;
+  readonly #deps: JobCallsDeps;
+
+  constructor(job: CallingJob, deps: JobCallsDeps) {
+    this.#job = job;
+    this.#deps = deps;
+  }
+
+  wait<T>(
+    what: string,
+    start: (calls: WaitCalls, caller: StepPromise<unknown>) => Promise<unknown>,
+  ): Promise<T> {
+    return this.call((caller) =>
+      // A branch that outlived the handler stays here, as it would have if it had come earlier.
+      this.#deps.hasEnded() || (this.steps?.isClosed && !this.steps.isInStep)
+        ? never()
+        : this.allWaits.call(what, caller, (calls) => start(calls, caller)),
+    );
+  }
+
+  call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
+    const job = this.#job;
+    if (this.isLeftBehind()) return never();
+    const promise = StepPromise.of(start);
+    // A call that was refused before any step began is an ordinary rejection.
+    if (this.steps === undefined && job.abortReason === undefined) return promise as Promise<T>;
+    const returned = (): void => this.waits?.parking.returned(promise);
+    promise.onEnd(returned, (error) => {
+      if (error instanceof OutOfBudgetError && job.spending) job.spending.refusal ??= error;
+      this.steps?.stepThrew(promise, error);
+      returned();
+    });
+    return promise as Promise<T>;
+  }
+
+  /** True if the caller is a branch of a handler whose job waits. The next run makes the call. */
+  isLeftBehind(): boolean {
+    this.waits?.handlerWentOn();
+    return this.waits?.isSuspended === true;
+  }
+
+  get allSteps(): Steps {
+    const job = this.#job;
+    this.steps ??= new Steps({
+      ...this.#deps,
+      platform: this.#deps.context.platform,
+      work: job.work,
+      log: job.log,
+      spend: (call) => job.spending?.step(call) ?? call(),
+    });
+    if (job.abortReason !== undefined) this.steps.stop(job.abortReason);
+    return this.steps;
+  }
+
+  get allWaits(): Waits {
+    const job = this.#job;
+    this.waits ??= new Waits({
+      ...this.#deps,
+      delivery: job.delivery,
+      deadline: job.deadline,
+      isFetching: () => (job.spending?.inFlight ?? 0) > 0,
+      work: job.work,
+      steps: this.allSteps,
+      log: job.log,
+    });
+    return this.waits;
+  }
+}
