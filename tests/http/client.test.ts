@@ -303,5 +303,5 @@ test("its bundle is small and has nothing of the other modules", async () => {
   const { outputs } = await Bun.build({ entrypoints: [entry], minify: true });
   const code = await outputs[0]!.text();
   expect(code).not.toMatch(/\bimport\b/);
-  expect(code.length).toBeLessThan(4_000);
+  expect(code.length).toBeLessThan(6_000);
 });

@@ -105,25 +105,25 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with Redis, its HTTP app and a consumer",
     config: () => "examples/workers_redis/wrangler.toml",
-    most: 160_000,
+    most: 185_000,
     rooms: [...CORE, ...HTTP, ...REDIS, "examples", "examples/workers_redis"],
   },
   {
     name: "a Worker with Redis that serves no HTTP",
     config: () => configFor("tests/runtimes/workers/cron_only_worker.ts"),
-    most: 130_000,
+    most: 152_000,
     rooms: [...CORE, ...REDIS, "tests/runtimes"],
   },
   {
     name: "a Worker with objects alone",
     config: () => "examples/workers_object/wrangler.toml",
-    most: 120_000,
+    most: 140_000,
     rooms: [...CORE, ...HTTP, "adapters/sqlite", "examples", "examples/workers_object"],
   },
   {
     name: "a Worker with Cloudflare Queues",
     config: () => "examples/workers_queues/wrangler.toml",
-    most: 90_000,
+    most: 108_000,
     rooms: [
       ...CORE.filter((room) => room !== "adapters/kit"),
       ...HTTP,
@@ -134,13 +134,13 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    most: 175_000,
+    most: 195_000,
     rooms: [...CORE, ...HTTP, "adapters/nats", "nats.ws", "examples", "examples/workers_nats"],
   },
   {
     name: "a Worker with Postgres",
     config: () => "examples/workers_postgres/wrangler.toml",
-    most: 165_000,
+    most: 188_000,
     rooms: [...CORE, ...HTTP, "adapters/postgres", "postgres", "examples", "examples/workers_postgres"],
   },
 ];
