@@ -24,6 +24,16 @@ const SUPERSEDED: ReadonlySet<string> = new Set([
   "[eddy] Producer.enqueue(1): QueueDefinition",
   "[eddy] Producer.enqueueMany(1): QueueDefinition",
   "[eddy] Producer.enqueueRaw(1): QueueDefinition",
+  "[eddy/testing] TestWorker.enqueue(1): QueueDefinition",
+  // These take more than before: durations as text, and any object with `enqueueRaw`.
+  "[eddy] QueueDefinition.handle(2): HandlerOptions",
+  "[eddy] QueueDefinition.handleBatch(2): HandlerOptions",
+  "[eddy/schedules] every(2)[]: string",
+  "[eddy/http] IngestOptions.producer: Producer",
+  // It is `JobResult<Result>`, which is `unknown` unless the queue has a typed result.
+  "[eddy] Producer.result().then: unknown",
+  "[eddy/client] Client.result().then: unknown",
+  "[eddy/opentelemetry] TracingProducer.result().then: unknown",
   // It is `StepResult<T>`, which is `T` wherever that was true.
   "[eddy] Job.step().then: <T>",
   // See `docs/deprecated.md`.
