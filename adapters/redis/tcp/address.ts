@@ -9,6 +9,8 @@ export interface RedisAddress {
   readonly origin: string;
   readonly host: string;
   readonly port: number;
+  /** The IP version, or 0 for both. */
+  readonly family: number;
   readonly isTls: boolean;
   /** Empty for the default user. */
   readonly username: string;
@@ -29,8 +31,15 @@ export function readAddress(text: string, refuse: (fault: string, fix: string) =
   if (!isTls && url.protocol !== "redis:") refuse("not a redis:// or rediss:// URL", URL_FORM);
   if (url.hostname === "" || url.hash !== "") refuse("malformed URL", URL_FORM);
   if (!/^\/?\d{0,9}$/.test(url.pathname)) refuse("the URL's path is not a database number", URL_FORM);
-  for (const name of url.searchParams.keys()) {
-    if (!FILES.includes(name)) refuse("unknown parameter in the URL", "Remove it, or use ca, cert or key");
+  const path = url.pathname.slice(1);
+  // URLs that were written for ioredis may have `family` and `db`.
+  const { family = "0", db = path, ...files } = Object.fromEntries(url.searchParams);
+  if (!/^[046]$/.test(family)) refuse("unknown family", "Use family=4, family=6, or family=0 for both");
+  if (!/^\d{0,9}$/.test(db)) refuse("db is not a database number", URL_FORM);
+  if (path !== "" && db !== path) refuse("the URL names two databases", "Remove the parameter db");
+  for (const name of Object.keys(files)) {
+    if (!FILES.includes(name))
+      refuse("unknown parameter in the URL", "Remove it, or use db, family, ca, cert or key");
     if (!isTls) refuse(`${name} needs TLS`, "Begin the URL with rediss://");
   }
   const decode = (part: string): string => {
@@ -44,10 +53,11 @@ export function readAddress(text: string, refuse: (fault: string, fix: string) =
     origin: `${url.protocol}//${url.host}`,
     host: url.hostname.replace(/^\[|\]$/g, ""),
     port: Number(url.port || 6379),
+    family: Number(family),
     isTls,
     username: decode(url.username),
     password: decode(url.password),
-    database: Number(url.pathname.slice(1)),
-    files: Object.fromEntries(url.searchParams),
+    database: Number(db),
+    files,
   };
 }

@@ -21,6 +21,12 @@ const REFUSALS: readonly (readonly [RegExp, string])[] = [
 
 /** Returns the failure for an error reply of Redis. */
 export function replyFailure(verb: string, text: string): RequestFailure {
+  if (text.startsWith("ERR max number of clients")) {
+    return new RequestFailure(
+      "has no free connection; close other clients, or raise maxclients",
+      "unchanged",
+    );
+  }
   const why = REFUSALS.find(([pattern]) => pattern.test(text))?.[1];
   return why === undefined ? errorReply(verb, text, "user") : new RequestFailure(why, "refused");
 }

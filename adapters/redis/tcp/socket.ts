@@ -41,10 +41,11 @@ export class RedisSocket {
 
   /** Starts to connect. `onEnd` is called once, however the connection ends. */
   constructor(endpoint: Endpoint, connectTimeout: number, onEnd: () => void = () => {}) {
-    const { host, port, username, password, database } = endpoint;
+    const { host, port, family, username, password, database } = endpoint;
     const plain = {
       host,
       port,
+      ...(family !== 0 && { family }),
       connectTimeout,
       reconnectStrategy: false,
       signal: this.#ending.signal,
