@@ -22,6 +22,14 @@ export function bunShell(): Shell {
     program: [process.execPath, moduleBeside(import.meta.url, "../../runtimes/bun/main")],
     platform: bunPlatform(),
     preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],
+    importFile(_, importNatively) {
+      // Next.js apps import this package, which throws outside their bundler.
+      Bun.plugin({
+        name: "server-only",
+        setup: (build) => void build.module("server-only", () => ({ exports: {}, loader: "object" })),
+      });
+      return importNatively();
+    },
     stdin: () => Bun.stdin.stream() as unknown as AsyncIterable<Uint8Array>,
     sqlite: openSqlite,
     serve: serveHttp,

@@ -4,8 +4,10 @@
  * @module
  */
 import { existsSync, readFileSync } from "node:fs";
+import { createRequire, Module } from "node:module";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
+import { decoratedFields } from "./decorated_fields.ts";
 
 /** Node's errors for code that was written for a bundler. */
 const NEEDS_COMPILER: ReadonlySet<unknown> = new Set([
@@ -24,14 +26,33 @@ const LATE_IMPORT = /\bimport\(\s*["'](?:[@~]\/|\.[^"']*(?<!\.[cm]?[jt]s|\.json)
 
 /** Imports a file with Node's own loader if that can, and otherwise compiles it with jiti. */
 export async function importOnNode(file: string, importNatively: () => Promise<unknown>): Promise<unknown> {
+  allowServerOnly(file);
   // Node would load the file, and fail only when a handler runs.
-  if (LATE_IMPORT.test(readFileSync(file, "utf8"))) return await importCompiled(file);
+  const source = readFileSync(file, "utf8");
+  if (LATE_IMPORT.test(source) || mixesModuleSystems(source)) return await importCompiled(file);
   hideModuleTypeWarnings();
   try {
     return await importNatively();
   } catch (error) {
     if (!needsCompiler(error)) throw error;
     return await importCompiled(file);
+  }
+}
+
+/** True if an ES module uses variables of CommonJS, and does not create them itself. */
+function mixesModuleSystems(source: string): boolean {
+  const createsThem = /\bimport\.meta\b|\b(?:const|let|var) (?:__dirname|__filename|require)\b/.test(source);
+  return !createsThem && /^import /m.test(source) && /\b(?:__dirname\b|__filename\b|require\()/.test(source);
+}
+
+/** Marks the package `server-only` as loaded. Next.js apps import it, and it throws outside their bundler. */
+function allowServerOnly(file: string): void {
+  const { cache, resolve: find } = createRequire(file);
+  try {
+    const path = find("server-only");
+    cache[path] = Object.assign(new Module(path), { loaded: true });
+  } catch {
+    // Next.js does not need it installed. An import of it then leads to jiti.
   }
 }
 
@@ -65,6 +86,8 @@ async function importCompiled(file: string): Promise<unknown> {
     tsconfigPaths: found?.path ?? false,
     jsx:
       jsx === "react" ? { runtime: "classic", pragma, pragmaFrag } : { runtime: "automatic", importSource },
+    virtualModules: { "server-only": {} },
+    transformOptions: { babel: { plugins: [decoratedFields] } },
     // The cache does not notice changed options, so each set of them has its own folder.
     fsCache: cacheFolder([jsx, importSource, pragma, pragmaFrag].join("-")),
   });
