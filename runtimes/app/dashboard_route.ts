@@ -40,15 +40,15 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
   const { basePath, token } = validate(DASHBOARD, given, "for the dashboard");
   const base = new URL(basePath, "http://localhost").pathname.replace(/\/+$/, "");
   const { authorize } = given;
+  const notFound = () =>
+    refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
   let tokens: Tokens | undefined;
   let api: RouteHandler | undefined;
 
   return reportingSettings(async (request) => {
     const url = new URL(request.url);
     const { pathname } = url;
-    if (!`${pathname}/`.startsWith(`${base}/`)) {
-      return refusal(404, "not-found", `There is nothing at this path. The basePath is ${basePath}`);
-    }
+    if (!`${pathname}/`.startsWith(`${base}/`)) return notFound();
     // With `authorize`, this route adds the token. It also signs streams, so a lasting one is preferred.
     tokens ??= authorize
       ? { token: token || apiToken(host.env) || crypto.randomUUID(), readToken: crypto.randomUUID() }
@@ -69,6 +69,7 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
     const served = await api(
       new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
     );
+    if (served.status === 404 && !path.startsWith("/v1/")) return notFound();
     const response = new Response(
       isPage ? withLinksFrom(pathname, path, await served.text()) : served.body,
       served,
@@ -97,6 +98,7 @@ async function admit(
   }
   const access = await authorize(request);
   if (access === true || access === "read" || access instanceof Response) return access;
+  if (access) return refusal(403, "forbidden", 'To let you in, authorize has to return true or "read"');
   // With 401, the page would ask for a token.
   return refusal(403, "forbidden", "You may not see these jobs. Sign in to the app first");
 }

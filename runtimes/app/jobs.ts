@@ -17,6 +17,7 @@ import type { Host, RouteHandler, Runner } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import { reportingSettings } from "./routes.ts";
+import { unlistedHandlerCheck } from "./unlisted_handlers.ts";
 
 /** An app's jobs. No method needs `this`, so each can be passed as a callback. */
 export interface Jobs extends ProducerMethods, Runner {
@@ -54,7 +55,7 @@ export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOpti
   };
   return {
     kind: "eddy-jobs",
-    ...lazyProducer(host.produce),
+    ...lazyProducer(host.produce, unlistedHandlerCheck(worker)),
     drain,
     scheduled,
     start,

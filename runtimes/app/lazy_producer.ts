@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { QueueRef } from "../../src/define/enqueue_options.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import type { Host } from "./host.ts";
 
@@ -12,15 +13,23 @@ export interface ProducerMethods extends Omit<Producer, "with"> {
   with(transaction: object): ProducerMethods;
 }
 
-export function lazyProducer(produce: Host["produce"]): ProducerMethods {
+export function lazyProducer(
+  produce: Host["produce"],
+  onEnqueued: (queue: QueueRef) => void,
+): ProducerMethods {
   const methods = Object.getOwnPropertyNames(Producer.prototype)
     .filter((name) => name !== "constructor")
     .map((name) => [
       name,
-      (...args: unknown[]) => produce((producer) => Reflect.get(producer, name).apply(producer, args)),
+      async (...args: unknown[]) => {
+        const result = await produce((producer) => Reflect.get(producer, name).apply(producer, args));
+        if (name === "enqueue" || name === "enqueueMany") onEnqueued(args[0] as QueueRef);
+        return result;
+      },
     ]);
   return {
     ...Object.fromEntries(methods),
-    with: (transaction) => lazyProducer((work) => produce((producer) => work(producer.with(transaction)))),
+    with: (transaction) =>
+      lazyProducer((work) => produce((producer) => work(producer.with(transaction))), onEnqueued),
   };
 }

@@ -169,3 +169,26 @@ test("a background drain takes a job through a sleep, a signal and a child", asy
   jobs.drainInBackground();
   expect((await jobs.result(flows, id)).toFixed()).toBe("8");
 });
+
+test("warns once of each handler that gets jobs, but is not in queues", async () => {
+  const logged: unknown[] = [];
+  const jobs = create({ queues: [doubles], log: (level, _, fields) => logged.push([level, fields.queue]) });
+  const unlisted = (name: string) => queue(name).handle(() => {});
+  await jobs.enqueue(doubles, 1);
+  await jobs.enqueue(queue("elsewhere"), 1);
+  await jobs.enqueue(unlisted("one"), 1);
+  await jobs.enqueue(unlisted("one"), 2, { id: "kept" });
+  await jobs.enqueueMany(unlisted("many"), [{ body: 1 }]);
+  expect(logged).toEqual([
+    ["warn", "one"],
+    ["warn", "many"],
+  ]);
+  expect(await jobs.find(queue("one"), "kept")).toMatchObject({ state: "ready" });
+});
+
+test("enqueues although the worker cannot be defined in this process", async () => {
+  const worker = () => {
+    throw new Error("MAIL_KEY is not set");
+  };
+  expect(await create({ worker }).enqueue(doubles, 1)).toMatchObject({ duplicate: false });
+});

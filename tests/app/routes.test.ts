@@ -101,3 +101,18 @@ test("the API's stream needs its own token, but no login", async () => {
   expect(await (await route(get(`/v1/stream?token=${token}`))).text()).toContain("Hello");
   expect((await route(get("/v1/stream"))).status).toBe(401);
 });
+
+test("a dashboard below a path, but without basePath, names that option", async () => {
+  const route = create({ queues: [notes] }).dashboard({ authorize: () => true });
+  const response = await route(get("/admin/jobs"));
+  expect(response.status).toBe(404);
+  expect(await response.text()).toContain("basePath");
+  expect(await (await route(get("/v1/queues/notes/jobs/7"))).text()).toContain("unknown-job");
+});
+
+test("if authorize returns a session, the refusal names the mistake but not the session", async () => {
+  const route = dashboard({ authorize: () => ({ user: "private" }) as never });
+  const text = await (await route(get("/admin/jobs"))).text();
+  expect(text).toContain("authorize has to return true");
+  expect(text).not.toContain("private");
+});

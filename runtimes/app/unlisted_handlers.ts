@@ -1,0 +1,29 @@
+/**
+ * Warns of a handler that was written, but not added to `queues`. Its jobs would wait unnoticed.
+ *
+ * @module
+ */
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { consoleLog } from "../console_log.ts";
+
+/** Returns a function that checks each queue once. A queue without a handler is meant for another worker. */
+export function unlistedHandlerCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {
+  const checked = new Set<string>();
+  return (queue) => {
+    if (!("callback" in queue) || checked.has(queue.name)) return;
+    checked.add(queue.name);
+    try {
+      const { queues, log = consoleLog } = worker();
+      if (queues.some(({ handler }) => handler.queue.name === queue.name)) return;
+      log(
+        "warn",
+        "This app does not run the queue's handler. Add it to queues, unless another worker has it",
+        {
+          queue: queue.name,
+        },
+      );
+    } catch {
+      // An app that only enqueues may have no worker, or lack the variables to define it.
+    }
+  };
+}
