@@ -10,7 +10,7 @@
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import { isSchedule } from "../define/schedule.ts";
 import type { Platform } from "../platform.ts";
-import { COUNTED, type QueueCounters, type QueueEvents } from "../worker/events.ts";
+import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "../worker/events.ts";
 import type { Request } from "../worker/records.ts";
 import type { DrainEnd, QueueState } from "../worker/state.ts";
 import { COUNTS, type Counts, DRAIN_COUNTS, MINUTE_MS, type Note, named, summarize } from "./entries.ts";
@@ -146,7 +146,7 @@ export class HistoryRecorder {
     for (const { verdicts, claim } of this.#deps.state.requests) {
       if (claim !== undefined) counters.claims += 1;
       for (const { delivery, verdict } of verdicts)
-        if (!isSchedule(delivery)) counters[COUNTED[verdict.kind]] += 1;
+        if (!isSchedule(delivery)) counters[COUNTED[reportedAs(verdict)]] += 1;
     }
     return counters;
   }

@@ -259,7 +259,7 @@ export class ActiveJob implements Job<unknown> {
 
   write(text: string): void {
     this.#mustSupport("save", "job.write");
-    if (typeof text !== "string") throw invalid("text", typeof text, "for job.write", "expected a string");
+    if (typeof text !== "string") throw invalid("type", typeof text, "for job.write", "expected a string");
     if (this.#hasEnded) return;
     const step = this.steps?.enqueuingScope.key;
     if (this.work.write(text, this.#followUps?.lastStep ?? 0, step)) this.#saveLive(LIVE_MS);

@@ -208,6 +208,11 @@ export interface QueueStats extends QueueCounters {
   readonly roundTripMs: number | undefined;
 }
 
+/** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
+export function reportedAs(verdict: Verdict): Verdict["kind"] {
+  return verdict.kind === "retry" && verdict.wait !== undefined ? "release" : verdict.kind;
+}
+
 /** The counter of each verdict. */
 export const COUNTED = { ack: "acked", retry: "retried", dead: "dead", release: "released" } as const;
 

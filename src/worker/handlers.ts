@@ -18,7 +18,7 @@ import { ignoreRejection, isPromise } from "../util/async.ts";
 import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
 import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
-import type { QueueEvent, QueueEvents } from "./events.ts";
+import { type QueueEvent, type QueueEvents, reportedAs } from "./events.ts";
 import type { JobContext } from "./job_context.ts";
 import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
@@ -26,7 +26,7 @@ import type { Outcome } from "./outcome.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
-import { ACK, errorOf, reportedAs, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
+import { ACK, errorOf, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;

@@ -26,7 +26,7 @@ import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Action, PlannedClaim } from "./decide.ts";
-import type { QueueStats } from "./events.ts";
+import { type QueueStats, reportedAs } from "./events.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import { OutOfBudgetError } from "./job_budget.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
@@ -34,7 +34,6 @@ import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { Claim, HeldJob, Lease, OutgoingSave, OutgoingVerdict, Request } from "./records.ts";
 import { ScheduleLink } from "./schedule_link.ts";
 import { NEVER, type QueueState } from "./state.ts";
-import { reportedAs } from "./verdicts.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
 const LONGEST_PAUSE_MS = 3_000;

@@ -132,11 +132,6 @@ function withAnswer(verdict: Verdict, job: ActiveJob, outcome: Outcome, platform
   ]);
 }
 
-/** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
-export function reportedAs(verdict: Verdict): Verdict["kind"] {
-  return verdict.kind === "retry" && verdict.wait !== undefined ? "release" : verdict.kind;
-}
-
 /** Returns the jobs that the handler enqueued, and how the job counts in its group. */
 function followUpsOf(job: ActiveJob): { readonly enqueue: readonly FollowUp[]; readonly member?: MemberAck } {
   const { followUps } = job;

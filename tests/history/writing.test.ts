@@ -116,3 +116,13 @@ test("damaged entries are skipped, and dropped by the next summary", async () =>
 test("the option must be true or false", () => {
   expect(() => defineWorker({ queues, history: "off" as never })).toThrow(/history.*true or false/);
 });
+
+test("a job that waits is no failure", async () => {
+  const world = new HistoryWorld();
+  const sleeping = defineWorker({ queues: [queue("work").handle((job) => job.sleep("nap", "1h"))] });
+  await world.add(3);
+  expect(await world.drain(sleeping)).toMatchObject({ released: 3 });
+  const { history } = await world.poll(sleeping);
+  expect(history.drains).toMatchObject([{ report: { released: 3, retried: 0 } }]);
+  expect(total(history.queues[0]?.retried)).toBe(0);
+});
