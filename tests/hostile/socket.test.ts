@@ -78,7 +78,7 @@ test("invalid requests, or two in one, are refused or cut off", async () => {
     wire(`POST ${JOBS}`, "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n", `0\r\n\r\n${BODY}`),
     wire(`POST ${JOBS}`, "Transfer-Encoding: chunked\r\n", `zz\r\n${BODY}\r\n`),
     wire(`POST ${JOBS}`, "Transfer-Encoding: gzip, chunked\r\n", "0\r\n\r\n"),
-    wire(`POST ${JOBS}`, `Eddy-Id: ${BODY} x\r\nContent-Length: 1\r\n`, "x"),
+    wire(`POST ${JOBS}`, `Eddy-Id: ${BODY}\tx\r\nContent-Length: 1\r\n`, "x"),
     wire(`POST ${JOBS}`, "Eddy-Header-A: b\u0001c\r\nContent-Length: 1\r\n", "x"),
     wire("TRACE /v1/queues", ""),
     wire("CONNECT 127.0.0.1:80", ""),

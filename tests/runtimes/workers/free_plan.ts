@@ -14,7 +14,7 @@ export interface TemplateOptions {
   redis?: { url: string; token: string };
   /** Adds a consumer object to it. */
   consumer?: boolean;
-  /** Adds the dashboard. */
+  /** Adds the dashboard to it. The other template has one. */
   dashboard?: boolean;
   queues?: number;
   options?: HandlerOptions;
@@ -27,6 +27,13 @@ function withConsumer(source: string) {
     .replace("{ createWorkersHandler }", "{ consumerObject, createWorkersHandler }")
     .replace('plan: "free",', 'consumer: ({ CONSUMER }) => CONSUMER.get(CONSUMER.idFromName("one")),');
   return `${worker}export class Consumer extends consumerObject({ definition: worker, ${/broker: .*/.exec(source)} }) {}`;
+}
+
+/** `createJobs` imports its bindings, but the rules count the calls of those that `fetch` gets. */
+function withCountedBindings(source: string) {
+  return `import { withEnv } from "cloudflare:workers";
+${source.replace("export default", "const app =")}
+export default { fetch: (request, env) => withEnv(env, () => app.fetch(request)) };`;
 }
 
 function withDashboard(source: string) {
@@ -61,9 +68,20 @@ export async function startTemplate({
     join(ROOT, "templates", redis ? "workers-redis" : "workers", "index.ts"),
     "utf8",
   )
+    .replace('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/workers.ts")))
+    .replace("worker, { greetings }", "worker")
     .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts")))
     .replace('"./worker.ts"', JSON.stringify(join(import.meta.dir, "free_plan_worker.ts")));
-  writeFileSync(entry, consumer ? withConsumer(source) : dashboard ? withDashboard(source) : source);
+  writeFileSync(
+    entry,
+    !redis
+      ? withCountedBindings(source)
+      : consumer
+        ? withConsumer(source)
+        : dashboard
+          ? withDashboard(source)
+          : source,
+  );
   const workerd = await Workerd.start({
     entry,
     folder,
