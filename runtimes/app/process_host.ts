@@ -36,7 +36,7 @@ export function processHost(settings: Settings): Host {
     },
     waitUntil,
     withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
-    produce: async (work) => work((await session()).producer),
+    produce: async (work) => (await session()).produce(work),
     drain: async (options = {}) => (await session()).drain(options),
     start: async () => (await session()).start(),
     async drainInBackground(maxMs = DRAIN_MS) {
@@ -51,10 +51,16 @@ export function processHost(settings: Settings): Host {
       const apis = new WeakMap<object, Promise<RouteHandler>>();
       return async (request) => {
         const current = await session();
-        const owner = current.running ?? current;
+        // The API keeps its queues open, so it is replaced together with the producer.
+        const owner = current.running ?? current.producer;
         const api = apis.get(owner) ?? createApi(current, settings.hasWorker ? worker() : undefined, tokens);
         apis.set(owner, api);
-        return (await api)(request);
+        const response = await (await api)(request);
+        if (await isBrokerRefusal(response)) {
+          apis.delete(owner);
+          current.reopen();
+        }
+        return response;
       };
     },
     async close() {
@@ -94,6 +100,15 @@ async function openSession({ broker }: Settings, worker: () => WorkerDefinition)
   }
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
   return new Session(connection, platform, worker);
+}
+
+async function isBrokerRefusal(response: Response): Promise<boolean> {
+  if (response.status < 500) return false;
+  const reply: unknown = await response
+    .clone()
+    .json()
+    .catch(() => undefined);
+  return Object(reply).code === "broker-refused";
 }
 
 /** Loads the API on demand, so that routes that only enqueue start without it. */

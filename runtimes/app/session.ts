@@ -7,6 +7,7 @@ import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { type DrainReport, type HostOptions, hostedDrain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
+import { EnqueueError, isEddyError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
@@ -17,7 +18,7 @@ import { DRAIN_MS, type DrainOptions } from "./host.ts";
 
 export class Session {
   readonly ports: { readonly broker: Broker; readonly platform: Platform };
-  readonly producer: Producer;
+  producer: Producer;
   readonly background: BackgroundDrains;
   /** The long-lived worker, once it has started. */
   running: RunningWorker | undefined;
@@ -43,6 +44,24 @@ export class Session {
 
   get stopping(): AbortSignal {
     return this.#stop.signal;
+  }
+
+  async produce<T>(work: (producer: Producer) => Promise<T>): Promise<T> {
+    try {
+      return await work(this.producer);
+    } catch (error) {
+      const cause = error instanceof EnqueueError ? error.cause : error;
+      if (isEddyError(cause) && cause.code === "broker-refused") this.reopen();
+      throw error;
+    }
+  }
+
+  /**
+   * Call when a refusal has been reported. A queue that has seen the broker lose data refuses all further
+   * calls. Opening it again checks the broker anew, so a cause that remains is still refused.
+   */
+  reopen(): void {
+    this.producer = new Producer(this.ports);
   }
 
   async drain(options: DrainOptions, hostOptions: HostOptions = {}): Promise<DrainReport> {
