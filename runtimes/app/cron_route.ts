@@ -8,6 +8,7 @@ import { InvalidOptionError } from "../../src/errors.ts";
 import { options, validate } from "../../src/util/validate.ts";
 import type { DrainOptions, Host, RouteHandler } from "./host.ts";
 import { hasBearer, refusal, reportingSettings } from "./routes.ts";
+import { JSON_HEADERS, slowJson } from "./slow_json.ts";
 
 export interface CronOptions extends Pick<DrainOptions, "budget" | "queues"> {
   /** The scheduler's Bearer token. Default: `CRON_SECRET`. Without one, the route refuses everyone. */
@@ -21,10 +22,15 @@ const CRON = options({
   queues: v.optional(v.unknown()),
 });
 
+/** By default, `Bun.serve` closes a connection that has been silent for about 10 seconds. */
+const BUN_KEEP_ALIVE_MS = 4_000;
+
 export function cronRoute(host: Host, given: CronOptions): RouteHandler {
   validate(CRON, given, "for the cron route");
   return reportingSettings(async (request) => {
-    const { secret = host.env.CRON_SECRET, ...drainOptions } = given;
+    const { secret: untrimmed = host.env.CRON_SECRET, ...drainOptions } = given;
+    // A secret from a file or from `echo` ends with a newline, which no header can carry.
+    const secret = untrimmed?.trim();
     if (!secret) throw new InvalidOptionError("The cron route is closed. Set CRON_SECRET, or pass secret");
     if (!(await hasBearer(request, secret))) {
       return refusal(
@@ -36,6 +42,7 @@ export function cronRoute(host: Host, given: CronOptions): RouteHandler {
     const draining = host.drain(drainOptions);
     // Some schedulers hang up after a few seconds.
     host.waitUntil(Promise.allSettled([draining]));
-    return Response.json(await draining, { headers: { "Cache-Control": "no-store" } });
+    if ("Bun" in globalThis) return await slowJson(draining, BUN_KEEP_ALIVE_MS);
+    return Response.json(await draining, { headers: JSON_HEADERS });
   });
 }

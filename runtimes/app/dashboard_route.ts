@@ -94,7 +94,8 @@ async function admit(
   authorize: NonNullable<DashboardOptions["authorize"]>,
 ): Promise<true | "read" | Response> {
   if (!["GET", "HEAD"].includes(request.method) && isCrossOrigin(request)) {
-    return refusal(403, "other-origin", "Web pages of other origins may not change jobs");
+    const fix = "Behind a proxy, set X-Forwarded-Host to the host and port in the browser's address";
+    return refusal(403, "other-origin", `Web pages of other origins may not change jobs. ${fix}`);
   }
   const access = await authorize(request);
   if (access === true || access === "read" || access instanceof Response) return access;
@@ -110,8 +111,12 @@ function isCrossOrigin({ headers, url }: Request): boolean {
   // Browsers send that header only over HTTPS and to localhost.
   const origin = headers.get("origin");
   if (origin === null) return false;
-  const own = headers.get("x-forwarded-host") ?? headers.get("host") ?? new URL(url).host;
-  return !URL.canParse(origin) || new URL(origin).host !== own;
+  if (!URL.canParse(origin)) return true;
+  const { protocol, host } = new URL(origin);
+  const hosts = headers.get("x-forwarded-host") ?? headers.get("host") ?? new URL(url).host;
+  // Each proxy appends a host, so the first is the browser's. Parsing drops a default port.
+  const own = `${protocol}//${hosts.split(",")[0]?.trim()}`;
+  return !URL.canParse(own) || new URL(own).host !== host;
 }
 
 /**

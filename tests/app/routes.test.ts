@@ -1,6 +1,8 @@
 /** The routes of `createJobs`: the cron, the dashboard with the API, and streams. */
 import { expect, test } from "bun:test";
+import { Hono } from "hono";
 import { type DashboardOptions, queue } from "../../runtimes/app/mod.ts";
+import { slowJson } from "../../runtimes/app/slow_json.ts";
 import { scratchJobs } from "./scratch.ts";
 
 const { create } = scratchJobs();
@@ -21,6 +23,33 @@ test("the cron route drains only for its secret", async () => {
   process.env.CRON_SECRET = "secret";
   for (const headers of [{}, bearer("wrong")]) expect((await cron(get("/", headers))).status).toBe(401);
   expect(await (await cron(get("/", bearer("secret")))).json()).toMatchObject({ acked: 1, left: 1 });
+});
+
+test.each([
+  ["secret\n", 200],
+  [" \n", 503],
+  ["", 503],
+])("the cron's secret %j gets %i", async (secret, status) => {
+  const cron = create({ queues: [notes] }).cron({ secret });
+  expect((await cron(get("/", bearer(secret.trim())))).status).toBe(status);
+});
+
+test("the cron route outlasts the idle timeout of Bun.serve", async () => {
+  const slow = queue<null>("slow").handle(() => Bun.sleep(13_000));
+  const jobs = create({ queues: [slow] });
+  const cron = jobs.cron({ secret: "secret" });
+  const app = new Hono().get("/", (c) => cron(c.req.raw));
+  await using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: app.fetch });
+  await jobs.enqueue(slow, null);
+  expect(await (await fetch(server.url, { headers: bearer("secret") })).json()).toMatchObject({ acked: 1 });
+});
+
+test("a failure is thrown before a slow response begins, and breaks it off afterwards", async () => {
+  await expect(slowJson(Promise.reject(new Error("early")), 1)).rejects.toThrow("early");
+  const { promise, reject } = Promise.withResolvers();
+  const response = await slowJson(promise, 1);
+  reject(new Error("late"));
+  await expect(response.json()).rejects.toThrow("late");
 });
 
 test.each(["", "/", "/dashboard", "/dashboard/"])("the page at basePath%s finds its files", async (path) => {
@@ -74,12 +103,23 @@ test.each([
   [{ "sec-fetch-site": "same-origin", origin: "https://app.example" }, 201],
   [{ origin: ORIGIN }, 201],
   [{ origin: "http://app.example", "x-forwarded-host": "app.example" }, 201],
+  [{ origin: "http://a.test", "x-forwarded-host": "a.test, b.test" }, 201],
+  [{ origin: "http://a.test", "x-forwarded-host": "A.test:80" }, 201],
+  [{ origin: "https://a.test", host: "a.test:443" }, 201],
+  [{ origin: "http://b.test", "x-forwarded-host": "a.test, b.test" }, 403],
+  [{ origin: "http://a.test", "x-forwarded-host": "a.test:443" }, 403],
+  [{ origin: "null", "x-forwarded-host": "" }, 403],
   [{ "sec-fetch-site": "cross-site" }, 403],
   [{ "sec-fetch-site": "same-site" }, 403],
   [{ origin: "http://localhost:4000" }, 403],
   [{ origin: "null" }, 403],
 ])("a signed-in user's change with %j gets %i", async (headers, status) => {
   expect((await dashboard({ authorize: () => true })(post(headers))).status).toBe(status);
+});
+
+test("the refusal of another origin names the header that a proxy has to set", async () => {
+  const response = await dashboard({ authorize: () => true })(post({ origin: "http://a.test" }));
+  expect(await response.text()).toContain("X-Forwarded-Host");
 });
 
 test("a stream needs a secret and its token", async () => {
