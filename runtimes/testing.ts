@@ -54,6 +54,8 @@ export interface TestWorker extends Pick<Producer, "signal" | "find" | "cancel" 
    * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns
    * the results in the order in which the jobs were enqueued, and then those of jobs that handlers enqueued.
    * Sleeps and timeouts pass too. A job that waits for a signal without a timeout stays in its queue.
+   *
+   * @throws {RangeError} if a job would wait forever for a child that the worker has no handler for.
    */
   run(): Promise<TestResult[]>;
   /**
@@ -154,17 +156,32 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
   return jobs;
 }
 
-/** True if no job of this worker would go on, however much time passed. */
-async function onlySignalsCanHelp(broker: MemoryBroker, { queues }: WorkerDefinition): Promise<boolean> {
+/** Returns what the worker's jobs wait for, or undefined if one of them would go on as time passes. */
+async function endlessWaits(
+  broker: MemoryBroker,
+  { queues }: WorkerDefinition,
+): Promise<JobWait[] | undefined> {
+  const all: JobWait[] = [];
   for (const { handler, options } of queues) {
     const queue = broker.queue(handler.queue.name, options.settings) as Required<BrokerQueue>;
     await queue.open();
     const { ready, waiting = 0, held } = await queue.sizes();
-    if (ready - waiting + held > 0) return false;
-    for (const job of await queue.peek("delayed", MOST_JOBS))
-      if (waitingFor(job)?.some(({ until }) => until !== undefined) ?? true) return false;
+    if (ready - waiting + held > 0) return undefined;
+    for (const job of await queue.peek("delayed", MOST_JOBS)) {
+      const waits = waitingFor(job);
+      if (waits === undefined || waits.some(({ until }) => until !== undefined)) return undefined;
+      all.push(...waits);
+    }
   }
-  return true;
+  return all;
+}
+
+function assertChildrenCanRun(waits: readonly JobWait[], { queues }: WorkerDefinition): void {
+  for (const { name, child } of waits) {
+    if (child === undefined || queues.some(({ handler }) => handler.queue.name === child.queue)) continue;
+    const why = `the worker has no handler for queue "${child.queue}"`;
+    throw new RangeError(`A job waits for its child "${name}", but ${why}. Add one to queues`);
+  }
 }
 
 /** Returns a body as a value, if it is JSON. */
@@ -187,6 +204,8 @@ export interface TestOptions {
 
 /** Returns a worker for one test. Its jobs are kept in memory, and nothing is logged. */
 export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}): TestWorker {
+  if (Object(worker).kind === "eddy-jobs")
+    throw new TypeError("testWorker needs a worker's definition. Write testWorker(jobs.worker())");
   let skippedMs = 0;
   const platform = testPlatform(() => skippedMs, now?.getTime());
   const broker = new MemoryBroker({ now: platform.now, wallNow: platform.wallNow });
@@ -210,7 +229,8 @@ export function testWorker(worker: WorkerDefinition, { now }: TestOptions = {}):
       });
       if (report.stopped === "jobs")
         throw new Error(`Jobs are left after ${MOST_JOBS} attempts. Does a job enqueue itself again?`);
-      if (endAt === Infinity && (await onlySignalsCanHelp(broker, definition))) return;
+      const waits = endAt === Infinity ? await endlessWaits(broker, definition) : undefined;
+      if (waits !== undefined) return assertChildrenCanRun(waits, definition);
       if (endAt === Infinity && rounds >= MOST_JOBS)
         throw new Error(
           `Jobs are left after ${MOST_JOBS} waits. If a job sleeps in an endless loop, use pass`,

@@ -1,5 +1,5 @@
 /**
- * Warns of a handler that was written, but not added to `queues`. Its jobs would wait unnoticed.
+ * Warns of a queue whose handler is not in `queues`. Its jobs would wait unnoticed.
  *
  * @module
  */
@@ -8,9 +8,17 @@ import { consoleLog } from "../console_log.ts";
 
 /** Returns a function that checks each queue once. A queue without a handler is meant for another worker. */
 export function unlistedHandlerCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {
+  const check = unservedQueueCheck(worker);
+  return (queue) => {
+    if ("callback" in queue) check(queue);
+  };
+}
+
+/** Returns a function that warns once of each queue that the worker does not serve. */
+export function unservedQueueCheck(worker: () => WorkerDefinition): (queue: { name: string }) => void {
   const checked = new Set<string>();
   return (queue) => {
-    if (!("callback" in queue) || checked.has(queue.name)) return;
+    if (checked.has(queue.name)) return;
     checked.add(queue.name);
     try {
       const { queues, log = consoleLog } = worker();

@@ -20,6 +20,7 @@ import { queueObject } from "../workers/queue_object.ts";
 import type { ObjectNamespace } from "../workers/types.ts";
 import { DRAIN_MS, type Host } from "./host.ts";
 import { brokerSpec, type Settings, type Variables } from "./options.ts";
+import { warningObject } from "./warning_object.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
 const BACKGROUND_MS = 25_000;
@@ -80,7 +81,9 @@ export function workersHost(settings: Settings): Host {
       throw new NotSupportedError("A Worker cannot run a long-lived worker. Use QueueObject or scheduled");
     },
     async close() {},
-    QueueObject: queueObject(hasWorker ? { definition, plan } : { plan }),
+    QueueObject: hasWorker
+      ? warningObject(queueObject({ definition, plan }), () => definition(env))
+      : queueObject({ plan }),
   };
 }
 

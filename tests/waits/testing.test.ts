@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import worker, { onboarding } from "../../examples/onboarding.ts";
+import { createJobs } from "../../runtimes/app/mod.ts";
 import { runOnce, testWorker } from "../../runtimes/testing.ts";
 import { defineWorker } from "../../src/mod.ts";
 import { children, parents } from "./flow.ts";
@@ -36,4 +37,14 @@ test("a batch handler cannot wait", async () => {
     null,
   );
   expect([state, error?.name]).toEqual(["dead", "NotSupportedError"]);
+});
+
+test("run names an invoked queue that has no handler", async () => {
+  const jobs = testWorker(defineWorker({ queues: [parents.handle((job) => job.invoke("c", children, 1))] }));
+  await jobs.enqueue(parents, null);
+  await expect(jobs.run()).rejects.toThrow(`no handler for queue "${children.name}"`);
+});
+
+test("testWorker says how to get the worker of createJobs", () => {
+  expect(() => testWorker(createJobs() as never)).toThrow("testWorker(jobs.worker())");
 });
