@@ -100,7 +100,8 @@ export class EventLog {
     const { queue, jobId: job, attempt, ranMs, verdict } = event;
     const fields = { queue, job, attempt, ms: Math.round(ranMs) };
     if (verdict === "ack") this.#log("debug", "done", fields);
+    else if (event.waiting) this.#log("debug", "waiting", fields);
     // A job that needs longer than each run would come back forever, and nobody would know.
-    if (verdict === "release") this.#log("info", "Interrupted a job, which runs again later", fields);
+    else if (verdict === "release") this.#log("info", "Interrupted a job, which runs again later", fields);
   }
 }

@@ -9,6 +9,7 @@ import type { DoctorReport } from "../src/doctor/doctor.ts";
 import { isToken } from "../src/http/auth.ts";
 import type { Context } from "./command.ts";
 import { UsageError } from "./flags.ts";
+import { LOGIN_ADVICE, mayBeLogin } from "./store/api.ts";
 
 /** The findings about a store. The broker is null if the API did not name it. */
 export interface Diagnosis {
@@ -85,7 +86,9 @@ async function read(response: Response): Promise<DoctorReport | Finding> {
   const body: unknown = await response.json().catch(() => undefined);
   if (response.ok && v.is(REPORT, body)) return body;
   if (v.is(NOT_CONFIGURED, body)) return failed("api", body.error);
-  return failed("api", `The API responded with ${response.status} and no report`, fixFor(response.status));
+  const { status } = response;
+  const advice = mayBeLogin(status, Object(body)) ? `. ${LOGIN_ADVICE}` : "";
+  return failed("api", `The API responded with ${status} and no report`, fixFor(status) + advice);
 }
 
 function fixFor(status: number): string {

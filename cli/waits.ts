@@ -18,3 +18,10 @@ export function shownWaits({ waitingFor = [] }: Pick<JobDetails, "waitingFor">):
 export function shownJobRef({ queue, id }: NonNullable<JobDetails["parent"]>): string {
   return `job ${id} of ${queue}`;
 }
+
+/** Returns when a job goes on by itself. The `dueAt` of a waiting job may be only its next routine check. */
+export function dueAtOf({ waitingFor, dueAt }: Pick<JobDetails, "waitingFor" | "dueAt">): number | undefined {
+  if (waitingFor === undefined) return dueAt;
+  const ends = waitingFor.flatMap(({ until }) => until ?? []);
+  return ends.length === 0 ? undefined : Math.min(...ends);
+}

@@ -20,6 +20,7 @@ import {
   SIGNAL_EXITS,
   URL_FLAG,
 } from "../command.ts";
+import { shownDuration } from "../duration.ts";
 import { EventLog } from "../event_log.ts";
 import { millisecondsAlias, UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
@@ -240,6 +241,7 @@ function left(report: DrainReport): string {
   ]
     .filter(([count]) => (count ?? 0) !== 0)
     .map(([count, state]) => `${count} ${state}`);
-  if (parts.length > 0 && report.nextDueMs !== null) parts.push(`the next due in ${report.nextDueMs} ms`);
+  if (parts.length > 0 && report.nextDueMs !== null)
+    parts.push(`the next due in ${shownDuration(report.nextDueMs)}`);
   return parts.length === 0 ? "" : `. Left: ${parts.join(", ")}`;
 }

@@ -13,7 +13,7 @@ import { noSuchJob, ONE_ID } from "../one_job.ts";
 import { PEEK_FLAGS } from "../peeking.ts";
 import { printable, shownMoment } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { shownJobRef, shownWaits } from "../waits.ts";
+import { dueAtOf, shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,
@@ -75,7 +75,7 @@ export function rowsOf(
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],
     ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],
-    ["due", ...when(job.dueAt)],
+    ["due", ...when(dueAtOf(job))],
     ["died", ...when(job.diedAt)],
     ["done", ...when(job.doneAt)],
     ["progress", ...json(progress)],

@@ -103,11 +103,26 @@ export async function request<Reply>(
   const reply = Object(await response.json().catch(() => undefined));
   if (response.ok && expects in reply) return reply;
   if (response.ok) throw new CommandError(`${origin} is not the HTTP API of a worker. Correct --url`);
-  throw new ApiError(`${origin} ${refusalText(response.status, reply)}`, response.status, reply);
+  const { status } = response;
+  const advice = mayBeLogin(status, reply) ? `. ${LOGIN_ADVICE}` : "";
+  throw new ApiError(`${origin} ${refusalText(status, reply, Boolean(token))}${advice}`, status, reply);
 }
 
-function refusalText(status: number, { error, code, queues }: ApiError["reply"]): string {
-  if (status === 401) return "refused the token. Set EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN to the worker's";
+export const LOGIN_ADVICE =
+  "If it is behind your app's login, pass token to jobs.dashboard, and set EDDY_TOKEN to that token";
+
+/** True if the refusal may come from an app's own login, rather than from the API's check of tokens. */
+export function mayBeLogin(status: number, { code }: ApiError["reply"]): boolean {
+  if (status === 401) return code !== "unauthorized";
+  if (status === 403) return code === undefined || code === "forbidden";
+  return status >= 300 && status < 400;
+}
+
+function refusalText(status: number, { error, code, queues }: ApiError["reply"], hasToken: boolean): string {
+  if (status === 401) {
+    const fault = hasToken ? "refused the token" : "needs a token";
+    return `${fault}. Set EDDY_TOKEN, EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN to the worker's`;
+  }
   if (status < 400) return "redirects. Set --url to the address that it redirects to, if you trust it";
   if (Array.isArray(queues)) return `has no such queue. Use one of ${queues.join(", ")}`;
   if (status === 404 && (code ?? "not-found") === "not-found") {

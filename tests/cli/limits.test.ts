@@ -100,7 +100,7 @@ test("drain says that the jobs which are left cannot start yet", async () => {
     queues: [mails.handle(() => {}, { limits: { rate: { jobs: 1, perMs: 60_000 } } })],
   });
   expect(readable(await drain(worker, { broker, platform }))).toMatch(
-    /^Ran 1 job in \d+ ms: 1 done\. The queues' limits keep back the ready jobs\. Left: 1 ready, the next due in 6\d{4} ms$/,
+    /^Ran 1 job in \d+ ms: 1 done\. The queues' limits keep back the ready jobs\. Left: 1 ready, the next due in 1m$/,
   );
 });
 

@@ -75,6 +75,14 @@ describe("events", () => {
     return { platform, lines, events, tell: events.listener };
   }
 
+  test("a job that waits is not logged as interrupted", () => {
+    const { lines, tell } = listening();
+    const released = { type: "finished", queue: "q", attempt: 1, ranMs: 1, verdict: "release" };
+    tell({ ...released, jobId: "sleeps", waiting: true } as EddyEvent);
+    tell({ ...released, jobId: "stopped" } as EddyEvent);
+    expect(lines).toMatchObject([["info", "Interrupted a job, which runs again later", { job: "stopped" }]]);
+  });
+
   const settled = (verdict: "ack" | "dead"): EddyEvent => ({
     type: "settled",
     queue: "q",

@@ -238,7 +238,7 @@ describe("with --url", () => {
     expect(await asked([], "hush")).toEqual({
       code: 1,
       out: "",
-      err: `${new URL(url).origin} refused the token. Set EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN to the worker's\n`,
+      err: `${new URL(url).origin} refused the token. Set EDDY_TOKEN, EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN to the worker's\n`,
     });
     expect((await asked(["email"])).err).toBe('The worker has no queue "email". Did you mean "emails"?\n');
 

@@ -58,7 +58,7 @@ describe("a drain's report", () => {
       `Ran 2 jobs ${cost}: 1 done, 1 to be tried again, 1 abandoned in a handler. ${why}`,
     );
     expect(said({ left: 3, leftDelayed: 1, leftHeld: 2, nextDueMs: 9 })).toEndWith(
-      `. ${why}. Left: 1 delayed, 2 held by workers, the next due in 9 ms`,
+      `. ${why}. Left: 1 delayed, 2 held by workers, the next due in 9ms`,
     );
     const unknown = { left: null, leftReady: null, leftDelayed: null, leftHeld: null };
     expect(said(unknown)).toEndWith(". The jobs that are left were not counted");
