@@ -59,7 +59,7 @@
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindowMs` in
  *   memory.
- * - *Batches.* An enqueue may be stored in part. See {@linkcode Capability} `atomic`.
+ * - *Batches.* An enqueue may be stored in part. See the capability `atomic`.
  * - *Errors of retries* are not stored, only those of dead letters.
  * - *Searches.* The server cannot search, so Eddy reads every message of the state.
  * - *Sources.* Workers need no right to read the source's stream, so `oldestAt` does not count its jobs.

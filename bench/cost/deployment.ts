@@ -22,7 +22,10 @@ function templatePlugin(template: Template): BunPlugin {
     setup(build) {
       build.onResolve({ filter: /^measured-template$/ }, () => ({ path: index }));
       build.onResolve({ filter: /^eddy\// }, ({ path }) => ({
-        path: resolve(ROOT, path.slice("eddy/".length), "mod.ts"),
+        path:
+          path === "eddy/app"
+            ? resolve(ROOT, "runtimes/app/workers.ts")
+            : resolve(ROOT, path.slice("eddy/".length), "mod.ts"),
       }));
       build.onResolve({ filter: /^\.\/worker\.ts$/ }, ({ importer }) =>
         importer === index ? { path: resolve(import.meta.dir, "worker.ts") } : undefined,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { defineWorker, type Job, queue, type WorkerDefinition } from "../../src/mod.ts";
+import { defineWorker, type Job, type QueueDefinition, queue, type WorkerDefinition } from "../../src/mod.ts";
 import { cron, every, schedules } from "../../src/schedules/mod.ts";
 
 export interface Body {
@@ -59,3 +59,6 @@ const APPS = {
 export type App = keyof typeof APPS;
 
 export default (env: { readonly APP: App }): WorkerDefinition => APPS[env.APP];
+
+/** The template imports this queue for a route that is not measured. */
+export const greetings: QueueDefinition = queue("greetings");
