@@ -4,6 +4,7 @@
  * @module
  */
 import { execFile } from "node:child_process";
+import { existsSync } from "node:fs";
 import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,8 +25,9 @@ export async function packInto(folder: string): Promise<string> {
   const file = `eddy-${manifest.version}.tgz`;
   const copy = await mkdtemp(join(tmpdir(), "eddy-pack-"));
   try {
+    // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
     for (const name of [...manifest.files, "LICENSE", "README.md"])
-      await cp(join(EDDY, name), join(copy, name), { recursive: true });
+      if (existsSync(join(EDDY, name))) await cp(join(EDDY, name), join(copy, name), { recursive: true });
     await writeFile(join(copy, "package.json"), JSON.stringify(manifest, null, 2));
     await pack(copy);
     await cp(join(copy, file), join(folder, file));

@@ -7,7 +7,7 @@
 import { execFileSync, execSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join, sep } from "node:path";
 import process from "node:process";
 
 /** The development dependencies that the build needs. */
@@ -21,7 +21,10 @@ const manifest = JSON.parse(readFileSync("package.json", "utf8"));
  */
 function buildInCopy() {
   const cwd = mkdtempSync(join(tmpdir(), "eddy-build-"));
-  const bun = (...args) => execFileSync(process.env.npm_execpath, args, { cwd, stdio: "inherit" });
+  // Within an npm script, this variable still names npm.
+  const { npm_execpath: installer = "" } = process.env;
+  const program = basename(installer).startsWith("bun") ? installer : "bun";
+  const bun = (...args) => execFileSync(program, args, { cwd, stdio: "inherit" });
   try {
     for (const name of readdirSync(".")) {
       if (name === "node_modules" || name === "package-lock.json") continue;
@@ -39,6 +42,6 @@ function buildInCopy() {
   }
 }
 
-const isBun = process.env.npm_config_user_agent?.startsWith("bun/");
-if (isBun && !existsSync("node_modules/typescript")) buildInCopy();
+const isInstalled = process.cwd().split(sep).includes("node_modules");
+if (isInstalled && !existsSync("node_modules/typescript")) buildInCopy();
 else execSync(manifest.scripts.build, { stdio: "inherit" });
