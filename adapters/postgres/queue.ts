@@ -304,11 +304,8 @@ export class PostgresQueue implements BrokerQueue {
   async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
     const { settle, renew, claim, remember, history } = request;
     const appends = !this.#connection.isBeforeVersion5 && appendsOf(request);
-    if (appends) {
-      const { reply } = await this.#call<number[] | null>(verb, appends, { name: "append" });
-      const isLost = ({ delivery }: Settlement): boolean => reply?.includes(Number(delivery.token)) === false;
-      return { settled: settle.map((one) => (isLost(one) ? "lost" : "done")), renewed: [] };
-    }
+    if (appends && (await this.#call<boolean>(verb, appends, { name: "append" })).reply)
+      return { settled: settle.map(() => "done"), renewed: [] };
     const isSpent = claim !== undefined && this.#claims.get(claim.leaseId, performance.now()) === "spent";
     const acks: Acks[] = [];
     const others: { readonly position: number; readonly verdict: object }[] = [];

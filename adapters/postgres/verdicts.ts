@@ -33,15 +33,14 @@ export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position
   return true;
 }
 
-/** Returns the arguments of the database's function `append`, if a request only appends under one lease. */
+/** Returns the arguments of `eddy.append`, if the request does nothing but append. */
 export function appendsOf({ settle, renew, claim, remember, history }: ExchangeRequest): object | undefined {
-  const lease = settle[0]?.delivery.leaseId;
-  if (lease === undefined || renew.length > 0 || (claim ?? remember ?? history) !== undefined)
-    return undefined;
-  const fits = ({ delivery, verdict }: Settlement): boolean =>
-    delivery.leaseId === lease && verdict.kind === "save" && verdict.isAppended === true;
-  if (!settle.every(fits)) return undefined;
-  return { lease, parts: settle.map(({ delivery, verdict }) => [delivery.token, verdict.saved]) };
+  if (settle.length === 0 || renew.length > 0 || claim || history || remember !== undefined) return undefined;
+  if (!settle.every(({ verdict }) => verdict.kind === "save" && verdict.isAppended)) return undefined;
+  return {
+    leases: [...new Set(settle.map(({ delivery }) => delivery.leaseId))],
+    parts: settle.map(({ delivery, verdict }) => [delivery.token, verdict.saved, delivery.leaseId]),
+  };
 }
 
 /** Returns a settlement as the database's function `settle` reads it. */

@@ -32,28 +32,34 @@ begin
   end if;
 end $$;
 
--- A shortcut for an exchange that only appends under one lease. Returns null if the lease is open, and
--- otherwise the places of the jobs that it did not lose.
+-- A shortcut for an exchange that only appends. Returns false and changes nothing if there is more to do, or
+-- if a lease has ended or is locked. It waits for no lock, so it needs none on the queue.
 create or replace function eddy.append(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
-declare _lease record;
+declare
+  _ids text[];
+  _queue bigint;
+  _leases bigint[];
+  _have_appends boolean;
 begin
-  select queue, id, n, is_open, lost, places, has_appends, ${HAS_MESSAGES} as has_messages
-  into _lease from eddy.leases
-  where queue = (select n from eddy.queues where name = _name) and id = _args->>'lease' for update;
-  reply := 'null';
-  if _lease.is_open is not true then
-    reply := to_json(array(select unnest(_lease.places) except select unnest(_lease.lost)));
-    return;
-  end if;
+  select min(queue), array_agg(id), array_agg(n), bool_and(has_appends)
+  into _queue, _ids, _leases, _have_appends from (
+    select queue, id, n, has_appends from eddy.leases
+    where queue = (select n from eddy.queues where name = _name) and is_open and not ${HAS_MESSAGES}
+      and id = any (array(select jsonb_array_elements_text(_args->'leases')))
+    for update skip locked
+  ) l;
+  reply := 'false';
+  if cardinality(_ids) is distinct from jsonb_array_length(_args->'leases') then return; end if;
   ${COMMIT_DURABLY}
   insert into eddy.appends (place, n, part)
   select (p->>0)::bigint, nextval('eddy.places'), p->>1 from jsonb_array_elements(_args->'parts') p
-  where (select lease = _lease.n and state = 'held' from eddy.jobs where place = (p->>0)::bigint);
-  if not _lease.has_appends then
-    update eddy.leases set has_appends = true where queue = _lease.queue and id = _lease.id;
+  where (select lease = _leases[array_position(_ids, p->>2)] and state = 'held'
+    from eddy.jobs where place = (p->>0)::bigint);
+  if not _have_appends then
+    update eddy.leases set has_appends = true where queue = _queue and id = any (_ids) and not has_appends;
   end if;
-  if _lease.has_messages then perform eddy.deliver(_name); end if;
+  reply := 'true';
 end $$;
 
 -- Moves the appends into the jobs' own rows. Call it before jobs leave their lease.
