@@ -77,7 +77,7 @@ export interface Attempt {
   readonly result: unknown;
   /** The jobs that the handler enqueued. */
   readonly enqueued: readonly EnqueuedJob[];
-  /** What the job waits for, if the handler got to a wait. The state is then `"retry"`. */
+  /** The job's open waits, if the handler got to one. The state is then `"retry"`. */
   readonly waitingFor?: readonly JobWait[];
 }
 

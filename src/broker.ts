@@ -514,7 +514,7 @@ export interface PeekedJob {
 export interface MovedJob
   extends Omit<NewJob, "delayMs">,
     Pick<PeekedJob, "attempts" | "enqueuedAt" | "dueAt" | "error" | "diedAt" | "signals"> {
-  /** What is still in force of the job's last wait. Left out if both lists would be empty. */
+  /** The job's last wait, as far as that still applies. Left out if both lists would be empty. */
   readonly wait?: Omit<Wait, "seen"> | undefined;
 }
 

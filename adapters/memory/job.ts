@@ -24,7 +24,7 @@ export interface Job extends Placed, IdHolder, Keyed {
   /** The text that was last saved with it. */
   saved: string | undefined;
   signals?: readonly Signal[];
-  /** What is still in force of its last wait. */
+  /** Its last wait, as far as that still applies. */
   wait?: Wait;
 }
 

@@ -1,5 +1,5 @@
 /**
- * What the adapter needs of a way to Redis. `http_client.ts` and `tcp/` each provide one.
+ * The transport through which the adapter reaches Redis. `http_client.ts` and `tcp/` each provide one.
  *
  * @module
  */

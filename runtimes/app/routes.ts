@@ -1,5 +1,5 @@
 /**
- * What the routes of `createJobs` share.
+ * Token checks and error responses for the routes of `createJobs`.
  *
  * @module
  */

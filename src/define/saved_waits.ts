@@ -1,5 +1,5 @@
 /**
- * What a job saves about the waits that have not ended. A wait that has ended is saved as a step.
+ * The saved state of the waits that have not ended. A wait that has ended is saved as a step.
  *
  * @module
  */

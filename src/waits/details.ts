@@ -20,7 +20,7 @@ export interface JobWait {
 }
 
 export interface WaitDetails {
-  /** What the job waits for. Unset if it does not wait. */
+  /** The job's open waits. Unset if it does not wait. */
   readonly waitingFor?: readonly JobWait[];
   /** The job that invoked this one. */
   readonly parent?: JobRef;

@@ -50,7 +50,7 @@ export function signalsOf({ kind, path, parts }: Part): string[] {
   return ["signal", "timed", "race"].includes(kind) ? [path] : parts.flatMap(signalsOf);
 }
 
-/** What a handler reports to its world. */
+/** The calls with which a handler reports to its world. */
 export interface Outside {
   work(ms: number): Promise<void>;
   called(part: Part): void;
