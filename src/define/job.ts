@@ -93,7 +93,7 @@ export interface Job<Body = unknown> {
    */
   step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>>;
   /**
-   * Waits for a duration such as `"3d"`, or until a date. Meanwhile the job holds no slot and uses no attempt.
+   * Waits for a duration such as `"3d"`, or until a date. The job holds no slot and uses no attempt.
    * Afterwards the handler runs again from its start, and skips its saved steps. This never throws.
    */
   sleep(name: string, duration: Duration | Date): Promise<void>;

@@ -58,7 +58,7 @@ export type QueueEvent =
       readonly error?: Error;
       /** True if the handler called `job.retry`, so nothing failed. */
       readonly asked?: boolean;
-      /** True if the job sleeps, or waits for a signal, a child or a step's backoff. It counts as released. */
+      /** True if the job waits for a time, a signal or a child. It counts as released. */
       readonly waiting?: boolean;
       /** True if the waiting job's handler may have gone on outside of steps, as after a race. */
       readonly mayBeBusy?: boolean;

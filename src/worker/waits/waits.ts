@@ -1,5 +1,5 @@
 /**
- * Suspends a job. Its handler is left behind at a promise that never settles, and the verdict is a free retry.
+ * Suspends a job. Its handler is left at a promise that never settles, and the verdict is a free retry.
  * The next run replays the saved steps, and goes on from there.
  *
  * @module
@@ -60,7 +60,7 @@ export class Waits {
     return this.#suspended !== undefined;
   }
 
-  /** Starts a call that may wait. If the job must not go on, the handler gets no error that it could catch. */
+  /** Starts a call that may wait. If the job must not go on, the handler gets no error to catch. */
   async call(
     what: string,
     caller: StepPromise<unknown>,
