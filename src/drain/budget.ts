@@ -436,7 +436,9 @@ export class DrainBudget implements Budget {
 
   ran(queue: QueueState, run: Run, lacked: Resource | undefined): string | undefined {
     const wasChosen = this.whole.release(queue);
-    const wasAlone = this.#started === 1 && (wasChosen || !this.isRemote || this.#claims === 1);
+    // Other queues use requests even if their claims have not returned yet.
+    const isOnlyClaim = this.#claims === 1 && this.#queues.length === 1;
+    const wasAlone = this.#started === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
     this.costsOf(queue).record(run);
     this.ended += 1;
     if (lacked === undefined) return undefined;
