@@ -18,6 +18,8 @@ test("a batch of acks does not count the kept jobs once for each ack", async () 
   await put(queue, ...all);
   for (let n = 0; n < 4; n++) await settle(queue, await take(queue, 100), { kind: "ack", keep });
   const last = await take(queue);
+  // A claim sometimes starts a vacuum of two statements, which must not land in the transaction below.
+  for (let n = 0; n < 2; n++) await client.query("select 1");
 
   // Postgres resets these counters only between transactions.
   await client.query("begin");
