@@ -259,7 +259,7 @@ export interface BodyIssue {
    * sender's data is shown as `[…]`.
    */
   readonly path: string;
-  /** What was expected there: the schema's message, without the values that it quotes from the body. */
+  /** The schema's message for that place, without the values that it quotes from the body. */
   readonly message: string;
 }
 

@@ -1,8 +1,9 @@
 /**
  * The Lua code for the part of a record that holds the job's wait and its signals.
  *
- * That part follows the headers: `␍NAMES␍CHILDREN`, and `␍NAME VALUE` for each signal. Each name, and each
- * child's `QUEUE|ID`, has a space on both sides. Only a job in its wait's delay has names.
+ * That part follows the headers: `␍NAMES␍CHILDREN`, and `␍NAME VALUE` for each signal.
+ * Each name, and each child's `QUEUE|ID`, has a space on both sides.
+ * Only a job in its wait's delay has names.
  *
  * So signals move and end with their job, and need neither a key nor a command of their own.
  *
