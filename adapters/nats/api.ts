@@ -25,7 +25,8 @@ const NO_ROOM = "Lower the option maxBytes, delete unused streams, or raise the 
 /** The fix for each error code that means a limit of the account or the server. */
 const LIMIT_FIXES: Readonly<Record<number, string>> = {
   10026: "A queue needs up to six consumers. Raise max_consumers or your plan",
-  10027: "Each queue needs two streams. Delete unused ones, or raise max_streams or your plan",
+  10027:
+    "Each queue needs two streams, and a third for steps, results or schedules. Delete unused ones, or raise max_streams or your plan",
   10028: NO_ROOM,
   10047: NO_ROOM,
   10122: "Lower the option maxBytes",
@@ -92,6 +93,8 @@ function isLeaderless(answer: object): boolean {
   return cluster !== undefined && !cluster.leader;
 }
 
+export type MessageQuery = { seq: number; next_by_subj?: string } | { last_by_subj: string };
+
 interface ApiRequest {
   readonly subject: string;
   readonly body: unknown;
@@ -103,13 +106,13 @@ interface ApiRequest {
  */
 export class Api {
   readonly session: Session;
-  readonly #verb: string;
-  readonly #timeoutMs: number;
+  readonly verb: string;
+  readonly timeoutMs: number;
 
   constructor(session: Session, verb: string, timeoutMs: number) {
     this.session = session;
-    this.#verb = verb;
-    this.#timeoutMs = timeoutMs;
+    this.verb = verb;
+    this.timeoutMs = timeoutMs;
   }
 
   /** @throws {ApiError} */
@@ -161,10 +164,7 @@ export class Api {
    * Returns stored messages: by sequence, the newest of a subject, or the next of a subject from a sequence
    * on. Undefined for each that does not exist.
    */
-  async get(
-    stream: string,
-    wanted: readonly ({ seq: number; next_by_subj?: string } | { last_by_subj: string })[],
-  ): Promise<(StoredMessage | undefined)[]> {
+  async get(stream: string, wanted: readonly MessageQuery[]): Promise<(StoredMessage | undefined)[]> {
     const answers = await this.#all<{
       message: { subject: string; seq: number; hdrs?: string; data?: string; time: string };
     }>(wanted.map((body) => ({ subject: `STREAM.MSG.GET.${stream}`, body })));
@@ -205,10 +205,10 @@ export class Api {
     return removed;
   }
 
-  /** Removes all messages of a subject. Returns how many. */
-  async purge(stream: string, filter: string): Promise<number> {
+  /** Removes the messages of a subject, except the newest `keep`. Returns how many. */
+  async purge(stream: string, filter: string, keep?: number): Promise<number> {
     // Never repeated, because a second request could remove messages that were enqueued in between.
-    const request = { subject: `STREAM.PURGE.${stream}`, body: { filter } };
+    const request = { subject: `STREAM.PURGE.${stream}`, body: { filter, keep } };
     const [answer] = await this.#all<{ purged?: number }>([request], false);
     if (answer instanceof ApiError) throw answer;
     return answer?.purged ?? 0;
@@ -227,15 +227,15 @@ export class Api {
     }));
     const startedAt = session.now();
     for (;;) {
-      const leftMs = this.#timeoutMs - (session.now() - startedAt);
-      const replies = await session.call(this.#verb, leftMs, messages, repeats);
+      const leftMs = this.timeoutMs - (session.now() - startedAt);
+      const replies = await session.call(this.verb, leftMs, messages, repeats);
       const answers = replies.map((reply) => this.#read<T>(reply));
       const leaderless = answers.some(isLeaderless);
       const lacksPeers = answers.some((answer) => answer instanceof ApiError && answer.errCode === NO_PEERS);
       if (!leaderless && !lacksPeers) return answers;
       if (leaderless) session.foundNoLeader();
-      if (session.now() + LEADER_PAUSE_MS - startedAt > this.#timeoutMs * LEADER_WAIT_SHARE) {
-        if (leaderless) throw new NoLeaderError(this.#verb);
+      if (session.now() + LEADER_PAUSE_MS - startedAt > this.timeoutMs * LEADER_WAIT_SHARE) {
+        if (leaderless) throw new NoLeaderError(this.verb);
         return answers;
       }
       await sleep(LEADER_PAUSE_MS);
@@ -243,7 +243,7 @@ export class Api {
   }
 
   #read<T extends object>(reply: Msg | undefined): T | ApiError {
-    const verb = this.#verb;
+    const verb = this.verb;
     if (reply === undefined) {
       if (this.session.isClustered) return new ApiError(verb, 503, UNAVAILABLE, "no responders");
       // JetStream worked before, so this is temporary: its disk is full, or its part of the cluster is cut

@@ -143,7 +143,7 @@ export function deadObjection(
   return deletions(config);
 }
 
-function deletions(config: StreamConfig): string | undefined {
+export function deletions(config: StreamConfig): string | undefined {
   if (config.deny_delete === true || config.deny_purge === true) {
     return "denies deletes or purges, so jobs cannot be moved or cleared. Create it again with deny_delete and deny_purge false";
   }

@@ -12,9 +12,13 @@ export interface QueueNames {
   readonly jobs: string;
   /** The stream of the dead letters. */
   readonly dead: string;
+  /** The stream of the {@linkcode QueueNames.stateSubject}. It exists once a feature has needed it. */
+  readonly state: string;
   /** The subject of normal jobs. All other subjects of the jobs' stream are below it. */
   readonly subject: string;
   readonly deadSubject: string;
+  /** Saved steps, results, schedules and the like are stored below this subject. */
+  readonly stateSubject: string;
   /** The server republishes headers from below {@linkcode QueueNames.subject} to below this subject. */
   readonly news: string;
 }
@@ -24,10 +28,21 @@ export function namesOf(prefix: string, queue: string): QueueNames {
   return {
     jobs: `${prefix}_JOBS_${queue}`,
     dead: `${prefix}_DEAD_${queue}`,
+    state: `${prefix}_STATE_${queue}`,
     subject: `${root}.jobs.${queue}`,
     deadSubject: `${root}.dead.${queue}`,
+    stateSubject: `${root}.state.${queue}`,
     news: `${root}.news.${queue}`,
   };
+}
+
+/** Returns an id as one token of a subject. */
+export function toToken(id: string): string {
+  return id.replace(/[^\w-]/g, (character) => `%${character.charCodeAt(0).toString(16)}`);
+}
+
+export function fromToken(token: string): string {
+  return decodeURIComponent(token);
 }
 
 /** Returns the end of the subject for jobs of a level. Empty for normal ones. */

@@ -35,10 +35,15 @@ export interface NatsBrokerOptions extends LoginOptions {
   /** The number of nodes that store each new queue. With 3, one of them may fail. Default 1. */
   readonly replicas?: number | undefined;
   /**
-   * The size of each new stream in bytes, at least 1,024. A queue has two, and a full one refuses new jobs.
+   * The size of each new stream in bytes, at least 1,024. A full one refuses new jobs.
    * Default: no limit, or a share of the account's storage if the account requires a size.
    */
   readonly maxBytes?: number | undefined;
+  /**
+   * True to index the jobs that this broker enqueues, so that they can be cancelled before they start, and
+   * found in a backlog of any size. Such jobs cost more round trips. Default false.
+   */
+  readonly index?: boolean | undefined;
   /**
    * Existing streams and consumers, by queue. Their messages become jobs of the queue, and are removed when
    * they are done. Misspelt queue names are not noticed.
@@ -84,6 +89,7 @@ export interface ResolvedNatsOptions {
   readonly storage: "file" | "memory";
   readonly replicas: number;
   readonly maxBytes: number | undefined;
+  readonly index: boolean;
   readonly sources: Readonly<Record<string, NatsSource>>;
   readonly connectTimeoutMs: number;
   readonly pingEveryMs: number;
@@ -112,6 +118,7 @@ const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof NatsBrokerOptions>([
   "storage",
   "replicas",
   "maxBytes",
+  "index",
   "sources",
   "connectTimeoutMs",
   "pingEveryMs",
@@ -148,12 +155,14 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
   checkFunction(WHAT, "now", now, "() => performance.now()");
   checkFunction(WHAT, "random", random, "() => Math.random()");
   const pingEveryMs = checkTimerMs(WHAT, "pingEveryMs", options.pingEveryMs ?? 1_500);
-  const { pongWithinMs } = options;
+  const { pongWithinMs, index = false } = options;
+  if (typeof index !== "boolean") refuse(`index is ${kindOf(index)}. Pass true or false`);
   return Object.freeze<ResolvedNatsOptions>({
     urls: Object.freeze(urls),
     login: readLogin(options),
     prefix,
     storage,
+    index,
     replicas: checkWhole(WHAT, "replicas", options.replicas ?? 1, 1, 5),
     maxBytes:
       options.maxBytes === undefined ? undefined : checkWhole(WHAT, "maxBytes", options.maxBytes, 1024),

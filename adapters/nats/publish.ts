@@ -23,6 +23,8 @@ export interface PubAck {
   readonly sequence: number;
   /** True if the stream had a message of this id already, and kept that one only. */
   readonly duplicate: boolean;
+  /** True if it was not stored, because its subject did not have the expected sequence. */
+  readonly isConflict?: true;
 }
 
 export interface Published {
@@ -38,6 +40,8 @@ const FULL =
 
 /** The server's error code for a message whose first copy is not committed yet. */
 const DUPLICATE_IN_PROCESS = 10158;
+/** The server's error codes for a subject that has another sequence, or another write in flight. */
+const CONFLICTS: ReadonlySet<number | undefined> = new Set([10071, 10164]);
 
 /** The first pause before a message is published again, in milliseconds. It doubles. */
 const FIRST_PAUSE_MS = 10;
@@ -148,6 +152,7 @@ function readAnswer(
     return seq === 0 && duplicate ? "unknown" : { sequence: seq, duplicate };
   }
   if (error.err_code === DUPLICATE_IN_PROCESS) return "unknown";
+  if (CONFLICTS.has(error.err_code)) return { sequence: 0, duplicate: false, isConflict: true };
   const { description = "without a reason" } = error;
   const fix = FULL.test(description)
     ? ". It is full. Remove messages, or raise the limit of the stream or the server"

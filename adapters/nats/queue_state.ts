@@ -19,6 +19,7 @@ import { CLOCK_TAIL, namesOf, PAUSED_TAIL, type QueueNames } from "./names.ts";
 import type { NatsSource, ResolvedNatsOptions } from "./options.ts";
 import { publish } from "./publish.ts";
 import type { Session } from "./session.ts";
+import { StateStore } from "./state/store.ts";
 
 class Listener extends Chained {
   readonly hear: () => void;
@@ -35,6 +36,7 @@ export class QueueState {
   readonly link: Link;
   readonly source: NatsSource | undefined;
   readonly consumers: Consumers;
+  readonly store: StateStore;
   readonly leases = new Leases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();
@@ -62,6 +64,12 @@ export class QueueState {
     this.names = namesOf(options.prefix, name);
     this.source = options.sources[name];
     this.consumers = new Consumers(this.names, this.source);
+    this.store = new StateStore(this.names, options);
+  }
+
+  /** Connects if necessary. Requests that share the result are sent together. */
+  async api(verb: string, timeoutMs: number): Promise<Api> {
+    return new Api(await this.link.session(verb, timeoutMs), verb, timeoutMs);
   }
 
   now(): number {

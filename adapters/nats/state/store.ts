@@ -1,0 +1,264 @@
+/**
+ * A queue's state: JSON values by key, changed by compare-and-set. The first write creates their stream.
+ *
+ * A value that exceeds `max_payload` is stored in parts. Its own message then only names them, so it still
+ * changes in one step. Reads go to the stream's leader, because a replica may be behind.
+ *
+ * @module
+ */
+import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
+import { fullJitter } from "../../../src/util/async.ts";
+import { type Api, STREAM_NOT_FOUND, type StoredMessage, StreamGoneError, unless } from "../api.ts";
+import { getMessage, publishMessage, removeMessage } from "../batched.ts";
+import { type HeaderList, toNats } from "../envelope.ts";
+import type { QueueNames } from "../names.ts";
+import type { ResolvedNatsOptions } from "../options.ts";
+import type { PubAck } from "../publish.ts";
+import type { Session } from "../session.ts";
+import { sleep } from "../sleep.ts";
+import { ensureStateStream } from "./stream.ts";
+
+const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
+/** Names a write, so that its writer recognises it after a lost reply. */
+const WRITE = "Eddy-Write";
+/** The sequences of a value's parts. */
+const PARTS = "Eddy-Parts";
+/** The first token of a part's key: `part.WRITE.NUMBER.KEY`. */
+export const PART = "part";
+const HEADER_ROOM = 1_024;
+const MOST_PART_BYTES = 1_048_576;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export interface Entry<T> {
+  /** Tokens of a subject. See `toToken`. */
+  readonly key: string;
+  readonly value: T;
+  /** The sequence of its message. */
+  readonly revision: number;
+  readonly writeId: string;
+  readonly parts: readonly number[];
+}
+
+export interface StoredEntry<T> extends Entry<T> {
+  /** Unix milliseconds of the server's clock. */
+  readonly storedAt: number;
+}
+
+/**
+ * Returns the next value, or undefined to change nothing. It is called again after a conflict. If a reply was
+ * lost, the value may then include its own change already.
+ */
+export type Change<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>;
+
+export class StateStore {
+  /** True once the stream has answered. */
+  exists = false;
+  readonly #names: QueueNames;
+  readonly #options: ResolvedNatsOptions;
+  #ensured: Promise<void> | undefined;
+  #deniedOver: Session | undefined;
+
+  constructor(names: QueueNames, options: ResolvedNatsOptions) {
+    this.#names = names;
+    this.#options = options;
+  }
+
+  subjectOf(key: string): string {
+    return `${this.#names.stateSubject}.${key}`;
+  }
+
+  keyOf(subject: string): string {
+    return subject.slice(this.#names.stateSubject.length + 1);
+  }
+
+  /** Runs reads that plain queues make too, whose users need no permission for the state. */
+  async ifPermitted<T>({ session }: Api, read: () => Promise<T>): Promise<T | undefined> {
+    if (this.#deniedOver === session) return undefined;
+    try {
+      return await read();
+    } catch (error) {
+      if (!(error instanceof BrokerRefusedError) || this.exists) throw error;
+      this.#deniedOver = session;
+      return undefined;
+    }
+  }
+
+  async read<T>(api: Api, key: string): Promise<StoredEntry<T> | undefined> {
+    for (let before = 0; ; ) {
+      const message = await this.#newest(api, key);
+      if (message === undefined) return undefined;
+      const entry = await this.entryOf<T>(api, message);
+      if (entry !== undefined) return entry;
+      if (message.sequence === before)
+        throw this.#failure(api, `has a damaged value at ${message.subject}. Purge that subject`);
+      before = message.sequence;
+    }
+  }
+
+  /** Returns undefined if the value is damaged, or was replaced while its parts were read. */
+  async entryOf<T>(api: Api, message: StoredMessage): Promise<StoredEntry<T> | undefined> {
+    const { headers, sequence: revision, storedAt } = message;
+    const key = this.keyOf(message.subject);
+    const writeId = headers?.get(WRITE) ?? "";
+    const parts = headers?.has(PARTS) ? headers.get(PARTS).split(",").map(Number) : [];
+    let text = decoder.decode(message.data);
+    if (parts.length > 0) {
+      const joining = new TextDecoder();
+      for (const part of await Promise.all(
+        parts.map((_, at) => this.#newest(api, partKey(writeId, at, key))),
+      )) {
+        if (part === undefined) return undefined;
+        text += joining.decode(part.data, { stream: true });
+      }
+    }
+    try {
+      return { key, value: JSON.parse(text), revision, writeId, parts, storedAt };
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Returns the keys that match a filter, such as `group.*`, in any order. */
+  async keys(api: Api, filter: string): Promise<string[]> {
+    const subjects = await this.#ask(api.subjects(this.#names.state, this.subjectOf(filter)));
+    return [...(subjects?.keys() ?? [])].map((subject) => this.keyOf(subject));
+  }
+
+  /** Reads the entries whose keys match a filter. Only for filters that match a few. */
+  async readAll<T>(api: Api, filter: string): Promise<StoredEntry<T>[]> {
+    const keys = await this.keys(api, filter);
+    const entries = await Promise.all(keys.map((key) => this.read<T>(api, key)));
+    return entries.filter((entry) => entry !== undefined);
+  }
+
+  /** Makes sure that reads see all confirmed writes. A new leader answers reads before it has applied them. */
+  async catchUp(api: Api): Promise<void> {
+    if (api.session.isClustered && this.exists) await this.put(api, "barrier", null);
+  }
+
+  /** Stores a value, whatever the key has. */
+  async put(api: Api, key: string, value: unknown): Promise<void> {
+    await this.#write(api, key, value, []);
+  }
+
+  /**
+   * Changes a value, and returns the entry that the key has then.
+   *
+   * @param known the entry that the key probably has, or null for none. That saves the first read.
+   * @throws {BrokerError} if other writers come first until the request's time is over.
+   */
+  async update<T>(
+    api: Api,
+    key: string,
+    change: Change<T>,
+    known?: Entry<T> | null,
+  ): Promise<Entry<T> | undefined> {
+    const until = api.session.now() + api.timeoutMs;
+    let current = known === undefined ? await this.read<T>(api, key) : (known ?? undefined);
+    for (let conflicts = 0; ; conflicts += 1) {
+      const value = await change(current?.value);
+      if (value === undefined) return current;
+      const before = current;
+      const written = await this.#write(api, key, value, [[EXPECTED, String(before?.revision ?? 0)]]);
+      const isConflict = written.revision === 0;
+      if (isConflict && conflicts > 0) await sleep(fullJitter(conflicts, this.#options.random(), 4, 100));
+      current = isConflict ? await this.read<T>(api, key) : written;
+      if (current?.writeId === written.writeId) {
+        if (before?.parts.length) await this.#removeAll(api, before.parts);
+        return current;
+      }
+      // While the key is unchanged, a repeated copy of this write may still be in flight.
+      if ((current?.revision ?? 0) > (before?.revision ?? 0)) await this.#removeAll(api, written.parts);
+      if (api.session.now() >= until) throw this.#failure(api, `has too many writers of ${key}. Try again`);
+    }
+  }
+
+  /** Removes an entry, unless it was replaced. After that, a writer who has never seen it succeeds. */
+  remove(api: Api, { revision, parts }: Entry<unknown>): Promise<void> {
+    return this.#removeAll(api, [revision, ...parts]);
+  }
+
+  /** Removes an old part if no value has it. */
+  async removeUnusedPart(api: Api, { subject, sequence }: StoredMessage): Promise<void> {
+    const [, writeId, , ...key] = this.keyOf(subject).split(".");
+    const owner = await this.#newest(api, key.join("."));
+    if (owner?.headers?.get(WRITE) !== writeId) await this.#removeAll(api, [sequence]);
+  }
+
+  /** Creates or checks the stream, once. */
+  ensure(api: Api): Promise<void> {
+    this.#ensured ??= ensureStateStream(api, this.#names, this.#options).catch((error) => {
+      this.#ensured = undefined;
+      throw error;
+    });
+    return this.#ensured;
+  }
+
+  /** The result has the revision 0 after a conflict. */
+  async #write<T>(api: Api, key: string, value: T, conditions: HeaderList): Promise<Entry<T>> {
+    const writeId = crypto.randomUUID();
+    const headers: HeaderList = [...conditions, [WRITE, writeId]];
+    const bytes = encoder.encode(JSON.stringify(value));
+    const most = Math.min(api.session.maxPayload, MOST_PART_BYTES) - HEADER_ROOM;
+    if (bytes.length <= most) {
+      const { sequence } = await this.#publish(api, key, bytes, headers);
+      return { key, value, revision: sequence, writeId, parts: [] };
+    }
+    const acks = await Promise.all(
+      Array.from({ length: Math.ceil(bytes.length / most) }, (_, at) =>
+        this.#publish(api, partKey(writeId, at, key), bytes.subarray(at * most, (at + 1) * most), [
+          [WRITE, writeId],
+        ]),
+      ),
+    );
+    const parts = acks.map(({ sequence }) => sequence);
+    const { sequence } = await this.#publish(api, key, "", [...headers, [PARTS, parts.join()]]);
+    return { key, value, revision: sequence, writeId, parts };
+  }
+
+  async #publish(api: Api, key: string, payload: Uint8Array | string, headers: HeaderList): Promise<PubAck> {
+    const message = {
+      stream: this.#names.state,
+      subject: this.subjectOf(key),
+      payload,
+      headers: toNats(headers),
+    };
+    for (let isFirst = true; ; isFirst = false) {
+      await this.ensure(api);
+      this.exists = true;
+      try {
+        return await publishMessage(api, message);
+      } catch (error) {
+        if (!(error instanceof StreamGoneError && isFirst)) throw error;
+        this.#ensured = undefined;
+      }
+    }
+  }
+
+  async #removeAll(api: Api, sequences: readonly number[]): Promise<void> {
+    await Promise.all(sequences.map((sequence) => removeMessage(api, this.#names.state, sequence)));
+  }
+
+  #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+    return this.#ask(getMessage(api, this.#names.state, { last_by_subj: this.subjectOf(key) }));
+  }
+
+  /** Returns undefined if the stream does not exist. */
+  #ask<T>(asking: Promise<T>): Promise<T | undefined> {
+    const answered = (answer: T): T => {
+      this.exists = true;
+      return answer;
+    };
+    return unless(STREAM_NOT_FOUND, asking.then(answered));
+  }
+
+  #failure({ verb }: Api, why: string): BrokerError {
+    return new BrokerError("nats", verb, `Cannot ${verb}: the stream ${this.#names.state} ${why}`);
+  }
+}
+
+function partKey(writeId: string, at: number, key: string): string {
+  return `${PART}.${writeId}.${at}.${key}`;
+}

@@ -1,0 +1,40 @@
+/**
+ * Reads a stream without a consumer. Each request returns one message, and most sequences are deleted. So
+ * several lanes read neighbouring ranges at once, and the last one finds where the next page begins.
+ *
+ * @module
+ */
+import type { Api, StoredMessage } from "./api.ts";
+import { getMessage } from "./batched.ts";
+
+const LANE_LENGTH = 8;
+const MOST_LANES = 32;
+
+/** Yields the messages whose subjects match, from a sequence on, oldest first. No page is empty. */
+export async function* walk(
+  api: Api,
+  stream: string,
+  filter: string,
+  from = 1,
+): AsyncGenerator<StoredMessage[]> {
+  const next = (seq: number): Promise<StoredMessage | undefined> =>
+    getMessage(api, stream, { seq, next_by_subj: filter });
+  let first = await next(from);
+  for (let lanes = 1; first !== undefined; ) {
+    const page = [first];
+    const start: number = first.sequence + 1;
+    const ends = await Promise.all(
+      Array.from({ length: lanes }, async (_, lane) => {
+        let one = await next(start + lane * LANE_LENGTH);
+        while (one !== undefined && one.sequence < start + (lane + 1) * LANE_LENGTH) {
+          page.push(one);
+          one = await next(one.sequence + 1);
+        }
+        return one;
+      }),
+    );
+    yield page.sort((a, b) => a.sequence - b.sequence);
+    first = ends.at(-1);
+    lanes = Math.min(page.length, MOST_LANES);
+  }
+}
