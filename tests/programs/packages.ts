@@ -27,6 +27,8 @@ export interface Package {
   readonly condaBin?: string;
 }
 
+const LOADER = "usr/lib/*-linux-gnu/ld-linux*";
+
 function hasVersion(pattern: RegExp): (path: string) => boolean {
   return (path) => pattern.test(Bun.spawnSync([path, "--version"]).stdout.toString());
 }
@@ -64,11 +66,18 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     accepts: hasVersion(/PgBouncer 1\.(?:2[1-9]|[3-9]\d)/),
     apt: ["pgbouncer", "libc6", "libcares2", "libevent-2.1-7t64"],
     release: "trixie",
-    loader: "usr/lib/*-linux-gnu/ld-linux*",
+    loader: LOADER,
   },
   // The oldest version that Eddy supports.
   "nats-server-2.9": nats("2.9", "bookworm", /\bv?2\.9\./),
   "nats-server-2.10": nats("2.10", "trixie", /\bv?2\.\d\d\./),
+  // The version that Debian unstable has on the day of installation, with the C library that it needs.
+  "nats-server-newest": {
+    ...nats("newest", "sid", /\bv?(?:2\.(?:1[5-9]|[2-9]\d)|[3-9]\.\d+)\./),
+    apt: ["nats-server", "libc6"],
+    loader: LOADER,
+    conda: "nats-server",
+  },
   "rabbitmq-server": {
     need: "rabbitmq",
     programs: {

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
 
-export type NatsVersion = "2.9" | "2.10";
+export type NatsVersion = "2.9" | "2.10" | "newest";
 
 export interface NatsServerOptions {
   /** Default `2.10`. */
