@@ -20,6 +20,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   e183adf3: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "778cd2f7": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   dfa0cc12: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
+  "81e61edd": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
 };
 
 export const ROOT: string = resolve(import.meta.dir, "../../..");
