@@ -36,6 +36,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "append",
   "groups",
   "history",
+  "rate",
   "signals",
   "writeRecords",
 ]);
@@ -132,6 +133,7 @@ function abilitiesOf(broker: Broker, queue: BrokerQueue): ReadonlySet<CaseNeed> 
     if (queue[method] === undefined) declares.delete(method);
     else declares.add(method);
   }
+  if (declares.has("limits")) declares.add("rate");
   if (broker.queues !== undefined) declares.add("queues");
   return declares;
 }

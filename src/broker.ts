@@ -70,6 +70,7 @@ export type Priority = "high" | "normal" | "low";
  * - `signals`: jobs can wait for signals and for other jobs. See `port/signals.ts`.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
+ * - `rate`: like `limits`, but without `running`. An adapter with `limits` need not list it.
  * - `keys`: {@linkcode NewJob.key} and the rules in `perKey` work.
  * - `peek`, `clear`, `redrive`, `pause`: deprecated. Check whether the queue has the method.
  */
@@ -96,6 +97,7 @@ export type Capability =
   | "signals"
   | "unique"
   | "limits"
+  | "rate"
   | "keys"
   | "peek"
   | "clear"
@@ -692,7 +694,7 @@ interface ManagingMethods extends GroupMethods, SignalMethods {
    * Stops claims until `resume` is called, also across restarts. Held jobs go on.
    *
    * @param forMs ends the pause after this time, in milliseconds. A pause that ends later stays. Needs
-   * `limits`.
+   * `limits` or `rate`.
    */
   pause?(forMs?: number): Promise<void>;
   resume?(): Promise<void>;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import { writeFileSync } from "node:fs";
 import { MemoryBroker } from "../adapters/memory.ts";
 import { NatsBroker } from "../adapters/nats/mod.ts";
@@ -15,7 +16,7 @@ import { CloudflareQueues } from "../runtimes/workers/cloudflare_queues.ts";
 import { DurableObjectBroker } from "../runtimes/workers/object_broker.ts";
 import type { Broker, BrokerQueue, Capability } from "../src/broker.ts";
 import { defaultSettings } from "../src/define/queue.ts";
-import { SCHEDULES_NEED } from "../src/schedules/as_jobs/editor.ts";
+import { supports } from "../src/port/capabilities.ts";
 
 export const FEATURES_PAGE = new URL("../docs/features.md", import.meta.url);
 
@@ -38,7 +39,7 @@ const STORES: Readonly<Record<string, Broker>> = {
 type Supports = (broker: Broker) => boolean;
 
 function can(...needed: readonly Capability[]): Supports {
-  return ({ capabilities }) => needed.every((one) => capabilities.has(one));
+  return ({ capabilities }) => needed.every((one) => supports(capabilities, one));
 }
 
 function has(...methods: readonly (keyof BrokerQueue)[]): Supports {
@@ -54,8 +55,11 @@ const FEATURES: Readonly<Record<string, Supports>> = {
   "[Ids that keep out duplicates](ids.md)": can("dedupe"),
   "[Ids that last until the job ends](ids.md)": can("lastingIds"),
   "[`unique`](ids.md#only-while-a-job-waits)": can("unique"),
-  "[Schedules](schedules.md)": can(...SCHEDULES_NEED),
-  "[Limits over all workers, timed pauses](limits.md)": can("limits"),
+  "[Schedules](schedules.md)": has("writeRecords"),
+  "Schedules that skip overlapping runs": (broker) =>
+    has("writeRecords")(broker) && !has("lacksJobIndex")(broker),
+  "[A rate over all workers, timed pauses](limits.md)": can("rate"),
+  "[A limit of running jobs over all workers](limits.md)": can("limits"),
   "[Keys, fair turns, strict order](limits.md)": can("keys"),
   "[Steps, progress, notes](steps-and-follow-ups.md)": can("save"),
   "[Free retries](retries.md)": can("save"),
@@ -77,9 +81,9 @@ const FEATURES: Readonly<Record<string, Supports>> = {
 /** Returns the page as Markdown. */
 export function featuresPage(): string {
   const head = ["feature", ...Object.keys(STORES)];
-  const rows = Object.entries(FEATURES).map(([feature, supports]) => [
+  const rows = Object.entries(FEATURES).map(([feature, isIn]) => [
     feature,
-    ...Object.values(STORES).map((broker) => (supports(broker) ? "yes" : "no")),
+    ...Object.values(STORES).map((broker) => (isIn(broker) ? "yes" : "no")),
   ]);
   const widths = head.map((title, at) => Math.max(title.length, ...rows.map((row) => row[at]!.length)));
   const table = [head, widths.map((width) => "-".repeat(width)), ...rows].map(

@@ -67,6 +67,9 @@ export function wrapQueue(
     get lacksRecords() {
       return queue.lacksRecords;
     },
+    get lacksJobIndex() {
+      return queue.lacksJobIndex;
+    },
     get memo() {
       return queue.memo;
     },

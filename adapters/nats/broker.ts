@@ -27,6 +27,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "clear",
   "redrive",
   "pause",
+  "rate",
 ]);
 
 export class BaseNatsBroker implements Broker {

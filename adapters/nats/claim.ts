@@ -13,6 +13,7 @@ import { moveDueJobs } from "./move_due_jobs.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PullOwner, pull } from "./pull.ts";
 import type { QueueState } from "./queue_state.ts";
+import type { Report } from "./schedules/timetable.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
 
@@ -39,24 +40,30 @@ export class Claim extends Chained implements PullOwner {
   isAbandoned = false;
   /** True if `maxBytes` ended the claim. */
   isFull = false;
+  /** True if the rate or a timed pause may have kept back jobs. */
+  #isLimited = false;
+  /** True while further messages would escape the rate. */
+  #isCounted = false;
+  readonly #lastReport: Report;
   readonly #queue: QueueState;
   readonly #provisioning: Provisioning;
-  readonly #late: (message: JobMessage) => void;
+  readonly #late: (...messages: JobMessage[]) => void;
   readonly #waitUntil: number;
 
-  /** @param late gets the messages that come after the claim has ended. */
+  /** @param late gets the messages that come after the claim has ended, or that the limits keep back. */
   constructor(
     queue: QueueState,
     provisioning: Provisioning,
     request: ClaimRequest,
     timeoutMs: number,
     longestWaitMs: number,
-    late: (message: JobMessage) => void,
+    late: (...messages: JobMessage[]) => void,
   ) {
     super();
     this.#queue = queue;
     this.#provisioning = provisioning;
     this.#late = late;
+    this.#lastReport = queue.timetable.lastReport;
     this.request = request;
     this.timeoutMs = timeoutMs;
     this.#waitUntil = queue.now() + Math.min(request.waitMs, longestWaitMs);
@@ -66,16 +73,27 @@ export class Claim extends Chained implements PullOwner {
 
   took(message: JobMessage): void {
     if (this.chain === undefined) this.#late(message);
+    else if (this.#isCounted) this.#late(message);
     else this.messages.push(message);
   }
 
   hasNews(until: number): boolean {
-    const { paused, consumers } = this.#queue;
-    return paused || !consumers.onlyPrimary || this.#isDueBy(until) || this.#isOver();
+    if (this.#blockedMs() > 0 || this.#reportAt() + 2 < until) return true;
+    return !this.#queue.consumers.onlyPrimary || this.#isDueBy(until) || this.#isOver();
+  }
+
+  /** Milliseconds until the limits allow more jobs. Undefined if they kept back none. */
+  get limitedMs(): number | undefined {
+    return this.#isLimited ? Math.max(1, this.#blockedMs()) : undefined;
   }
 
   /** Collects up to `max` messages: those that are there at once, or else the first that arrive. */
   async collect(): Promise<void> {
+    await this.#collect();
+    if (this.request.waitMs === 0 && this.#queue.timetable.root.isStale) await this.#readTimetable();
+  }
+
+  async #collect(): Promise<void> {
     const queue = this.#queue;
     const { request, timeoutMs } = this;
     let pollsAgain = request.waitMs === 0;
@@ -89,15 +107,24 @@ export class Claim extends Chained implements PullOwner {
         asksAgain = false;
         await queue.askPaused(new Api(session, "claim", timeoutMs));
       }
+      const { timetable, throttle, clock } = queue;
+      timetable.root.keepFresh(session, timeoutMs);
+      throttle.ledger.keepFresh(session, timeoutMs);
+      if (timetable.root.value?.dueAt !== undefined && clock.isStale(queue.now()))
+        await this.#readTimetable();
       const from = queue.now();
-      if (queue.paused) await this.#untilResumed();
-      else if (await this.#poll(session)) return;
+      if (!queue.paused && (await this.#pollWithinLimits(session))) return;
+      if (this.#blockedMs() > 0) {
+        this.#isLimited = true;
+        await this.#whileBlocked(session);
+        if (this.#isOver() || queue.now() + 1 >= this.#endsAt()) return;
+        continue;
+      }
       if (this.#isOver()) return;
       const now = queue.now();
       // A claim that may not wait polls again if it was just notified of jobs.
-      const hasNews = !queue.consumers.onlyPrimary && !queue.paused;
-      if (now + 1 >= this.#waitUntil && !hasNews) {
-        if (!pollsAgain || queue.paused) return;
+      if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
+        if (!pollsAgain) return;
         pollsAgain = false;
         await sleep(SECOND_POLL_MS);
       } else if (now - from < pauseMs) {
@@ -111,8 +138,71 @@ export class Claim extends Chained implements PullOwner {
     return this.isAbandoned || this.request.signal?.aborted === true;
   }
 
+  #reportAt(): number {
+    return this.#queue.timetable.nextReportAt(this.#lastReport);
+  }
+
+  #endsAt(): number {
+    return Math.min(this.#waitUntil, this.#reportAt());
+  }
+
+  /** Returns for how many milliseconds a pause or the rate allows no job. */
+  #blockedMs(): number {
+    return this.#queue.paused ? Infinity : this.#queue.throttle.room(this.request.leaseId).waitMs;
+  }
+
+  /** Never rejects. */
+  async #readTimetable(): Promise<void> {
+    const queue = this.#queue;
+    const { root } = queue.timetable;
+    try {
+      const api = await queue.api("claim", this.timeoutMs);
+      await Promise.all([root.isStale && root.read(api), queue.needClock(api)]);
+    } catch {
+      // Jobs go on, and the next claim tries again.
+    }
+  }
+
+  /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
+  async #pollWithinLimits(session: Session): Promise<boolean> {
+    const { throttle } = this.#queue;
+    const { leaseId, max } = this.request;
+    const api = new Api(session, "claim", this.timeoutMs);
+    const { jobs, isReserved } = throttle.isOn
+      ? await throttle.allow(api, leaseId, max)
+      : { jobs: max, isReserved: false };
+    this.#isCounted = false;
+    try {
+      if (jobs > 0) await this.#poll(session, jobs, isReserved ? -Infinity : this.#endsAt());
+    } finally {
+      // Messages that came before an error are delivered too. And limits may have begun during the wait.
+      this.#isCounted = throttle.isOn;
+      throttle.expectsJobs = this.messages.length >= jobs || this.isFull;
+      this.#isLimited = throttle.expectsJobs && jobs < max;
+      if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#admit(api);
+    }
+    return this.messages.length > 0;
+  }
+
+  /** Releases the messages that the limits have no room for, or all if they cannot be counted. */
+  async #admit(api: Api): Promise<void> {
+    const { throttle, paused } = this.#queue;
+    const { messages, request, isAbandoned } = this;
+    let admitted = 0;
+    try {
+      admitted = await throttle.admit(api, request.leaseId, isAbandoned || paused ? 0 : messages.length);
+    } finally {
+      if (admitted < messages.length) {
+        this.#isLimited = true;
+        this.isFull = false;
+        throttle.expectsJobs = true;
+        this.#late(...messages.splice(admitted));
+      }
+    }
+  }
+
   /** Polls once, and waits until something is due. Returns true if anything came. */
-  async #poll(session: Session): Promise<boolean> {
+  async #poll(session: Session, max: number, until: number): Promise<boolean> {
     const queue = this.#queue;
     const { clock, consumers, delayed } = queue;
     if (consumers.nextProbeAt <= queue.now()) {
@@ -120,25 +210,24 @@ export class Claim extends Chained implements PullOwner {
     }
     try {
       while (delayed.size > 0 && (await moveDueJobs(queue, session, this.timeoutMs))) {
-        if (await this.#pullAll(session, 0)) return true;
+        if (await this.#pullAll(session, max, 0)) return true;
       }
     } catch (error) {
       // A full stream has no room for jobs that came due. The ready ones must go on, to make room.
-      if (await this.#pullAll(session, 0)) return true;
+      if (await this.#pullAll(session, max, 0)) return true;
       throw error;
     }
-    const wakeAt = Math.min(this.#waitUntil, consumers.nextProbeAt, clock.surelyAt(delayed.nextDueAt));
-    return this.#pullAll(session, Math.max(0, wakeAt - queue.now()));
+    const wakeAt = Math.min(until, consumers.nextProbeAt, clock.surelyAt(delayed.nextDueAt));
+    return this.#pullAll(session, max, Math.max(0, wakeAt - queue.now()));
   }
 
   /**
    * Pulls from each consumer that may have jobs. If none has, waits at the primary one. Returns true if
    * anything came.
    */
-  async #pullAll(session: Session, waitMs: number): Promise<boolean> {
+  async #pullAll(session: Session, max: number, waitMs: number): Promise<boolean> {
     const queue = this.#queue;
     const { consumers } = queue;
-    const { max } = this.request;
     if (!consumers.onlyPrimary && (await this.#share(session, max)) > 0) return true;
     const got = await this.#pull(session, consumers.primary, max, waitMs);
     if (got === 0) return false;
@@ -208,19 +297,18 @@ export class Claim extends Chained implements PullOwner {
     return delayed.size > 0 && (clock.isUnread || clock.surelyAt(delayed.nextDueAt) + 2 < until);
   }
 
-  /** Resolves when the queue is resumed, the claim's wait is over, or the claim is aborted. */
-  #untilResumed(): Promise<void> {
+  /** Resolves when jobs may start again, the claim's wait is over, or the claim or its connection ends. */
+  async #whileBlocked(session: Session): Promise<void> {
     const queue = this.#queue;
-    return new Promise((resolve) => {
-      const done = () => {
-        clearTimeout(timer);
-        unlisten();
-        resolve();
-      };
-      const timer = setTimeout(done, Math.max(0, this.#waitUntil - queue.now()));
-      const unlisten = queue.listen(() => {
-        if (!queue.paused || this.#isOver()) done();
-      });
-    });
+    while (session.isUp && !this.#isOver()) {
+      const ms = Math.min(this.#blockedMs(), this.#endsAt() - queue.now());
+      if (ms < 1) return;
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout(resolve, ms);
+      const unlisten = queue.listen(resolve);
+      await promise;
+      clearTimeout(timer);
+      unlisten();
+    }
   }
 }

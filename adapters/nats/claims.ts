@@ -46,7 +46,7 @@ export class Claims {
     if (queue.leases.isOver(leaseId, now)) return Promise.resolve(NOTHING);
     const longestWaitMs = Math.min(queue.leaseMs * WAIT_SHARE, queue.limits.maxWaitMs);
     // The worker will claim them again.
-    const late = (message: JobMessage) => this.#release([message]);
+    const late = (...messages: JobMessage[]) => this.#release(messages);
     const claim = new Claim(queue, this.#provisioning, request, timeoutMs, longestWaitMs, late);
     this.#inFlight.add(claim);
     claim.reply = this.#run(claim);
@@ -135,7 +135,7 @@ export class Claims {
   }
 
   /** Puts the messages of a claim under its lease. */
-  #hold({ request: { leaseId, max }, messages, isAbandoned, isFull }: Claim): ClaimReply {
+  #hold({ request: { leaseId, max }, messages, isAbandoned, isFull, limitedMs }: Claim): ClaimReply {
     const queue = this.#queue;
     const now = queue.now();
     if (isAbandoned || queue.paused) {
@@ -147,7 +147,7 @@ export class Claims {
     const sentAt = messages.reduce((first, message) => Math.min(first, message.sentAt), now);
     const { deliveries } = this.#lease(leaseId, sentAt + queue.leaseMs, messages, now);
     if (deliveries.length >= max) return { deliveries };
-    return { deliveries, nextDueMs: isFull ? 0 : this.#nextDueMs(now) };
+    return { deliveries, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(now)) };
   }
 
   #lease(id: string, deadline: number, messages: readonly JobMessage[], now: number): Lease {

@@ -11,6 +11,9 @@ import type {
   PeekOptions,
   QueueSettings,
   QueueSizes,
+  RecordPage,
+  RecordQuery,
+  RecordWrite,
   RenewResult,
   Settlement,
   SettleResult,
@@ -21,6 +24,7 @@ import { enqueue } from "./enqueue.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
+import { Records } from "./schedules/records.ts";
 import { Settling } from "./settle.ts";
 
 /** The most deliveries of one claim, and the most jobs of one enqueue. */
@@ -31,12 +35,14 @@ export class QueueParts {
   readonly queue: QueueState;
   readonly provisioning: Provisioning;
   readonly settling: Settling;
+  readonly scheduleRecords: Records;
   readonly claims: Claims;
   readonly admin: Admin;
 
   constructor(queue: QueueState) {
     this.queue = queue;
     this.provisioning = new Provisioning(queue);
+    this.scheduleRecords = new Records(queue, this.provisioning);
     this.settling = new Settling(queue, this.provisioning);
     this.claims = new Claims(queue, this.provisioning, this.settling);
     this.admin = new Admin(queue);
@@ -51,6 +57,7 @@ export class QueueParts {
 /** One handle of a queue. */
 export class NatsQueue implements BrokerQueue {
   readonly name: string;
+  readonly lacksJobIndex = true;
   readonly #settings: QueueSettings;
   readonly #parts: QueueParts;
   readonly #moving: Moving;
@@ -81,7 +88,9 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async open(): Promise<void> {
-    await this.#parts.provisioning.open(this.#settings);
+    const { rules } = this.#settings;
+    const opening = this.#parts.provisioning.open(this.#settings);
+    await (rules ? this.#parts.queue.throttle.setRules(rules, opening, this.#timeoutMs) : opening);
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
@@ -89,10 +98,20 @@ export class NatsQueue implements BrokerQueue {
     return enqueue(queue, provisioning, requestId, jobs, this.#timeoutMs);
   }
 
-  claim(request: ClaimRequest): Promise<ClaimReply> {
+  async claim(request: ClaimRequest): Promise<ClaimReply> {
     const { queue, provisioning, claims } = this.#parts;
     queue.leasesOf(provisioning.leaseMs(this.#settings));
-    return claims.claim(request, this.#timeoutMs);
+    const reply = await claims.claim(request, this.#timeoutMs);
+    const records = queue.timetable.report();
+    return records === undefined ? reply : { ...reply, records };
+  }
+
+  readRecords(query: RecordQuery): Promise<RecordPage> {
+    return this.#parts.scheduleRecords.read(query, this.#timeoutMs);
+  }
+
+  writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
+    return this.#parts.scheduleRecords.write(writes, jobs, this.#timeoutMs);
   }
 
   settle(settlements: readonly Settlement[]): Promise<readonly SettleResult[]> {
@@ -108,7 +127,7 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async sizes(): Promise<QueueSizes> {
-    return this.#parts.admin.sizes(this.#timeoutMs);
+    return this.#parts.queue.throttle.describe(this.#parts.admin.sizes(this.#timeoutMs), this.#timeoutMs);
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {
@@ -123,12 +142,14 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.admin.redrive(options, this.#timeoutMs);
   }
 
-  async pause(): Promise<void> {
+  async pause(forMs?: number): Promise<void> {
+    if (forMs !== undefined) return this.#parts.queue.throttle.pause(forMs, this.#timeoutMs);
     await this.#parts.admin.setPaused(true, this.#timeoutMs);
   }
 
   async resume(): Promise<void> {
     await this.#parts.admin.setPaused(false, this.#timeoutMs);
+    await this.#parts.queue.throttle.resume(this.#timeoutMs);
   }
 
   moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {

@@ -14,10 +14,12 @@ import { Consumers } from "./consumers.ts";
 import { DelayedJobs } from "./delayed_jobs.ts";
 import { H, toNats } from "./envelope.ts";
 import { Leases } from "./leases.ts";
+import { Throttle } from "./limits/throttle.ts";
 import type { Link } from "./link.ts";
 import { CLOCK_TAIL, namesOf, PAUSED_TAIL, type QueueNames } from "./names.ts";
 import type { NatsSource, ResolvedNatsOptions } from "./options.ts";
-import { publish } from "./publish.ts";
+import { tryPublish } from "./publish.ts";
+import { Timetable } from "./schedules/timetable.ts";
 import type { Session } from "./session.ts";
 import { StateStore } from "./state/store.ts";
 
@@ -37,6 +39,8 @@ export class QueueState {
   readonly source: NatsSource | undefined;
   readonly consumers: Consumers;
   readonly store: StateStore;
+  readonly timetable: Timetable;
+  readonly throttle: Throttle;
   readonly leases = new Leases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();
@@ -65,6 +69,8 @@ export class QueueState {
     this.source = options.sources[name];
     this.consumers = new Consumers(this.names, this.source);
     this.store = new StateStore(this.names, options);
+    this.timetable = new Timetable(this, () => this.#news());
+    this.throttle = new Throttle(this, () => this.#news());
   }
 
   /** Connects if necessary. Requests that share the result are sent together. */
@@ -105,7 +111,7 @@ export class QueueState {
 
   /**
    * Makes sure, once per connection, that notifications arrive and the queue's state is known: which
-   * consumers have jobs, which jobs are delayed, and whether the queue is paused.
+   * consumers have jobs, which jobs are delayed, whether the queue is paused, its schedules and its limits.
    */
   attach(session: Session, timeoutMs: number): Promise<void> {
     if (this.#session !== session) {
@@ -121,10 +127,10 @@ export class QueueState {
   async #attach(session: Session, timeoutMs: number): Promise<void> {
     this.consumers.forget();
     this.delayed.clear();
-    this.#hear(session);
+    this.#hear(session, timeoutMs);
     const { names } = this;
     const api = new Api(session, "claim", timeoutMs);
-    await this.askPaused(api);
+    await Promise.all([this.askPaused(api), this.timetable.root.read(api), this.throttle.ledger.read(api)]);
     for (const subject of (await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()) {
       this.delayed.add(subject);
     }
@@ -132,13 +138,17 @@ export class QueueState {
   }
 
   /** Subscribes to notifications, once per connection. The steps after it may fail and are then repeated. */
-  #hear(session: Session): void {
+  #hear(session: Session, timeoutMs: number): void {
     if (this.#heardOver === session) return;
     this.#heardOver = session;
     const { names } = this;
     void session.down.then(() => this.#news());
-    session.subscribe(`${names.news}.>`, ({ subject }) => {
-      this.stored(names.subject + subject.slice(names.news.length));
+    const watched = new Map([this.timetable.root, this.throttle.ledger].map((one) => [`.${one.key}`, one]));
+    session.subscribe(`${names.news}.>`, (message) => {
+      const tail = message.subject.slice(names.news.length);
+      const value = watched.get(tail);
+      if (value === undefined) this.stored(names.subject + tail);
+      else value.heard(Number(message.headers?.get("Nats-Sequence")), session, timeoutMs);
     });
     session.subscribe(names.subject + PAUSED_TAIL, (message) => this.#setPaused(message.string() === "1"));
     if (this.source !== undefined) {
@@ -180,7 +190,11 @@ export class QueueState {
     const sentAt = this.now();
     const headers = toNats([[H.rollup, "sub"]]);
     // This fails if the stream is full. The message from last time would give an old time.
-    await publish(session, verb, timeoutMs, [{ stream: this.names.jobs, subject, payload: "", headers }]);
+    const { acks, failure } = await tryPublish(session, verb, timeoutMs, [
+      { stream: this.names.jobs, subject, payload: "", headers },
+    ]);
+    if (failure !== undefined) throw failure;
+    const confirmedAt = this.now();
     const [stored] = await api.newest(this.names.jobs, [subject]);
     if (stored === undefined) {
       throw new BrokerError(
@@ -190,7 +204,24 @@ export class QueueState {
       );
     }
     // This is our message, or a newer one of another client. Either was stored between these two moments.
-    this.clock.read(sentAt, this.now(), stored.storedAt);
+    this.clock.read(
+      sentAt,
+      stored.sequence === acks[0]?.sequence ? confirmedAt : this.now(),
+      stored.storedAt,
+    );
+  }
+
+  /** Like `readClock`, but uses the state's stream if the jobs' stream is full. Claims must go on then. */
+  async needClock(api: Api): Promise<void> {
+    try {
+      await this.readClock(api.session, api.verb, api.timeoutMs);
+    } catch (error) {
+      const sentAt = this.now();
+      await this.store.put(api, "clock", null);
+      const stored = await this.store.read(api, "clock");
+      if (stored === undefined) throw error;
+      this.clock.read(sentAt, this.now(), stored.storedAt);
+    }
   }
 
   /**

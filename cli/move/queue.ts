@@ -12,7 +12,13 @@ import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import type { GroupMove } from "../../src/groups/moving.ts";
 import { shownId } from "../../src/names.ts";
 import { adopt, rescueSchedules } from "../../src/schedules/adopt.ts";
-import { countDoubled, hasSchedules, isSameStore, moveSchedules } from "../../src/schedules/move.ts";
+import {
+  assertMovable,
+  countDoubled,
+  hasSchedules,
+  isSameStore,
+  moveSchedules,
+} from "../../src/schedules/move.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
 import type { Context } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
@@ -141,6 +147,7 @@ async function moveOwnSchedules({ io, platform }: Context, { to, source, target 
     io.err(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
     return 0;
   }
+  await assertMovable(own, to, target);
   if (await isSameStore(other, own)) throw sameBroker();
   const doubled = await countDoubled(own, other);
   if (doubled > 0) {

@@ -105,7 +105,7 @@ export function managedQueue(broker: Broker, queue: BrokerQueue, platform: Platf
     },
     pause(forMs) {
       const pause = able("pause", queue.pause);
-      if (forMs !== undefined) mustSupport(broker, "limits", "--for", "for a pause");
+      if (forMs !== undefined) mustSupport(broker, "rate", "--for", "for a pause");
       return pause(forMs);
     },
     resume: () => able("resume", queue.resume)(),

@@ -42,7 +42,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: no period has more deliveries than `rate` allows",
-    needs: ["limits"],
+    needs: ["rate"],
     async run({ open, shortMs, passMs }) {
       const { queue, other } = await open({ rules: { rate: { jobs: 4, perMs: shortMs } } });
       await put(queue, ...idsOf("a", 20));
@@ -59,7 +59,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: a claim beyond `rate` brings what is left of it, and then says when more may come",
-    needs: ["limits"],
+    needs: ["rate"],
     async run({ open }) {
       const { queue, other } = await open({ rules: { rate: { jobs: 4, perMs: LONG_MS } } });
       await put(queue, ...idsOf("a", 20));
@@ -70,7 +70,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: a claim that is sent again does not count twice",
-    needs: ["limits"],
+    needs: ["rate"],
     async run({ open }) {
       const { queue } = await open({ rules: { rate: { jobs: 3, perMs: LONG_MS } } });
       await put(queue, ...idsOf("a", 5));
@@ -81,7 +81,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "limits: after a change to a shorter period, the longer one no longer counts",
-    needs: ["limits"],
+    needs: ["rate"],
     async run({ open, fresh, shortMs, passShort }) {
       const name = fresh("rules");
       const { queue } = await open({ name, rules: { rate: { jobs: 2, perMs: LONG_MS } } });
@@ -114,7 +114,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "pause: can end by itself",
-    needs: ["limits", "pause", "sizes"],
+    needs: ["rate", "pause", "sizes"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "a");
       await queue.pause?.(shortMs);
@@ -132,7 +132,7 @@ export const limitCases: readonly ConformanceCase[] = [
   },
   {
     name: "pause: a short one does not end a longer one, and `resume` ends both",
-    needs: ["limits", "pause"],
+    needs: ["rate", "pause"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "a");
       await queue.pause?.();

@@ -7,6 +7,7 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerLimits, QueueRules, QueueSettings } from "../broker.ts";
+import { supports } from "../port/capabilities.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
@@ -336,13 +337,17 @@ export function assertBrokerCan(
   }
   const { rules = {} } = options.settings;
   const needsLimits = rules.running !== undefined || rules.rate !== undefined;
-  if (needsLimits && !capabilities.has("limits")) {
+  if (needsLimits && !supports(capabilities, "rate")) {
     throw invalid(
       "limits",
       rules,
       purpose,
       `${broker} cannot limit a queue over all workers. Leave them out`,
     );
+  }
+  if (rules.running !== undefined && !capabilities.has("limits")) {
+    const why = `${broker} cannot count the running jobs of all workers. Use concurrency or limits.rate`;
+    throw invalid("limits.running", rules.running, purpose, why);
   }
   if (rules.perKey !== undefined && !capabilities.has("keys")) {
     throw invalid("limits.perKey", rules.perKey, purpose, `${broker} has no keys. Leave it out`);

@@ -20,6 +20,7 @@ import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_o
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { supports } from "../port/capabilities.ts";
 import { isPromise } from "../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { invalid, isRecord, oneOf, options, validate, whole } from "../util/validate.ts";
@@ -207,7 +208,7 @@ export function mustSupport(
   option: string,
   purpose: string,
 ): void {
-  if (capabilities.has(capability)) return;
+  if (supports(capabilities, capability)) return;
   throw new NotSupportedError(
     `The ${name} broker does not support ${option}, which is set ${purpose}. Leave it out, or use another broker`,
   );

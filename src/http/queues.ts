@@ -185,7 +185,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     const queue = await registry.open(c.req.param("queue"));
     const { forMs } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE, { for: "forMs" }));
     const pause = supported(queue, "pause", queue.pause);
-    if (forMs !== undefined) mustSupport(registry.broker, "limits", "forMs", "for a pause");
+    if (forMs !== undefined) mustSupport(registry.broker, "rate", "forMs", "for a pause");
     await pause(forMs);
     return c.json({ queue: queue.name, paused: true, forMs });
   });
@@ -203,7 +203,8 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     await registry.find(name);
     const rules = await jsonOptionsOf(c.req.raw, withDurations(LIMITS, LIMIT_DURATIONS));
     const purpose = `for queue ${name}`;
-    if (rules.running ?? rules.rate) mustSupport(registry.broker, "limits", "running or rate", purpose);
+    if (rules.running ?? rules.rate) mustSupport(registry.broker, "rate", "running or rate", purpose);
+    if (rules.running) mustSupport(registry.broker, "limits", "running", purpose);
     if (rules.perKey !== undefined) mustSupport(registry.broker, "keys", "perKey", purpose);
     await registry.setRules(name, rules);
     return c.json({ queue: name, rules });

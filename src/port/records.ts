@@ -64,6 +64,11 @@ export interface RecordSummary {
 export interface RecordMethods<NewJob> {
   /** True if `open` found that this engine cannot store records, for example because its schema is old. */
   readonly lacksRecords?: boolean | undefined;
+  /**
+   * True if the engine has to read the whole queue to find a job. Eddy then refuses `overlap: "skip"`, never
+   * searches for schedules that were stored as jobs, and writes no record before the first schedule.
+   */
+  readonly lacksJobIndex?: boolean | undefined;
 
   readRecords?(query: RecordQuery): Promise<RecordPage>;
 
@@ -73,6 +78,8 @@ export interface RecordMethods<NewJob> {
    *
    * Without `atomic`, an adapter checks all versions, enqueues the jobs, and then writes the records in
    * order. It may stop halfway, because the jobs have `dedupe` and the caller reads again.
+   *
+   * With `waits`, a waiting claim ends when a record comes due or the main record changes.
    */
   writeRecords?(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean>;
 }

@@ -36,7 +36,7 @@ export async function rescueSchedules(
   platform: StorePlatform,
   states: readonly string[] = STATES,
 ): Promise<void> {
-  if (!hasRecords(queue) || !STATES.some((state) => states.includes(state))) return;
+  if (!hasRecords(queue) || queue.lacksJobIndex || !STATES.some((state) => states.includes(state))) return;
   const store = new ScheduleStore(queue, platform);
   if ((await store.named([MAIN_RECORD])).size === 0) await adoptAll(store);
 }
@@ -44,6 +44,7 @@ export async function rescueSchedules(
 /** Searches the whole queue for schedules, and adopts them. */
 export async function adoptAll(store: ScheduleStore): Promise<void> {
   const { queue, send } = store;
+  if (queue.lacksJobIndex) return;
   const sizes = await send("sizes", async () => queue.sizes?.());
   const found: (readonly ScheduleJob[])[] = [];
   for (const state of STATES) {

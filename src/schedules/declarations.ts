@@ -8,6 +8,7 @@ import { adoptAll } from "./adopt.ts";
 import { DECLARED, isForgotten, readEntry, removed, type Template } from "./entry.ts";
 import { type Manifest, nextStep, type Phase, versionPrefix } from "./manifest.ts";
 import { replace } from "./replace.ts";
+import { assertRunnable } from "./runnable.ts";
 import type { Change, ScheduleStore } from "./store.ts";
 
 /** The schedules that a worker declares for a queue. */
@@ -38,15 +39,21 @@ export class Declarations {
   syncAt = 0;
 
   constructor(store: ScheduleStore, declared: Declared, options: DeclarationsOptions) {
+    for (const template of declared.templates.values()) assertRunnable(store.queue, template);
     this.#store = store;
     this.#declared = declared;
     this.#options = options;
     this.#phase = options.phase;
   }
 
+  /** False if a queue without a manifest can stay so: there is no schedule to store, and none to adopt. */
+  get needsManifest(): boolean {
+    return this.#declared.templates.size > 0 || !this.#store.queue.lacksJobIndex;
+  }
+
   /** Call with the manifest's version that a claim reported. Returns true if `sync` has work to do. */
   notice(version: string | undefined): boolean {
-    if (version?.startsWith(versionPrefix(this.#declared))) {
+    if (version?.startsWith(versionPrefix(this.#declared)) ?? !this.needsManifest) {
       this.#phase = "running";
       this.#seen = version;
       this.syncAt = Number.POSITIVE_INFINITY;

@@ -4,11 +4,19 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, hasRecords, isQueueName } from "../broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  hasRecords,
+  isQueueName,
+  MAIN_RECORD,
+  type QueueRecord,
+} from "../broker.ts";
 import { readUpgraded } from "./adopt.ts";
 import { JobScheduleEditor } from "./as_jobs/editor.ts";
 import { detailsOf, type ScheduleDetails } from "./details.ts";
-import { deleted, type Entry, readEntry, recordName, toDueJob } from "./entry.ts";
+import { deleted, type Entry, readEntry, recordName, type Template, toDueJob } from "./entry.ts";
+import { assertRunnable } from "./runnable.ts";
 import { ScheduleStore, type StorePlatform } from "./store.ts";
 
 /**
@@ -39,7 +47,7 @@ export class ScheduleEditor {
 
   /** Returns the schedules, sorted by name. */
   async list(): Promise<ScheduleDetails[]> {
-    await readUpgraded(this.#store);
+    if (!this.#store.queue.lacksJobIndex) await readUpgraded(this.#store);
     const all: ScheduleDetails[] = [];
     for await (const page of this.#store.pages()) {
       for (const entry of page.map(readEntry)) {
@@ -53,8 +61,10 @@ export class ScheduleEditor {
   }
 
   /** Stores a schedule that is created at run time, unless it has this version already. */
-  async set(name: string, version: string, replace: (old: Entry | undefined) => Entry): Promise<void> {
+  async set(template: Template, replace: (old: Entry | undefined) => Entry): Promise<void> {
     const store = this.#store;
+    const { name, version } = template;
+    assertRunnable(store.queue, template);
     const key = recordName({ name, isDeclared: false });
     for (;;) {
       const [record] = (await readUpgraded(store, [key])).records;
@@ -93,7 +103,7 @@ export class ScheduleEditor {
     const store = this.#store;
     for (;;) {
       const { main, records } = await this.#named(name);
-      if (records.length === 0) return false;
+      if (main === undefined || records.length === 0) return false;
       const changes = records.flatMap((record) => {
         const old = readEntry(record);
         const entry = change(old);
@@ -106,7 +116,9 @@ export class ScheduleEditor {
   }
 
   /** Returns the declared schedule with this name, and the one that was created at run time. */
-  async #named(name: string): ReturnType<typeof readUpgraded> {
+  async #named(name: string): Promise<{ main?: QueueRecord; records: readonly QueueRecord[] }> {
+    if (this.#store.queue.lacksJobIndex && (await this.#store.named([MAIN_RECORD])).size === 0)
+      return { records: [] };
     const names = isQueueName(name)
       ? [true, false].map((isDeclared) => recordName({ name, isDeclared }))
       : [];

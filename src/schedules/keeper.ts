@@ -67,9 +67,9 @@ export class Keeper implements ScheduleKeeper {
     return !this.isBusy && !this.isCutShort && this.#failures === 0;
   }
 
-  /** Stores the declarations now. */
-  declare(): Promise<void> {
-    return this.#declarations.sync();
+  /** Stores the declarations now, unless the first claim has to show whether that is needed. */
+  async declare(): Promise<void> {
+    if (this.#declarations.needsManifest) await this.#declarations.sync();
   }
 
   adopt(job: Delivery, settle: (verdict: Verdict) => void): void {

@@ -4,15 +4,27 @@
  *
  * @module
  */
-import type { QueueRecord } from "../broker.ts";
+import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
+import { mustSupport } from "../enqueue/new_jobs.ts";
 import { merge, readUpgraded } from "./adopt.ts";
 import { deleted, dueAtOf, type Entry, readEntry, recordName } from "./entry.ts";
+import { assertRunnable } from "./runnable.ts";
 import type { Change, ScheduleStore } from "./store.ts";
 
 /** True if the queue has schedules to move. */
 export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
   for await (const page of store.pages()) if (page.map(readEntry).some(isPresent)) return true;
   return false;
+}
+
+/** Throws if the new broker cannot carry out one of the schedules. */
+export async function assertMovable(from: ScheduleStore, to: Broker, target: BrokerQueue): Promise<void> {
+  for await (const page of from.pages()) {
+    for (const entry of page.map(readEntry).filter(isPresent)) {
+      if (entry.key !== undefined) mustSupport(to, "keys", "key", `for schedule ${entry.name}`);
+      assertRunnable(target, entry);
+    }
+  }
 }
 
 /** Returns how many schedules are active at the old broker, and have enqueued jobs at the new one too. */

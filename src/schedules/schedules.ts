@@ -58,9 +58,7 @@ export class Schedules {
     const { platform } = this.#deps;
     if (!(editor instanceof ScheduleEditor))
       return await editor.set(toStoredJob(template, platform.wallNow()));
-    await editor.set(template.name, template.version, (old) =>
-      replace(old, { ...template, isDeclared: false }, platform.wallNow()),
-    );
+    await editor.set(template, (old) => replace(old, { ...template, isDeclared: false }, platform.wallNow()));
   }
 
   /** Returns the schedules of a queue, also those that workers declare. */

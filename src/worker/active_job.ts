@@ -180,7 +180,7 @@ export class ActiveJob implements Job<unknown> {
   }
 
   async pauseQueue({ forMs }: { readonly forMs: number }): Promise<void> {
-    this.#mustSupport("limits", "job.pauseQueue");
+    this.#mustSupport("rate", "job.pauseQueue");
     if (!Number.isSafeInteger(forMs) || forMs < 1) {
       throw new RangeError(
         `Cannot pause queue ${this.queue}: forMs is ${String(forMs)}; give whole milliseconds from 1 on`,

@@ -25,6 +25,7 @@ describe("the JSON file broker", () => {
       keys: "jobs run in the order of their arrival",
       lastingIds: "it does not remember ids",
       limits: "one process may use it, so concurrency is its limit",
+      rate: "it does not count deliveries",
       maxBytes: "the whole file is in memory anyway",
       memo: "a memo travels with exchanges",
       moveOut: "stop the worker and read the file",
