@@ -22,7 +22,7 @@ export function toRedis({ gateway }: RedisOverHttp, token = gateway.token): Reco
  * for its handlers.
  */
 export function startConsuming(
-  file: "remote_worker.ts" | "no_cron_worker.ts",
+  file: "remote_worker.ts" | "no_cron_worker.ts" | "nats_timed_worker.ts",
   broker: Readonly<Record<string, string>>,
   sink: Bun.Server<undefined>,
   more: Partial<WorkerdOptions> = {},
