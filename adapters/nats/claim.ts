@@ -148,7 +148,7 @@ export class Claim extends Chained implements PullOwner {
 
   /** Returns for how many milliseconds a pause or the rate allows no job. */
   #blockedMs(): number {
-    return this.#queue.paused ? Infinity : this.#queue.throttle.room(this.request.leaseId).waitMs;
+    return this.#queue.paused ? Infinity : this.#queue.admission.room.waitMs;
   }
 
   /** Never rejects. */
@@ -165,11 +165,11 @@ export class Claim extends Chained implements PullOwner {
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
   async #pollWithinLimits(session: Session): Promise<boolean> {
-    const { throttle } = this.#queue;
-    const { leaseId, max } = this.request;
+    const { throttle, admission } = this.#queue;
+    const { max } = this.request;
     const api = new Api(session, "claim", this.timeoutMs);
     const { jobs, isReserved } = throttle.isOn
-      ? await throttle.allow(api, leaseId, max)
+      ? await admission.allow(api, max)
       : { jobs: max, isReserved: false };
     this.#isCounted = false;
     try {
@@ -177,8 +177,8 @@ export class Claim extends Chained implements PullOwner {
     } finally {
       // Messages that came before an error are delivered too. And limits may have begun during the wait.
       this.#isCounted = throttle.isOn;
-      throttle.expectsJobs = this.messages.length >= jobs || this.isFull;
-      this.#isLimited = throttle.expectsJobs && jobs < max;
+      admission.expectsJobs = this.messages.length >= jobs || this.isFull;
+      this.#isLimited = admission.expectsJobs && jobs < max;
       if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#admit(api);
     }
     return this.messages.length > 0;
@@ -186,16 +186,16 @@ export class Claim extends Chained implements PullOwner {
 
   /** Releases the messages that the limits have no room for, or all if they cannot be counted. */
   async #admit(api: Api): Promise<void> {
-    const { throttle, paused } = this.#queue;
-    const { messages, request, isAbandoned } = this;
+    const { admission, paused } = this.#queue;
+    const { messages, isAbandoned } = this;
     let admitted = 0;
     try {
-      admitted = await throttle.admit(api, request.leaseId, isAbandoned || paused ? 0 : messages.length);
+      admitted = await admission.admit(api, isAbandoned || paused ? 0 : messages.length);
     } finally {
       if (admitted < messages.length) {
         this.#isLimited = true;
         this.isFull = false;
-        throttle.expectsJobs = true;
+        admission.expectsJobs = true;
         this.#late(...messages.splice(admitted));
       }
     }

@@ -14,6 +14,7 @@ import { Consumers } from "./consumers.ts";
 import { DelayedJobs } from "./delayed_jobs.ts";
 import { H, toNats } from "./envelope.ts";
 import { Leases } from "./leases.ts";
+import { Admission } from "./limits/admission.ts";
 import { Throttle } from "./limits/throttle.ts";
 import type { Link } from "./link.ts";
 import { CLOCK_TAIL, namesOf, PAUSED_TAIL, type QueueNames } from "./names.ts";
@@ -41,6 +42,7 @@ export class QueueState {
   readonly store: StateStore;
   readonly timetable: Timetable;
   readonly throttle: Throttle;
+  readonly admission: Admission = new Admission(this);
   readonly leases = new Leases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();
