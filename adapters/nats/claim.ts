@@ -26,6 +26,9 @@ const SECOND_POLL_MS = 20;
 const FIRST_PAUSE_MS = 2;
 const LONGEST_PAUSE_MS = 250;
 
+/** Begins the lease ids of claims that move jobs. These ignore the rate, timed pauses and schedules. */
+export const MOVE_LEASE = "move:";
+
 /** A claim in flight. */
 export class Claim extends Chained implements PullOwner {
   readonly request: ClaimRequest;
@@ -44,6 +47,7 @@ export class Claim extends Chained implements PullOwner {
   #isLimited = false;
   /** True while further messages would escape the rate. */
   #isCounted = false;
+  readonly #isMove: boolean;
   readonly #lastReport: Report;
   readonly #queue: QueueState;
   readonly #provisioning: Provisioning;
@@ -64,6 +68,7 @@ export class Claim extends Chained implements PullOwner {
     this.#provisioning = provisioning;
     this.#late = late;
     this.#lastReport = queue.timetable.lastReport;
+    this.#isMove = request.leaseId.startsWith(MOVE_LEASE);
     this.request = request;
     this.timeoutMs = timeoutMs;
     this.#waitUntil = queue.now() + Math.min(request.waitMs, longestWaitMs);
@@ -139,7 +144,7 @@ export class Claim extends Chained implements PullOwner {
   }
 
   #reportAt(): number {
-    return this.#queue.timetable.nextReportAt(this.#lastReport);
+    return this.#isMove ? Infinity : this.#queue.timetable.nextReportAt(this.#lastReport);
   }
 
   #endsAt(): number {
@@ -148,7 +153,8 @@ export class Claim extends Chained implements PullOwner {
 
   /** Returns for how many milliseconds a pause or the rate allows no job. */
   #blockedMs(): number {
-    return this.#queue.paused ? Infinity : this.#queue.admission.room.waitMs;
+    if (this.#queue.paused) return Infinity;
+    return this.#isMove ? 0 : this.#queue.admission.room.waitMs;
   }
 
   /** Never rejects. */
@@ -167,6 +173,7 @@ export class Claim extends Chained implements PullOwner {
   async #pollWithinLimits(session: Session): Promise<boolean> {
     const { throttle, admission } = this.#queue;
     const { max } = this.request;
+    if (this.#isMove) return this.#poll(session, max, this.#waitUntil);
     const api = new Api(session, "claim", this.timeoutMs);
     const { jobs, isReserved } = throttle.isOn
       ? await admission.allow(api, max)

@@ -12,6 +12,7 @@ import { levelOf } from "../kit/levels.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { deadLetters, peekedDead, peekedLater } from "./admin.ts";
 import { Api, type StoredMessage } from "./api.ts";
+import { MOVE_LEASE } from "./claim.ts";
 import { asciiJson, H, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { laterTail, levelTail } from "./names.ts";
 import { type Publication, publish } from "./publish.ts";
@@ -61,7 +62,7 @@ export class Moving {
     const id = crypto.randomUUID();
     const max = Math.min(limit, queue.limits.maxBatch);
     const { deliveries } = await queue.claim({
-      leaseId: id,
+      leaseId: MOVE_LEASE + id,
       max,
       maxBytes: MOST_MOVED_BYTES,
       waitMs: WAIT_MS,
