@@ -10,7 +10,6 @@
  */
 import { ignoreRejection } from "../../../src/util/async.ts";
 import type { Api } from "../api.ts";
-import type { QueueState } from "../queue_state.ts";
 import {
   type Ledger,
   type Moment,
@@ -22,8 +21,9 @@ import {
   withClosed,
   withUses,
 } from "./ledger.ts";
+import type { ThrottledQueue } from "./throttle.ts";
 
-/** One reservation is for at most this many claims, and for the jobs of this many milliseconds of the rate. */
+/** One reservation covers at most this many claims, and this many milliseconds of the rate. */
 const MOST_CLAIMS = 16;
 const MOST_SHARE_MS = 125;
 
@@ -39,7 +39,7 @@ interface OwnReservation {
 export class Admission {
   /** True if the next pull will probably find jobs. */
   expectsJobs = false;
-  readonly #queue: QueueState;
+  readonly #queue: ThrottledQueue;
   #own: OwnReservation | undefined;
   /** The uses of the reservations that the next write closes. */
   readonly #ended = new Map<string, readonly Use[]>();
@@ -48,7 +48,7 @@ export class Admission {
   /** Set from an admission until the next claim, on the broker's clock. */
   #admittedAt: number | undefined;
 
-  constructor(queue: QueueState) {
+  constructor(queue: ThrottledQueue) {
     this.#queue = queue;
   }
 
@@ -60,7 +60,7 @@ export class Admission {
     return jobs > 0 ? { jobs, waitMs: 0 } : roomIn(throttle.ledger.value ?? {}, throttle.now());
   }
 
-  /** Returns how many messages a claim may pull. With a reservation it must not wait, and must call `admit`. */
+  /** Returns how many messages a claim may pull. With a reservation it must call `admit` without waiting. */
   async allow(api: Api, max: number): Promise<{ jobs: number; isReserved: boolean }> {
     const wanted = this.#toReserve(max);
     if (this.#reserved === 0) {
