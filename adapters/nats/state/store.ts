@@ -9,7 +9,7 @@
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { fullJitter } from "../../../src/util/async.ts";
 import { type Api, STREAM_NOT_FOUND, type StoredMessage, StreamGoneError, unless } from "../api.ts";
-import { getMessage, publishMessage, removeMessage } from "../batched.ts";
+import { batched, getMessage, publishMessage, removeMessage } from "../batched.ts";
 import { type HeaderList, toNats } from "../envelope.ts";
 import type { QueueNames } from "../names.ts";
 import type { ResolvedNatsOptions } from "../options.ts";
@@ -30,6 +30,12 @@ const MOST_PART_BYTES = 1_048_576;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+
+/** True if a stream has ever stored a message. */
+const wasWritten = batched<void, boolean>(async (api, stream, callers) => {
+  const { state } = await api.streamInfo(stream);
+  return callers.map(() => state.last_seq > 0);
+});
 
 export interface Entry<T> {
   /** Tokens of a subject. See `toToken`. */
@@ -59,6 +65,7 @@ export class StateStore {
   readonly #options: ResolvedNatsOptions;
   #ensured: Promise<void> | undefined;
   #deniedOver: Session | undefined;
+  #isReadable = false;
 
   constructor(names: QueueNames, options: ResolvedNatsOptions) {
     this.#names = names;
@@ -241,7 +248,12 @@ export class StateStore {
     await Promise.all(sequences.map((sequence) => removeMessage(api, this.#names.state, sequence)));
   }
 
-  #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+  async #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+    // nats-server 2.9 crashes if it is asked for a message of a stream that it is still creating.
+    if (!this.#isReadable && api.session.isOlderThan("2.10")) {
+      if (!(await this.#ask(wasWritten(api, this.#names.state)))) return undefined;
+    }
+    this.#isReadable = true;
     return this.#ask(getMessage(api, this.#names.state, { last_by_subj: this.subjectOf(key) }));
   }
 
