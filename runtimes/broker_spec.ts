@@ -28,6 +28,8 @@ export interface NatsSpec {
   readonly replicas?: number;
   /** The size of each new stream, in bytes. */
   readonly maxBytes?: number;
+  /** True to keep a record of each enqueued job, so that it can be cancelled before it starts. */
+  readonly index?: boolean;
   readonly login: NatsLogin;
 }
 
@@ -204,17 +206,24 @@ function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | un
   return sources.size === 0 ? undefined : Object.fromEntries(sources);
 }
 
-/** Parses addresses that are separated by commas. Any of them may have `replicas` and `maxBytes`. */
-function natsCluster(text: string, refuse: Refuse): Pick<NatsSpec, "urls" | "replicas" | "maxBytes"> {
+/** Parses addresses that are separated by commas. Any of them may have `replicas`, `maxBytes` and `index`. */
+function natsCluster(text: string, refuse: Refuse): Omit<NatsSpec, "kind" | "login"> {
   const urls: string[] = [];
   let replicas: string | undefined;
   let maxBytes: string | undefined;
+  let index: boolean | undefined;
   for (const one of text.split(/\s*,\s*(?=wss?:)/i)) {
     const url = webSocketUrl(one, refuse);
     replicas = url.searchParams.get("replicas") ?? replicas;
     url.searchParams.delete("replicas");
     maxBytes = url.searchParams.get("maxBytes") ?? maxBytes;
     url.searchParams.delete("maxBytes");
+    for (const value of url.searchParams.getAll("index")) {
+      if (value !== "true" && value !== "false")
+        refuse(`index=${value.slice(0, 20)}`, "Use ?index=true or ?index=false");
+      index = value === "true";
+    }
+    url.searchParams.delete("index");
     urls.push(url.href.replace(/\/$/, ""));
   }
   if (maxBytes !== undefined && !(/^\d{1,15}$/.test(maxBytes) && Number(maxBytes) >= 1024)) {
@@ -230,6 +239,7 @@ function natsCluster(text: string, refuse: Refuse): Pick<NatsSpec, "urls" | "rep
     urls,
     ...(replicas && { replicas: Number(replicas) }),
     ...(maxBytes && { maxBytes: Number(maxBytes) }),
+    ...(index && { index }),
   };
 }
 

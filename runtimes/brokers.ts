@@ -112,6 +112,7 @@ export async function connectBroker(
           url: natsUrls(spec),
           replicas: spec.replicas,
           maxBytes: spec.maxBytes,
+          index: spec.index,
           token,
           user,
           password,

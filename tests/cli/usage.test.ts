@@ -289,6 +289,8 @@ describe("an invalid broker is reported without its secrets", () => {
     ],
     ["https://", "malformed URL", { EDDY_BROKER_TOKEN: "hush" }],
     ["wss://user:hush@example.com", "the URL contains credentials. Put them into EDDY_NATS_USER", {}],
+    ["wss://a?index=yes,wss://b?index=true", "index=yes. Use ?index=true or ?index=false", {}],
+    ["wss://a?index", "index=. Use ?index=true or ?index=false", {}],
     ["wss://a,wss://b?replicas=9", "replicas=9. Use a number from 1 to 5, such as ?replicas=3", {}],
     ["redis://:hush@127.0.0.1:6379/jobs", "not a database number", {}],
     ["amqp:hush", "malformed URL. Write amqp://HOST or amqps://HOST", {}],
