@@ -38,9 +38,10 @@ export function natsDiagnostics(link: Link, options: ResolvedNatsOptions, timeou
     async deleteScratch(name) {
       const verb = "delete the queue";
       const api = new Api(await link.session(verb, timeoutMs), verb, timeoutMs);
-      const { jobs, dead } = namesOf(options.prefix, name);
+      const { jobs, dead, state } = namesOf(options.prefix, name);
       // A queue is listed by its jobs' stream. That goes last, so a later run finds a half-deleted queue.
-      for (const stream of [dead, jobs]) await unless(STREAM_NOT_FOUND, api.ask(`STREAM.DELETE.${stream}`));
+      for (const stream of [state, dead, jobs])
+        await unless(STREAM_NOT_FOUND, api.ask(`STREAM.DELETE.${stream}`));
     },
   };
 }
@@ -55,16 +56,19 @@ async function ifPermitted(checks: readonly string[], run: () => Promise<Finding
 }
 
 async function ownStreams(api: Api, prefix: string): Promise<StreamInfo[]> {
-  const { jobs, dead } = namesOf(prefix, "");
-  const names = (await api.streamNames()).filter((name) => name.startsWith(jobs) || name.startsWith(dead));
+  const { jobs, dead, state } = namesOf(prefix, "");
+  const names = (await api.streamNames()).filter((name) =>
+    [jobs, dead, state].some((start) => name.startsWith(start)),
+  );
   const streams = await Promise.all(names.map((name) => unless(STREAM_NOT_FOUND, api.streamInfo(name))));
   return streams.filter((stream) => stream !== undefined);
 }
 
 function checkStreamLimit({ streams, maxStreams }: Account): Finding {
   if (!Number.isFinite(maxStreams)) return ok("stream-limit", "The account may have any number of streams");
-  const message = `The account has ${streams} of ${maxStreams} streams, and each queue needs two`;
-  if (streams + 2 <= maxStreams) return ok("stream-limit", message);
+  const needs = "Each queue needs two, and a third for steps, results or schedules";
+  const message = `The account has ${streams} of ${maxStreams} streams. ${needs}`;
+  if (streams + 3 <= maxStreams) return ok("stream-limit", message);
   return warning("stream-limit", message, "Delete unused streams, or raise max_streams or your plan");
 }
 
@@ -86,7 +90,8 @@ function checkDurability(session: Session, streams: readonly StreamInfo[]): Find
   const single = namesWhere(streams, ({ config }) => session.isClustered && config.num_replicas === 1);
   if (single !== "")
     return warning(check, `Only one node stores ${single}`, "Run `nats stream edit STREAM --replicas 3`");
-  return ok(check, "Eddy's streams are stored on disk");
+  const unchecked = "Not checked: without `sync_interval: always`, a power failure can lose recent jobs";
+  return ok(check, `Eddy's streams are stored on disk. ${unchecked}`);
 }
 
 function checkCapacity(streams: readonly StreamInfo[]): Finding {
