@@ -8,6 +8,7 @@ import * as v from "valibot";
 import { jobFor, PermanentError, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { GROUP_SCENARIOS } from "./groups.ts";
+import { LOOKUP_SCENARIOS } from "./lookups.ts";
 import type { App, Scenario } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 
@@ -31,6 +32,22 @@ export const SCENARIOS: readonly Scenario[] = [
       return { queues: [handler], start: (producer) => producer.enqueue(syncs, null) };
     },
     expected: { recorded: [1, 2, 3] },
+  },
+  {
+    name: "a free retry costs no attempt",
+    app: ({ record }) => {
+      const polls = queue("polls");
+      const delays = [0, 50];
+      const handler = polls.handle(
+        (job) => {
+          record(job.attempt);
+          if (delays.length > 0) job.retry({ delayMs: delays.shift(), free: true });
+        },
+        { maxAttempts: 1 },
+      );
+      return { queues: [handler], start: (producer) => producer.enqueue(polls, null) };
+    },
+    expected: { recorded: [1, 1, 1] },
   },
   {
     name: "parallel steps keep their results, follow-ups and caught errors over a retry",
@@ -125,6 +142,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "ids, keys and durations work as people write them",
+    needs: ["keys"],
     app: ({ record }) => {
       const logins = queue("logins");
       const greetings = queue("greetings");
@@ -157,6 +175,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "the jobs of an ordered key wait for a retry",
+    needs: ["keys"],
     app: ({ record }) => {
       const changes = queue<string>("changes");
       const handler = changes.handle(
@@ -192,6 +211,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "only the attempt that succeeds enqueues its follow-ups in another queue",
+    needs: ["keys"],
     app: ({ record }) => {
       const orders = queue("orders");
       const receipts = queue("receipts", { codec: "bytes" });
@@ -253,6 +273,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   ...GROUP_SCENARIOS,
   ...WAIT_SCENARIOS,
+  ...LOOKUP_SCENARIOS,
   {
     name: "a call that Eddy always refuses is not retried",
     app: ({ record }) => {
@@ -280,6 +301,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "of two delayed jobs, one is cancelled and one is run now",
+    needsIndex: true,
     app: ({ record }) => {
       const trials = queue("trials");
       return {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
-import { MODES, testScenarios } from "./run.ts";
+import { MODES } from "./play.ts";
+import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 
 let engine: PostgresServer;

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
-import { MODES, testScenarios } from "./run.ts";
+import { MODES } from "./play.ts";
+import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 
 let engine: RedisOverHttp;

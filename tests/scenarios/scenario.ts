@@ -1,8 +1,9 @@
 /**
- * The shape of a scenario, and how its outcome is read. Runs on Bun and in workerd.
+ * The shape of a scenario, and how its outcome is read. Runs on every runtime.
  *
  * @module
  */
+import type { Capability } from "../../src/broker.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
 import type { Broker, Producer, QueueHandler, WorkerOptions } from "../../src/mod.ts";
 
@@ -30,9 +31,18 @@ export interface App extends Pick<WorkerOptions, "schedules" | "log"> {
 
 export interface Scenario {
   readonly name: string;
+  /** The capabilities that it needs and NATS lacks. */
+  readonly needs?: readonly Capability[];
+  /** True if it cancels a plain job before it starts. NATS needs the option `index` for that. */
+  readonly needsIndex?: boolean;
   readonly app: (world: World) => App;
   /** Fields that are left out are expected to be empty. */
   readonly expected: Partial<Outcome>;
+}
+
+/** A schedule of one second would keep a drain going for its whole budget. */
+export function drainOptionsOf(app: App) {
+  return app.schedules === undefined ? {} : { budget: { maxJobs: 2 } };
 }
 
 /** The outcome so far, with the number of jobs that have not ended. */

@@ -1,4 +1,5 @@
 /** Runs each scenario in a long-lived worker, and with the free plan's rules in crons and in objects. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,7 +9,8 @@ import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { Workerd } from "../support/workerd.ts";
 import { SCENARIOS } from "./list.ts";
-import { echo, expectOutcome, MODES, testScenarios } from "./run.ts";
+import { MODES, outcomeOf } from "./play.ts";
+import { echo, expectOutcome, testScenarios } from "./run.ts";
 import type { Progress } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
 
@@ -42,11 +44,12 @@ describe.each([
   afterAll(() => workerd?.stop());
 
   for (const [index, scenario] of SCENARIOS.entries()) {
-    test(scenario.name, () =>
-      expectOutcome(scenario, workerd.json(`/start/${index}`), async () => {
+    test(scenario.name, async () => {
+      const outcome = await outcomeOf(scenario, workerd.json(`/start/${index}`), async () => {
         if (className === "Stores") expect(await workerd.scheduled(String(index))).toBe("ok");
         return await workerd.json<Progress>(`/progress/${index}`);
-      }),
-    );
+      });
+      expectOutcome(scenario, outcome);
+    });
   }
 });

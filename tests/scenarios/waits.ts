@@ -10,7 +10,7 @@ import type { Scenario } from "./scenario.ts";
 const WELCOME = "Welcome! Please confirm your address";
 
 /** Polls ever more slowly, because an invocation on the free plan has 50 requests. */
-async function untilIn(
+export async function untilIn(
   state: JobState,
   producer: Producer,
   jobs: Parameters<Producer["find"]>[0],

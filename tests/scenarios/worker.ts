@@ -14,7 +14,7 @@ import {
 } from "../../runtimes/workers/mod.ts";
 import { defineWorker } from "../../src/mod.ts";
 import { SCENARIOS } from "./list.ts";
-import { progressOf, type Scenario } from "./scenario.ts";
+import { drainOptionsOf, progressOf, type Scenario } from "./scenario.ts";
 
 interface Env {
   readonly EDDY_QUEUE: ObjectNamespace;
@@ -27,15 +27,13 @@ function load(scenario: Scenario, env: Env) {
   const recorded: unknown[] = [];
   const app = scenario.app({ record: (value) => void recorded.push(value), echoUrl: env.ECHO_URL });
   const { start: _, ...worker } = app;
-  // A schedule of one second would keep a drain going for its whole budget.
-  const drain = app.schedules === undefined ? {} : { budget: { maxJobs: 2 } };
   return {
     app,
     recorded,
     handler: createCronHandler<Env>({
       definition: defineWorker(worker),
       broker,
-      drain,
+      drain: drainOptionsOf(app),
       ...(app.log && { log: app.log }),
     }),
   };

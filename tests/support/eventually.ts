@@ -5,6 +5,6 @@ export async function eventually<T>(read: () => T | Promise<T>, isWanted: (value
     const value = await read();
     if (isWanted(value)) return value;
     if (performance.now() > deadline) throw new Error(`Gave up waiting, at ${JSON.stringify(value)}`);
-    await Bun.sleep(50);
+    await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }
