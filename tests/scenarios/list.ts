@@ -104,6 +104,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: "a delayed job waits, and the others run by priority",
+    needs: ["atomic"],
     app: ({ record }) => {
       const reminders = queue<string>("reminders");
       const handler = reminders.handle((job) => {

@@ -20,7 +20,7 @@ export async function untilIn(
     await new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-async function untilTrue(isMet: () => unknown) {
+export async function untilTrue(isMet: () => unknown) {
   while (!isMet()) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
