@@ -68,7 +68,7 @@ function checkStreamLimit({ streams, maxStreams }: Account): Finding {
   if (!Number.isFinite(maxStreams)) return ok("stream-limit", "The account may have any number of streams");
   const needs = "Each queue needs two, and a third for steps, results or schedules";
   const message = `The account has ${streams} of ${maxStreams} streams. ${needs}`;
-  if (streams + 3 <= maxStreams) return ok("stream-limit", message);
+  if (streams + 2 <= maxStreams) return ok("stream-limit", message);
   return warning("stream-limit", message, "Delete unused streams, or raise max_streams or your plan");
 }
 

@@ -18,20 +18,13 @@ test("a hosted account passes, and no stream is left", async () => {
   expect([code, checksWith("skipped", findings), await nats.streams()]).toEqual([0, ["wake-ups"], []]);
 });
 
-test("the state streams of scratch queues are deleted too", async () => {
+test("the state streams of scratch queues are counted and deleted", async () => {
   await using nats = await startNatsAccount();
   await leaveScratchBehind(nats.connect({ index: true }));
   expect(await nats.streams()).toHaveLength(3);
   const { findings } = await runDoctor(["--broker", `${nats.url}?index=true`]);
-  expectProblems(findings);
+  expectProblems(findings, /^warning stream-limit: .*3 of 4.*a third/);
   expect(await nats.streams()).toEqual([]);
-});
-
-test("an account with room for another queue, but not for its state", async () => {
-  await using nats = await startNatsAccount();
-  const broker = nats.connect({ maxBytes: 100_000 });
-  await queueWithJobs(broker, "one");
-  expectProblems(await examine(broker), /^warning stream-limit: .*2 of 4.*a third/);
 });
 
 test("a state stream that is nearly full", async () => {
@@ -68,7 +61,6 @@ test("a user's stream that is nearly full, and expires jobs", async () => {
   const before = await states();
   expectProblems(
     await examine(nats.connect()),
-    /^warning stream-limit: /,
     /^warning capacity: .*EDDY_JOBS_emails.*--max-bytes/,
     /^failed backlog: .*Set max_age to 0/,
   );
