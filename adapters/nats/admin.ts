@@ -3,20 +3,27 @@
  *
  * @module
  */
+
 import type { ConsumerInfo } from "nats.ws";
-import type { JobState, PeekedJob, PeekOptions, Priority, QueueSizes } from "../../src/broker.ts";
-import { levelOf, priorityOf } from "../kit/levels.ts";
+import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
 import { searchFor } from "../kit/search.ts";
 import { Api, type StoredMessage } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { type Envelope, H, readEnvelope, toNats } from "./envelope.ts";
-import { bodyOf, type JobMessage } from "./message.ts";
+import { identifyStored } from "./identity.ts";
+import type { JobMessage } from "./message.ts";
 import { PAUSED_TAIL, parseLater } from "./names.ts";
-import { publish, readyCopy } from "./publish.ts";
+import { hasTurn, readyCopy } from "./parked.ts";
+import { peeked, withRecord } from "./peeked.ts";
+import { publish } from "./publish.ts";
 import { pull } from "./pull.ts";
 import { isPaused, type QueueState } from "./queue_state.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
+import { cancelAll } from "./tracking/clearing.ts";
+import { type JobRecord, keyOf } from "./tracking/record.ts";
+import type { Tracking } from "./tracking/tracking.ts";
 
 /** The number of messages that are requested or removed at a time. */
 const AT_ONCE = 256;
@@ -40,9 +47,11 @@ type Matches = (job: PeekedJob) => boolean;
 
 export class Admin {
   readonly #queue: QueueState;
+  readonly #tracking: Tracking;
 
-  constructor(queue: QueueState) {
-    this.#queue = queue;
+  constructor(tracking: Tracking) {
+    this.#tracking = tracking;
+    this.#queue = tracking.queue;
   }
 
   async sizes(timeoutMs: number): Promise<QueueSizes> {
@@ -93,9 +102,11 @@ export class Admin {
     { search = "", newestFirst = false }: PeekOptions,
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
-    if (!(limit >= 1) || state === "done") return [];
+    if (!(limit >= 1)) return [];
     const most = Math.floor(limit);
     const matches = searchFor(search);
+    if (state === "done")
+      return this.#tracking.results.peek(await this.#queue.api("peek", timeoutMs), most, matches);
     if (state === "dead") return this.#peekDead(most, matches, newestFirst, timeoutMs);
     const standing = await this.#look("peek", timeoutMs);
     if (state === "delayed") {
@@ -114,7 +125,15 @@ export class Admin {
     return found;
   }
 
-  async clear(states: readonly ("ready" | "delayed" | "dead")[], timeoutMs: number): Promise<number> {
+  async clear(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
+    const api = await this.#queue.api("clear", timeoutMs);
+    const finish = await cancelAll(api, this.#tracking, states);
+    const removed = await this.#clearMessages(states, timeoutMs);
+    await finish();
+    return removed + (states.includes("done") ? await this.#tracking.results.clear(api) : 0);
+  }
+
+  async #clearMessages(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
     const { names, consumers, delayed: index } = this.#queue;
     const standing = await this.#look("clear", timeoutMs);
     const { api, later, due } = standing;
@@ -152,17 +171,19 @@ export class Admin {
       const chosen = page
         .filter((one) => wanted === undefined || wanted.has(idOf(one, readEnvelope(one.headers))))
         .slice(0, Math.floor(options.limit) - moved);
-      const messages = chosen.map((one) => {
-        const level = levelOf(priorityIn(readEnvelope(one.headers)));
-        return readyCopy(names, one, `redrive:${one.sequence}:${one.storedAt}`, level, 0);
-      });
+      const woken = await allEnded(
+        chosen.filter(hasTurn).map((one) => this.#tracking.records.wake(api, one)),
+      );
+      moved += woken.filter(Boolean).length;
+      const plain = chosen.filter((one) => !hasTurn(one));
+      const messages = plain.map((one) => readyCopy(names, one));
       await publish(session, "redrive", timeoutMs, messages);
       for (const { subject } of messages) queue.stored(subject);
       // Other clients may requeue the same dead letter, with the same copy. The one that removes it counts
       // it.
       moved += await api.remove(
         names.dead,
-        chosen.map((one) => one.sequence),
+        plain.map((one) => one.sequence),
       );
       if (moved >= Math.floor(options.limit)) break;
     }
@@ -227,12 +248,9 @@ export class Admin {
       const [one] = await api.get(consumer.stream, [{ seq: from, next_by_subj: filter || ">" }]);
       if (one === undefined || (state === "held" && one.sequence > border)) break;
       from = one.sequence + 1;
-      const envelope = readEnvelope(one.headers);
-      const mine = this.#queue.leases.held(consumer, one.sequence);
-      const attempts =
-        state === "held" ? (mine?.delivery.attempt ?? envelope.attemptsBefore + 1) : envelope.attemptsBefore;
-      const job = peeked(one, envelope, state, attempts, priorityOf(consumer.level));
-      if (matches(job)) found.push(job);
+      const mine = state === "held" ? this.#queue.leases.held(consumer, one.sequence) : undefined;
+      for (const job of await this.#shown(api, [one], state, matches, 1))
+        found.push({ ...job, attempts: mine?.delivery.attempt ?? job.attempts });
     }
     return found;
   }
@@ -250,10 +268,15 @@ export class Admin {
     for (let count = limit; found.length < limit && read < subjects.length; count = AT_ONCE) {
       const stored = await api.newest(this.#queue.names.jobs, subjects.slice(read, read + count));
       read += count;
-      for (const one of stored) {
-        const job = one && peekedLater(one, state);
-        if (job !== undefined && matches(job)) found.push(job);
-      }
+      found.push(
+        ...(await this.#shown(
+          api,
+          stored.filter((one) => one !== undefined),
+          state,
+          matches,
+          limit,
+        )),
+      );
     }
     return found.slice(0, limit);
   }
@@ -268,13 +291,31 @@ export class Admin {
     const api = new Api(session, "peek", timeoutMs);
     const found: PeekedJob[] = [];
     for await (const page of deadLetters(api, this.#queue.names.dead, newestFirst)) {
-      for (const one of page) {
-        const job = peekedDead(one);
-        if (matches(job)) found.push(job);
-      }
+      found.push(...(await this.#shown(api, page, "dead", matches, limit)));
       if (found.length >= limit) break;
     }
     return found.slice(0, limit);
+  }
+
+  /** Returns the first jobs that match, with their saved work. */
+  #shown(
+    api: Api,
+    messages: readonly StoredMessage[],
+    state: JobState,
+    matches: Matches,
+    limit: number,
+  ): Promise<PeekedJob[]> {
+    const { store, names } = this.#queue;
+    const jobs = messages.map((stored) => ({ stored, job: peeked(this.#queue, stored, state) }));
+    const showing = jobs
+      .filter(({ job }) => matches(job))
+      .slice(0, limit)
+      .map(async ({ stored, job }) => {
+        if (state !== "held" && !hasTurn(stored)) return job;
+        const key = keyOf(identifyStored(names, stored));
+        return withRecord(job, (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value);
+      });
+    return Promise.all(showing);
   }
 
   /**
@@ -336,10 +377,6 @@ function idOf(one: StoredMessage, envelope: Envelope): string {
   return envelope.id ?? `seq:${one.sequence}`;
 }
 
-function priorityIn({ priority }: Envelope): Priority {
-  return priority === "high" || priority === "low" ? priority : "normal";
-}
-
 /** Yields all dead letters, oldest or newest first, page by page. */
 export async function* deadLetters(
   api: Api,
@@ -358,40 +395,4 @@ export async function* deadLetters(
     );
     yield stored.filter((one) => one !== undefined);
   }
-}
-
-export function peekedDead(one: StoredMessage): PeekedJob {
-  const envelope = readEnvelope(one.headers);
-  return {
-    ...peeked(one, envelope, "dead", envelope.attemptsBefore, priorityIn(envelope)),
-    error: envelope.error ?? "",
-    diedAt: one.storedAt,
-  };
-}
-
-export function peekedLater(one: StoredMessage, state: "ready" | "delayed"): PeekedJob {
-  const later = parseLater(one.subject);
-  const envelope = readEnvelope(one.headers);
-  const job = peeked(one, envelope, state, envelope.attemptsBefore, priorityOf(later?.level ?? 1));
-  if (state === "ready") return job;
-  const { delayMs } = envelope;
-  return { ...job, dueAt: delayMs === undefined ? (later?.dueAt ?? 0) : one.storedAt + delayMs };
-}
-
-function peeked(
-  one: StoredMessage,
-  envelope: Envelope,
-  state: JobState,
-  attempts: number,
-  priority: Priority,
-): PeekedJob {
-  return {
-    id: idOf(one, envelope),
-    state,
-    attempts,
-    enqueuedAt: envelope.enqueuedAt ?? one.storedAt,
-    priority,
-    headers: envelope.headers,
-    body: bodyOf(one.data),
-  };
 }

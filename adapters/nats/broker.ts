@@ -28,6 +28,12 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "redrive",
   "pause",
   "rate",
+  "save",
+  "keepDone",
+  "followUps",
+  "otherQueues",
+  "groups",
+  "signals",
 ]);
 
 export class BaseNatsBroker implements Broker {
@@ -53,14 +59,17 @@ export class BaseNatsBroker implements Broker {
   }
 
   queue(name: string, settings: QueueSettings): BrokerQueue {
-    return checkedQueue(this, name, settings, () => {
-      let parts = this.#queues.get(name);
-      if (parts === undefined) {
-        parts = new QueueParts(new QueueState(name, this.#link, this.#options));
-        this.#queues.set(name, parts);
-      }
-      return new NatsQueue(name, settings, parts);
-    });
+    return checkedQueue(this, name, settings, () => new NatsQueue(name, settings, this.#partsOf(name)));
+  }
+
+  #partsOf(name: string): QueueParts {
+    let parts = this.#queues.get(name);
+    if (parts === undefined) {
+      const state = new QueueState(name, this.#link, this.#options);
+      parts = new QueueParts(state, (other) => this.#partsOf(other).tracking);
+      this.#queues.set(name, parts);
+    }
+    return parts;
   }
 
   async queues(requestTimeoutMs: number): Promise<readonly string[]> {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { Chained } from "../../src/util/linked_list.ts";
 import { LEVELS, type PerLevel, shareOut } from "../kit/levels.ts";
@@ -16,6 +17,8 @@ import type { QueueState } from "./queue_state.ts";
 import type { Report } from "./schedules/timetable.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
+import type { JobRecords } from "./tracking/records.ts";
+import type { Tracking } from "./tracking/tracking.ts";
 
 /**
  * The server confirms a message before its consumers see it. A claim that may not wait polls a second time
@@ -51,13 +54,13 @@ export class Claim extends Chained implements PullOwner {
   readonly #lastReport: Report;
   readonly #queue: QueueState;
   readonly #provisioning: Provisioning;
+  readonly #records: JobRecords;
   readonly #late: (...messages: JobMessage[]) => void;
   readonly #waitUntil: number;
 
   /** @param late gets the messages that come after the claim has ended, or that the limits keep back. */
   constructor(
-    queue: QueueState,
-    provisioning: Provisioning,
+    { queue, provisioning, records }: Tracking,
     request: ClaimRequest,
     timeoutMs: number,
     longestWaitMs: number,
@@ -66,6 +69,7 @@ export class Claim extends Chained implements PullOwner {
     super();
     this.#queue = queue;
     this.#provisioning = provisioning;
+    this.#records = records;
     this.#late = late;
     this.#lastReport = queue.timetable.lastReport;
     this.#isMove = request.leaseId.startsWith(MOVE_LEASE);
@@ -216,7 +220,7 @@ export class Claim extends Chained implements PullOwner {
       await queue.countJobs(new Api(session, "claim", this.timeoutMs));
     }
     try {
-      while (delayed.size > 0 && (await moveDueJobs(queue, session, this.timeoutMs))) {
+      while (delayed.size > 0 && (await moveDueJobs(queue, this.#records, session, this.timeoutMs))) {
         if (await this.#pullAll(session, max, 0)) return true;
       }
     } catch (error) {

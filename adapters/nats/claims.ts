@@ -3,15 +3,18 @@
  *
  * @module
  */
+
 import type { ClaimReply, ClaimRequest, RenewResult } from "../../src/broker.ts";
 import { Chain } from "../../src/util/linked_list.ts";
-import { ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
+import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
 import { Claim } from "./claim.ts";
 import type { Held, Lease } from "./leases.ts";
 import { type JobMessage, receivedDeliveries, storedMs } from "./message.ts";
 import type { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
 import { IN_PROGRESS, type Settling, tellServer } from "./settle.ts";
+import { needsAdmission } from "./tracking/holding.ts";
+import type { Tracking } from "./tracking/tracking.ts";
 
 const NOTHING: ClaimReply = Object.freeze({ deliveries: Object.freeze([]) as readonly [] });
 
@@ -25,11 +28,13 @@ export class Claims {
   readonly #queue: QueueState;
   readonly #settling: Settling;
   readonly #provisioning: Provisioning;
+  readonly #tracking: Tracking;
   readonly #inFlight = new Chain<Claim>();
   /** The number of leases for messages that no claim wants. */
   #unwanted = 0;
 
-  constructor(queue: QueueState, provisioning: Provisioning, settling: Settling) {
+  constructor(queue: QueueState, provisioning: Provisioning, settling: Settling, tracking: Tracking) {
+    this.#tracking = tracking;
     this.#queue = queue;
     this.#settling = settling;
     this.#provisioning = provisioning;
@@ -47,7 +52,7 @@ export class Claims {
     const longestWaitMs = Math.min(queue.leaseMs * WAIT_SHARE, queue.limits.maxWaitMs);
     // The worker will claim them again.
     const late = (...messages: JobMessage[]) => this.#release(messages);
-    const claim = new Claim(queue, this.#provisioning, request, timeoutMs, longestWaitMs, late);
+    const claim = new Claim(this.#tracking, request, timeoutMs, longestWaitMs, late);
     this.#inFlight.add(claim);
     claim.reply = this.#run(claim);
     return claim.reply;
@@ -63,12 +68,16 @@ export class Claims {
     const session = await queue.link.session("renew", timeoutMs);
     const sentAt = queue.now();
     const deliveries = held.flatMap((lease) => lease.held);
-    await tellServer(session, deliveries, IN_PROGRESS, "renew", timeoutMs);
+    const [cancelled] = await Promise.all([
+      this.#tracking.holding.cancelled(new Api(session, "renew", timeoutMs / 2), deliveries),
+      tellServer(session, deliveries, IN_PROGRESS, "renew", timeoutMs),
+    ]);
     return leases.map((lease) => {
       // It may have expired while there was no connection.
       if (lease === undefined || sentAt >= lease.deadline) return "lost";
       lease.deadline = sentAt + queue.leaseMs;
-      return "held";
+      const ids = cancelled.filter((one) => one.lease === lease).map(({ delivery }) => delivery.id);
+      return ids.length === 0 ? "held" : { cancelled: ids };
     });
   }
 
@@ -108,8 +117,48 @@ export class Claims {
     if (claim.messages.some(wasDelivered) && queue.clock.isStale(queue.now())) {
       await this.#readClock(claim.timeoutMs);
     }
+    const { messages } = claim;
+    if (messages.length > 0 || claim.request.waitMs > 0) this.#tracking.sweeper.startIfDue(claim.timeoutMs);
+    if (messages.some(needsAdmission)) {
+      const failure = await this.#dropStale(claim);
+      if (messages.length === 0 && failure !== undefined) {
+        this.#inFlight.delete(claim);
+        throw failure;
+      }
+      // An empty reply would end a drain, although other jobs may be ready.
+      if (messages.length === 0 && queue.now() + claim.timeoutMs / 2 < claim.failAt) {
+        claim.isFull = false;
+        return this.#run(claim);
+      }
+    }
     this.#inFlight.delete(claim);
     return this.#hold(claim);
+  }
+
+  /**
+   * Takes over the records of a claim's jobs. Leaves out the messages that are stale, and those whose record
+   * cannot be had now. Returns the reason for the latter.
+   */
+  async #dropStale(claim: Claim): Promise<unknown> {
+    const queue = this.#queue;
+    const { messages, timeoutMs } = claim;
+    const isOpen = (message: JobMessage): boolean =>
+      needsAdmission(message) && !queue.leases.holds(message, queue.now());
+    let failure: unknown;
+    // Late messages may join meanwhile.
+    for (let open = messages.filter(isOpen); open.length > 0; open = messages.filter(isOpen)) {
+      const connecting = queue.api("claim", timeoutMs);
+      const results = await Promise.allSettled(
+        open.map(async (message) => this.#tracking.holding.admit(await connecting, message)),
+      );
+      failure ??= results.find((result) => result.status === "rejected")?.reason;
+      const dropped = open.filter(({ isAdmitted }) => !isAdmitted);
+      for (const message of dropped) messages.splice(messages.indexOf(message), 1);
+      claim.isFull ||= dropped.length > 0;
+      // This acks the stale ones.
+      this.#release(dropped);
+    }
+    return failure;
   }
 
   /** If the stream no longer exists, creates it for the next claim. Returns the error to report. */

@@ -8,11 +8,31 @@
  */
 import { parseLater } from "./names.ts";
 
+const LEAST_GROWTH = 1_000;
+/** A longer listing takes several requests, and can miss subjects if others are deleted between them. */
+const PAGE = 100_000;
+
 /** The delayed jobs that this connection knows of. */
 export class DelayedJobs {
   readonly #dueAt = new Map<string, number>();
   /** The earliest due time. Undefined if it has to be searched. */
   #next: number | undefined = Number.POSITIVE_INFINITY;
+  /** The size after the last listing. */
+  #listed: number | undefined;
+
+  /** True if it is time to {@linkcode prune}. */
+  get hasGrown(): boolean {
+    this.#listed ??= this.size;
+    return this.size > 2 * this.#listed + LEAST_GROWTH;
+  }
+
+  /** Forgets the jobs that were woken early or cancelled. The server does not report that. */
+  async prune(list: () => Promise<ReadonlyMap<string, unknown>>): Promise<void> {
+    const known = [...this.#dueAt.keys()];
+    const existing = await list();
+    if (existing.size < PAGE) for (const subject of known) if (!existing.has(subject)) this.remove(subject);
+    this.#listed = this.size;
+  }
 
   get size(): number {
     return this.#dueAt.size;

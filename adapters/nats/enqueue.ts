@@ -6,12 +6,15 @@
  *
  * @module
  */
+
 import type { Enqueued, NewJob } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import { BrokerError, TooLargeError } from "../../src/errors.ts";
 import { levelOf } from "../kit/levels.ts";
 import { Api, StreamGoneError } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import { H, type HeaderList, messageIdOfJob, ownHeaders, readEnvelope, sizeOf, toNats } from "./envelope.ts";
+import { freedMessageId, hasFreedIds } from "./freed_ids.ts";
 import { laterTail, levelTail } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
@@ -23,6 +26,29 @@ import type { QueueState } from "./queue_state.ts";
  */
 const MOVE_ROOM = 8_192;
 
+export interface OutgoingJob {
+  readonly job: NewJob;
+  /** The same each time that it is sent. */
+  readonly name: string;
+  readonly uid?: string;
+  readonly isTracked?: boolean;
+  /** Replaces the message id that the job's own id would give. */
+  readonly freedId?: string;
+}
+
+export interface Placed extends Enqueued {
+  readonly subject: string;
+  readonly ack: PubAck;
+}
+
+export function outgoing(requestId: string, jobs: readonly NewJob[]): OutgoingJob[] {
+  return jobs.map((job, at) => ({
+    // The caller may change its buffers while the first try fails.
+    job: typeof job.body === "string" ? job : { ...job, body: job.body.slice() },
+    name: `${requestId}/${at}`,
+  }));
+}
+
 export async function enqueue(
   queue: QueueState,
   provisioning: Provisioning,
@@ -30,27 +56,35 @@ export async function enqueue(
   jobs: readonly NewJob[],
   timeoutMs: number,
 ): Promise<readonly Enqueued[]> {
-  // The caller may change its buffers while the first try fails.
-  const own = jobs.map((job) => (typeof job.body === "string" ? job : { ...job, body: job.body.slice() }));
+  const placed = await publishJobs(queue, provisioning, outgoing(requestId, jobs), timeoutMs);
+  return placed.map(({ id, duplicate }) => ({ id, duplicate }));
+}
+
+export async function publishJobs(
+  queue: QueueState,
+  provisioning: Provisioning,
+  jobs: readonly OutgoingJob[],
+  timeoutMs: number,
+): Promise<readonly Placed[]> {
   try {
-    return await send(queue, requestId, own, timeoutMs);
+    return await send(queue, jobs, timeoutMs);
   } catch (error) {
     if (!(error instanceof StreamGoneError)) throw error;
     await provisioning.makeAnew();
-    return send(queue, requestId, own, timeoutMs);
+    return send(queue, jobs, timeoutMs);
   }
 }
 
 async function send(
   queue: QueueState,
-  requestId: string,
-  jobs: readonly NewJob[],
+  jobs: readonly OutgoingJob[],
   timeoutMs: number,
-): Promise<readonly Enqueued[]> {
+): Promise<readonly Placed[]> {
   const session = await queue.link.session("enqueue", timeoutMs);
-  if (jobs.some((job) => job.delayMs > 0)) await queue.readClock(session, "enqueue", timeoutMs);
-  const messages = jobs.map((job, at): Publication => {
-    const { subject, headers: list } = addressed(queue, requestId, job, at);
+  if (jobs.some(({ job }) => job.delayMs > 0)) await queue.readClock(session, "enqueue", timeoutMs);
+  const messages = jobs.map((one, at): Publication => {
+    const { job } = one;
+    const { subject, headers: list } = addressed(queue, one, at);
     const payload = job.body;
     if (sizeOf(list) + byteLength(payload) + MOVE_ROOM > queue.maxMessageBytes) {
       throw new TooLargeError(
@@ -72,28 +106,39 @@ async function send(
       `${failure.message} (${jobs.length - stored.length} of ${jobs.length} jobs; sending the same request again adds only the missing ones)`,
     );
   }
-  const api = new Api(session, "enqueue", timeoutMs);
-  const duplicates = await areDuplicates(queue, api, requestId, jobs, stored);
-  return jobs.map(({ id }, at) => ({ id, duplicate: duplicates[at] as boolean }));
+  const placed = jobs.map(({ job }, at): Placed => {
+    const ack = stored[at] as PubAck;
+    return {
+      id: job.id,
+      duplicate: job.dedupe && ack.duplicate,
+      subject: (messages[at] as Publication).subject,
+      ack,
+    };
+  });
+  if (placed.some(({ duplicate }) => duplicate))
+    await checkDuplicates(queue, new Api(session, "enqueue", timeoutMs), jobs, placed);
+  return placed;
 }
 
 function addressed(
   queue: QueueState,
-  requestId: string,
-  job: NewJob,
+  { job, name, uid, isTracked, freedId }: OutgoingJob,
   at: number,
 ): { subject: string; headers: HeaderList } {
   const { names, clock } = queue;
   const level = levelOf(job.priority);
   const headers: [string, string][] = job.dedupe
     ? [
-        [H.messageId, messageIdOfJob(job.id)],
-        [H.request, `${requestId}/${at}`],
+        [H.messageId, freedId ?? messageIdOfJob(job.id)],
+        [H.request, name],
       ]
     : [
-        [H.messageId, `req:${requestId}/${at}`],
+        [H.messageId, `req:${name}`],
         [H.id, job.id],
       ];
+  if (freedId !== undefined) headers.push([H.id, job.id]);
+  if (uid !== undefined) headers.push([H.uid, uid]);
+  if (isTracked) headers.push([H.turn, "0"]);
   headers.push(...(ownHeaders(job.headers) as [string, string][]));
   if (!(job.delayMs > 0)) return { subject: names.subject + levelTail(level), headers };
   const dueAt = clock.latest(queue.now()) + Math.ceil(job.delayMs);
@@ -103,30 +148,35 @@ function addressed(
 }
 
 /**
- * Returns for each job whether another job with its id kept it out.
+ * Corrects the results of jobs that the server took for duplicates. Adds those whose id a cancel has freed.
  *
  * The server also drops copies of this request. The stored message says which request it came with. When that
  * job has finished, nothing says so any more, and the copy counts as a duplicate.
  */
-async function areDuplicates(
+async function checkDuplicates(
   queue: QueueState,
   api: Api,
-  requestId: string,
-  jobs: readonly NewJob[],
-  acks: readonly PubAck[],
-): Promise<boolean[]> {
-  const duplicates = jobs.map((job, at) => job.dedupe && (acks[at] as PubAck).duplicate);
-  const asked = duplicates.flatMap((duplicate, at) => (duplicate ? [at] : []));
-  if (asked.length === 0) return duplicates;
-  const originals = await api.get(
-    queue.names.jobs,
-    asked.map((at) => ({ seq: (acks[at] as PubAck).sequence })),
-  );
-  asked.forEach((at, index) => {
+  jobs: readonly OutgoingJob[],
+  placed: Placed[],
+): Promise<void> {
+  const asked = placed.flatMap((one, at) => (one.duplicate ? [{ ...one, at }] : []));
+  const [originals, hasFreed] = await Promise.all([
+    api.get(
+      queue.names.jobs,
+      asked.map(({ ack }) => ({ seq: ack.sequence })),
+    ),
+    hasFreedIds(queue, api),
+  ]);
+  const checking = asked.map(async ({ at, ...result }, index) => {
+    const sent = jobs[at] as OutgoingJob;
     const original = originals[index];
-    if (original !== undefined && readEnvelope(original.headers).request === `${requestId}/${at}`) {
-      duplicates[at] = false;
+    if (original !== undefined && readEnvelope(original.headers).request === sent.name) {
+      placed[at] = { ...result, duplicate: false };
+    } else if (hasFreed && sent.freedId === undefined) {
+      const freedId = await freedMessageId(queue, api, result.id, result.ack.sequence);
+      if (freedId !== undefined)
+        placed.splice(at, 1, ...(await send(queue, [{ ...sent, freedId }], api.timeoutMs)));
     }
   });
-  return duplicates;
+  await allEnded(checking);
 }

@@ -6,8 +6,10 @@
  *
  * @module
  */
+
 import type { MsgHdrs } from "nats.ws";
-import { isHeaderName, isHeaderValue, isJobId } from "../../src/broker.ts";
+import { isHeaderName, isHeaderValue, isJobId, type Priority } from "../../src/broker.ts";
+import { fromBase64, toBase64 } from "../../src/util/base64.ts";
 import { nats } from "./library.ts";
 
 /** Eddy's headers, and those of the server that the adapter uses. */
@@ -17,6 +19,11 @@ export const H = {
   /** With `sub`, the server keeps only the newest message of the subject. */
   rollup: "Nats-Rollup",
   id: "Eddy-Id",
+  /** See `identity.ts`. */
+  uid: "Eddy-Uid",
+  turn: "Eddy-Turn",
+  /** The failures of a job without a record, as base64. */
+  saved: "Eddy-Saved",
   /** The position in an enqueue, which distinguishes a copy of the request from a second job with that id. */
   request: "Eddy-Request",
   /** The attempts that were used before this message, which replaced an earlier one. */
@@ -43,6 +50,11 @@ export type HeaderList = readonly (readonly [name: string, value: string])[];
 export interface Envelope {
   /** The job's id. Undefined if the message has none, or an invalid one. */
   readonly id: string | undefined;
+  readonly hasGeneratedId: boolean;
+  readonly uid: string | undefined;
+  /** Set if the job is tracked: the turn of its record that this message belongs to. */
+  readonly turn: number | undefined;
+  readonly saved: string | undefined;
   readonly headers: Readonly<Record<string, string>>;
   readonly attemptsBefore: number;
   readonly suspect: boolean;
@@ -54,6 +66,7 @@ export interface Envelope {
   readonly error: string | undefined;
 }
 
+const UID = /^[\w-]{1,60}$/;
 const LOWER_CASE = /^[a-z0-9_-]+$/;
 
 /** Returns headers as the client library sends them. */
@@ -111,8 +124,13 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
   if (exact !== undefined) takeExact(job, exact);
   const id = own[H.id] ?? "";
   const messageId = bareId(own[H.messageId] ?? "");
+  const uid = own[H.uid];
   return {
     id: isJobId(id) ? id : isJobId(messageId) ? messageId : undefined,
+    hasGeneratedId: own[H.messageId]?.startsWith("req:") === true,
+    uid: uid !== undefined && UID.test(uid) ? uid : undefined,
+    turn: whole(own[H.turn]),
+    saved: savedIn(own[H.saved]),
     headers: job,
     attemptsBefore: whole(own[H.attempts]) ?? 0,
     suspect: own[H.suspect] === "1",
@@ -123,6 +141,23 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
     priority: own[H.priority],
     error: errorOf(own[H.error]),
   };
+}
+
+export function savedHeaders(saved: string | undefined): HeaderList {
+  return saved === undefined ? [] : [[H.saved, toBase64(new TextEncoder().encode(saved))]];
+}
+
+function savedIn(header: string | undefined): string | undefined {
+  try {
+    return header && new TextDecoder().decode(fromBase64(header));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the priority of a dead letter. */
+export function priorityIn({ priority }: Envelope): Priority {
+  return priority === "high" || priority === "low" ? priority : "normal";
 }
 
 /** Returns the job's id if the message id was made from one, else the message id itself. */

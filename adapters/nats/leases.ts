@@ -5,12 +5,14 @@
  *
  * @module
  */
+
 import type { Delivery } from "../../src/broker.ts";
 import { Chain, Chained } from "../../src/util/linked_list.ts";
 import { priorityOf } from "../kit/levels.ts";
 import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
 import type { Consumer } from "./consumers.ts";
+import { deliveredId } from "./identity.ts";
 import { type JobMessage, placeOf, storedMs } from "./message.ts";
 
 /** A delivery that a worker holds. */
@@ -50,7 +52,9 @@ export class Lease extends Chained {
   }
 
   get deliveries(): Delivery[] {
-    return this.held.map(({ delivery }) => delivery);
+    return this.held.map(({ delivery, message: { saved, signals } }) =>
+      saved === undefined && signals === undefined ? delivery : { ...delivery, saved, signals },
+    );
   }
 }
 
@@ -138,6 +142,13 @@ export class Leases {
     return undefined;
   }
 
+  /** True if a lease that has not expired holds an earlier delivery of this message. */
+  holds({ consumer, info }: JobMessage, now: number): boolean {
+    const known =
+      info.streamSequence > consumer.newest ? undefined : this.held(consumer, info.streamSequence);
+    return known?.message.info.storedNs === info.storedNs && now < known.lease.deadline;
+  }
+
   /** Marks an id as used. A late copy of its claim takes nothing. */
   bar(id: string, now: number): void {
     if (!this.isOver(id, now)) this.#ended.set(id, "all", now);
@@ -173,7 +184,7 @@ export class Leases {
 function deliveryOf(message: JobMessage, leaseId: string, token: string): Delivery {
   const { consumer, info, envelope, received, body } = message;
   return {
-    id: envelope.id ?? `${consumer.kind === "source" ? info.stream : "seq"}:${info.streamSequence}`,
+    id: deliveredId(message),
     leaseId,
     token,
     attempt: envelope.attemptsBefore + received,

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Msg } from "nats.ws";
-import type { RawBody } from "../../src/broker.ts";
+import type { RawBody, Signal } from "../../src/broker.ts";
 import type { Consumer } from "./consumers.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
 
@@ -23,6 +23,10 @@ export interface JobMessage {
   readonly sentAt: number;
   /** How many deliveries a worker received, including this one. Each earlier one used up an attempt. */
   received: number;
+  /** True once its job's record was looked for. */
+  isAdmitted?: boolean;
+  saved?: string | undefined;
+  signals?: readonly Signal[] | undefined;
 }
 
 /** The data about a delivery in its reply subject. */
@@ -41,7 +45,16 @@ export function readMessage(consumer: Consumer, message: Msg, sentAt: number): J
   const info = reply === undefined ? undefined : parseAckSubject(reply);
   if (reply === undefined || info === undefined) return undefined;
   const envelope = readEnvelope(headersOf(message));
-  return { consumer, reply, info, envelope, body: bodyOf(message.data), sentAt, received: info.delivered };
+  return {
+    consumer,
+    reply,
+    info,
+    envelope,
+    body: bodyOf(message.data),
+    sentAt,
+    received: info.delivered,
+    saved: envelope.saved,
+  };
 }
 
 /** The client library throws if a header has a name that it would not send. */

@@ -9,6 +9,8 @@
  * - `EDDY_JOBS_emails` is a work queue. It has the jobs, in the subjects below.
  * - `EDDY_DEAD_emails` has the dead letters in `eddy.dead.emails`, with the reason in the header
  *   `Eddy-Error`.
+ * - `EDDY_STATE_emails` has records of jobs, results, groups, schedules and the rate, below
+ *   `eddy.state.emails`. The first feature that needs it creates it.
  *
  * The subjects of `EDDY_JOBS_emails`:
  *
@@ -60,7 +62,6 @@
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindowMs` in
  *   memory.
  * - *Batches.* An enqueue may be stored in part. See the capability `atomic`.
- * - *Errors of retries* are not stored, only those of dead letters.
  * - *Searches.* The server cannot search, so Eddy reads every message of the state.
  * - *Sources.* Workers need no right to read the source's stream, so `oldestAt` does not count its jobs.
  *
@@ -70,6 +71,10 @@
  *
  * A job passes through `enqueue.ts`, `claim.ts` with `pull.ts`, `leases.ts`, and `settle.ts`. `link.ts` finds
  * a server, and `session.ts` is one connection to it. `provisioning.ts` creates and checks streams.
+ * `tracking/`, `schedules/` and `limits/` build on the compare-and-set of `state/`.
+ *
+ * Requests use the core API of nats.ws. Its JetStream client gives each request a timer of its own, and
+ * neither repeats one during an election nor waits for a duplicate that is not committed yet.
  *
  * @module
  */

@@ -6,15 +6,17 @@
  *
  * @module
  */
+
 import type { BrokerQueue, MovedBatch, MovedJob, PeekedJob } from "../../src/broker.ts";
 import { BrokerError } from "../../src/errors.ts";
 import { levelOf } from "../kit/levels.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
-import { deadLetters, peekedDead, peekedLater } from "./admin.ts";
+import { deadLetters } from "./admin.ts";
 import { Api, type StoredMessage } from "./api.ts";
 import { MOVE_LEASE } from "./claim.ts";
 import { asciiJson, H, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { laterTail, levelTail } from "./names.ts";
+import { peeked } from "./peeked.ts";
 import { type Publication, publish } from "./publish.ts";
 import { isPaused, type QueueState } from "./queue_state.ts";
 
@@ -85,9 +87,15 @@ export class Moving {
     const delayed = await api.newest(names.jobs, later.slice(0, limit));
     const found = delayed.filter((one) => one !== undefined);
     if (found.length > 0)
-      return this.#opened(names.jobs, found, (one) => peekedLater(one, "delayed"), timeoutMs);
+      return this.#opened(names.jobs, found, (one) => peeked(this.#state, one, "delayed"), timeoutMs);
     for await (const page of deadLetters(api, names.dead)) {
-      if (page.length > 0) return this.#opened(names.dead, page.slice(0, limit), peekedDead, timeoutMs);
+      if (page.length > 0)
+        return this.#opened(
+          names.dead,
+          page.slice(0, limit),
+          (one) => peeked(this.#state, one, "dead"),
+          timeoutMs,
+        );
     }
     return undefined;
   }

@@ -49,6 +49,9 @@ export class Provisioning {
   #mostLeaseMs = Number.POSITIVE_INFINITY;
   /** The settings of the last `open` with `create`. */
   #opened: QueueSettings | undefined;
+  /** The stream's dedupe window in milliseconds, once an `open` with `create` has succeeded. */
+  #openWindowMs = 0;
+  #opening: Promise<void> | undefined;
 
   constructor(queue: QueueState) {
     this.#queue = queue;
@@ -94,6 +97,17 @@ export class Provisioning {
       configs.push(config);
     }
     queue.limits = configs.reduce(within, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
+    if (makes) this.#openWindowMs = jobs.duplicate_window / 1e6;
+  }
+
+  /** Opens the queue for the follow-ups of another one, unless it is open. */
+  async openAsTarget(windowMs: number, requestTimeoutMs: number): Promise<void> {
+    const dedupeWindowMs = Math.min(Math.max(windowMs, LEAST_WINDOW_MS), MOST_WINDOW_MS);
+    if (dedupeWindowMs <= this.#openWindowMs) return;
+    this.#opening ??= this.open({ leaseMs: 0, requestTimeoutMs, dedupeWindowMs }).finally(() => {
+      this.#opening = undefined;
+    });
+    await this.#opening;
   }
 
   /** Refuses streams with fewer replicas than requested. */

@@ -6,10 +6,7 @@
 import type { Msg } from "nats.ws";
 import { BrokerError } from "../../src/errors.ts";
 import { asError } from "../../src/util/async.ts";
-import type { Level } from "../kit/levels.ts";
-import { Api, ApiError, STREAM_NOT_FOUND, type StoredMessage, StreamGoneError } from "./api.ts";
-import { H, ownHeaders, readEnvelope, toNats } from "./envelope.ts";
-import { levelTail, type QueueNames } from "./names.ts";
+import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
 import type { Outgoing, Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
 
@@ -164,32 +161,4 @@ function readAnswer(
 function notCommitted(verb: string, { stream }: Publication, timeoutMs: number): BrokerError {
   const text = `Cannot ${verb}: the stream ${stream} did not commit a message within ${Math.round(timeoutMs)} ms, so it may or may not be stored. Check that most of the stream's servers are up`;
   return new BrokerError("nats", verb, text);
-}
-
-/**
- * Returns a copy of a stored message as a ready job.
- *
- * @param messageId the same for each copy of this message, so that the server stores only one.
- */
-export function readyCopy(
-  names: QueueNames,
-  stored: StoredMessage,
-  messageId: string,
-  level: Level,
-  attempts?: number,
-): Publication {
-  const { id, enqueuedAt, attemptsBefore, headers } = readEnvelope(stored.headers);
-  return {
-    stream: names.jobs,
-    subject: names.subject + levelTail(level),
-    payload: stored.data,
-    headers: toNats([
-      [H.messageId, messageId],
-      // Another client may have published it without an id.
-      [H.id, id ?? `seq:${stored.sequence}`],
-      [H.enqueuedAt, String(enqueuedAt ?? stored.storedAt)],
-      [H.attempts, String(attempts ?? attemptsBefore)],
-      ...ownHeaders(headers),
-    ]),
-  };
 }

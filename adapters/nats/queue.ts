@@ -3,7 +3,10 @@ import type {
   BrokerQueue,
   ClaimReply,
   ClaimRequest,
+  ClearedState,
   Enqueued,
+  GroupChange,
+  GroupQuery,
   JobState,
   MovedBatch,
   NewJob,
@@ -17,15 +20,18 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  SignalResult,
+  StoredGroup,
 } from "../../src/broker.ts";
 import { Admin } from "./admin.ts";
+import type { Api } from "./api.ts";
 import { Claims } from "./claims.ts";
-import { enqueue } from "./enqueue.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
 import { Records } from "./schedules/records.ts";
 import { Settling } from "./settle.ts";
+import { Tracking } from "./tracking/tracking.ts";
 
 /** The most deliveries of one claim, and the most jobs of one enqueue. */
 const MOST_AT_ONCE = 1000;
@@ -34,23 +40,25 @@ const MOST_AT_ONCE = 1000;
 export class QueueParts {
   readonly queue: QueueState;
   readonly provisioning: Provisioning;
+  readonly tracking: Tracking;
   readonly settling: Settling;
   readonly scheduleRecords: Records;
   readonly claims: Claims;
   readonly admin: Admin;
 
-  constructor(queue: QueueState) {
+  constructor(queue: QueueState, peer: (queue: string) => Tracking) {
     this.queue = queue;
     this.provisioning = new Provisioning(queue);
-    this.scheduleRecords = new Records(queue, this.provisioning);
-    this.settling = new Settling(queue, this.provisioning);
-    this.claims = new Claims(queue, this.provisioning, this.settling);
-    this.admin = new Admin(queue);
+    this.tracking = new Tracking(queue, this.provisioning, peer);
+    this.scheduleRecords = new Records(queue, this.tracking.intake);
+    this.settling = new Settling(queue, this.provisioning, this.tracking.holding);
+    this.claims = new Claims(queue, this.provisioning, this.settling, this.tracking);
+    this.admin = new Admin(this.tracking);
   }
 
   /** Ends all background work. */
-  close(): Promise<void> {
-    return this.settling.idle();
+  async close(): Promise<void> {
+    await Promise.all([this.settling.idle(), this.tracking.sweeper.close()]);
   }
 }
 
@@ -87,6 +95,10 @@ export class NatsQueue implements BrokerQueue {
     return this.#settings.requestTimeoutMs;
   }
 
+  #api(verb: string): Promise<Api> {
+    return this.#parts.queue.api(verb, this.#timeoutMs);
+  }
+
   async open(): Promise<void> {
     const { rules } = this.#settings;
     const opening = this.#parts.provisioning.open(this.#settings);
@@ -94,8 +106,7 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
-    const { queue, provisioning } = this.#parts;
-    return enqueue(queue, provisioning, requestId, jobs, this.#timeoutMs);
+    return this.#parts.tracking.intake.enqueue(requestId, jobs, this.#timeoutMs);
   }
 
   async claim(request: ClaimRequest): Promise<ClaimReply> {
@@ -134,12 +145,38 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.admin.peek(state, limit, options, this.#timeoutMs);
   }
 
-  async clear(states: readonly ("ready" | "delayed" | "dead")[]): Promise<number> {
+  async clear(states: readonly ClearedState[]): Promise<number> {
     return this.#parts.admin.clear(states, this.#timeoutMs);
   }
 
   async redrive(options: { readonly ids?: readonly string[]; readonly limit: number }): Promise<number> {
     return this.#parts.admin.redrive(options, this.#timeoutMs);
+  }
+
+  async find(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
+    return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states);
+  }
+
+  async cancel(id: string): Promise<JobState | undefined> {
+    return this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id);
+  }
+
+  async runNow(id: string): Promise<JobState | undefined> {
+    return this.#parts.tracking.singleJobs.runNow(await this.#api("runNow"), id);
+  }
+
+  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+    return this.#parts.tracking.singleJobs.signal(await this.#api("signal"), id, [name, value]);
+  }
+
+  async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {
+    const { queue, tracking } = this.#parts;
+    const api = await this.#api("groups");
+    return (await queue.store.ifPermitted(api, () => tracking.groups.list(api, query))) ?? [];
+  }
+
+  async changeGroup(change: GroupChange): Promise<boolean> {
+    return this.#parts.tracking.groups.send(await this.#api("changeGroup"), { ...change, queue: this.name });
   }
 
   async pause(forMs?: number): Promise<void> {

@@ -8,6 +8,7 @@ import { BrokerError } from "../../src/errors.ts";
 import { Chain, Chained } from "../../src/util/linked_list.ts";
 import type { PerLevel } from "../kit/levels.ts";
 import { Api } from "./api.ts";
+import { batched } from "./batched.ts";
 import { ServerClock } from "./clock.ts";
 import { type ConsumerLimits, NO_LIMITS } from "./config.ts";
 import { Consumers } from "./consumers.ts";
@@ -212,6 +213,14 @@ export class QueueState {
       stored.storedAt,
     );
   }
+
+  /** Returns the earliest possible server time. */
+  async serverNow(api: Api): Promise<number> {
+    if (this.clock.isStale(this.now())) await this.#readClockOnce(api, "");
+    return this.clock.earliest(this.now());
+  }
+
+  readonly #readClockOnce = batched<void, void>((api) => this.needClock(api).then(() => []));
 
   /** Like `readClock`, but uses the state's stream if the jobs' stream is full. Claims must go on then. */
   async needClock(api: Api): Promise<void> {

@@ -3,27 +3,30 @@
  *
  * An ack ends a job. Any other verdict first publishes a copy of the job where it belongs, and then acks the
  * original. A crash between the two leaves both: the job runs once more than it should, but it is never lost.
+ * A job that has a record, or needs one, goes through `tracking/holding.ts` instead.
  *
  * JetStream's negative acks are not used. The server counts every delivery and cannot distinguish a released
  * job from one whose worker died, and a job that waits for its retry would still count as held.
  *
  * @module
  */
-import type { Settlement, SettleResult, Verdict } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
+
+import type { Save, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
 import { BrokerError } from "../../src/errors.ts";
-import { levelOf } from "../kit/levels.ts";
+import { asError } from "../../src/util/async.ts";
 import { Api, StreamGoneError } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
-import { asciiJson, H, type HeaderList, ownHeaders, sizeOf, toNats } from "./envelope.ts";
+import { destinationOf } from "./destination.ts";
+import { toNats } from "./envelope.ts";
 import type { Held } from "./leases.ts";
 import { placeOf } from "./message.ts";
-import { laterTail, levelTail, returnedTail } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type Publication, tryPublish } from "./publish.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
+import { type Holding, needsAdmission } from "./tracking/holding.ts";
 
 const encoder = new TextEncoder();
 const ACK = encoder.encode("+ACK");
@@ -37,13 +40,7 @@ const RELEASE_PAUSE_MS = 50;
 
 /** A verdict on a delivery that is held. */
 type Ruling = readonly [held: Held, verdict: Verdict];
-
-/** The destination of a job's copy. */
-interface Destination {
-  readonly stream: string;
-  readonly subject: string;
-  readonly headers: HeaderList;
-}
+type TrackedRuling = readonly [held: Held, verdict: Verdict | Save, position: number];
 
 /** A copy of a job that is being published. */
 interface Copy extends Publication {
@@ -53,11 +50,13 @@ interface Copy extends Publication {
 export class Settling {
   readonly #queue: QueueState;
   readonly #provisioning: Provisioning;
+  readonly #holding: Holding;
   /** Releases in the background. */
   readonly #background = new Set<Promise<void>>();
   #isClosing = false;
 
-  constructor(queue: QueueState, provisioning: Provisioning) {
+  constructor(queue: QueueState, provisioning: Provisioning, holding: Holding) {
+    this.#holding = holding;
     this.#queue = queue;
     this.#provisioning = provisioning;
   }
@@ -67,13 +66,15 @@ export class Settling {
     const now = queue.now();
     // By delivery: one that is named twice counts once.
     const rulings = new Map<Held, Verdict>();
-    const results = settlements.map(({ delivery, verdict }): SettleResult => {
+    const tracked: TrackedRuling[] = [];
+    const results = settlements.map(({ delivery, verdict }, at): SettleResult => {
       const held = queue.leases.find(delivery, now);
       if (typeof held === "string") return held;
-      if (!rulings.has(held) && verdict.kind !== "save") rulings.set(held, verdict);
+      if (this.#holding.takes(held, verdict)) tracked.push([held, verdict, at]);
+      else if (!rulings.has(held) && verdict.kind !== "save") rulings.set(held, verdict);
       return "done";
     });
-    if (rulings.size === 0) return results;
+    if (rulings.size + tracked.length === 0) return results;
     const session = await queue.link.session("settle", timeoutMs);
     const acked = [...rulings.keys()].filter((held) => rulings.get(held)?.kind === "ack");
     const others = [...rulings].filter(([, { kind }]) => kind !== "ack");
@@ -82,9 +83,31 @@ export class Settling {
     const parts = await Promise.allSettled([
       this.#end(session, acked, "settle", timeoutMs),
       others.length === 0 ? undefined : this.#move(session, others, "settle", timeoutMs),
+      tracked.length === 0
+        ? undefined
+        : this.#commit(new Api(session, "settle", timeoutMs), tracked, results),
     ]);
     for (const part of parts) if (part.status === "rejected") throw part.reason;
     return results;
+  }
+
+  /** Settles jobs through their records. Sets the result at each one's position. */
+  async #commit(api: Api, tracked: readonly TrackedRuling[], results: SettleResult[] = []): Promise<void> {
+    const served = new Set<Held>();
+    const settling = tracked.toSorted(byPlace).map(async ([held, verdict, at]) => {
+      const { result, mustAck } = await this.#holding.settle(api, held, verdict);
+      results[at] = result;
+      if (mustAck) served.add(held);
+      if (result === "lost") this.#queue.leases.settled(held, this.#queue.now(), "lost");
+    });
+    await Promise.allSettled(settling);
+    await this.#end(api.session, [...served], api.verb, api.timeoutMs);
+    try {
+      await Promise.all(settling);
+    } catch (error) {
+      if (error instanceof StreamGoneError) await this.#provisioning.makeAnew();
+      throw error;
+    }
   }
 
   /**
@@ -131,11 +154,22 @@ export class Settling {
   }
 
   async #release(helds: readonly Held[], verb: string, timeoutMs: number): Promise<void> {
-    const session = await this.#queue.link.session(verb, timeoutMs);
-    const rulings = helds
-      .filter((held) => !held.isTooLarge)
-      .map((held): Ruling => [held, { kind: "release" }]);
-    await this.#move(session, rulings, verb, timeoutMs);
+    const api = await this.#queue.api(verb, timeoutMs);
+    const verdict = { kind: "release" } as const;
+    const plain: Ruling[] = [];
+    const tracked: TrackedRuling[] = [];
+    const admitting = helds.map(async (held, at) => {
+      if (needsAdmission(held.message)) await this.#holding.admit(api, held.message);
+      if (held.isTooLarge) return;
+      if (this.#holding.takes(held, verdict)) tracked.push([held, verdict, at]);
+      else plain.push([held, verdict]);
+    });
+    await Promise.allSettled(admitting);
+    await allEnded([
+      ...admitting,
+      this.#move(api.session, plain, verb, timeoutMs),
+      this.#commit(api, tracked),
+    ]);
   }
 
   /** Publishes a copy of each job where its verdict sends it, and then ends the originals. */
@@ -143,20 +177,16 @@ export class Settling {
     const queue = this.#queue;
     const delays = rulings.some(([, verdict]) => verdict.kind === "retry" && verdict.delayMs > 0);
     if (delays) await queue.readClock(session, verb, timeoutMs);
-    const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
+    const api = new Api(session, verb, timeoutMs);
     const copies: Copy[] = [];
     let failed: Error | undefined;
     for (const [held, verdict] of [...rulings].sort(byPlace)) {
-      const { stream, subject, headers } = this.#destination(held, verdict);
-      const { body } = held.message;
-      const bytes = sizeOf(headers) + byteLength(body);
-      if (bytes <= largest) {
+      const { body, saved } = held.message;
+      try {
+        const { stream, subject, headers } = destinationOf(queue, api, held, verdict, verdict.saved ?? saved);
         copies.push({ held, stream, subject, payload: body, headers: toNats(headers) });
-      } else {
-        // Its producer left no space for more headers. Retrying it would block all other verdicts.
-        held.isTooLarge = true;
-        queue.leases.settled(held, queue.now(), "lost");
-        failed ??= tooLarge(verb, held, bytes, largest);
+      } catch (error) {
+        failed ??= asError(error);
       }
     }
     const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);
@@ -174,60 +204,6 @@ export class Settling {
     await tellServer(session, helds, ACK, verb, timeoutMs);
     const now = this.#queue.now();
     for (const held of helds) this.#queue.leases.settled(held, now);
-  }
-
-  #destination(held: Held, verdict: Verdict): Destination {
-    const { names } = this.#queue;
-    const { id, enqueuedAt, priority, attempt, suspect } = held.delivery;
-    const level = levelOf(priority);
-    const headers: HeaderList = [
-      [H.messageId, `move:${nameOf(held)}`],
-      [H.id, id],
-      [H.enqueuedAt, String(enqueuedAt)],
-      ...ownHeaders(held.message.envelope.headers),
-    ];
-    switch (verdict.kind) {
-      case "release":
-        return {
-          stream: names.jobs,
-          subject: names.subject + returnedTail(level),
-          headers: [
-            ...headers,
-            [H.place, placeOf(held.message)],
-            [H.attempts, String(attempt - 1)],
-            ...(suspect ? ([[H.suspect, "1"]] as const) : []),
-          ],
-        };
-      case "dead":
-        return {
-          stream: names.dead,
-          subject: names.deadSubject,
-          headers: [
-            ...headers,
-            [H.attempts, String(verdict.attempts ?? attempt)],
-            [H.priority, priority],
-            [H.error, asciiJson(verdict.error)],
-          ],
-        };
-      case "retry":
-        return this.#retry(held, verdict.delayMs, [...headers, [H.attempts, String(attempt)]]);
-      case "ack":
-        throw new TypeError("Cannot move a job that is acked");
-    }
-  }
-
-  #retry(held: Held, delayMs: number, headers: HeaderList): Destination {
-    const { names, clock } = this.#queue;
-    const level = held.message.consumer.level;
-    if (!(delayMs > 0)) return { stream: names.jobs, subject: names.subject + levelTail(level), headers };
-    const dueAt = clock.latest(this.#queue.now()) + Math.ceil(delayMs);
-    const { streamSequence, delivered } = held.message.info;
-    const unique = `m${streamSequence}-${delivered}-${held.message.consumer.kind}`;
-    return {
-      stream: names.jobs,
-      subject: names.subject + laterTail(dueAt, level, unique),
-      headers: [...headers, [H.delay, String(Math.ceil(delayMs))]],
-    };
   }
 }
 
@@ -266,23 +242,7 @@ export async function tellServer(
 }
 
 /** Jobs that are released together keep their order. */
-function byPlace([a]: Ruling, [b]: Ruling): number {
+function byPlace([a]: Ruling | TrackedRuling, [b]: Ruling | TrackedRuling): number {
   const [one, two] = [placeOf(a.message), placeOf(b.message)];
   return one < two ? -1 : one > two ? 1 : 0;
-}
-
-/**
- * Returns a name that no other delivery ever has, so the server stores a copy of this one only once. A stream
- * that was made anew counts from 1 again, so the name also holds the time.
- */
-function nameOf({ message: { info } }: Held): string {
-  return `${info.stream}:${info.streamSequence}:${info.storedNs}:${info.delivered}`;
-}
-
-function tooLarge(verb: string, { delivery }: Held, bytes: number, largest: number): BrokerError {
-  return new BrokerError(
-    "nats",
-    verb,
-    `Cannot ${verb} job ${delivery.id}: with the headers of a retry or a dead letter it has ${bytes} bytes, but max_payload or max_msg_size allow ${largest}. Raise them. Until then it can only be acked, and is delivered again after its lease`,
-  );
 }

@@ -87,8 +87,9 @@ export const childCases: readonly ConformanceCase[] = [
   {
     name: "children: are deleted with their parent in any state, and so are theirs",
     needs: NEEDS,
-    async run({ open }) {
-      for (const how of ["waiting", "held", "retried", "dead", "cleared", "replaced"]) {
+    async run({ open, broker }) {
+      const ways = ["waiting", "held", "retried", "dead", "cleared"];
+      for (const how of broker.capabilities.has("unique") ? [...ways, "replaced"] : ways) {
         const [{ queue }, { queue: theirs }] = [await open(), await open()];
         const parent = job("p", { dedupe: true, unique: "latest" });
         await put(queue, parent);

@@ -17,12 +17,12 @@ export const groupCases: readonly ConformanceCase[] = [
   {
     name: "groups: the pending job comes once, with its options and the counts",
     needs: NEEDS,
-    async run({ queue, other }) {
+    async run({ queue, other, broker }) {
       const pending: Partial<NewJob> = {
         body: new Uint8Array([0, 255]),
         headers: { trace: '"eddy-after":"' },
         priority: "high",
-        key: '"eddy-after":"',
+        key: broker.capabilities.has("keys") ? '"eddy-after":"' : undefined,
       };
       const members = group(queue, "g", 3, { pending });
       await queue.enqueue("request", members);

@@ -32,12 +32,12 @@ export const jobCases: readonly ConformanceCase[] = [
   {
     name: "save: the text stays with the job until it is done",
     needs: ["save"],
-    async run({ queue, other }) {
+    async run({ queue, other, broker }) {
       await put(queue, job("a", { saved: "0" }), "b");
       const [a, b] = (await take(queue, 2)) as [Delivery, Delivery];
       same([a.saved, b.saved], ["0", undefined], "at first");
       same(await save(queue, a, '{"steps":["é\t\n|"]}'), "done", "the result");
-      await settle(other, [a], RELEASE);
+      await settle(broker.capabilities.has("fenced") ? other : queue, [a], RELEASE);
       const [again] = (await take(queue, 1)) as [Delivery];
       same([again.id, again.saved, again.body], ["a", '{"steps":["é\t\n|"]}', "a"], "after a release");
       await settle(queue, [again], { ...RETRY, saved: "2" } as Verdict);
@@ -284,11 +284,13 @@ export const jobCases: readonly ConformanceCase[] = [
   {
     name: "keepDone: a later job with the same id is found first, until it is done",
     needs: ["keepDone", "find", "dedupe", "delay"],
-    async run({ open }) {
-      const { queue } = await open({ dedupeWindowMs: 0 });
+    async run({ open, broker }) {
+      // Other engines take an id for some time from its enqueue.
+      const dedupe = broker.capabilities.has("lastingIds");
+      const { queue } = await open(dedupe ? { dedupeWindowMs: 0 } : {});
       const states: (JobState | undefined)[] = [];
       for (const verdict of [keeping(), DEAD, keeping()]) {
-        await put(queue, job("a", { dedupe: true }));
+        await put(queue, job("a", { dedupe }));
         states.push(await stateOf(queue, "a"));
         const held = await take(queue, 1);
         states.push(await stateOf(queue, "a"));
@@ -330,11 +332,12 @@ export const jobCases: readonly ConformanceCase[] = [
   {
     name: "follow-ups: they exist exactly if the ack took effect",
     needs: ["followUps"],
-    async run({ queue, other, open, passShort, shortMs }) {
+    async run({ queue, other, broker, open, passShort, shortMs }) {
       await put(queue, "a");
       const [a] = (await take(queue, 1)) as [Delivery];
       await settle(queue, [a], following(queue.name, "b", "c"));
-      same(await settle(other, [a], following(queue.name, "b", "c")), ["done"], "sent again");
+      const repeater = broker.capabilities.has("fenced") ? other : queue;
+      same(await settle(repeater, [a], following(queue.name, "b", "c")), ["done"], "sent again");
       same(ids(await take(queue)), ["b", "c"], "the new jobs");
       const short = await open({ leaseMs: shortMs });
       await put(short.queue, "a");

@@ -58,6 +58,20 @@ export const signalCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "signals: only an awaited one ends a waiting claim",
+    needs: ["signals", "waits"],
+    async run({ queue, other }) {
+      await put(queue, "a");
+      await settle(queue, await take(queue), { ...waitFor(["x", "y"]), saved: "text" });
+      await other.signal!("a", "xy", "1");
+      same(await take(queue), [], "after another signal");
+      const claiming = queue.claim({ leaseId: "waiting", max: 9, waitMs: 10_000 });
+      await other.signal!("a", "y", "2");
+      const woken = (await claiming).deliveries.map(({ id, attempt, saved }) => [id, attempt, saved]);
+      same(woken, [["a", 1, "text"]], "the woken jobs");
+    },
+  },
+  {
     name: "signals: one that comes just before the wait ends it, unless the delivery had it",
     needs: ["signals"],
     async run({ queue, other }) {

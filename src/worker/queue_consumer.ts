@@ -174,8 +174,8 @@ export class QueueConsumer {
     const canRide = this.#failures === 0 && (state.can.exchanges || verdicts.length > 0);
     const isForSaves = verdicts.length === 0 && claim === undefined;
     const saves = canRide || isForSaves ? state.takeSaves(verdicts) : [];
+    state.renewWithSteps(saves, now);
     if (state.can.exchanges) {
-      state.renewWithSteps(saves, now);
       return this.#send({ verdicts, saves, renew: state.takeRenewals(now, true), claim }, now);
     }
     if (verdicts.length + saves.length > 0) this.#send({ verdicts, saves }, now);
@@ -220,7 +220,7 @@ export class QueueConsumer {
     const now = this.#deps.platform.now();
     for (const [index, { job, save }] of saves.entries()) {
       if (reply.settled[index] === "done") job.work.confirm(save);
-      else if (job.canSave) this.#leaseWasLost(job.leaseId);
+      else if (job.canSave) this.#saveWasLost(job);
     }
     if (verdicts.length + saves.length > 0 || claim !== undefined) this.#failures = 0;
     for (const [index, entry] of verdicts.entries())
@@ -418,7 +418,9 @@ export class QueueConsumer {
   }
 
   /** See {@linkcode JobContext.mayBeLost}. */
-  mayBeLost({ leaseId }: ActiveJob): boolean {
+  mayBeLost({ leaseId, work }: ActiveJob): boolean {
+    // An engine that stores no leases may deliver a job twice. The first save shows that.
+    if (!this.state.can.fenced && !work.wasStored) return true;
     const lease = this.state.leases.find(({ id }) => id === leaseId);
     return lease === undefined || lease.isLate || lease.deadline <= this.#deps.platform.now();
   }
@@ -457,6 +459,12 @@ export class QueueConsumer {
   }
 
   // --- losses ---
+
+  /** Where the engine stores no leases, the other jobs of the lease are still held. */
+  #saveWasLost(job: ActiveJob): void {
+    if (this.state.can.fenced) this.#leaseWasLost(job.leaseId);
+    else this.handlers.abort(job, new LeaseLostError(job.id, "the broker no longer holds it"));
+  }
 
   /** Call when a reply shows that the broker no longer holds a lease. */
   #leaseWasLost(leaseId: string): void {

@@ -45,12 +45,15 @@ export class SavedWork {
   readonly #freeIfKilled: number | undefined;
   /** True if a step has finished in this run. */
   hasNewStep = false;
+  /** True if the broker has delivered saved steps, or confirmed a save of this run. */
+  wasStored: boolean;
 
   constructor(jobId: string, text?: string, freeIfKilled?: number) {
     this.#freeIfKilled = freeIfKilled;
     this.#jobId = jobId;
     this.#text = new SavedText(text);
     const { results, records, fields } = this.#text;
+    this.wasStored = records.size > 0;
     const earlier = [...records].sort(([, a], [, b]) => a.order - b.order);
     this.#earlier = Map.groupBy(earlier, ([, { outer }]) => outer);
     this.#lastOrder = earlier.at(-1)?.[1].order ?? 0;
@@ -89,6 +92,7 @@ export class SavedWork {
   /** Call when the broker has confirmed this save. */
   confirm(save: PendingSave): void {
     this.#text.confirm(save);
+    this.wasStored = true;
     const waiting = this.#waiting;
     this.#waiting = waiting.filter(({ version }) => version > save.version);
     for (const step of waiting) if (step.version <= save.version) step.resolve();

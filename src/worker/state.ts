@@ -562,9 +562,9 @@ export class QueueState {
     return taken;
   }
 
-  /** Makes the renewals of these jobs due. A drain learns of a cancel only from them. */
+  /** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
   renewWithSteps(saves: readonly OutgoingSave[], now: number): void {
-    if (!this.worker.isDrain || !this.options.renew) return;
+    if (!(this.worker.isDrain || this.can.waits) || !this.options.renew) return;
     for (const { job } of saves) {
       const lease = this.leases.find(({ id }) => id === job.leaseId);
       if (lease === undefined || lease.isRenewing || !job.work.hasWaitingStep) continue;

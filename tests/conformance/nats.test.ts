@@ -8,7 +8,7 @@ conformance(
   natsHarness(async () => {
     const server = await startNats();
     return {
-      connect: () => new NatsBroker({ url: server.url }),
+      connect: () => new NatsBroker({ url: server.url, index: true }),
       passMs: (ms) => Bun.sleep(ms),
       stop: () => server.stop(),
     };

@@ -6,9 +6,17 @@
  *
  * @module
  */
+
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { fullJitter } from "../../../src/util/async.ts";
-import { type Api, STREAM_NOT_FOUND, type StoredMessage, StreamGoneError, unless } from "../api.ts";
+import {
+  type Api,
+  type MessageQuery,
+  STREAM_NOT_FOUND,
+  type StoredMessage,
+  StreamGoneError,
+  unless,
+} from "../api.ts";
 import { batched, getMessage, publishMessage, removeMessage } from "../batched.ts";
 import { type HeaderList, toNats } from "../envelope.ts";
 import type { QueueNames } from "../names.ts";
@@ -16,6 +24,7 @@ import type { ResolvedNatsOptions } from "../options.ts";
 import type { PubAck } from "../publish.ts";
 import type { Session } from "../session.ts";
 import { sleep } from "../sleep.ts";
+import { walk } from "../walk.ts";
 import { ensureStateStream } from "./stream.ts";
 
 const EXPECTED = "Nats-Expected-Last-Subject-Sequence";
@@ -140,6 +149,21 @@ export class StateStore {
     return entries.filter((entry) => entry !== undefined);
   }
 
+  /** True if a key matches the filter, and the user may read it. */
+  async has(api: Api, filter: string): Promise<boolean> {
+    const query = { seq: 1, next_by_subj: this.subjectOf(filter) };
+    return (await this.ifPermitted(api, () => this.#get(api, query))) !== undefined;
+  }
+
+  /** Yields the entries whose keys match a filter, in the order of their writes. */
+  async *pages<T>(api: Api, filter: string): AsyncGenerator<StoredEntry<T>[]> {
+    if (!(await this.has(api, filter))) return;
+    for await (const page of walk(api, this.#names.state, this.subjectOf(filter))) {
+      const entries = await Promise.all(page.map((message) => this.entryOf<T>(api, message)));
+      yield entries.filter((entry) => entry !== undefined);
+    }
+  }
+
   /** Makes sure that reads see all confirmed writes. A new leader answers reads before it has applied them. */
   async catchUp(api: Api): Promise<void> {
     if (api.session.isClustered && this.exists) await this.put(api, "barrier", null);
@@ -180,6 +204,22 @@ export class StateStore {
       if ((current?.revision ?? 0) > (before?.revision ?? 0)) await this.#removeAll(api, written.parts);
       if (api.session.now() >= until) throw this.#failure(api, `has too many writers of ${key}. Try again`);
     }
+  }
+
+  /** Stores a value if the key still has this entry. Returns undefined if it may have another. */
+  async replace<T>(
+    api: Api,
+    key: string,
+    entry: Entry<T> | undefined,
+    value: T,
+  ): Promise<Entry<T> | undefined> {
+    const after = await this.update(
+      api,
+      key,
+      (now) => (now === entry?.value ? value : undefined),
+      entry ?? null,
+    );
+    return after?.value === value ? after : undefined;
   }
 
   /** Removes an entry, unless it was replaced. After that, a writer who has never seen it succeeds. */
@@ -248,13 +288,17 @@ export class StateStore {
     await Promise.all(sequences.map((sequence) => removeMessage(api, this.#names.state, sequence)));
   }
 
-  async #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+  #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+    return this.#get(api, { last_by_subj: this.subjectOf(key) });
+  }
+
+  async #get(api: Api, query: MessageQuery): Promise<StoredMessage | undefined> {
     // nats-server 2.9 crashes if it is asked for a message of a stream that it is still creating.
     if (!this.#isReadable && api.session.isOlderThan("2.10")) {
       if (!(await this.#ask(wasWritten(api, this.#names.state)))) return undefined;
     }
     this.#isReadable = true;
-    return this.#ask(getMessage(api, this.#names.state, { last_by_subj: this.subjectOf(key) }));
+    return this.#ask(getMessage(api, this.#names.state, query));
   }
 
   /** Returns undefined if the stream does not exist. */

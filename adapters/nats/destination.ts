@@ -1,0 +1,114 @@
+/**
+ * Where the copy of a job goes after a verdict, and with which headers.
+ *
+ * @module
+ */
+import type { Verdict } from "../../src/broker.ts";
+import { byteLength } from "../../src/define/body.ts";
+import { BrokerError } from "../../src/errors.ts";
+import type { Api } from "./api.ts";
+import { asciiJson, H, type HeaderList, ownHeaders, savedHeaders, sizeOf } from "./envelope.ts";
+import { identifyDelivered } from "./identity.ts";
+import type { Held } from "./leases.ts";
+import { placeOf } from "./message.ts";
+import { laterTail, levelTail, returnedTail } from "./names.ts";
+import type { QueueState } from "./queue_state.ts";
+
+/** The server refuses headers of 64 KiB. */
+const MOST_HEADER_BYTES = 65_000;
+/** Space for the headers that a later copy may add, in bytes. */
+const LATER_ROOM = 256;
+
+export interface Destination {
+  readonly stream: string;
+  readonly subject: string;
+  readonly headers: HeaderList;
+}
+
+/**
+ * @param failures a saved text to send along, if there is room for it.
+ * @throws {BrokerError} if the copy is too large. The delivery is then lost.
+ */
+export function destinationOf(
+  queue: QueueState,
+  { session, verb }: Api,
+  held: Held,
+  verdict: Verdict,
+  failures?: string,
+): Destination {
+  const { id, enqueuedAt } = held.delivery;
+  const place = placeFor(queue, held, verdict);
+  const headers: HeaderList = [
+    [H.messageId, `move:${nameOf(held)}`],
+    [H.id, id],
+    [H.uid, identifyDelivered(held.message).uid],
+    [H.enqueuedAt, String(enqueuedAt)],
+    ...ownHeaders(held.message.envelope.headers),
+    ...place.headers,
+  ];
+  const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
+  const bodyBytes = byteLength(held.message.body);
+  const withFailures = [...headers, ...savedHeaders(failures)];
+  if (sizeOf(withFailures) <= Math.min(MOST_HEADER_BYTES, largest - bodyBytes - LATER_ROOM))
+    return { ...place, headers: withFailures };
+  const bytes = sizeOf(headers) + bodyBytes;
+  if (bytes <= largest) return { ...place, headers };
+  // Its producer left no space for more headers. Retrying it would block all other verdicts.
+  held.isTooLarge = true;
+  queue.leases.settled(held, queue.now(), "lost");
+  throw new BrokerError(
+    "nats",
+    verb,
+    `Cannot ${verb} job ${id}: with the headers of a retry or a dead letter it has ${bytes} bytes, but max_payload or max_msg_size allow ${largest}. Raise them. Until then it can only be acked, and is delivered again after its lease`,
+  );
+}
+
+function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdict): Destination {
+  const { names, clock } = queue;
+  const { priority, attempt, suspect } = delivery;
+  const { level, kind } = message.consumer;
+  const inJobs = (tail: string, ...headers: HeaderList): Destination => ({
+    stream: names.jobs,
+    subject: names.subject + tail,
+    headers,
+  });
+  switch (verdict.kind) {
+    case "release":
+      return inJobs(
+        returnedTail(level),
+        [H.place, placeOf(message)],
+        [H.attempts, String(attempt - 1)],
+        ...(suspect ? ([[H.suspect, "1"]] as const) : []),
+      );
+    case "dead":
+      return {
+        stream: names.dead,
+        subject: names.deadSubject,
+        headers: [
+          [H.attempts, String(verdict.attempts ?? attempt)],
+          [H.priority, priority],
+          [H.error, asciiJson(verdict.error)],
+        ],
+      };
+    case "retry": {
+      const attempts = [H.attempts, String(verdict.isFree ? attempt - 1 : attempt)] as const;
+      const delayMs = Math.ceil(verdict.delayMs);
+      if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
+      const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
+      return inJobs(laterTail(clock.latest(queue.now()) + delayMs, level, unique), attempts, [
+        H.delay,
+        String(delayMs),
+      ]);
+    }
+    case "ack":
+      throw new TypeError("Cannot move a job that is acked");
+  }
+}
+
+/**
+ * Returns a name that no other delivery ever has, so the server stores a copy of this one only once. A stream
+ * that was made anew counts from 1 again, so the name also holds the time.
+ */
+function nameOf({ message: { info } }: Held): string {
+  return `${info.stream}:${info.streamSequence}:${info.storedNs}:${info.delivered}`;
+}

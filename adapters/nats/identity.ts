@@ -1,0 +1,78 @@
+/**
+ * Tells which job a message belongs to. A job has a new message after each retry, and its id can be used
+ * again. So it also has a uid, which all of its messages share.
+ *
+ * @module
+ */
+import type { StoredMessage } from "./api.ts";
+import { type Envelope, readEnvelope } from "./envelope.ts";
+import { type JobMessage, storedMs } from "./message.ts";
+import { parseLater, type QueueNames } from "./names.ts";
+
+/** Where a message is stored. */
+export interface Location {
+  readonly stream: string;
+  readonly sequence: number;
+  /** Consumers deliver only `ready` messages. The others are called parked. */
+  readonly state: "ready" | "delayed" | "dead";
+  /** Unix milliseconds of the server's clock. */
+  readonly dueAt?: number | undefined;
+}
+
+export interface Identity {
+  readonly id: string;
+  readonly uid: string;
+  /** See {@linkcode Envelope.turn}. */
+  readonly turn: number | undefined;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly location: Location;
+}
+
+/** Returns the uid for a name that no other job with this id has. */
+export function newUid(name: string, hasOwnId: boolean): string {
+  return (hasOwnId ? "o" : "g") + name;
+}
+
+/** False if the job's id was generated, so that no later job has it. */
+export function hasOwnId(uid: string): boolean {
+  return !uid.startsWith("g");
+}
+
+/** A job's first message needs no header for it. */
+export function uidOf({ uid, hasGeneratedId }: Envelope, sequence: number, storedAt: number): string {
+  return uid ?? newUid(`${sequence}-${storedAt}`, !hasGeneratedId);
+}
+
+export function locationOf(names: QueueNames, subject: string, sequence: number): Location {
+  if (subject === names.deadSubject) return { stream: names.dead, sequence, state: "dead" };
+  const dueAt = parseLater(subject)?.dueAt;
+  return { stream: names.jobs, sequence, state: dueAt === undefined ? "ready" : "delayed", dueAt };
+}
+
+export function isSameLocation(one: Location | undefined, other: Location): boolean {
+  return one?.sequence === other.sequence && one.stream === other.stream;
+}
+
+/** For a message of the queue's own streams. */
+export function identifyStored(names: QueueNames, stored: StoredMessage): Identity {
+  const { subject, sequence, storedAt } = stored;
+  const envelope = readEnvelope(stored.headers);
+  const { id = `seq:${sequence}`, turn, headers } = envelope;
+  const location = locationOf(names, subject, sequence);
+  return { id, uid: uidOf(envelope, sequence, storedAt), turn, headers, location };
+}
+
+export function deliveredId({ envelope, consumer, info }: JobMessage): string {
+  return envelope.id ?? `${consumer.kind === "source" ? info.stream : "seq"}:${info.streamSequence}`;
+}
+
+export function identifyDelivered(message: JobMessage): Identity {
+  const { envelope, info } = message;
+  return {
+    id: deliveredId(message),
+    uid: uidOf(envelope, info.streamSequence, storedMs(info)),
+    turn: envelope.turn,
+    headers: envelope.headers,
+    location: { stream: info.stream, sequence: info.streamSequence, state: "ready" },
+  };
+}

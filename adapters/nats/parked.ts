@@ -1,0 +1,54 @@
+/**
+ * Copies a delayed job or a dead letter to the ready jobs.
+ *
+ * @module
+ */
+
+import { levelOf } from "../kit/levels.ts";
+import type { Api, StoredMessage } from "./api.ts";
+import { publishMessage, removeMessage } from "./batched.ts";
+import { H, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
+import { locationOf, uidOf } from "./identity.ts";
+import { levelTail, parseLater, type QueueNames } from "./names.ts";
+import type { Publication } from "./publish.ts";
+import type { QueueState } from "./queue_state.ts";
+
+/**
+ * Each copy of a message has the same id, so the server stores only one.
+ *
+ * @param turn set for a tracked job.
+ */
+export function readyCopy(names: QueueNames, stored: StoredMessage, turn?: number): Publication {
+  const { sequence, storedAt } = stored;
+  const envelope = readEnvelope(stored.headers);
+  const later = parseLater(stored.subject);
+  return {
+    stream: names.jobs,
+    subject: names.subject + levelTail(later?.level ?? levelOf(priorityIn(envelope))),
+    payload: stored.data,
+    headers: toNats([
+      [H.messageId, later ? `due:${sequence}` : `redrive:${sequence}:${storedAt}`],
+      // Another client may have published it without an id.
+      [H.id, envelope.id ?? `seq:${sequence}`],
+      [H.uid, uidOf(envelope, sequence, storedAt)],
+      [H.enqueuedAt, String(envelope.enqueuedAt ?? storedAt)],
+      [H.attempts, String(later ? envelope.attemptsBefore : 0)],
+      ...(turn === undefined ? savedHeaders(envelope.saved) : ([[H.turn, String(turn)]] as const)),
+      ...ownHeaders(envelope.headers),
+    ]),
+  };
+}
+
+/** Replaces the parked message of a plain job by a ready one. */
+export async function makeReady(queue: QueueState, api: Api, stored: StoredMessage): Promise<void> {
+  const { subject, sequence } = stored;
+  const copy = readyCopy(queue.names, stored);
+  await publishMessage(api, copy);
+  queue.stored(copy.subject);
+  await removeMessage(api, locationOf(queue.names, subject, sequence).stream, sequence);
+}
+
+/** True if the job's record decides what becomes of this message. */
+export function hasTurn({ headers }: StoredMessage): boolean {
+  return readEnvelope(headers).turn !== undefined;
+}

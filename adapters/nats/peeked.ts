@@ -1,0 +1,52 @@
+/**
+ * Shows stored messages as jobs.
+ *
+ * @module
+ */
+import type { JobState, PeekedJob } from "../../src/broker.ts";
+import { priorityOf } from "../kit/levels.ts";
+import type { StoredMessage } from "./api.ts";
+import { priorityIn, readEnvelope } from "./envelope.ts";
+import { bodyOf } from "./message.ts";
+import { parseLater } from "./names.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { JobRecord } from "./tracking/record.ts";
+
+export function peeked({ consumers }: QueueState, stored: StoredMessage, state: JobState): PeekedJob {
+  const { subject, sequence, storedAt } = stored;
+  const envelope = readEnvelope(stored.headers);
+  const {
+    id = `seq:${sequence}`,
+    enqueuedAt = storedAt,
+    attemptsBefore,
+    headers,
+    delayMs,
+    saved,
+    error = "",
+  } = envelope;
+  const later = parseLater(subject);
+  const level = (later ?? consumers.bySubject(subject))?.level;
+  return {
+    id,
+    state,
+    attempts: state === "held" ? attemptsBefore + 1 : attemptsBefore,
+    enqueuedAt,
+    priority: level === undefined ? priorityIn(envelope) : priorityOf(level),
+    headers,
+    body: bodyOf(stored.data),
+    ...(saved !== undefined && { saved }),
+    ...(state === "delayed" && { dueAt: delayMs === undefined ? (later?.dueAt ?? 0) : storedAt + delayMs }),
+    ...(state === "dead" && { error, diedAt: storedAt }),
+  };
+}
+
+/** Adds the data that only the job's record has. */
+export function withRecord(job: PeekedJob, record: JobRecord | undefined): PeekedJob {
+  const { signals, attempt, ending, saved = ending?.kept?.job.saved } = record ?? {};
+  return {
+    ...job,
+    ...(job.state === "held" && attempt !== undefined && { attempts: attempt }),
+    ...(saved !== undefined && { saved }),
+    ...(signals !== undefined && { signals }),
+  };
+}

@@ -1,0 +1,45 @@
+/**
+ * Clears tracked jobs. Their parents, children and groups have to learn of it.
+ *
+ * @module
+ */
+import type { JobState } from "../../../src/broker.ts";
+import type { Api } from "../api.ts";
+import { allEnded } from "../batched.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Lookup } from "./lookup.ts";
+import { cancelled, JOB, type JobRecord } from "./record.ts";
+import type { JobEntry, JobRecords } from "./records.ts";
+
+/**
+ * Cancels the tracked jobs in these states. Returns a function that carries out the effects. Call that after
+ * the messages are purged, because it may make other jobs ready.
+ */
+export async function cancelAll(
+  api: Api,
+  {
+    queue,
+    lookup,
+    records,
+  }: { readonly queue: QueueState; readonly lookup: Lookup; readonly records: JobRecords },
+  states: readonly JobState[],
+): Promise<() => Promise<void>> {
+  const { store, name } = queue;
+  const cancel = async (record: JobRecord | undefined): Promise<JobRecord | undefined> => {
+    const state = record && (await lookup.stateOf(api, record));
+    return record && state && states.includes(state) ? cancelled(record, name) : undefined;
+  };
+  const pages: JobEntry[][] = [];
+  if (await store.has(api, `${JOB}.>`)) {
+    const { state } = await api.streamInfo(queue.names.state);
+    for await (const page of store.pages<JobRecord>(api, `${JOB}.>`)) {
+      const old = page.filter(({ revision }) => revision <= state.last_seq);
+      const entries = await allEnded(old.map((entry) => store.update(api, entry.key, cancel, entry)));
+      pages.push(entries.filter((entry): entry is JobEntry => entry?.value.state === "cancelled"));
+      if (old.length < page.length) break;
+    }
+  }
+  return async () => {
+    for (const page of pages) await allEnded(page.map((entry) => records.finish(api, entry)));
+  };
+}

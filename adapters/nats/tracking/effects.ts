@@ -1,0 +1,93 @@
+/**
+ * Carries out the effects of an outbox in their order, in any queue of the broker.
+ *
+ * @module
+ */
+import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
+import { fromSavedFollowUp, toSavedFollowUp } from "../../../src/define/saved.ts";
+import { NO_MEMBERS, withHeader } from "../../../src/groups/headers.ts";
+import type { SentMessage } from "../../kit/messages.ts";
+import type { Api } from "../api.ts";
+import { allEnded, batched } from "../batched.ts";
+import type { Provisioning } from "../provisioning.ts";
+import type { Receipt } from "./counted_once.ts";
+import type { Groups } from "./groups.ts";
+import type { Intake, SentJob } from "./intake.ts";
+import type { Mail } from "./mail.ts";
+import type { Effect, Sender } from "./outbox.ts";
+
+/** How many messages to jobs are delivered at once. Each needs a subscription meanwhile. */
+const MESSAGES_AT_ONCE = 16;
+
+/** The parts of a queue that receive effects. */
+export interface Receiver {
+  readonly provisioning: Provisioning;
+  readonly intake: Intake;
+  readonly mail: Mail;
+  readonly groups: Groups;
+}
+
+export class Effects {
+  readonly #peer: (queue: string) => Receiver;
+
+  constructor(peer: (queue: string) => Receiver) {
+    this.#peer = peer;
+  }
+
+  async carryOut(api: Api, sender: Sender, effects: readonly Effect[]): Promise<void> {
+    const delivering: Promise<void>[] = [];
+    for (const effect of effects) {
+      const { id } = effect;
+      if (effect.kind !== "job" || delivering.length === MESSAGES_AT_ONCE)
+        await allEnded(delivering.splice(0));
+      if (effect.kind === "job") delivering.push(this.#deliver(api, id, effect.message));
+      else if (effect.kind === "enqueue")
+        await allEnded(
+          effect.jobs.map((job, at) =>
+            this.#follow(api, fromSavedFollowUp(job), { ...sender, id: `${id}/${at}` }),
+          ),
+        );
+      else {
+        const { message } = effect;
+        const { provisioning, groups } = this.#peer(message.queue);
+        if (message.kind === "copy")
+          await provisioning.openAsTarget(message.group.whenDone.dedupeWindowMs, api.timeoutMs);
+        await groups.send(api, message, { ...sender, id });
+      }
+    }
+    await allEnded(delivering);
+  }
+
+  async #deliver(api: Api, id: string, message: SentMessage): Promise<void> {
+    const reply = await this.#peer(message.queue).mail.deliver(api, id, message);
+    if (reply !== undefined) await this.#deliver(api, id, reply);
+  }
+
+  async #follow(api: Api, followUp: FollowUp, receipt: Receipt): Promise<void> {
+    const { queue, job, dedupeWindowMs, group } = followUp;
+    const { provisioning, groups } = this.#peer(queue);
+    await provisioning.openAsTarget(dedupeWindowMs, api.timeoutMs);
+    if (group === undefined) return this.#add(api, queue, { job, name: receipt.id, sender: receipt });
+    // The members of such a group came from another broker. Each of them carries the pending job.
+    const { id, size } = group;
+    const whenDone = toSavedFollowUp({
+      queue,
+      dedupeWindowMs,
+      job: withHeader(job, AFTER_HEADER, `|${queue}|${id}`),
+    });
+    const opened: NewGroup = {
+      id,
+      counts: { ...NO_MEMBERS, size },
+      onDead: "wait",
+      onCancelled: "cancel",
+      whenDone,
+    };
+    await groups.send(api, { kind: "open", queue, id, group: opened });
+    await groups.send(api, { kind: "count", queue, id, generation: 0, event: "done" }, receipt);
+  }
+
+  readonly #add = batched<SentJob, void>(async (api, queue, jobs) => {
+    await this.#peer(queue).intake.add(api, jobs);
+    return [];
+  });
+}

@@ -1,0 +1,172 @@
+/**
+ * Stores groups, each in one entry. `kit/groups.ts` has their rules.
+ *
+ * @module
+ */
+import type { FollowUp, GroupQuery, StoredGroup } from "../../../src/broker.ts";
+import { applyMessages, type GroupMessage, type GroupRecord, storedGroupOf } from "../../kit/groups.ts";
+import type { Api } from "../api.ts";
+import { batched } from "../batched.ts";
+import { fromToken, toToken } from "../names.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Entry } from "../state/store.ts";
+import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
+import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
+
+/** The first token of a group's key. */
+export const GROUP = "group";
+/** `pending.JOB.GROUP` leads from the id of a pending job to its group. */
+const PENDING = "pending";
+
+export interface GroupState extends HasOutbox {
+  /** Undefined once it has ended. The entry then keeps a late enqueue from opening it again. */
+  readonly group?: GroupRecord | undefined;
+  readonly receipts?: Receipts | undefined;
+  readonly pendingKey?: string | undefined;
+}
+
+interface Arrival {
+  readonly message: GroupMessage;
+  readonly receipt: Receipt | undefined;
+}
+
+/** The parts of another queue that a group needs. */
+export type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: QueueState };
+
+export class Groups {
+  readonly #queue: QueueState;
+  readonly #carryOut: CarryOut;
+  readonly #peer: GroupPeer;
+
+  constructor(queue: QueueState, carryOut: CarryOut, peer: GroupPeer) {
+    this.#queue = queue;
+    this.#carryOut = carryOut;
+    this.#peer = peer;
+  }
+
+  /**
+   * Applies a message to a group of any queue. Returns true if the group existed before.
+   *
+   * @param receipt needed for a count. All other messages may be repeated.
+   */
+  send(api: Api, message: GroupMessage, receipt?: Receipt): Promise<boolean> {
+    const arrival = { message, receipt: message.kind === "count" ? receipt : undefined };
+    return this.#peer(message.queue).groups.#receive(api, message.id, arrival);
+  }
+
+  async list(api: Api, query: GroupQuery): Promise<StoredGroup[]> {
+    const keys = "id" in query ? [keyOf(query.id)] : await this.#queue.store.keys(api, `${GROUP}.*`);
+    const { after, limit } = "id" in query ? { after: "", limit: 1 } : query;
+    const ids = keys
+      .map(idIn)
+      .filter((id) => id > after)
+      .sort();
+    const found: StoredGroup[] = [];
+    while (ids.length > 0 && found.length < limit) {
+      for (const group of await this.#read(api, ids.splice(0, Math.max(limit, 32))))
+        if (group.home === undefined) found.push(storedGroupOf(group));
+    }
+    return found.slice(0, limit);
+  }
+
+  /** Returns a group that is followed by a job with this id. */
+  async pendingWithId(api: Api, id: string): Promise<GroupRecord | undefined> {
+    const keys = await this.#queue.store.keys(api, `${PENDING}.${toToken(id)}.*`);
+    return (await this.#read(api, keys.map(idIn)))[0];
+  }
+
+  /** Finishes an old entry's effects, or removes it if its group has ended. */
+  async sweep(api: Api, entry: Entry<GroupState>): Promise<void> {
+    const { store } = this.#queue;
+    const { group, outbox, pendingKey } = entry.value;
+    if (group !== undefined || outbox !== undefined) return this.#finish(api, entry);
+    const pending = pendingKey === undefined ? undefined : await store.read(api, pendingKey);
+    if (pending !== undefined) await store.remove(api, pending);
+    await store.remove(api, entry);
+  }
+
+  async #read(api: Api, ids: readonly string[]): Promise<GroupRecord[]> {
+    const entries = await Promise.all(ids.map((id) => this.#queue.store.read<GroupState>(api, keyOf(id))));
+    return entries.flatMap((entry) => entry?.value.group ?? []);
+  }
+
+  /** Members that end together count in one write. */
+  readonly #receive = batched<Arrival, boolean>(async (api, id, arrivals) => {
+    const { store, name } = this.#queue;
+    const key = keyOf(id);
+    const [opened] = arrivals.flatMap(({ message }) => ("group" in message ? message.group : []));
+    const now = opened === undefined ? 0 : await this.#queue.serverNow(api);
+    const pendingKey =
+      opened?.whenDone.queue === name
+        ? `${PENDING}.${toToken(opened.whenDone.job.id)}.${toToken(id)}`
+        : undefined;
+    if (pendingKey !== undefined) await store.put(api, pendingKey, null);
+    const known = await store.read<GroupState>(api, key);
+    if (known === undefined && opened === undefined) await store.catchUp(api);
+
+    const once = new CountedOnce(api, (queue) => this.#peer(queue).queue.store);
+    let existed = false;
+    const change = async (state: GroupState | undefined): Promise<GroupState | undefined> => {
+      existed = state?.group !== undefined;
+      // A group that has moved away may move back.
+      const opens = opened !== undefined && (state === undefined || opened.moving === "in");
+      if (!existed && !opens) return undefined;
+      const { fresh, receipts } = await once.sift(
+        arrivals.flatMap(({ receipt }) => receipt ?? []),
+        state?.receipts,
+      );
+      const messages = arrivals
+        .filter(({ receipt }) => !receipt || fresh.delete(receipt.id))
+        .map(({ message }) => message);
+      return messages.reduce<GroupState>((next, message) => applied(next, message, now), {
+        pendingKey,
+        ...state,
+        receipts,
+      });
+    };
+    const entry = await store.update(api, key, change, known);
+    // A group and its copy tell each other to forget, which has to end somewhere.
+    const isEcho = !existed && arrivals.every(({ message }) => message.kind === "forget");
+    if (entry !== undefined && !isEcho) await this.#finish(api, entry);
+    return arrivals.map(() => existed);
+  });
+
+  async #finish(api: Api, entry: Entry<GroupState>): Promise<void> {
+    const { store, name } = this.#queue;
+    const { key, value } = entry;
+    if (value.outbox === undefined) return;
+    await this.#carryOut(api, { queue: name, key }, value.outbox);
+    await store.update(api, key, (state) => state?.outbox && withoutEffects(state, value.outbox), entry);
+  }
+}
+
+/** Applies a message to its group. All that follows from it goes into the outbox. */
+function applied(state: GroupState, message: GroupMessage, now: number): GroupState {
+  let { group } = state;
+  const jobs: FollowUp[] = [];
+  const toGroups: GroupMessage[] = [];
+  applyMessages(
+    {
+      get: () => group,
+      set: (changed) => {
+        group = changed;
+      },
+      delete: () => {
+        group = undefined;
+      },
+      add: (job) => jobs.push(job),
+      forward: (next) => next !== message && toGroups.push(next) > 0,
+    },
+    [message],
+    now,
+  );
+  return withEffects({ ...state, group, receipts: group && state.receipts }, { jobs, toGroups });
+}
+
+function keyOf(id: string): string {
+  return `${GROUP}.${toToken(id)}`;
+}
+
+function idIn(key: string): string {
+  return fromToken(key.slice(key.lastIndexOf(".") + 1));
+}

@@ -1,0 +1,244 @@
+/**
+ * A worker's side of a job's record: it takes the job over, saves its work, and commits its verdict.
+ *
+ * @module
+ */
+import {
+  type Delivery,
+  MEMBER_HEADER,
+  type Save,
+  type SettleResult,
+  type Verdict,
+} from "../../../src/broker.ts";
+import { readSaved, type Saved } from "../../../src/define/saved.ts";
+import { messagesOf } from "../../kit/groups.ts";
+import { isOverAlready } from "../../kit/messages.ts";
+import type { Api } from "../api.ts";
+import { destinationOf } from "../destination.ts";
+import { type Identity, identifyDelivered, locationOf } from "../identity.ts";
+import type { Held } from "../leases.ts";
+import type { JobMessage } from "../message.ts";
+import type { QueueState } from "../queue_state.ts";
+import { withEffects } from "./outbox.ts";
+import { ended, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import type { JobEntry, JobRecords } from "./records.ts";
+
+/** The saved fields that any job may get. They travel in a header, so a job that only fails stays plain. */
+const PLAIN_FIELDS: ReadonlySet<string> = new Set<keyof Saved>([
+  "version",
+  "failure",
+  "failures",
+  "wasDead",
+  "freeAttempts",
+  "overranAfterMs",
+  "longRuns",
+]);
+
+/** One delivery's hold on a record. */
+interface Hold {
+  readonly identity: Identity;
+  readonly holder: string;
+  /** The record as it was last seen. */
+  entry?: JobEntry | undefined;
+  hasCommitted?: boolean;
+  /** The last call. Those of a delivery run one by one. */
+  busy?: Promise<unknown>;
+}
+
+export interface Settled {
+  readonly result: SettleResult;
+  /** True if the message has served its purpose. */
+  readonly mustAck: boolean;
+}
+
+/** True if the job may have a record that has to be read before anything is done with the message. */
+export function needsAdmission({ envelope, info, isAdmitted }: JobMessage): boolean {
+  return (envelope.turn !== undefined || info.delivered > 1) && !isAdmitted;
+}
+
+export class Holding {
+  readonly #queue: QueueState;
+  readonly #records: JobRecords;
+  readonly #holds = new WeakMap<JobMessage, Hold>();
+
+  constructor(queue: QueueState, records: JobRecords) {
+    this.#queue = queue;
+    this.#records = records;
+  }
+
+  /**
+   * Takes over a job's record, if it has one. Earlier deliveries can then save nothing more.
+   *
+   * @returns false if the message is stale. Its pending verdict is carried out, and the caller acks it.
+   */
+  async admit(api: Api, message: JobMessage): Promise<boolean> {
+    const { store } = this.#queue;
+    const key = keyOf(identifyDelivered(message));
+    const read = (): Promise<JobEntry | undefined> => store.read(api, key);
+    const isPlain = message.envelope.turn === undefined;
+    const known = await (isPlain ? store.ifPermitted(api, read) : read());
+    if (known !== undefined || !isPlain) {
+      const hold = this.#holdOf(message);
+      const entry = (await store.update(
+        api,
+        key,
+        (stored) => takenOver(stored, hold, message),
+        known ?? null,
+      )) as JobEntry;
+      if (entry.value.holder !== hold.holder || entry.value.state !== "held") {
+        await this.#records.finish(api, entry, { body: message.body });
+        return false;
+      }
+      this.#saw(message, hold, entry);
+    }
+    message.isAdmitted = true;
+    return true;
+  }
+
+  /** True if a verdict goes through the job's record. All later ones then do too. */
+  takes({ message }: Held, verdict: Verdict | Save): boolean {
+    if (needsRecord(verdict) || message.envelope.turn !== undefined) this.#holdOf(message);
+    return this.#holds.has(message);
+  }
+
+  recordOf({ message }: Held): JobRecord | undefined {
+    return this.#holds.get(message)?.entry?.value;
+  }
+
+  settle(api: Api, held: Held, verdict: Verdict | Save): Promise<Settled> {
+    const hold = this.#holdOf(held.message);
+    const settling = Promise.allSettled([hold.busy]).then(() => this.#settle(api, held, hold, verdict));
+    hold.busy = settling;
+    return settling;
+  }
+
+  /** Returns the jobs that were cancelled. Never rejects: their verdicts have no effect anyway. */
+  async cancelled(api: Api, helds: readonly Held[]): Promise<Held[]> {
+    const tracked = helds.filter((held) => this.recordOf(held) !== undefined);
+    const entries = await Promise.all(
+      tracked.map(({ message }) =>
+        this.#queue.store.read<JobRecord>(api, keyOf(this.#holdOf(message).identity)),
+      ),
+    ).catch(() => []);
+    return tracked.filter((_, at) => entries[at]?.value.state === "cancelled");
+  }
+
+  async #settle(api: Api, held: Held, hold: Hold, verdict: Verdict | Save): Promise<Settled> {
+    const { message } = held;
+    const { identity, holder } = hold;
+    if (verdict.kind === "retry" && verdict.delayMs > 0) await this.#queue.serverNow(api);
+    let isNew = false;
+    const change = (stored: JobRecord | undefined): JobRecord | undefined => {
+      const isFirst = hold.entry === undefined && !isTracked(stored);
+      const record = isFirst ? takenOver(stored, hold, message) : stored;
+      if (record?.holder !== holder || record.state !== "held") return undefined;
+      isNew = true;
+      if (verdict.kind !== "save") return this.#decided(api, record, held, verdict);
+      return verdict.saved > (record.saved ?? "") ? { ...record, saved: verdict.saved } : record;
+    };
+    // After a commit, other clients may have carried it out.
+    const known = hold.hasCommitted ? undefined : (hold.entry ?? null);
+    const entry = await this.#queue.store.update(api, keyOf(identity), change, known);
+    if (entry === undefined) return { result: "lost", mustAck: false };
+    const isOurs = entry.value.holder === holder;
+    if (isOurs) this.#saw(message, hold, entry);
+    if (verdict.kind === "save" && (isOurs || hold.hasCommitted)) return { result: "done", mustAck: false };
+    hold.hasCommitted ||= isOurs;
+    const isStale = withMessage(entry.value, identity) === undefined;
+    if (isStale) await this.#records.finish(api, entry, { body: message.body, isNew });
+    return { result: hold.hasCommitted ? "done" : "lost", mustAck: isStale };
+  }
+
+  #decided(api: Api, record: JobRecord, held: Held, verdict: Verdict): JobRecord {
+    const queue = this.#queue;
+    const { saved = record.saved } = verdict;
+    const sender = { queue: queue.name, id: record.id };
+    const event = verdict.kind === "ack" ? verdict.member : verdict.kind === "dead" ? "dead" : undefined;
+    const next = withEffects<JobRecord>(
+      { ...record, saved },
+      {
+        jobs: "enqueue" in verdict ? verdict.enqueue : [],
+        toJobs: "messages" in verdict ? verdict.messages?.map((message) => ({ ...message, sender })) : [],
+        toGroups: event === undefined ? [] : messagesOf(record.ties[MEMBER_HEADER], event),
+      },
+    );
+    if (verdict.kind === "ack") return acked(next, held.delivery, verdict);
+    const wait = verdict.kind === "retry" ? verdict.wait : undefined;
+    const isOver =
+      verdict.kind === "retry" && wait !== undefined && isOverAlready(wait, record.signals ?? []);
+    const move = destinationOf(queue, api, held, isOver ? { ...verdict, delayMs: 0 } : verdict);
+    const { state } = locationOf(queue.names, move.subject, 0);
+    const awaited = state === "delayed" ? wait?.names : undefined;
+    return {
+      ...next,
+      state,
+      turn: record.turn + 1,
+      move,
+      awaited,
+      children: wait?.children ?? record.children,
+    };
+  }
+
+  #saw(message: JobMessage, hold: Hold, entry: JobEntry): void {
+    hold.entry = entry;
+    message.saved = entry.value.saved;
+    message.signals = entry.value.signals;
+  }
+
+  #holdOf(message: JobMessage): Hold {
+    const hold = this.#holds.get(message) ?? {
+      identity: identifyDelivered(message),
+      holder: crypto.randomUUID(),
+    };
+    this.#holds.set(message, hold);
+    return hold;
+  }
+}
+
+function takenOver(
+  stored: JobRecord | undefined,
+  { identity, holder }: Hold,
+  message: JobMessage,
+): JobRecord | undefined {
+  const record = withMessage(stored, identity);
+  if (record === undefined) return undefined;
+  const attempt = message.envelope.attemptsBefore + message.received;
+  const { saved = message.saved } = record;
+  return { ...record, state: "held", holder, attempt, saved, awaited: undefined, isWoken: undefined };
+}
+
+function acked(record: JobRecord, delivery: Delivery, { keep }: Verdict & { kind: "ack" }): JobRecord {
+  const { id, uid, saved, signals } = record;
+  if (keep === undefined && signals === undefined) return ended(record, "done");
+  const { attempt: attempts, enqueuedAt, priority, headers } = delivery;
+  const job = {
+    id,
+    state: "done",
+    attempts,
+    enqueuedAt,
+    priority,
+    headers,
+    ...(saved !== undefined && { saved }),
+  } as const;
+  return {
+    ...ended(record, "done"),
+    ending: { kept: keep && { ...keep, uid, job }, hadSignals: signals !== undefined },
+  };
+}
+
+function needsRecord(verdict: Verdict | Save): boolean {
+  if (verdict.kind === "ack")
+    return (verdict.keep ?? verdict.enqueue ?? verdict.member ?? verdict.messages) !== undefined;
+  if (verdict.kind === "save" || !isPlainText(verdict.saved)) return true;
+  return (
+    ("wait" in verdict && verdict.wait !== undefined) ||
+    ("messages" in verdict && verdict.messages !== undefined)
+  );
+}
+
+/** True if a saved text has none of a handler's work. */
+export function isPlainText(saved: string | undefined): boolean {
+  if (saved === undefined) return true;
+  const fields = Object.keys(readSaved(saved));
+  return fields.length > 0 && fields.every((name) => PLAIN_FIELDS.has(name));
+}

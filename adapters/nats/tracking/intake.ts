@@ -1,0 +1,103 @@
+/**
+ * Enqueues jobs, with records for those that are tracked from the start. A record follows its message, so that
+ * none is left over from a duplicate. Whoever meets the message first creates it.
+ *
+ * @module
+ */
+import { type Enqueued, MEMBER_HEADER, type NewJob, PARENT_HEADER } from "../../../src/broker.ts";
+import { hashOf } from "../../../src/util/hash.ts";
+import { messagesOfNew } from "../../kit/groups.ts";
+import type { Api } from "../api.ts";
+import { allEnded, getMessage } from "../batched.ts";
+import { enqueue, type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue.ts";
+import { identifyStored, locationOf, newUid } from "../identity.ts";
+import type { Provisioning } from "../provisioning.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Groups } from "./groups.ts";
+import type { Sender } from "./outbox.ts";
+import { isTracked, type JobRecord, keyOf, untracked, withMessage } from "./record.ts";
+
+/** A job that an effect adds. Its `name` begins with the effect's id. */
+export interface SentJob extends OutgoingJob {
+  readonly sender?: Sender;
+}
+
+type NamedJob = SentJob & { readonly uid: string };
+
+export class Intake {
+  readonly #queue: QueueState;
+  readonly #provisioning: Provisioning;
+  readonly #groups: Groups;
+
+  constructor(queue: QueueState, provisioning: Provisioning, groups: Groups) {
+    this.#queue = queue;
+    this.#provisioning = provisioning;
+    this.#groups = groups;
+  }
+
+  async enqueue(requestId: string, jobs: readonly NewJob[], timeoutMs: number): Promise<readonly Enqueued[]> {
+    if (!jobs.some((job) => this.#tracks(job)))
+      return enqueue(this.#queue, this.#provisioning, requestId, jobs, timeoutMs);
+    const named = outgoing(requestId, jobs);
+    return this.add(await this.#queue.api("enqueue", timeoutMs), named);
+  }
+
+  async add(api: Api, sent: readonly SentJob[]): Promise<readonly Enqueued[]> {
+    const jobs = sent.map((one): NamedJob => {
+      // A repeat of these must be the same job even if the server has forgotten its message's id.
+      const name = one.sender !== undefined || hasTies(one.job) ? one.name : crypto.randomUUID();
+      return { ...one, uid: newUid(hashOf(name), one.job.dedupe), isTracked: this.#tracks(one.job) };
+    });
+    // A missing permission or a limit of streams is then reported before a job is stored.
+    if (jobs.some((one) => one.isTracked)) await this.#queue.store.ensure(api);
+    await allEnded(jobs.map((one) => this.#prepare(api, one)));
+    const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
+    await allEnded(
+      jobs.map((one, at) => (one.isTracked ? this.#track(api, one, placed[at] as Placed) : undefined)),
+    );
+    return placed.map(({ id, duplicate }) => ({ id, duplicate }));
+  }
+
+  #tracks(job: NewJob): boolean {
+    return this.#queue.options.index || job.saved !== undefined || hasTies(job);
+  }
+
+  /** Stores the data that must be there when a worker gets the job. */
+  async #prepare(api: Api, { job, uid }: NamedJob): Promise<void> {
+    for (const message of messagesOfNew(job, true)) await this.#groups.send(api, message);
+    if (job.saved === undefined) return;
+    const record = { ...untracked({ ...job, uid }), saved: job.saved };
+    await this.#queue.store.update(api, keyOf(record), (stored) => (stored ? undefined : record), null);
+  }
+
+  async #track(
+    api: Api,
+    { job, uid, name, sender }: NamedJob,
+    { duplicate, subject, ack }: Placed,
+  ): Promise<void> {
+    const { store, names } = this.#queue;
+    if (duplicate) {
+      // A repeat looks like a duplicate once the job has left its first message.
+      if (
+        sender === undefined ||
+        isTracked((await store.read<JobRecord>(api, keyOf({ ...job, uid })))?.value)
+      )
+        return;
+      for (const message of messagesOfNew(job, false))
+        await this.#groups.send(api, message, { ...sender, id: name });
+      return;
+    }
+    const earlier = ack.duplicate ? await getMessage(api, names.jobs, { seq: ack.sequence }) : undefined;
+    const identity = ack.duplicate
+      ? earlier && identifyStored(names, earlier)
+      : { ...job, uid, turn: 0, location: locationOf(names, subject, ack.sequence) };
+    if (identity?.turn === undefined) return;
+    const created = (record: JobRecord | undefined): JobRecord | undefined =>
+      isTracked(record) ? undefined : withMessage(record, identity);
+    await store.update(api, keyOf(identity), created, null);
+  }
+}
+
+function hasTies({ headers }: NewJob): boolean {
+  return MEMBER_HEADER in headers || PARENT_HEADER in headers;
+}

@@ -1,0 +1,145 @@
+/**
+ * Finds a job by its id: among the records, or else in the streams.
+ *
+ * @module
+ */
+import type { JobState, PeekedJob } from "../../../src/broker.ts";
+import { BrokerError } from "../../../src/errors.ts";
+import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
+import type { Api, StoredMessage } from "../api.ts";
+import { hasOwnId, identifyStored, type Location } from "../identity.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Groups } from "./groups.ts";
+import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import type { JobEntry, JobRecords } from "./records.ts";
+import type { Results } from "./results.ts";
+import { MOST_SCANNED, Scan } from "./scan.ts";
+
+export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
+
+const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
+
+export type Found = { readonly state: JobState } & (
+  | { readonly kind: "tracked"; readonly entry: JobEntry }
+  | { readonly kind: "plain"; readonly stored: StoredMessage; readonly entry: JobEntry | undefined }
+  | { readonly kind: "pending"; readonly group: GroupRecord }
+  | { readonly kind: "done"; readonly job: PeekedJob }
+);
+
+export class Lookup {
+  readonly #queue: QueueState;
+  readonly #records: JobRecords;
+  readonly #results: Results;
+  readonly #groups: Groups;
+  readonly #jobs: Scan;
+  readonly #dead: Scan;
+
+  constructor(queue: QueueState, records: JobRecords, results: Results, groups: Groups) {
+    this.#queue = queue;
+    this.#records = records;
+    this.#results = results;
+    this.#groups = groups;
+    this.#jobs = new Scan(queue.names, queue.names.jobs);
+    this.#dead = new Scan(queue.names, queue.names.dead);
+  }
+
+  /**
+   * Prefers a job that has not ended, then one that waits for its group, then a dead letter.
+   *
+   * @throws {BrokerError} if a stream is too long to tell whether it has the job.
+   */
+  async find(api: Api, id: string, states: readonly JobState[] = ALL): Promise<Found | undefined> {
+    const entries = await this.#records.withId(api, id);
+    const all = await Promise.all(entries.map((entry) => this.#tracked(api, entry)));
+    const tracked = (state: JobState): Found | undefined =>
+      states.includes(state) ? all.find((one) => one?.state === state) : undefined;
+    const unfinished = UNFINISHED.map(tracked).find(Boolean);
+    if (unfinished !== undefined) return unfinished;
+
+    const [kept, group] = await Promise.all([
+      this.#results.find(api, id),
+      this.#groups.pendingWithId(api, id),
+    ]);
+    const uids = [...entries.map(({ value }) => value).filter(isTracked), ...(kept ? [kept] : [])].map(
+      ({ uid }) => uid,
+    );
+    const { index } = this.#queue.options;
+    const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid));
+    let isCertain = true;
+    const scanned = async (scan: Scan, among: readonly JobState[]): Promise<Found | undefined> => {
+      if (isOnlyJob || !among.some((state) => states.includes(state))) return undefined;
+      let found: Found | undefined;
+      const result = await scan.find(api, id, async (stored) => {
+        const one = await this.#ofMessage(api, stored);
+        if (one !== undefined && states.includes(one.state)) found ??= one;
+        return found !== undefined;
+      });
+      isCertain &&= result.isCertain;
+      return found;
+    };
+    const pending =
+      group && states.includes("delayed")
+        ? ({ kind: "pending", state: "delayed", group } as const)
+        : undefined;
+    const found =
+      (await scanned(this.#jobs, UNFINISHED)) ??
+      pending ??
+      tracked("dead") ??
+      (await scanned(this.#dead, ["dead"]));
+    if (found !== undefined) return found;
+    // The job may have ended during the scan.
+    const done = isOnlyJob ? kept : await this.#results.find(api, id);
+    if (done !== undefined && states.includes("done")) return { kind: "done", state: "done", job: done.job };
+    if (isCertain || index || uids.length > 0) return undefined;
+    const why = `queue ${this.#queue.name} has over ${MOST_SCANNED} jobs or dead letters, which is too many to search`;
+    throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
+      unchanged: true,
+    });
+  }
+
+  /** True if neither stream has a message of this job. */
+  async isGone(api: Api, { id, uid }: JobRecord): Promise<boolean> {
+    for (const scan of [this.#jobs, this.#dead]) {
+      const { messages, isCertain } = await scan.find(
+        api,
+        id,
+        (one) => identifyStored(this.#queue.names, one).uid === uid,
+      );
+      if (messages.length > 0 || !isCertain) return false;
+    }
+    return true;
+  }
+
+  /** Returns a tracked job's state as users see it. Undefined once it has ended. */
+  async stateOf(api: Api, record: JobRecord): Promise<JobState | undefined> {
+    const { state, message } = record;
+    if (isSettling(record)) return "held";
+    if (state === "untracked" || state === "cancelled" || state === "done") return undefined;
+    return state === "delayed" && (await this.#isDue(api, message)) ? "ready" : state;
+  }
+
+  async #tracked(api: Api, entry: JobEntry): Promise<Found | undefined> {
+    const state = await this.stateOf(api, entry.value);
+    return state && { kind: "tracked", state, entry };
+  }
+
+  async #ofMessage(api: Api, stored: StoredMessage): Promise<Found | undefined> {
+    const { names, store, consumers } = this.#queue;
+    const identity = identifyStored(names, stored);
+    const { location, turn } = identity;
+    // A producer that died may have left a tracked job without its record.
+    const entry = await store.update<JobRecord>(api, keyOf(identity), (record) =>
+      turn === undefined || isTracked(record) ? undefined : withMessage(record, identity),
+    );
+    if (entry !== undefined && isTracked(entry.value)) return this.#tracked(api, entry);
+    const consumer = consumers.bySubject(stored.subject);
+    const info = consumer && (await api.consumerInfo(consumer.stream, consumer.name));
+    const isHeld = stored.sequence <= (info?.delivered.stream_seq ?? 0);
+    const state = isHeld ? "held" : (await this.#isDue(api, location)) ? "ready" : location.state;
+    return { kind: "plain", state, stored, entry };
+  }
+
+  async #isDue(api: Api, location: Location | undefined): Promise<boolean> {
+    return location?.dueAt !== undefined && location.dueAt <= (await this.#queue.serverNow(api));
+  }
+}

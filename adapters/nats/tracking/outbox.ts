@@ -1,0 +1,53 @@
+/**
+ * The effects of a change to a job or a group. They are stored with the change, and removed once they are
+ * carried out. After a crash they are carried out again, so each has an id by which its receiver knows a repeat.
+ *
+ * @module
+ */
+import type { FollowUp } from "../../../src/broker.ts";
+import { toSavedFollowUp } from "../../../src/define/saved.ts";
+import type { GroupMessage } from "../../kit/groups.ts";
+import type { SentMessage } from "../../kit/messages.ts";
+import type { Api } from "../api.ts";
+
+export type Effect = { readonly id: string } & (
+  | { readonly kind: "enqueue"; readonly jobs: readonly ReturnType<typeof toSavedFollowUp>[] }
+  | { readonly kind: "job"; readonly message: SentMessage }
+  | { readonly kind: "group"; readonly message: GroupMessage }
+);
+
+export interface HasOutbox {
+  readonly outbox?: readonly Effect[] | undefined;
+}
+
+/** The entry whose outbox has an effect. */
+export interface Sender {
+  readonly queue: string;
+  readonly key: string;
+}
+
+export type CarryOut = (api: Api, sender: Sender, effects: readonly Effect[]) => Promise<void>;
+
+export interface NewEffects {
+  readonly jobs?: readonly FollowUp[] | undefined;
+  readonly toJobs?: readonly SentMessage[] | undefined;
+  readonly toGroups?: readonly GroupMessage[] | undefined;
+}
+
+export function withEffects<T extends HasOutbox>(
+  value: T,
+  { jobs = [], toJobs = [], toGroups = [] }: NewEffects,
+): T {
+  const outbox = [...(value.outbox ?? [])];
+  if (jobs.length > 0)
+    outbox.push({ id: crypto.randomUUID(), kind: "enqueue", jobs: jobs.map(toSavedFollowUp) });
+  for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });
+  for (const message of toGroups) outbox.push({ id: crypto.randomUUID(), kind: "group", message });
+  return outbox.length === 0 ? value : { ...value, outbox };
+}
+
+export function withoutEffects<T extends HasOutbox>(value: T, done: readonly Effect[] = []): T {
+  const ids = new Set(done.map(({ id }) => id));
+  const left = value.outbox?.filter(({ id }) => !ids.has(id));
+  return { ...value, outbox: left?.length ? left : undefined };
+}

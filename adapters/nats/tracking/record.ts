@@ -1,0 +1,141 @@
+/**
+ * The record of a tracked job, and its changes. Nothing here does I/O.
+ *
+ * JetStream cannot change a message, or ack one and publish another in one step. So the record decides what
+ * becomes of the job, and its messages only carry the body to a worker. Each decision that needs a new message
+ * begins a new turn. Messages of earlier turns are stale, and never reach a handler.
+ *
+ * @module
+ */
+import {
+  type JobRef,
+  type JobState,
+  MEMBER_HEADER,
+  PARENT_HEADER,
+  type Signal,
+} from "../../../src/broker.ts";
+import { messagesOf } from "../../kit/groups.ts";
+import { messagesOfDeleted } from "../../kit/messages.ts";
+import type { Destination } from "../destination.ts";
+import { type Identity, isSameLocation, type Location } from "../identity.ts";
+import { toToken } from "../names.ts";
+import { type HasOutbox, withEffects } from "./outbox.ts";
+import type { Ending } from "./results.ts";
+
+/** The first token of a record's key. */
+export const JOB = "job";
+const MOST_FORMER = 4;
+
+export interface JobRecord extends HasOutbox {
+  readonly id: string;
+  readonly uid: string;
+  /** The headers that name its parent and its group. */
+  readonly ties: Readonly<Record<string, string>>;
+  /** An `untracked` record only keeps data for a job that does not know of it yet. */
+  readonly state: JobState | "cancelled" | "untracked";
+  readonly turn: number;
+  /** The message that has its body. */
+  readonly message?: Location | undefined;
+  /** Its last messages before that. A crash may have left them behind. */
+  readonly former?: readonly Location[] | undefined;
+  /** The message of this turn, until that is published. `ready` is a copy of a parked one. */
+  readonly move?: Destination | "ready" | undefined;
+  /** True if it is to be made ready after that move. */
+  readonly isWoken?: boolean | undefined;
+  /** Names the delivery that has the job, or had it last. */
+  readonly holder?: string | undefined;
+  /** That delivery's attempt. */
+  readonly attempt?: number | undefined;
+  /** True if it was cancelled while it was held. Its worker then acks the message. */
+  readonly wasHeld?: boolean | undefined;
+  readonly saved?: string | undefined;
+  readonly signals?: readonly Signal[] | undefined;
+  /** Hashes of the effects that have added signals. */
+  readonly answers?: readonly string[] | undefined;
+  /** The names of the signals that end its delay. */
+  readonly awaited?: readonly string[] | undefined;
+  readonly children?: readonly JobRef[] | undefined;
+  /** Set until the result of a job that is done is stored. */
+  readonly ending?: Ending | undefined;
+}
+
+export function keyOf({ id, uid }: Pick<Identity, "id" | "uid">): string {
+  return `${JOB}.${toToken(id)}.${uid}`;
+}
+
+export function untracked({ id, uid, headers }: Pick<Identity, "id" | "uid" | "headers">): JobRecord {
+  const ties = Object.entries(headers).filter(([name]) => name === MEMBER_HEADER || name === PARENT_HEADER);
+  return { id, uid, ties: Object.fromEntries(ties), state: "untracked", turn: 0 };
+}
+
+export function isTracked(record: JobRecord | undefined): boolean {
+  return record !== undefined && record.state !== "untracked";
+}
+
+export function hasEnded({ state }: JobRecord): boolean {
+  return state === "done" || state === "cancelled";
+}
+
+/** True if the record has decisions that are not carried out yet. */
+export function isPending({ outbox, move, ending }: JobRecord): boolean {
+  return outbox !== undefined || move !== undefined || ending !== undefined;
+}
+
+/** True if a worker's verdict is pending. If that worker dies, the redelivery finishes it. */
+export function isSettling(record: JobRecord): boolean {
+  return isPending(record) && record.message?.state === "ready" && record.state !== "cancelled";
+}
+
+/** Returns the record with this message as the job's own, or undefined if the message is stale. */
+export function withMessage(stored: JobRecord | undefined, identity: Identity): JobRecord | undefined {
+  const { location, turn = 0 } = identity;
+  const record = stored ?? untracked(identity);
+  if (hasEnded(record) || turn < record.turn) return undefined;
+  // A message is published only after the effects of its turn.
+  if (record.move !== undefined) return { ...arrived(record, location), turn, outbox: undefined };
+  if (isSameLocation(record.message, location)) return record;
+  // A crash has doubled the message. Among plain ones the copy counts, because its original may be acked.
+  const { stream, sequence } = record.message ?? location;
+  const isCopy = identity.turn === undefined && (stream !== location.stream || location.sequence > sequence);
+  if (record.state === "held" && turn === record.turn && !isCopy) return undefined;
+  return { ...record, turn, state: location.state, message: location };
+}
+
+/** Returns the record after its move. */
+export function arrived(record: JobRecord, message: Location): JobRecord {
+  const former = [...(record.former ?? []), ...(record.message ? [record.message] : [])].slice(-MOST_FORMER);
+  return { ...record, message, former, move: undefined };
+}
+
+/** Makes a delayed job or a dead letter ready. Returns other records as they are. */
+export function woken(record: JobRecord): JobRecord {
+  const { state, turn, ties, move } = record;
+  if (state !== "delayed" && state !== "dead") return record;
+  if (move !== undefined) return { ...record, isWoken: true };
+  return withEffects<JobRecord>(
+    { ...record, state: "ready", turn: turn + 1, move: "ready", isWoken: undefined, awaited: undefined },
+    { toGroups: state === "dead" ? messagesOf(ties[MEMBER_HEADER], "revived") : [] },
+  );
+}
+
+export function withSignal(record: JobRecord, signal: Signal): JobRecord {
+  const signalled = { ...record, signals: [...(record.signals ?? []), signal] };
+  return record.awaited?.includes(signal[0]) ? woken(signalled) : signalled;
+}
+
+/** Returns a tombstone. It stops stale messages and late writes until the sweeper removes it. */
+export function ended(record: JobRecord, state: "done" | "cancelled"): JobRecord {
+  const { id, uid, turn, message, former, move, holder, outbox } = record;
+  return { id, uid, ties: {}, state, turn, message, former, move, holder, outbox };
+}
+
+export function cancelled(record: JobRecord, queue: string): JobRecord {
+  const { id, ties, children, state } = record;
+  return withEffects(
+    { ...ended(record, "cancelled"), wasHeld: state === "held" },
+    {
+      toJobs: messagesOfDeleted({ queue, id }, ties, children),
+      toGroups: messagesOf(ties[MEMBER_HEADER], state === "dead" ? "discarded" : "cancelled"),
+    },
+  );
+}

@@ -1,0 +1,160 @@
+/**
+ * Reads and changes the records of jobs, and carries out what they have decided. Any number of clients may do
+ * that for one record at once.
+ *
+ * @module
+ */
+import type { RawBody } from "../../../src/broker.ts";
+import type { Api, StoredMessage } from "../api.ts";
+import { getMessage, publishMessage, removeMessage } from "../batched.ts";
+import { H, readEnvelope, toNats } from "../envelope.ts";
+import { identifyStored, isSameLocation, type Location, locationOf, uidOf } from "../identity.ts";
+import { bodyOf } from "../message.ts";
+import { parseLater } from "../names.ts";
+import { readyCopy } from "../parked.ts";
+import type { Publication } from "../publish.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Entry } from "../state/store.ts";
+import { type CarryOut, withoutEffects } from "./outbox.ts";
+import { arrived, isPending, isSettling, type JobRecord, keyOf, withMessage, woken } from "./record.ts";
+import type { Results } from "./results.ts";
+
+export type JobEntry = Entry<JobRecord>;
+
+/** The things that a caller has at hand, which saves requests. */
+export interface AtHand {
+  readonly body?: RawBody;
+  readonly parked?: StoredMessage;
+  /** True if the caller has just made the decision, so that none of it is carried out yet. */
+  readonly isNew?: boolean;
+}
+
+export class JobRecords {
+  readonly #queue: QueueState;
+  readonly #results: Results;
+  readonly #carryOut: CarryOut;
+
+  constructor(queue: QueueState, results: Results, carryOut: CarryOut) {
+    this.#queue = queue;
+    this.#results = results;
+    this.#carryOut = carryOut;
+  }
+
+  withId(api: Api, id: string): Promise<JobEntry[]> {
+    return this.#queue.store.readAll(api, keyOf({ id, uid: "*" }));
+  }
+
+  /** Changes a record as a client that does not hold the job. `change` may return it as it is. */
+  async change(api: Api, known: JobEntry, change: (record: JobRecord) => JobRecord): Promise<void> {
+    const changed = (record: JobRecord | undefined): JobRecord | undefined => {
+      const next = record && change(record);
+      return next === record ? undefined : next;
+    };
+    const entry = await this.#queue.store.update(api, known.key, changed, known);
+    if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry);
+  }
+
+  /** Makes the job of a parked message ready, and removes the message. Returns false if it was stale. */
+  async wake(api: Api, parked: StoredMessage): Promise<boolean> {
+    const { store, names } = this.#queue;
+    const identity = identifyStored(names, parked);
+    let isWoken = false;
+    const entry = await store.update<JobRecord>(api, keyOf(identity), (stored) => {
+      const record = withMessage(stored, identity);
+      isWoken = record !== undefined;
+      return record && woken(record);
+    });
+    if (entry !== undefined && !isSettling(entry.value)) await this.finish(api, entry, { parked });
+    if (!isWoken) await removeMessage(api, identity.location.stream, parked.sequence);
+    return isWoken;
+  }
+
+  /** Carries out a record's effects, and then its move. */
+  async finish(api: Api, first: JobEntry, atHand: AtHand = {}): Promise<void> {
+    const { store, name } = this.#queue;
+    const { key } = first;
+    let entry: JobEntry | undefined = first;
+    while (entry !== undefined && isPending(entry.value)) {
+      const record: JobRecord = entry.value;
+      const { id, outbox, ending, move, turn } = record;
+      // The job has gone on, and this is another worker's verdict.
+      if (record.holder !== first.value.holder && isSettling(record)) return;
+      if (outbox !== undefined) await this.#carryOut(api, { queue: name, key }, outbox);
+      if (ending !== undefined)
+        await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
+      const copy = move && (await this.#copy(api, record, atHand));
+      // Another client has finished the move, or the message was purged. The sweeper sees to the latter.
+      if (move !== undefined && copy === undefined) return;
+      const finished = (stored: JobRecord | undefined): JobRecord | undefined => {
+        if (stored?.turn !== turn || !isPending(stored)) return undefined;
+        const next = { ...withoutEffects(stored, outbox), ...(ending && { ending: undefined }) };
+        if (copy === undefined || stored.move === undefined) return next;
+        return stored.isWoken ? woken(arrived(next, copy)) : arrived(next, copy);
+      };
+      entry = await store.update(api, key, finished, entry);
+      if (move === "ready" && record.message)
+        await removeMessage(api, record.message.stream, record.message.sequence);
+    }
+    if (entry?.value.state === "cancelled" && !entry.value.wasHeld)
+      await this.discard(api, entry.value, entry.value.message);
+  }
+
+  /** Returns a message of the job, if it exists. A stream that was created again may have another one there. */
+  async load(
+    api: Api,
+    { uid }: JobRecord,
+    location: Location | undefined,
+  ): Promise<StoredMessage | undefined> {
+    const stored = location && (await getMessage(api, location.stream, { seq: location.sequence }));
+    return stored && uidOf(readEnvelope(stored.headers), stored.sequence, stored.storedAt) === uid
+      ? stored
+      : undefined;
+  }
+
+  /** False for a message of a source. Eddy only acks those. */
+  isOwn({ stream }: Location): boolean {
+    return stream === this.#queue.names.jobs || stream === this.#queue.names.dead;
+  }
+
+  /** Removes a message of the job, if it exists. */
+  async discard(api: Api, record: JobRecord, location: Location | undefined): Promise<void> {
+    if (location === undefined || !this.isOwn(location)) return;
+    const stored = await this.load(api, record, location);
+    if (stored === undefined) return;
+    await removeMessage(api, location.stream, location.sequence);
+    this.#queue.delayed.remove(stored.subject);
+  }
+
+  /** Publishes the message of a record's turn. Returns undefined if the one before it is missing. */
+  async #copy(api: Api, record: JobRecord, atHand: AtHand): Promise<Location | undefined> {
+    const { names } = this.#queue;
+    const copy = await this.#publication(api, record, atHand);
+    if (copy === undefined) return undefined;
+    // The server may have forgotten the id of an earlier copy. A second one would count as delayed for long.
+    const mayExist = !atHand.isNew && parseLater(copy.subject) !== undefined;
+    const earlier = mayExist ? await getMessage(api, copy.stream, { last_by_subj: copy.subject }) : undefined;
+    const { sequence } = earlier ?? (await publishMessage(api, copy));
+    this.#queue.stored(copy.subject);
+    return locationOf(names, copy.subject, sequence);
+  }
+
+  async #publication(api: Api, record: JobRecord, atHand: AtHand): Promise<Publication | undefined> {
+    const { names } = this.#queue;
+    const { move, message, turn } = record;
+    if (typeof move === "object") {
+      const payload = await this.#body(api, record, atHand);
+      if (payload === undefined) return undefined;
+      return { ...move, payload, headers: toNats([...move.headers, [H.turn, String(turn)]]) };
+    }
+    const { parked } = atHand;
+    const isAtHand = parked && isSameLocation(message, locationOf(names, parked.subject, parked.sequence));
+    const stored = isAtHand ? parked : await this.load(api, record, message);
+    return stored && readyCopy(names, stored, turn);
+  }
+
+  async #body(api: Api, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {
+    if (body !== undefined) return body;
+    const stored = await this.load(api, record, record.message);
+    return stored && bodyOf(stored.data);
+  }
+}

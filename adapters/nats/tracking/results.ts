@@ -1,0 +1,122 @@
+/**
+ * Keeps finished jobs, and other notes that expire.
+ *
+ * @module
+ */
+import { ENDED_KNOWN_MS, type KeepDone, type PeekedJob, type RawBody } from "../../../src/broker.ts";
+import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
+import type { Api } from "../api.ts";
+import { batched } from "../batched.ts";
+import { toToken } from "../names.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { StoredEntry } from "../state/store.ts";
+
+/**
+ * The first tokens of keys that expire. The second is a job's id.
+ *
+ * - `done`: a finished job with its result.
+ * - `ended`: a job with signals has finished.
+ * - `freed`: a job was cancelled. See `enqueue.ts`.
+ */
+const EXPIRING = ["done", "ended", "freed"] as const;
+
+/** A purge reads the stream, so it follows about this share of `most` results. */
+const TRIM_SHARE = 0.1;
+
+interface Expiring {
+  readonly forMs: number;
+}
+
+interface Kept extends KeepDone {
+  readonly uid: string;
+  readonly job: Omit<PeekedJob, "body">;
+}
+
+interface Done extends Kept {
+  readonly text?: string;
+  readonly base64?: string;
+}
+
+/** The parts of an acked job that outlast its record. */
+export interface Ending {
+  readonly kept?: Kept | undefined;
+  readonly hadSignals: boolean;
+}
+
+export class Results {
+  readonly #queue: QueueState;
+
+  constructor(queue: QueueState) {
+    this.#queue = queue;
+  }
+
+  async add(api: Api, id: string, { kept, hadSignals }: Ending, body: RawBody): Promise<void> {
+    const { store } = this.#queue;
+    if (hadSignals) await store.put(api, `ended.${toToken(id)}`, { forMs: ENDED_KNOWN_MS });
+    if (kept === undefined) return;
+    const content = typeof body === "string" ? { text: body } : { base64: toBase64(body) };
+    await store.put(api, `done.${toToken(id)}`, { ...kept, ...content } satisfies Done);
+    if (this.#queue.options.random() * kept.most * TRIM_SHARE < 1) await this.#trim(api, "", kept.most);
+  }
+
+  readonly #trim = batched<number, void>(async (api, _, limits) => {
+    const { names, store } = this.#queue;
+    await api.purge(names.state, store.subjectOf("done.*"), Math.max(...limits));
+    return [];
+  });
+
+  async find(api: Api, id: string): Promise<{ readonly job: PeekedJob; readonly uid: string } | undefined> {
+    const entry = await this.#read<Done>(api, `done.${toToken(id)}`);
+    return entry && { job: shown(entry), uid: entry.value.uid };
+  }
+
+  async hasEndedWithSignals(api: Api, id: string): Promise<boolean> {
+    return (await this.#read(api, `ended.${toToken(id)}`)) !== undefined;
+  }
+
+  /** Returns the newest first. */
+  async peek(api: Api, limit: number, matches: (job: PeekedJob) => boolean): Promise<PeekedJob[]> {
+    let found: PeekedJob[] = [];
+    for await (const page of this.#queue.store.pages<Done>(api, "done.*")) {
+      const now = await this.#queue.serverNow(api);
+      const jobs = page.filter((entry) => !hasExpired(entry, now)).map(shown);
+      found = [...found, ...jobs.filter(matches)].slice(-limit);
+    }
+    return found.reverse();
+  }
+
+  async clear(api: Api): Promise<number> {
+    const { names, store } = this.#queue;
+    return (await store.has(api, "done.*")) ? api.purge(names.state, store.subjectOf("done.*")) : 0;
+  }
+
+  /** Removes the oldest entries of each kind, up to one that has not expired. */
+  async removeExpired(api: Api, now: number): Promise<void> {
+    const removing = EXPIRING.map(async (kind) => {
+      for await (const page of this.#queue.store.pages<Expiring>(api, `${kind}.*`)) {
+        const expired = page.filter((entry) => hasExpired(entry, now));
+        await Promise.all(expired.map((entry) => this.#queue.store.remove(api, entry)));
+        if (expired.length < page.length) return;
+      }
+    });
+    await Promise.all(removing);
+  }
+
+  async #read<T extends Expiring>(api: Api, key: string): Promise<StoredEntry<T> | undefined> {
+    const entry = await this.#queue.store.read<T>(api, key);
+    return entry && !hasExpired(entry, await this.#queue.serverNow(api)) ? entry : undefined;
+  }
+}
+
+function hasExpired({ storedAt, value }: StoredEntry<Expiring>, now: number): boolean {
+  return storedAt + value.forMs <= now;
+}
+
+function shown({ value: { job, result, text, base64 = "" }, storedAt }: StoredEntry<Done>): PeekedJob {
+  return {
+    ...job,
+    body: text ?? fromBase64(base64),
+    doneAt: storedAt,
+    ...(result !== undefined && { result }),
+  };
+}

@@ -1,0 +1,126 @@
+/**
+ * The methods for one job: find, cancel, runNow and signal.
+ *
+ * @module
+ */
+import type { JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
+import { NotSupportedError } from "../../../src/errors.ts";
+import { messageForPending, shownPending } from "../../kit/groups.ts";
+import { resultOfSignal } from "../../kit/messages.ts";
+import type { Api } from "../api.ts";
+import { removeMessage } from "../batched.ts";
+import { freeId } from "../freed_ids.ts";
+import { hasOwnId, identifyStored } from "../identity.ts";
+import { makeReady } from "../parked.ts";
+import { peeked, withRecord } from "../peeked.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Groups } from "./groups.ts";
+import { type Lookup, USE_INDEX } from "./lookup.ts";
+import {
+  cancelled,
+  hasEnded,
+  isSettling,
+  type JobRecord,
+  keyOf,
+  untracked,
+  withSignal,
+  woken,
+} from "./record.ts";
+import type { JobRecords } from "./records.ts";
+import type { Results } from "./results.ts";
+
+export interface SingleJobsDeps {
+  readonly queue: QueueState;
+  readonly lookup: Lookup;
+  readonly records: JobRecords;
+  readonly results: Results;
+  readonly groups: Groups;
+}
+
+export class SingleJobs {
+  readonly #deps: SingleJobsDeps;
+
+  constructor(deps: SingleJobsDeps) {
+    this.#deps = deps;
+  }
+
+  async find(api: Api, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
+    const { queue, lookup, records } = this.#deps;
+    for (let before: number | undefined; ; ) {
+      const found = await lookup.find(api, id, states);
+      if (found === undefined || found.kind === "done") return found?.job;
+      if (found.kind === "pending") return shownPending(found.group);
+      const stored =
+        found.kind === "plain"
+          ? found.stored
+          : await records.load(api, found.entry.value, found.entry.value.message);
+      if (stored !== undefined)
+        return withRecord({ ...peeked(queue, stored, found.state), id }, found.entry?.value);
+      // The job has moved on since its record was read, or else its message was purged.
+      if (found.entry?.revision === before) return undefined;
+      before = found.entry?.revision;
+    }
+  }
+
+  /** @throws {NotSupportedError} for a plain job that has not ended. Its worker would not notice. */
+  async cancel(api: Api, id: string): Promise<JobState | undefined> {
+    const { queue, lookup, records, groups } = this.#deps;
+    const found = await lookup.find(api, id);
+    if (found === undefined) {
+      // This may repeat a cancel that failed halfway.
+      for (const entry of await records.withId(api, id))
+        if (entry.value.state === "cancelled") await records.finish(api, entry);
+      return undefined;
+    }
+    let { state } = found;
+    let uid: string | undefined;
+    if (found.kind === "pending") await groups.send(api, messageForPending(found.group, "cancel"));
+    if (found.kind === "plain") {
+      if (state !== "dead")
+        throw new NotSupportedError(`Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}`);
+      await removeMessage(api, queue.names.dead, found.stored.sequence);
+      uid = identifyStored(queue.names, found.stored).uid;
+    }
+    if (found.kind === "tracked") {
+      await records.change(api, found.entry, (record) => {
+        if (record.state === "held" || record.state === "done") state = record.state;
+        return hasEnded(record) ? record : cancelled(record, queue.name);
+      });
+      uid = found.entry.value.uid;
+    }
+    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeId(queue, api, id);
+    return state;
+  }
+
+  async runNow(api: Api, id: string): Promise<JobState | undefined> {
+    const { queue, lookup, records, groups } = this.#deps;
+    const found = await lookup.find(api, id);
+    if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
+    if (found?.kind === "tracked" && found.state !== "held") {
+      const { turn } = found.entry.value;
+      await records.change(api, found.entry, (record) => (record.turn === turn ? woken(record) : record));
+    }
+    if (found?.kind === "plain" && (found.state === "delayed" || found.state === "dead"))
+      await makeReady(queue, api, found.stored);
+    return found?.state;
+  }
+
+  async signal(api: Api, id: string, signal: Signal): Promise<SignalResult> {
+    const { queue, lookup, records, results } = this.#deps;
+    const found = await lookup.find(api, id);
+    if (found === undefined) return (await results.hasEndedWithSignals(api, id)) ? "ended" : "unknown";
+    if (found.kind === "done" || found.kind === "pending") return found.kind === "done" ? "ended" : "unknown";
+    // A plain job finds the signal when it first writes its record, as it does in order to wait.
+    const first =
+      found.kind === "plain" ? untracked(identifyStored(queue.names, found.stored)) : found.entry.value;
+    let result: SignalResult = "unknown";
+    const add = (record: JobRecord = first): JobRecord | undefined => {
+      if (hasEnded(record)) result = record.state === "done" ? "ended" : "unknown";
+      else result = resultOfSignal(record.signals ?? [], signal);
+      return result === "delivered" ? withSignal(record, signal) : undefined;
+    };
+    const entry = await queue.store.update(api, keyOf(first), add, found.entry ?? null);
+    if (entry !== undefined && !isSettling(entry.value)) await records.finish(api, entry);
+    return result;
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Removes old tombstones and results, and finishes the work of clients that died. The server cannot expire
+ * them, because one stream has them together with records that must stay.
+ *
+ * The stream is in the order of the writes. Workers share a cursor that follows at a distance, so it visits an
+ * entry once that has been unchanged for a while.
+ *
+ * @module
+ */
+import type { Api, StoredMessage } from "../api.ts";
+import { allEnded } from "../batched.ts";
+import type { QueueState } from "../queue_state.ts";
+import { type Entry, PART } from "../state/store.ts";
+import { walk } from "../walk.ts";
+import { GROUP, type GroupState, type Groups } from "./groups.ts";
+import type { Lookup } from "./lookup.ts";
+import { cancelled, hasEnded, isTracked, JOB } from "./record.ts";
+import type { JobEntry, JobRecords } from "./records.ts";
+import type { Results } from "./results.ts";
+
+/** The cursor's distance in milliseconds, unless two leases are longer. No write arrives that late. */
+const LEAST_AGE_MS = 600_000;
+const EVERY_MS = 60_000;
+/** The cursor then starts over, to find the records of jobs that were purged by hand. */
+const ROUND_MS = 7 * 86_400_000;
+/** How long a closing connection lets a sweep go on. Otherwise short drains would never finish one. */
+const CLOSING_MS = 500;
+const CURSOR = "sweep";
+
+interface Cursor {
+  readonly from: number;
+  readonly roundBeganAt: number;
+}
+
+export interface SweeperDeps {
+  readonly queue: QueueState;
+  readonly records: JobRecords;
+  readonly results: Results;
+  readonly groups: Groups;
+  readonly lookup: Lookup;
+}
+
+export class Sweeper {
+  readonly #deps: SweeperDeps;
+  #nextAt = -Infinity;
+  #sweeping: Promise<void> | undefined;
+
+  constructor(deps: SweeperDeps) {
+    this.#deps = deps;
+  }
+
+  /** Starts a sweep in the background, if one is due. After a failure, the next one does its work. */
+  startIfDue(timeoutMs: number): void {
+    const { queue } = this.#deps;
+    if (!queue.store.exists || this.#sweeping !== undefined || queue.now() < this.#nextAt) return;
+    this.#nextAt = queue.now() + EVERY_MS;
+    const end = (): void => {
+      this.#sweeping = undefined;
+    };
+    const ageMs = Math.max(LEAST_AGE_MS, 2 * queue.leaseMs);
+    this.#sweeping = queue
+      .api("claim", timeoutMs)
+      .then((api) => this.sweep(api, ageMs))
+      .then(end, end);
+  }
+
+  async close(): Promise<void> {
+    this.#nextAt = Infinity;
+    if (this.#sweeping === undefined) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, CLOSING_MS);
+    await Promise.race([promise, this.#sweeping]);
+    clearTimeout(timer);
+  }
+
+  async sweep(api: Api, ageMs: number): Promise<void> {
+    const now = await this.#deps.queue.serverNow(api);
+    await allEnded([this.#deps.results.removeExpired(api, now), this.#advance(api, now, ageMs)]);
+  }
+
+  async #advance(api: Api, now: number, ageMs: number): Promise<void> {
+    const { store, names } = this.#deps.queue;
+    let cursor: Entry<Cursor> | undefined = await store.read<Cursor>(api, CURSOR);
+    const { from, roundBeganAt } =
+      cursor !== undefined && now - cursor.value.roundBeganAt < ROUND_MS
+        ? cursor.value
+        : { from: 1, roundBeganAt: now };
+    for await (const page of walk(api, names.state, ">", from)) {
+      const old = page.filter(({ storedAt }) => storedAt <= now - ageMs);
+      const last = old.at(-1);
+      if (last === undefined) return;
+      await allEnded(old.map((message) => this.#visit(api, message)));
+      const next = { from: last.sequence + 1, roundBeganAt };
+      cursor = await store.replace(api, CURSOR, cursor, next);
+      // Without a cursor, another worker is ahead.
+      if (cursor === undefined || old.length < page.length) return;
+    }
+  }
+
+  async #visit(api: Api, message: StoredMessage): Promise<void> {
+    const { queue, groups } = this.#deps;
+    const [kind] = queue.store.keyOf(message.subject).split(".");
+    if (kind === PART) return queue.store.removeUnusedPart(api, message);
+    const entry = kind === JOB || kind === GROUP ? await queue.store.entryOf(api, message) : undefined;
+    if (entry === undefined) return;
+    try {
+      await (kind === JOB
+        ? this.#visitJob(api, entry as JobEntry)
+        : groups.sweep(api, entry as Entry<GroupState>));
+    } catch {
+      // Its follow-up may be for a full queue. A rewrite puts it behind the others, for a later visit.
+      await queue.store.replace(api, entry.key, entry, entry.value);
+    }
+  }
+
+  async #visitJob(api: Api, entry: JobEntry): Promise<void> {
+    const { queue, records, lookup } = this.#deps;
+    const record = entry.value;
+    const { message, former = [] } = record;
+    await Promise.all(former.map((location) => records.discard(api, record, location)));
+    await records.finish(api, entry);
+    if (hasEnded(record)) {
+      // A killed server may have forgotten the ack. Without the tombstone, the job would begin again.
+      await records.discard(api, record, message);
+      return queue.store.remove(api, entry);
+    }
+    if (message !== undefined && (!records.isOwn(message) || (await records.load(api, record, message))))
+      return;
+    if (!(await lookup.isGone(api, record))) return;
+    if (!isTracked(record)) return queue.store.remove(api, entry);
+    await records.change(api, entry, (now) =>
+      now === record ? { ...cancelled(record, queue.name), move: undefined } : now,
+    );
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * Everything for jobs that have records, put together. `record.ts` has the idea, `holding.ts` a worker's part,
+ * and `records.ts` the steps that follow each decision.
+ *
+ * @module
+ */
+import type { Provisioning } from "../provisioning.ts";
+import type { QueueState } from "../queue_state.ts";
+import { Effects } from "./effects.ts";
+import { Groups } from "./groups.ts";
+import { Holding } from "./holding.ts";
+import { Intake } from "./intake.ts";
+import { Lookup } from "./lookup.ts";
+import { Mail } from "./mail.ts";
+import type { CarryOut } from "./outbox.ts";
+import { JobRecords } from "./records.ts";
+import { Results } from "./results.ts";
+import { SingleJobs } from "./single_jobs.ts";
+import { Sweeper } from "./sweeper.ts";
+
+export class Tracking {
+  readonly queue: QueueState;
+  readonly provisioning: Provisioning;
+  readonly results: Results;
+  readonly records: JobRecords;
+  readonly groups: Groups;
+  readonly holding: Holding;
+  readonly intake: Intake;
+  readonly mail: Mail;
+  readonly lookup: Lookup;
+  readonly singleJobs: SingleJobs;
+  readonly sweeper: Sweeper;
+
+  /** @param peer returns the same for any queue of the broker. */
+  constructor(queue: QueueState, provisioning: Provisioning, peer: (queue: string) => Tracking) {
+    const effects = new Effects(peer);
+    const carryOut: CarryOut = (...args) => effects.carryOut(...args);
+    this.queue = queue;
+    this.provisioning = provisioning;
+    this.results = new Results(queue);
+    this.records = new JobRecords(queue, this.results, carryOut);
+    this.groups = new Groups(queue, carryOut, peer);
+    this.holding = new Holding(queue, this.records);
+    this.intake = new Intake(queue, provisioning, this.groups);
+    this.mail = new Mail(queue, this.records);
+    this.lookup = new Lookup(queue, this.records, this.results, this.groups);
+    this.singleJobs = new SingleJobs(this);
+    this.sweeper = new Sweeper(this);
+  }
+}
