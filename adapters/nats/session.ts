@@ -309,10 +309,13 @@ interface Denied {
 
 function denial(verb: string, { operation, subject }: Denied, inbox: string): BrokerRefusedError {
   const what = operation === "publish" ? "publish" : "subscribe to";
-  // The permission is for all inboxes or acks, not for this single one.
+  // The permission is for all inboxes, acks or keys, not for this single one.
   const which = subject.startsWith(inbox)
     ? "_INBOX.>"
-    : subject.replace(/^(\$JS\.ACK\.[^.]+\.[^.]+)\..*/, "$1.>").slice(0, 200);
+    : subject
+        .replace(/^(\$JS\.ACK\.[^.]+\.[^.]+)\..*/, "$1.>")
+        .replace(/^([^.]+\.state\.[^.]+)\..*/, "$1.>")
+        .slice(0, 200);
   const text = `The server does not permit this user to ${what} ${which}. Give it that permission`;
   return new BrokerRefusedError("nats", verb, text);
 }

@@ -16,7 +16,7 @@ import type { StoredEntry } from "../state/store.ts";
  *
  * - `done`: a finished job with its result.
  * - `ended`: a job with signals has finished.
- * - `freed`: a job was cancelled. See `enqueue.ts`.
+ * - `freed`: a job was cancelled. See `freed_ids.ts`.
  */
 const EXPIRING = ["done", "ended", "freed"] as const;
 

@@ -81,6 +81,7 @@ export class Sweeper {
   async #advance(api: Api, now: number, ageMs: number): Promise<void> {
     const { store, names } = this.#deps.queue;
     let cursor: Entry<Cursor> | undefined = await store.read<Cursor>(api, CURSOR);
+    if (cursor === undefined && !(await store.has(api, ">"))) return;
     const { from, roundBeganAt } =
       cursor !== undefined && now - cursor.value.roundBeganAt < ROUND_MS
         ? cursor.value
