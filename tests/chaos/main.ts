@@ -4,7 +4,9 @@
  *
  * @module
  */
+import type { NatsVersion } from "../support/nats_server.ts";
 import { runScript } from "../support/script.ts";
+import { runClusterChaos } from "./cluster/run.ts";
 import { ADAPTERS } from "./engines.ts";
 import { FAMILY_ADAPTERS, runFamilies } from "./families/run.ts";
 import { broken, ending, reasons, table } from "./report.ts";
@@ -24,6 +26,16 @@ async function families(only: string | undefined, options: Omit<ChaosOptions, "a
   return lines.length === 0 ? 0 : 1;
 }
 
+async function cluster(version: NatsVersion): Promise<0 | 1> {
+  const options = { version, jobs: 20_000, leaderKills: 12 };
+  const { problems, ...report } = await runClusterChaos(options);
+  const counts = JSON.stringify({ ...options, ...report }, (_, one) =>
+    Array.isArray(one) ? one.length : one,
+  );
+  console.log([counts, ...problems, ending(problems)].join("\n"));
+  return problems.length === 0 ? 0 : 1;
+}
+
 await runScript({
   name: "chaos",
   summary: "Kill, freeze and restart producers, workers and the server",
@@ -33,6 +45,11 @@ await runScript({
   flags: {
     adapter: { kind: "choice", of: ADAPTERS, help: "the engine; without it one after the other" },
     families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
+    cluster: {
+      kind: "choice",
+      of: ["2.10", "newest"] as const,
+      help: "run steps on three such NATS servers",
+    },
     seconds: { kind: "count", unit: "seconds", least: 1, default: 120, help: "how long the faults last" },
     workers: { kind: "count", unit: "", least: 1, default: 3, help: "how many workers, where there are any" },
     producers: { kind: "count", unit: "", least: 1, default: 2, help: "how many producers" },
@@ -45,6 +62,7 @@ await runScript({
   },
   async run({ flags }) {
     const { seconds, workers, producers, seed = 1 + (Date.now() % 1_000_000) } = flags;
+    if (flags.cluster !== undefined) return await cluster(flags.cluster);
     if (flags.families) return await families(flags.adapter, { seconds, seed, workers, producers });
     const reports = [];
     for (const adapter of ADAPTERS) {

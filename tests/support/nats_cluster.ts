@@ -5,7 +5,7 @@
  * @module
  */
 import { freePort } from "./kept_server.ts";
-import { type NatsServer, startNats } from "./nats_server.ts";
+import { type NatsServer, type NatsVersion, startNats } from "./nats_server.ts";
 import { Operator } from "./nats_tap.ts";
 import { TcpLink } from "./tcp_link.ts";
 
@@ -31,7 +31,7 @@ export class NatsCluster {
   }
 
   /** Starts the nodes. Resolves when they have elected a leader. */
-  static async start(): Promise<NatsCluster> {
+  static async start(version: NatsVersion = "2.10"): Promise<NatsCluster> {
     const ports = await Promise.all(Array.from({ length: SIZE }, () => freePort()));
     const links: Link[] = [];
     // Each node has to name all others. Otherwise it expects a smaller cluster, whose leader may omit one.
@@ -46,6 +46,7 @@ export class NatsCluster {
           .filter(({ ends: [from] }) => from === index)
           .map(({ tcp }) => `"nats-route://127.0.0.1:${tcp.port}"`);
         return startNats({
+          version,
           name: `node-${index}`,
           // Nodes also connect to the addresses that others advertise. Port 1 refuses them, so the links stay
           // the only way.
@@ -146,6 +147,17 @@ export class NatsCluster {
       })();
     }
     await led.promise;
+  }
+
+  /** Returns the node that leads a stream, or one of its consumers. */
+  async leaderOf(stream: string, consumer?: string): Promise<NatsServer> {
+    const subject = consumer === undefined ? `STREAM.INFO.${stream}` : `CONSUMER.INFO.${stream}.${consumer}`;
+    let leader: string | undefined;
+    await within(READY_MS, `${subject} names a leader`, async () => {
+      for (const node of this.nodes) leader ||= (await askOnce<Replicated>(node, subject))?.cluster?.leader;
+      return Boolean(leader);
+    });
+    return this.nodes[numberOf(leader as string)] as NatsServer;
   }
 
   /** The leader of a stream, and the nodes whose replicas of the stream or of its consumers are behind. */
