@@ -29,7 +29,7 @@ const SECOND_POLL_MS = 20;
 const FIRST_PAUSE_MS = 2;
 const LONGEST_PAUSE_MS = 250;
 
-/** Begins the lease ids of claims that move jobs. These ignore the rate, timed pauses and schedules. */
+/** Begins the lease ids of claims that move jobs. These ignore the rate, pauses and schedules. */
 export const MOVE_LEASE = "move:";
 
 /** A claim in flight. */
@@ -91,6 +91,10 @@ export class Claim extends Chained implements PullOwner {
     return !this.#queue.consumers.onlyPrimary || this.#isDueBy(until) || this.#isOver();
   }
 
+  get isPaused(): boolean {
+    return this.#queue.paused && !this.#isMove;
+  }
+
   /** Milliseconds until the limits allow more jobs. Undefined if they kept back none. */
   get limitedMs(): number | undefined {
     return this.#isLimited ? Math.max(1, this.#blockedMs()) : undefined;
@@ -122,7 +126,7 @@ export class Claim extends Chained implements PullOwner {
       if (timetable.root.value?.dueAt !== undefined && clock.isStale(queue.now()))
         await this.#readTimetable();
       const from = queue.now();
-      if (!queue.paused && (await this.#pollWithinLimits(session))) return;
+      if (!this.isPaused && (await this.#pollWithinLimits(session))) return;
       if (this.#blockedMs() > 0) {
         this.#isLimited = true;
         await this.#whileBlocked(session);
@@ -157,7 +161,7 @@ export class Claim extends Chained implements PullOwner {
 
   /** Returns for how many milliseconds a pause or the rate allows no job. */
   #blockedMs(): number {
-    if (this.#queue.paused) return Infinity;
+    if (this.isPaused) return Infinity;
     return this.#isMove ? 0 : this.#queue.admission.room.waitMs;
   }
 

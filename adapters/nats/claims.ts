@@ -184,10 +184,17 @@ export class Claims {
   }
 
   /** Puts the messages of a claim under its lease. */
-  #hold({ request: { leaseId, max }, messages, isAbandoned, isFull, limitedMs }: Claim): ClaimReply {
+  #hold({
+    request: { leaseId, max },
+    messages,
+    isAbandoned,
+    isFull,
+    isPaused,
+    limitedMs,
+  }: Claim): ClaimReply {
     const queue = this.#queue;
     const now = queue.now();
-    if (isAbandoned || queue.paused) {
+    if (isAbandoned || isPaused) {
       this.#release(messages);
       queue.leases.bar(leaseId, now);
       return NOTHING;

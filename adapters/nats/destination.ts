@@ -48,11 +48,8 @@ export function destinationOf(
   ];
   const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
   const bodyBytes = byteLength(held.message.body);
-  const withFailures = [...headers, ...savedHeaders(failures)];
-  if (sizeOf(withFailures) <= Math.min(MOST_HEADER_BYTES, largest - bodyBytes - LATER_ROOM))
-    return { ...place, headers: withFailures };
   const bytes = sizeOf(headers) + bodyBytes;
-  if (bytes <= largest) return { ...place, headers };
+  if (bytes <= largest) return { ...place, headers: withFailures(headers, failures, largest - bodyBytes) };
   // Its producer left no space for more headers. Retrying it would block all other verdicts.
   held.isTooLarge = true;
   queue.leases.settled(held, queue.now(), "lost");
@@ -61,6 +58,16 @@ export function destinationOf(
     verb,
     `Cannot ${verb} job ${id}: with the headers of a retry or a dead letter it has ${bytes} bytes, but max_payload or max_msg_size allow ${largest}. Raise them. Until then it can only be acked, and is delivered again after its lease`,
   );
+}
+
+/** Adds the saved text of a plain job, if the headers then fit into `roomBytes`. */
+export function withFailures(
+  headers: HeaderList,
+  failures: string | undefined,
+  roomBytes: number,
+): HeaderList {
+  const all = [...headers, ...savedHeaders(failures)];
+  return sizeOf(all) <= Math.min(MOST_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
 }
 
 function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdict): Destination {

@@ -1,5 +1,5 @@
 /**
- * Moves jobs to another queue, and takes in those of others.
+ * Moves jobs to another queue.
  *
  * JetStream cannot put messages aside. So a batch is known only to the connection that made it. If that ends
  * before the batch has arrived, the jobs are still in the queue, and run there too.
@@ -7,157 +7,155 @@
  * @module
  */
 
-import type { BrokerQueue, MovedBatch, MovedJob, PeekedJob } from "../../src/broker.ts";
-import { BrokerError } from "../../src/errors.ts";
-import { levelOf } from "../kit/levels.ts";
+import type { BrokerQueue, Delivery, MovedBatch, MovedJob } from "../../src/broker.ts";
+import { byteLength } from "../../src/define/body.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { deadLetters } from "./admin.ts";
-import { Api, type StoredMessage } from "./api.ts";
+import type { Api, StoredMessage } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import { MOVE_LEASE } from "./claim.ts";
-import { asciiJson, H, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
-import { laterTail, levelTail } from "./names.ts";
+import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
 import { peeked } from "./peeked.ts";
-import { type Publication, publish } from "./publish.ts";
 import { isPaused, type QueueState } from "./queue_state.ts";
+import { ended, isTracked, JOB, type JobRecord, keyOf, untracked, withMessage } from "./tracking/record.ts";
+import type { JobRecords } from "./tracking/records.ts";
 
 /** How long a claim waits for jobs that the consumer has not seen yet, in milliseconds. */
 const WAIT_MS = 100;
 
+/** For how long the jobs of a batch refuse signals if the mover dies, in milliseconds. */
+const LEAVING_MS = 600_000;
+
 /** A batch on its way. */
 interface Open extends MovedBatch {
   /** Deletes its jobs. */
-  end(): Promise<unknown>;
+  end(api: Api): Promise<unknown>;
+}
+
+interface Leaving {
+  readonly job: MovedJob;
+  readonly identity: Identity;
 }
 
 export class Moving {
   readonly #state: QueueState;
+  readonly #records: JobRecords;
   readonly #queue: BrokerQueue;
   #open: Open | undefined;
 
-  constructor(state: QueueState, queue: BrokerQueue) {
+  constructor(state: QueueState, records: JobRecords, queue: BrokerQueue) {
     this.#state = state;
+    this.#records = records;
     this.#queue = queue;
   }
 
-  async moveOut(
-    limit: number,
-    arrivedId: string | undefined,
-    timeoutMs: number,
-  ): Promise<MovedBatch | undefined> {
+  async moveOut(api: Api, limit: number, arrivedId: string | undefined): Promise<MovedBatch | undefined> {
     if (this.#open !== undefined && this.#open.id === arrivedId) {
-      await this.#open.end();
+      await this.#open.end(api);
       this.#open = undefined;
     }
-    if (limit > 0)
-      this.#open ??= (await this.#claim(limit, timeoutMs)) ?? (await this.#read(limit, timeoutMs));
+    if (limit > 0) this.#open ??= (await this.#ready(api, limit)) ?? (await this.#parked(api, limit));
+    else if (this.#open === undefined && (await isPaused(api, this.#state.names))) await this.#endLeases();
     return this.#open && { id: this.#open.id, jobs: this.#open.jobs };
   }
 
+  /** Jobs whose lease has expired count as held until they are delivered again. */
+  async #endLeases(): Promise<void> {
+    if (!(await this.#queue.sizes?.())?.held) return;
+    const deliveries = await this.#claim(Infinity);
+    await this.#queue.settle(deliveries.map((delivery) => ({ delivery, verdict: { kind: "release" } })));
+  }
+
+  async #claim(limit: number): Promise<readonly Delivery[]> {
+    const max = Math.min(limit, this.#queue.limits.maxBatch);
+    const leaseId = MOVE_LEASE + crypto.randomUUID();
+    return (await this.#queue.claim({ leaseId, max, maxBytes: MOST_MOVED_BYTES, waitMs: WAIT_MS }))
+      .deliveries;
+  }
+
   /** Returns ready jobs under a lease. */
-  async #claim(limit: number, timeoutMs: number): Promise<Open | undefined> {
-    const queue = this.#queue;
-    const session = await this.#state.link.session("moveOut", timeoutMs);
-    if (await isPaused(new Api(session, "moveOut", timeoutMs), this.#state.names)) {
-      const why = `queue ${queue.name} is paused, and NATS delivers only jobs of others. Resume it first`;
-      throw new BrokerError("nats", "moveOut", `Cannot move jobs: ${why}`);
-    }
-    const id = crypto.randomUUID();
-    const max = Math.min(limit, queue.limits.maxBatch);
-    const { deliveries } = await queue.claim({
-      leaseId: MOVE_LEASE + id,
-      max,
-      maxBytes: MOST_MOVED_BYTES,
-      waitMs: WAIT_MS,
-    });
+  async #ready(api: Api, limit: number): Promise<Open | undefined> {
+    const deliveries = await this.#claim(limit);
     if (deliveries.length === 0) return undefined;
-    return {
-      id,
-      jobs: deliveries.map(({ id, attempt, enqueuedAt, headers, body, priority }) => {
-        return { id, attempts: attempt - 1, enqueuedAt, headers, body, priority, dedupe: true };
-      }),
-      end: () => queue.settle(deliveries.map((delivery) => ({ delivery, verdict: { kind: "ack" } }))),
-    };
+    const leaving = deliveries.flatMap((delivery): Leaving[] => {
+      const { id, attempt, enqueuedAt, headers, body, priority, saved } = delivery;
+      const job = { id, attempts: attempt - 1, enqueuedAt, headers, body, priority, saved, dedupe: true };
+      const held = this.#state.leases.find(delivery, this.#state.now());
+      return typeof held === "string" ? [] : [{ job, identity: identifyDelivered(held.message) }];
+    });
+    return this.#opened(api, leaving, async (_, count) =>
+      this.#queue.settle(
+        deliveries.map((delivery, at) => ({ delivery, verdict: { kind: at < count ? "ack" : "release" } })),
+      ),
+    );
   }
 
   /** Returns delayed jobs, or else dead letters. */
-  async #read(limit: number, timeoutMs: number): Promise<Open | undefined> {
-    const { link, names } = this.#state;
-    const api = new Api(await link.session("moveOut", timeoutMs), "moveOut", timeoutMs);
+  async #parked(api: Api, limit: number): Promise<Open | undefined> {
+    const { names } = this.#state;
     const later = [...(await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()].sort();
     const delayed = await api.newest(names.jobs, later.slice(0, limit));
     const found = delayed.filter((one) => one !== undefined);
-    if (found.length > 0)
-      return this.#opened(names.jobs, found, (one) => peeked(this.#state, one, "delayed"), timeoutMs);
+    if (found.length > 0) return this.#ofStored(api, names.jobs, found);
     for await (const page of deadLetters(api, names.dead)) {
-      if (page.length > 0)
-        return this.#opened(
-          names.dead,
-          page.slice(0, limit),
-          (one) => peeked(this.#state, one, "dead"),
-          timeoutMs,
-        );
+      if (page.length > 0) return this.#ofStored(api, names.dead, page.slice(0, limit));
     }
     return undefined;
   }
 
-  #opened(
-    stream: string,
-    messages: readonly StoredMessage[],
-    read: (one: StoredMessage) => PeekedJob,
-    timeoutMs: number,
-  ): Open {
-    const jobs: MovedJob[] = [];
-    let bytes = 0;
-    for (const one of messages) {
-      if (bytes >= MOST_MOVED_BYTES) break;
-      const { state: _, ...job } = read(one);
-      jobs.push({ ...job, dedupe: true });
-      bytes += one.data.length + JSON.stringify(job.headers).length;
+  #ofStored(api: Api, stream: string, messages: readonly StoredMessage[]): Promise<Open> {
+    const leaving = messages.map((stored): Leaving => {
+      const identity = identifyStored(this.#state.names, stored);
+      const { state: _, ...job } = peeked(this.#state, stored, identity.location.state);
+      return { job: { ...job, dedupe: true }, identity };
+    });
+    const sequences = messages.map(({ sequence }) => sequence);
+    return this.#opened(api, leaving, (ending, count) => ending.remove(stream, sequences.slice(0, count)));
+  }
+
+  /** @param remove deletes the first messages, which are those that fit into the batch. */
+  async #opened(
+    api: Api,
+    leaving: readonly Leaving[],
+    remove: (api: Api, count: number) => Promise<unknown>,
+  ): Promise<Open> {
+    const { store } = this.#state;
+    const hasRecords =
+      leaving.some(({ identity }) => identity.turn !== undefined) || (await store.has(api, `${JOB}.>`));
+    const whole = await allEnded(leaving.map((one) => (hasRecords ? this.#leave(api, one) : one)));
+    let count = 0;
+    for (let bytes = 0; count < whole.length && bytes < MOST_MOVED_BYTES; count += 1) {
+      const { body = "", headers, saved, signals, wait } = whole[count]?.job ?? {};
+      bytes += byteLength(body) + JSON.stringify([headers, saved, signals, wait]).length;
     }
-    const end = async () => {
-      const api = new Api(await this.#state.link.session("moveOut", timeoutMs), "moveOut", timeoutMs);
-      const sequences = messages.slice(0, jobs.length).map(({ sequence }) => sequence);
-      return await api.remove(stream, sequences);
+    const batch = whole.slice(0, count).filter((one) => one !== undefined);
+    const end = async (ending: Api): Promise<unknown> => {
+      const forget = ({ identity }: Leaving): Promise<unknown> =>
+        store.update<JobRecord>(ending, keyOf(identity), (record) => record && ended(record, "done"));
+      if (hasRecords) await allEnded(batch.map(forget));
+      return remove(ending, count);
     };
-    return { id: crypto.randomUUID(), jobs, end };
+    return { id: crypto.randomUUID(), jobs: batch.map(({ job }) => job), end };
   }
 
-  async moveIn({ id, jobs }: MovedBatch, timeoutMs: number): Promise<number> {
-    const state = this.#state;
-    const session = await state.link.session("moveIn", timeoutMs);
-    if (jobs.some((job) => job.dueAt !== undefined)) await state.readClock(session, "moveIn", timeoutMs);
-    const now = state.clock.latest(state.now());
-    const messages = jobs.map((job, at) => this.#publication(job, `${id}/${at}`, now));
-    await publish(session, "moveIn", timeoutMs, messages);
-    for (const { subject } of messages) state.stored(subject);
-    return jobs.length;
-  }
-
-  #publication(job: MovedJob, name: string, now: number): Publication {
-    const { names } = this.#state;
-    const { priority, attempts, enqueuedAt, dueAt = 0, diedAt, error = "" } = job;
-    const level = levelOf(priority);
-    const headers: HeaderList = [
-      [H.messageId, `moved:${name}`],
-      [H.id, job.id],
-      [H.attempts, String(attempts)],
-      [H.enqueuedAt, String(enqueuedAt)],
-      ...ownHeaders(job.headers),
-    ];
-    const payload = job.body;
-    if (diedAt !== undefined) {
-      const more: HeaderList = [
-        [H.priority, priority],
-        [H.error, asciiJson(error)],
-      ];
-      return {
-        stream: names.dead,
-        subject: names.deadSubject,
-        payload,
-        headers: toNats([...headers, ...more]),
-      };
+  /** Closes a job to signals, and adds the data of its record. Returns undefined if its message is stale. */
+  async #leave(api: Api, { job, identity }: Leaving): Promise<Leaving | undefined> {
+    const leavingUntil = (await this.#state.serverNow(api)) + LEAVING_MS;
+    let record: JobRecord | undefined;
+    const entry = await this.#state.store.update<JobRecord>(
+      api,
+      keyOf(identity),
+      (stored = untracked(identity)) => {
+        record = identity.turn === undefined && !isTracked(stored) ? stored : withMessage(stored, identity);
+        return record && { ...record, leavingUntil };
+      },
+    );
+    if (record === undefined) {
+      if (entry !== undefined) await this.#records.finish(api, entry);
+      return undefined;
     }
-    const tail = dueAt > now ? laterTail(dueAt, level, name.replace("/", "-")) : levelTail(level);
-    return { stream: names.jobs, subject: names.subject + tail, payload, headers: toNats(headers) };
+    const { saved = job.saved, signals, awaited: names = [], children = [], isWoken } = record;
+    const wait = names.length + children.length > 0 ? { names, children } : undefined;
+    return { identity, job: { ...job, saved, signals, wait, ...(isWoken && { dueAt: 0 }) } };
   }
 }

@@ -26,6 +26,7 @@ import type {
 import { Admin } from "./admin.ts";
 import type { Api } from "./api.ts";
 import { Claims } from "./claims.ts";
+import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
@@ -74,7 +75,7 @@ export class NatsQueue implements BrokerQueue {
     this.name = name;
     this.#settings = settings;
     this.#parts = parts;
-    this.#moving = new Moving(parts.queue, this);
+    this.#moving = new Moving(parts.queue, parts.tracking.records, this);
   }
 
   get limits(): BrokerLimits {
@@ -189,11 +190,11 @@ export class NatsQueue implements BrokerQueue {
     await this.#parts.queue.throttle.resume(this.#timeoutMs);
   }
 
-  moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {
-    return this.#moving.moveOut(limit, arrivedId, this.#timeoutMs);
+  async moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {
+    return this.#moving.moveOut(await this.#api("moveOut"), limit, arrivedId);
   }
 
-  moveIn(batch: MovedBatch): Promise<number> {
-    return this.#moving.moveIn(batch, this.#timeoutMs);
+  async moveIn(batch: MovedBatch): Promise<number> {
+    return moveIn(this.#parts.queue, await this.#api("moveIn"), batch);
   }
 }

@@ -105,7 +105,9 @@ export class FamilyMove {
   async keepPaused(): Promise<void> {
     if (this.#platform.now() < this.#renewAt) return;
     this.#renewAt = this.#platform.now() + PAUSE_MS / 3;
-    for (const source of this.#sources.values()) await beginPause(source, this.#platform.wallNow(), PAUSE_MS);
+    // Such a broker's workers have to be stopped anyway, and its plain queues may be unable to store a pause.
+    for (const source of this.#sources.values())
+      if (!source.lacksJobIndex) await beginPause(source, this.#platform.wallNow(), PAUSE_MS);
   }
 
   /** @throws {NotSupportedError} if these jobs have relatives that cannot move with them. */

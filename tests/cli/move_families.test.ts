@@ -1,15 +1,18 @@
 // needs: redis, postgres, nats
 /** Tests how `eddy move` takes waiting jobs, parents and children from one kind of store to another. */
+
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
+import { finish, group } from "../../conformance/group_steps.ts";
 import { waitFor } from "../../conformance/signal_steps.ts";
-import { drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { DEAD, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { type Broker, GONE, PARENT_HEADER } from "../../src/broker.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
-import { startNats } from "../support/nats_server.ts";
+import { type NatsServer, startNats } from "../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { eddy, scratch } from "./process.ts";
 
@@ -17,13 +20,15 @@ const SETTINGS = { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0
 
 let redis: RedisOverHttp;
 let postgres: PostgresServer;
+let nats: NatsServer;
 let count = 0;
 
 beforeAll(async () => {
   redis = await startRedisOverHttp();
   postgres = await startPostgres();
+  nats = await startNats();
 });
-afterAll(() => Promise.all([redis?.stop(), postgres?.stop()]));
+afterAll(() => Promise.all([redis?.stop(), postgres?.stop(), nats?.stop()]));
 
 /** Opens two queues at each of two brokers. */
 async function setUp(source: string, target: string) {
@@ -32,9 +37,12 @@ async function setUp(source: string, target: string) {
   const names = [`parents${++count}`, `children${count}`] as const;
   const side = async (kind: string) => {
     const broker: Broker =
-      { redis, postgres }[kind]?.connect() ?? new SqliteBroker({ database: bunSqlite({ file }) });
-    const address = { redis: redis.gateway.url, postgres: postgres.url }[kind] ?? `sqlite:${file}`;
-    const [parents, children] = [broker.queue(names[0], SETTINGS), broker.queue(names[1], SETTINGS)];
+      { redis, postgres, nats: { connect: () => new NatsBroker({ url: nats.url }) } }[kind]?.connect() ??
+      new SqliteBroker({ database: bunSqlite({ file }) });
+    const address =
+      { redis: redis.gateway.url, postgres: postgres.url, nats: nats.url }[kind] ?? `sqlite:${file}`;
+    const settings = kind === "nats" ? { ...SETTINGS, dedupeWindowMs: 60_000 } : SETTINGS;
+    const [parents, children] = [broker.queue(names[0], settings), broker.queue(names[1], settings)];
     await parents.open();
     await children.open();
     return { broker, address, parents, children, platform: bunPlatform() };
@@ -179,21 +187,37 @@ test("a parent behind 1,000 other jobs is not parted from its child", async () =
   expect((await world.from.parents.sizes!()).delayed).toBe(1_001);
 });
 
-test("half a family and a broker without signals are refused, and the jobs go on", async () => {
+test("half a family is refused, and the jobs go on", async () => {
   await using world = await setUp("sqlite", "postgres");
   const { from, names } = world;
   await world.family("a");
   const refused = (text: string) => ({ code: 1, err: expect.stringContaining(text) });
   expect(await world.move([names[0]])).toMatchObject(refused(`${names[0]} without queue ${names[1]}`));
   expect(await world.move([names[1]])).toMatchObject(refused(`${names[1]} without queue ${names[0]}`));
-  const nats = await startNats();
-  try {
-    expect(await world.move(names, nats.url)).toMatchObject(refused("a child job"));
-    expect(ids(await drain(from.children))).toEqual(["of-a"]);
-    expect(await world.move(names, nats.url)).toMatchObject(refused("a wait or a signal"));
-  } finally {
-    await nats.stop();
-  }
   await from.parents.signal!("a", "of-a", "1");
   expect(ids(await take(from.parents))).toEqual(["a"]);
+});
+
+test.each([
+  ["sqlite", "nats"],
+  ["nats", "sqlite"],
+])("from %s to %s, families, groups and saved work stay whole", async (source, target) => {
+  await using world = await setUp(source, target);
+  const { from, to, names } = world;
+  await world.family("a");
+  await put(from.parents, "dead", ...group(from.parents, "g", 2), job("later", { delayMs: 600_000 }));
+  await settle(from.parents, await take(from.parents, 1), { ...DEAD, saved: "steps" });
+  await finish(from.parents);
+  await from.parents.signal!("later", "early", "1");
+
+  expect(await world.move()).toMatchObject({ code: 0 });
+  expect(await world.paused()).toEqual([false, false, false, false]);
+  expect(await from.parents.sizes!()).toMatchObject({ ready: 0, delayed: 0, dead: 0 });
+  expect(await from.parents.find!("a")).toBeUndefined();
+  expect(await to.parents.find!("dead")).toMatchObject({ state: "dead", saved: "steps" });
+  expect((await to.parents.find!("later"))?.signals).toEqual([["early", "1"]]);
+  await finish(to.parents);
+  const messages = [{ queue: names[0], id: "a", kind: "answer", value: "1" }] as const;
+  await settle(to.children, await take(to.children), { kind: "ack", messages });
+  expect(await drain(to.parents)).toMatchObject([{ id: "after-g" }, { id: "a", signals: [["of-a", "1"]] }]);
 });

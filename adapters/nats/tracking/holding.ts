@@ -204,7 +204,16 @@ function takenOver(
   if (record === undefined) return undefined;
   const attempt = message.envelope.attemptsBefore + message.received;
   const { saved = message.saved } = record;
-  return { ...record, state: "held", holder, attempt, saved, awaited: undefined, isWoken: undefined };
+  return {
+    ...record,
+    state: "held",
+    holder,
+    attempt,
+    saved,
+    awaited: undefined,
+    isWoken: undefined,
+    leavingUntil: undefined,
+  };
 }
 
 function acked(record: JobRecord, delivery: Delivery, { keep }: Verdict & { kind: "ack" }): JobRecord {

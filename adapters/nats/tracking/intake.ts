@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Enqueued, MEMBER_HEADER, type NewJob, PARENT_HEADER } from "../../../src/broker.ts";
+import type { Enqueued, NewJob } from "../../../src/broker.ts";
 import { hashOf } from "../../../src/util/hash.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
 import type { Api } from "../api.ts";
@@ -15,7 +15,7 @@ import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
-import { isTracked, type JobRecord, keyOf, untracked, withMessage } from "./record.ts";
+import { hasTies, isTracked, type JobRecord, keyOf, startedWith, untracked } from "./record.ts";
 
 /** A job that an effect adds. Its `name` begins with the effect's id. */
 export interface SentJob extends OutgoingJob {
@@ -92,12 +92,6 @@ export class Intake {
       ? earlier && identifyStored(names, earlier)
       : { ...job, uid, turn: 0, location: locationOf(names, subject, ack.sequence) };
     if (identity?.turn === undefined) return;
-    const created = (record: JobRecord | undefined): JobRecord | undefined =>
-      isTracked(record) ? undefined : withMessage(record, identity);
-    await store.update(api, keyOf(identity), created, null);
+    await store.update<JobRecord>(api, keyOf(identity), (record) => startedWith(record, identity), null);
   }
-}
-
-function hasTies({ headers }: NewJob): boolean {
-  return MEMBER_HEADER in headers || PARENT_HEADER in headers;
 }

@@ -55,6 +55,8 @@ export interface JobRecord extends HasOutbox {
   /** The names of the signals that end its delay. */
   readonly awaited?: readonly string[] | undefined;
   readonly children?: readonly JobRef[] | undefined;
+  /** Until when it refuses signals, because it is moving to another queue. A time of the server. */
+  readonly leavingUntil?: number | undefined;
   /** Set until the result of a job that is done is stored. */
   readonly ending?: Ending | undefined;
 }
@@ -66,6 +68,10 @@ export function keyOf({ id, uid }: Pick<Identity, "id" | "uid">): string {
 export function untracked({ id, uid, headers }: Pick<Identity, "id" | "uid" | "headers">): JobRecord {
   const ties = Object.entries(headers).filter(([name]) => name === MEMBER_HEADER || name === PARENT_HEADER);
   return { id, uid, ties: Object.fromEntries(ties), state: "untracked", turn: 0 };
+}
+
+export function hasTies({ headers }: Pick<Identity, "headers">): boolean {
+  return MEMBER_HEADER in headers || PARENT_HEADER in headers;
 }
 
 export function isTracked(record: JobRecord | undefined): boolean {
@@ -99,6 +105,11 @@ export function withMessage(stored: JobRecord | undefined, identity: Identity): 
   const isCopy = identity.turn === undefined && (stream !== location.stream || location.sequence > sequence);
   if (record.state === "held" && turn === record.turn && !isCopy) return undefined;
   return { ...record, turn, state: location.state, message: location };
+}
+
+/** Returns the record with its first message, or undefined if another client has written that. */
+export function startedWith(record: JobRecord | undefined, identity: Identity): JobRecord | undefined {
+  return isTracked(record) ? undefined : withMessage(record, identity);
 }
 
 /** Returns the record after its move. */

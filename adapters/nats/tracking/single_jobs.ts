@@ -114,8 +114,9 @@ export class SingleJobs {
     const first =
       found.kind === "plain" ? untracked(identifyStored(queue.names, found.stored)) : found.entry.value;
     let result: SignalResult = "unknown";
-    const add = (record: JobRecord = first): JobRecord | undefined => {
+    const add = async (record: JobRecord = first): Promise<JobRecord | undefined> => {
       if (hasEnded(record)) result = record.state === "done" ? "ended" : "unknown";
+      else if (record.leavingUntil && record.leavingUntil > (await queue.serverNow(api))) result = "unknown";
       else result = resultOfSignal(record.signals ?? [], signal);
       return result === "delivered" ? withSignal(record, signal) : undefined;
     };

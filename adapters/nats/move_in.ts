@@ -1,0 +1,87 @@
+/**
+ * Takes in the jobs of another queue, with records for those that have saved work or relatives.
+ *
+ * @module
+ */
+
+import type { MovedBatch, MovedJob } from "../../src/broker.ts";
+import { byteLength } from "../../src/define/body.ts";
+import { hashOf } from "../../src/util/hash.ts";
+import { levelOf } from "../kit/levels.ts";
+import type { Api } from "./api.ts";
+import { allEnded, publishMessage } from "./batched.ts";
+import { type Destination, withFailures } from "./destination.ts";
+import { asciiJson, H, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
+import { locationOf, newUid } from "./identity.ts";
+import { laterTail, levelTail, type QueueNames } from "./names.ts";
+import type { QueueState } from "./queue_state.ts";
+import { isPlainText } from "./tracking/holding.ts";
+import { hasTies, type JobRecord, keyOf, startedWith, untracked } from "./tracking/record.ts";
+import type { JobEntry } from "./tracking/records.ts";
+
+export async function moveIn(queue: QueueState, api: Api, { id, jobs }: MovedBatch): Promise<number> {
+  const { names, store, clock } = queue;
+  if (jobs.some((job) => job.dueAt !== undefined))
+    await queue.readClock(api.session, api.verb, api.timeoutMs);
+  const now = clock.latest(queue.now());
+  const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`)));
+  const arriving = jobs.map(async (job, at) => {
+    const entry = entries[at];
+    const { stream, subject, headers } = placeOf(names, job, `${id}/${at}`, now);
+    const all: HeaderList = entry
+      ? [...headers, [H.uid, entry.value.uid], [H.turn, "0"]]
+      : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
+    const { sequence } = await publishMessage(api, {
+      stream,
+      subject,
+      payload: job.body,
+      headers: toNats(all),
+    });
+    queue.stored(subject);
+    if (entry === undefined) return;
+    const identity = {
+      ...job,
+      uid: entry.value.uid,
+      turn: 0,
+      location: locationOf(names, subject, sequence),
+    };
+    await store.update(api, entry.key, (record) => startedWith(record, identity), entry);
+  });
+  await allEnded(arriving);
+  return jobs.length;
+}
+
+/** Stores the data that must be there when a worker gets the job. Returns undefined for a plain job. */
+async function prepare(
+  { store, options }: QueueState,
+  api: Api,
+  job: MovedJob,
+  name: string,
+): Promise<JobEntry | undefined> {
+  const { saved, signals, wait } = job;
+  if (!options.index && isPlainText(saved) && !signals && !wait && !hasTies(job)) return undefined;
+  const first = untracked({ ...job, uid: newUid(hashOf(name), job.dedupe) });
+  const awaited = job.diedAt === undefined ? wait?.names : undefined;
+  const record: JobRecord = { ...first, saved, signals, awaited, children: wait?.children };
+  return store.update<JobRecord>(api, keyOf(record), (stored) => (stored ? undefined : record), null);
+}
+
+function placeOf(names: QueueNames, job: MovedJob, name: string, now: number): Destination {
+  const { priority, attempts, enqueuedAt, dueAt = 0, diedAt, error = "" } = job;
+  const level = levelOf(priority);
+  const headers: HeaderList = [
+    [H.messageId, `moved:${name}`],
+    [H.id, job.id],
+    [H.attempts, String(attempts)],
+    [H.enqueuedAt, String(enqueuedAt)],
+    ...ownHeaders(job.headers),
+  ];
+  if (diedAt !== undefined)
+    return {
+      stream: names.dead,
+      subject: names.deadSubject,
+      headers: [...headers, [H.priority, priority], [H.error, asciiJson(error)]],
+    };
+  const tail = dueAt > now ? laterTail(dueAt, level, name.replace("/", "-")) : levelTail(level);
+  return { stream: names.jobs, subject: names.subject + tail, headers };
+}
