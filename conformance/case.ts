@@ -84,6 +84,8 @@ export interface CaseContext extends QueuePair {
 export interface EngineUnderTest {
   /** Opens a new connection to the engine. */
   connect(): Broker;
+  /** Replaces `connect` within cases, for an adapter that needs an option for some of them. */
+  connectFor?(one: ConformanceCase): Broker;
   /** Lets at least this much of the engine's time pass, by waiting or by moving its clock. */
   passMs(ms: number): Promise<void>;
   stop(): Promise<void>;
@@ -175,7 +177,7 @@ export async function runCase(
 ): Promise<void> {
   const opened: Broker[] = [];
   const connect = () => {
-    const broker = engine.connect();
+    const broker = engine.connectFor?.(one) ?? engine.connect();
     opened.push(broker);
     return broker;
   };

@@ -47,7 +47,7 @@ await runScript({
     families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
     cluster: {
       kind: "choice",
-      of: ["2.10", "newest"] as const,
+      of: ["2.10", "newest"],
       help: "run steps on three such NATS servers",
     },
     seconds: { kind: "count", unit: "seconds", least: 1, default: 120, help: "how long the faults last" },
@@ -62,7 +62,7 @@ await runScript({
   },
   async run({ flags }) {
     const { seconds, workers, producers, seed = 1 + (Date.now() % 1_000_000) } = flags;
-    if (flags.cluster !== undefined) return await cluster(flags.cluster);
+    if (flags.cluster !== undefined) return await cluster(flags.cluster as NatsVersion);
     if (flags.families) return await families(flags.adapter, { seconds, seed, workers, producers });
     const reports = [];
     for (const adapter of ADAPTERS) {

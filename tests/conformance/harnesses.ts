@@ -4,12 +4,14 @@
  *
  * @module
  */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../adapters/sqlite/mod.ts";
 import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
+import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
@@ -86,20 +88,7 @@ export function postgresHarness(start: () => Promise<EngineUnderTest>): Harness 
 export function natsHarness(start: () => Promise<EngineUnderTest>): Harness {
   return {
     name: "nats",
-    lacks: {
-      lastingIds: "JetStream forgets an id when a window from its publishing is over",
-      exchange: "JetStream has no request that settles and hands out at once",
-      wake: "its claims wait",
-      memo: "a memo travels with exchanges",
-      fenced: "JetStream knows deliveries, not leases, and takes any ack of them",
-      atomic: "JetStream takes messages in one by one",
-      append: "JetStream cannot change a message",
-      history: "the adapter stores only jobs",
-      unique: "JetStream forgets an id when a window from its publishing is over",
-      limits: "JetStream counts held jobs only for each priority",
-      keys: "JetStream delivers messages in the order of their numbers",
-      simulatedTime: "a real server's clock cannot be moved",
-    },
+    lacks: NATS_LACKS,
     shortMs: 1000,
     start,
   };

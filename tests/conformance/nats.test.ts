@@ -1,17 +1,22 @@
 /** The NATS adapter, against a real nats-server with a file store, through its WebSocket listener. */
+
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { startNats } from "../support/nats_server.ts";
 import { EXPECTED, natsHarness } from "./harnesses.ts";
+import { natsEngine } from "./nats_engine.ts";
 import { conformance } from "./run.ts";
 
-conformance(
-  natsHarness(async () => {
-    const server = await startNats();
-    return {
-      connect: () => new NatsBroker({ url: server.url, index: true }),
-      passMs: (ms) => Bun.sleep(ms),
-      stop: () => server.stop(),
-    };
-  }),
-  EXPECTED.nats,
-);
+for (const version of ["2.9", "2.10", "newest"] as const) {
+  const indexesAll = version === "2.10";
+  conformance(
+    natsHarness(async () => {
+      const server = await startNats({ version });
+      return natsEngine(
+        (index) => new NatsBroker({ url: server.url, index: index || indexesAll }),
+        () => server.stop(),
+      );
+    }),
+    EXPECTED.nats,
+    `nats-server ${version}${indexesAll ? ", with the index" : ""}`,
+  );
+}

@@ -34,6 +34,7 @@ import {
   redisHarness,
   sqliteHarness,
 } from "../../conformance/harnesses.ts";
+import { natsEngine } from "../../conformance/nats_engine.ts";
 
 /** The test runner of a runtime. */
 export interface Runner {
@@ -155,11 +156,7 @@ export function registerConformance(runner: Runner): void {
     const { openWebSocket } = runner.newPlatform();
     registerCases(
       runner,
-      natsHarness(async () => ({
-        connect: () => new NatsBroker({ url: nats, openWebSocket }),
-        passMs: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
-        async stop() {},
-      })),
+      natsHarness(async () => natsEngine((index) => new NatsBroker({ url: nats, openWebSocket, index }))),
       EXPECTED.nats,
       { leavesNothing: false, atOnce: 4 },
     );

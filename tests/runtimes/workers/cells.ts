@@ -4,7 +4,9 @@
  *
  * @module
  */
+
 import type { CaseNeed } from "../../../conformance/case.ts";
+import { NATS_LACKS } from "../../conformance/nats_engine.ts";
 
 export interface Cell {
   /** The adapter's name, as in `Broker.name`. */
@@ -12,32 +14,6 @@ export interface Cell {
   readonly lacks: Readonly<Partial<Record<CaseNeed, string>>>;
   readonly shortMs: number;
 }
-
-const REAL_CLOCK = "a real server's clock cannot be moved";
-
-const natsLacks = {
-  append: "JetStream cannot change a message",
-  groups: "the adapter stores only jobs",
-  signals: "the adapter stores only jobs",
-  history: "the adapter stores only jobs",
-  lastingIds: "JetStream forgets an id when a window from its publishing is over",
-  exchange: "JetStream has no request that settles and hands out at once",
-  wake: "its claims wait",
-  memo: "a memo travels with exchanges",
-  fenced: "JetStream knows deliveries, not leases, and takes any ack of them",
-  atomic: "JetStream takes messages in one by one",
-  save: "JetStream cannot change a message",
-  keepDone: "JetStream deletes a message with its ack",
-  followUps: "JetStream cannot ack and publish in one step",
-  otherQueues: "JetStream cannot ack and publish in one step",
-  unique: "JetStream forgets an id when a window from its publishing is over",
-  limits: "JetStream counts held jobs only for each priority",
-  keys: "JetStream delivers messages in the order of their numbers",
-  find: "JetStream finds messages by number, not by id",
-  cancel: "JetStream finds messages by number, not by id",
-  runNow: "JetStream finds messages by number, not by id",
-  simulatedTime: REAL_CLOCK,
-} as const;
 
 export const CELLS = {
   memory: {
@@ -69,7 +45,7 @@ export const CELLS = {
     lacks: { waits: "a waiting claim would keep a connection and a transaction" },
     shortMs: 10_000,
   },
-  nats: { name: "nats", lacks: natsLacks, shortMs: 2000 },
+  nats: { name: "nats", lacks: NATS_LACKS, shortMs: 2000 },
 } as const satisfies Record<string, Cell>;
 
 /** The cases of the Platform port. */

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import { DurableObject } from "cloudflare:workers";
 import { Redis } from "@upstash/redis/cloudflare";
 import { MemoryBroker } from "../../../adapters/memory.ts";
@@ -11,6 +12,7 @@ import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/workers/mod.ts";
+import { natsEngine } from "../../conformance/nats_engine.ts";
 import { type CaseResult, CELLS, type CellName } from "./cells.ts";
 import { runCell } from "./run_cell.ts";
 
@@ -74,11 +76,10 @@ async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<
         stop: async () => {},
       });
     case "nats":
-      return await runCell(CELLS[name], {
-        connect: () => new NatsBroker({ url: env.NATS_URL }),
-        passMs: passReal,
-        stop: async () => {},
-      });
+      return await runCell(
+        CELLS[name],
+        natsEngine((index) => new NatsBroker({ url: env.NATS_URL, index })),
+      );
   }
 }
 
