@@ -100,10 +100,7 @@ export async function buildReport(
     .map(({ stoppedTaking }) => stoppedTaking)
     .find((why) => why !== undefined && why !== "empty");
   const early = cause === "time" ? cause : (usedUp ?? cause ?? (couldNotWait ? "requests" : undefined));
-  const dueAt =
-    early === undefined
-      ? Math.min(idle.dueAt, ...opened.map((queue) => queue.dueAt))
-      : Number.POSITIVE_INFINITY;
+  const dueAt = early === undefined ? Math.min(idle.dueAt, ...opened.map(dueAtOf)) : Number.POSITIVE_INFINITY;
   return {
     ...totals(loop.stats()),
     requests: budget.requests,
@@ -176,4 +173,9 @@ function whyNothingCame(queues: readonly QueueState[], sizes: readonly QueueSize
   const ready = sizes.filter((queue) => queue.ready > 0);
   if (ready.length > 0 && ready.every(({ paused }) => paused)) return "paused";
   return ready.some(({ paused, rules }) => !paused && rules !== undefined) ? "limits" : "empty";
+}
+
+/** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
+function dueAtOf({ can, dueAt, retryAt }: QueueState): number {
+  return can.waits ? Math.min(dueAt, retryAt) : dueAt;
 }

@@ -308,7 +308,7 @@ export const SCENARIOS: readonly Scenario[] = [
       return {
         queues: [trials.handle((job) => record(job.id))],
         start: async (producer) => {
-          for (const id of ["ada", "bob"]) await producer.enqueue(trials, null, { id, delayMs: 3_600_000 });
+          for (const id of ["ada", "bob"]) await producer.enqueue(trials, null, { id, delayMs: 500_000 });
           record(await producer.cancel(trials, "ada"));
           await producer.runNow(trials, "bob");
         },

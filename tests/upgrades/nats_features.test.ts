@@ -33,7 +33,7 @@ describe.each(releasesOf("nats").map(([commit]) => commit))("%s", (commit) => {
     const failing = old.eddy.queue("orders").handle((job) => job.retry({ delayMs: 3_600_000 }));
     await old.eddy.drain(old.eddy.defineWorker({ queues: [failing], log }), old.deps);
     await enqueue("ready");
-    await enqueue("delayed", 3_600_000);
+    await enqueue("delayed", 500_000);
     const configs = async () => (await nats.streams()).map(({ config }) => config);
     const before = await configs();
 

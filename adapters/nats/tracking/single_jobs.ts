@@ -46,7 +46,8 @@ export class SingleJobs {
 
   async find(api: Api, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
     const { queue, lookup, records } = this.#deps;
-    for (let before: number | undefined; ; ) {
+    let before: number | undefined;
+    for (;;) {
       const found = await lookup.find(api, id, states);
       if (found === undefined || found.kind === "done") return found?.job;
       if (found.kind === "pending") return shownPending(found.group);
