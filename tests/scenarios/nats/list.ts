@@ -15,16 +15,18 @@ export const NATS_SCENARIOS: readonly Scenario[] = [
     app: ({ record }) => {
       const reminders = queue<string>("reminders");
       let isBusy = false;
+      let calledAt = Infinity;
       const handler = reminders.handle(async (job) => {
         isBusy = job.body === "first";
         await untilTrue(() => !isBusy);
-        record(job.body === "later" ? { hasWaited: Date.now() - job.enqueuedAt >= 300 } : job.body);
+        record(job.body === "later" ? { hasWaited: Date.now() - calledAt >= 300 } : job.body);
       });
       return {
         queues: [handler],
         async start(producer) {
           await producer.enqueue(reminders, "first");
           await untilTrue(() => isBusy);
+          calledAt = Date.now();
           await producer.enqueueMany(reminders, [
             { body: "later", delayMs: 300 },
             { body: "normal" },
