@@ -284,13 +284,14 @@ export const jobCases: readonly ConformanceCase[] = [
   {
     name: "keepDone: a later job with the same id is found first, until it is done",
     needs: ["keepDone", "find", "dedupe", "delay"],
-    async run({ open, broker }) {
+    async run({ open, broker, passShort }) {
       // Other engines take an id for some time from its enqueue.
-      const dedupe = broker.capabilities.has("lastingIds");
-      const { queue } = await open(dedupe ? { dedupeWindowMs: 0 } : {});
+      const isFreeAtOnce = broker.capabilities.has("lastingIds");
+      const { queue } = await open({ dedupeWindowMs: isFreeAtOnce ? 0 : 100 });
       const states: (JobState | undefined)[] = [];
       for (const verdict of [keeping(), DEAD, keeping()]) {
-        await put(queue, job("a", { dedupe }));
+        if (!isFreeAtOnce) await passShort();
+        await put(queue, job("a", { dedupe: true }));
         states.push(await stateOf(queue, "a"));
         const held = await take(queue, 1);
         states.push(await stateOf(queue, "a"));

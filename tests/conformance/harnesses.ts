@@ -19,7 +19,7 @@ export const EXPECTED = {
   sqlite: 300,
   redis: 300,
   postgres: 300,
-  nats: 205,
+  nats: 206,
   rabbitmq: 97,
 } as const;
 

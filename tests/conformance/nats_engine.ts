@@ -21,8 +21,9 @@ export const NATS_LACKS: Harness["lacks"] = {
   simulatedTime: "a real server's clock cannot be moved",
 };
 
-/** The cases that cancel jobs which have saved nothing, or send messages to them. */
-const NEEDS_INDEX = /^(cancel:|signals: end with|children: (a verdict without|can be checked|a moved job))/;
+/** The cases that cancel jobs which have saved nothing, or expect them to get signals or messages. */
+const NEEDS_INDEX =
+  /^(cancel:|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job))/;
 
 /** Runs all other cases with the default options. */
 export function natsEngine(
