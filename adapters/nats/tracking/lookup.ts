@@ -10,7 +10,7 @@ import type { Api, StoredMessage } from "../api.ts";
 import { hasOwnId, identifyStored, type Location } from "../identity.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import { hasEnded, isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { MOST_SCANNED, Scan } from "./scan.ts";
@@ -50,6 +50,14 @@ export class Lookup {
    */
   async find(api: Api, id: string, states: readonly JobState[] = ALL): Promise<Found | undefined> {
     const entries = await this.#records.withId(api, id);
+    const isPurged = await Promise.all(entries.map((entry) => this.#isPurged(api, entry)));
+    // A purged job comes last, so that it hides no later job with its id.
+    const others = entries.filter((_, at) => !isPurged[at]);
+    const found = await this.#find(api, id, states, others);
+    return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries) : undefined);
+  }
+
+  async #find(api: Api, id: string, states: readonly JobState[], entries: readonly JobEntry[]): Promise<Found | undefined> {
     const all = await Promise.all(entries.map((entry) => this.#tracked(api, entry)));
     const tracked = (state: JobState): Found | undefined =>
       states.includes(state) ? all.find((one) => one?.state === state) : undefined;
@@ -116,6 +124,14 @@ export class Lookup {
     if (isSettling(record)) return "held";
     if (state === "untracked" || state === "cancelled" || state === "done") return undefined;
     return state === "delayed" && (await this.#isDue(api, message)) ? "ready" : state;
+  }
+
+  /** True if a record has outlived its message. Only checks ids that can be used again. */
+  async #isPurged(api: Api, { key, revision, value }: JobEntry): Promise<boolean> {
+    const { uid, message } = value;
+    if (!hasOwnId(uid) || hasEnded(value) || message === undefined || !this.#records.isOwn(message)) return false;
+    if ((await this.#records.load(api, value, message)) !== undefined) return false;
+    return (await this.#queue.store.read(api, key))?.revision === revision;
   }
 
   async #tracked(api: Api, entry: JobEntry): Promise<Found | undefined> {
