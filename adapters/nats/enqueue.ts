@@ -41,6 +41,17 @@ export interface Placed extends Enqueued {
   readonly ack: PubAck;
 }
 
+/** The stream refused some jobs of a request, or all. */
+export class PartlyStoredError extends BrokerError {
+  /** The names of the others. */
+  readonly stored: ReadonlySet<string>;
+
+  constructor(message: string, stored: readonly OutgoingJob[]) {
+    super("nats", "enqueue", message);
+    this.stored = new Set(stored.map(({ name }) => name));
+  }
+}
+
 export function outgoing(requestId: string, jobs: readonly NewJob[]): OutgoingJob[] {
   return jobs.map((job, at) => ({
     // The caller may change its buffers while the first try fails.
@@ -100,10 +111,9 @@ async function send(
   });
   if (failure instanceof StreamGoneError && stored.length === 0) throw failure;
   if (failure !== undefined) {
-    throw new BrokerError(
-      "nats",
-      "enqueue",
+    throw new PartlyStoredError(
       `${failure.message} (${jobs.length - stored.length} of ${jobs.length} jobs; sending the same request again adds only the missing ones)`,
+      jobs.filter((_, at) => acks[at] !== undefined),
     );
   }
   const placed = jobs.map(({ job }, at): Placed => {

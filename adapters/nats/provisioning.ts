@@ -110,6 +110,17 @@ export class Provisioning {
     await this.#opening;
   }
 
+  /** Runs writes to the state. Its stream can only be created again after that of the jobs. */
+  async withStreams(write: () => Promise<unknown>): Promise<void> {
+    try {
+      await write();
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.errCode !== STREAM_NOT_FOUND) throw error;
+      await this.makeAnew();
+      await write();
+    }
+  }
+
   /** Refuses streams with fewer replicas than requested. */
   #checkReplicas(streams: readonly StreamConfig[]): void {
     const { replicas } = this.#queue.options;

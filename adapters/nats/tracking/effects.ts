@@ -9,18 +9,21 @@ import { NO_MEMBERS, withHeader } from "../../../src/groups/headers.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { allEnded, batched } from "../batched.ts";
+import { PartlyStoredError } from "../enqueue.ts";
 import type { Provisioning } from "../provisioning.ts";
+import type { QueueState } from "../queue_state.ts";
 import type { Receipt } from "./counted_once.ts";
 import type { Groups } from "./groups.ts";
 import type { Intake, SentJob } from "./intake.ts";
 import type { Mail } from "./mail.ts";
-import type { Effect, Sender } from "./outbox.ts";
+import { type Effect, type HasOutbox, type Sender, withAdded } from "./outbox.ts";
 
 /** How many messages to jobs are delivered at once. Each needs a subscription meanwhile. */
 const MESSAGES_AT_ONCE = 16;
 
 /** The parts of a queue that receive effects. */
 export interface Receiver {
+  readonly queue: QueueState;
   readonly provisioning: Provisioning;
   readonly intake: Intake;
   readonly mail: Mail;
@@ -35,6 +38,27 @@ export class Effects {
   }
 
   async carryOut(api: Api, sender: Sender, effects: readonly Effect[]): Promise<void> {
+    const added = new Map<string, number[]>();
+    try {
+      await this.#carryOut(api, sender, effects, added);
+    } catch (error) {
+      // A queue may be full for longer than the server remembers the ids of the jobs that were added.
+      if (added.size > 0 && api.session.isUp) {
+        const { store } = this.#peer(sender.queue).queue;
+        await store
+          .update<HasOutbox>(api, sender.key, (value) => value?.outbox && withAdded(value, added))
+          .catch(() => {});
+      }
+      throw error;
+    }
+  }
+
+  async #carryOut(
+    api: Api,
+    sender: Sender,
+    effects: readonly Effect[],
+    added: Map<string, number[]>,
+  ): Promise<void> {
     const delivering: Promise<void>[] = [];
     for (const effect of effects) {
       const { id } = effect;
@@ -43,16 +67,19 @@ export class Effects {
       if (effect.kind === "job") delivering.push(this.#deliver(api, id, effect.message));
       else if (effect.kind === "enqueue")
         await allEnded(
-          effect.jobs.map((job, at) =>
-            this.#follow(api, fromSavedFollowUp(job), { ...sender, id: `${id}/${at}` }),
-          ),
+          effect.jobs.map(async (job, at) => {
+            if (effect.added?.includes(at)) return;
+            await this.#follow(api, fromSavedFollowUp(job), { ...sender, id: `${id}/${at}` });
+            if (!added.has(id)) added.set(id, []);
+            added.get(id)?.push(at);
+          }),
         );
       else {
         const { message } = effect;
         const { provisioning, groups } = this.#peer(message.queue);
         if (message.kind === "copy")
           await provisioning.openAsTarget(message.group.whenDone.dedupeWindowMs, api.timeoutMs);
-        await groups.send(api, message, { ...sender, id });
+        await provisioning.withStreams(() => groups.send(api, message, { ...sender, id }));
       }
     }
     await allEnded(delivering);
@@ -87,7 +114,18 @@ export class Effects {
   }
 
   readonly #add = batched<SentJob, void>(async (api, queue, jobs) => {
-    await this.#peer(queue).intake.add(api, jobs);
-    return [];
+    const { intake } = this.#peer(queue);
+    try {
+      await intake.add(api, jobs);
+      return [];
+    } catch (error) {
+      if (!(error instanceof PartlyStoredError) || error.stored.size === 0) throw error;
+      // The server drops these copies. The stored jobs get their records.
+      await intake.add(
+        api,
+        jobs.filter(({ name }) => error.stored.has(name)),
+      );
+      return jobs.map(({ name }) => (error.stored.has(name) ? undefined : error));
+    }
   });
 }

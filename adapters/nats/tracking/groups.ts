@@ -21,6 +21,8 @@ const PENDING = "pending";
 export interface GroupState extends HasOutbox {
   /** Undefined once it has ended. The entry then keeps a late enqueue from opening it again. */
   readonly group?: GroupRecord | undefined;
+  /** The group as it ended. Lookups show it while the outbox has its pending job. */
+  readonly completed?: GroupRecord | undefined;
   readonly receipts?: Receipts | undefined;
   readonly pendingKey?: string | undefined;
 }
@@ -63,8 +65,8 @@ export class Groups {
       .sort();
     const found: StoredGroup[] = [];
     while (ids.length > 0 && found.length < limit) {
-      for (const group of await this.#read(api, ids.splice(0, Math.max(limit, 32))))
-        if (group.home === undefined) found.push(storedGroupOf(group));
+      for (const { group } of await this.#read(api, ids.splice(0, Math.max(limit, 32))))
+        if (group !== undefined && group.home === undefined) found.push(storedGroupOf(group));
     }
     return found.slice(0, limit);
   }
@@ -72,7 +74,8 @@ export class Groups {
   /** Returns a group that is followed by a job with this id. */
   async pendingWithId(api: Api, id: string): Promise<GroupRecord | undefined> {
     const keys = await this.#queue.store.keys(api, `${PENDING}.${toToken(id)}.*`);
-    return (await this.#read(api, keys.map(idIn)))[0];
+    const states = await this.#read(api, keys.map(idIn));
+    return states.map(({ group, outbox, completed }) => group ?? (outbox && completed)).find(Boolean);
   }
 
   /** Finishes an old entry's effects, or removes it if its group has ended. */
@@ -85,9 +88,9 @@ export class Groups {
     await store.remove(api, entry);
   }
 
-  async #read(api: Api, ids: readonly string[]): Promise<GroupRecord[]> {
+  async #read(api: Api, ids: readonly string[]): Promise<GroupState[]> {
     const entries = await Promise.all(ids.map((id) => this.#queue.store.read<GroupState>(api, keyOf(id))));
-    return entries.flatMap((entry) => entry?.value.group ?? []);
+    return entries.flatMap((entry) => entry?.value ?? []);
   }
 
   /** Members that end together count in one write. */
@@ -160,7 +163,8 @@ function applied(state: GroupState, message: GroupMessage, now: number): GroupSt
     [message],
     now,
   );
-  return withEffects({ ...state, group, receipts: group && state.receipts }, { jobs, toGroups });
+  const completed = jobs.length > 0 ? state.group : state.completed;
+  return withEffects({ ...state, group, completed, receipts: group && state.receipts }, { jobs, toGroups });
 }
 
 function keyOf(id: string): string {

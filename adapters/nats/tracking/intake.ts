@@ -48,9 +48,11 @@ export class Intake {
       const name = one.sender !== undefined || hasTies(one.job) ? one.name : crypto.randomUUID();
       return { ...one, uid: newUid(hashOf(name), one.job.dedupe), isTracked: this.#tracks(one.job) };
     });
-    // A missing permission or a limit of streams is then reported before a job is stored.
-    if (jobs.some((one) => one.isTracked)) await this.#queue.store.ensure(api);
-    await allEnded(jobs.map((one) => this.#prepare(api, one)));
+    await this.#provisioning.withStreams(async () => {
+      // A missing permission or a limit of streams is then reported before a job is stored.
+      if (jobs.some((one) => one.isTracked)) await this.#queue.store.ensure(api);
+      await allEnded(jobs.map((one) => this.#prepare(api, one)));
+    });
     const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
     await allEnded(
       jobs.map((one, at) => (one.isTracked ? this.#track(api, one, placed[at] as Placed) : undefined)),

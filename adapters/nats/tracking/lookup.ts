@@ -57,7 +57,12 @@ export class Lookup {
     return found ?? (isPurged.includes(true) ? this.#find(api, id, states, entries) : undefined);
   }
 
-  async #find(api: Api, id: string, states: readonly JobState[], entries: readonly JobEntry[]): Promise<Found | undefined> {
+  async #find(
+    api: Api,
+    id: string,
+    states: readonly JobState[],
+    entries: readonly JobEntry[],
+  ): Promise<Found | undefined> {
     const all = await Promise.all(entries.map((entry) => this.#tracked(api, entry)));
     const tracked = (state: JobState): Found | undefined =>
       states.includes(state) ? all.find((one) => one?.state === state) : undefined;
@@ -129,7 +134,8 @@ export class Lookup {
   /** True if a record has outlived its message. Only checks ids that can be used again. */
   async #isPurged(api: Api, { key, revision, value }: JobEntry): Promise<boolean> {
     const { uid, message } = value;
-    if (!hasOwnId(uid) || hasEnded(value) || message === undefined || !this.#records.isOwn(message)) return false;
+    if (!hasOwnId(uid) || hasEnded(value) || message === undefined || !this.#records.isOwn(message))
+      return false;
     if ((await this.#records.load(api, value, message)) !== undefined) return false;
     return (await this.#queue.store.read(api, key))?.revision === revision;
   }

@@ -11,7 +11,12 @@ import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 
 export type Effect = { readonly id: string } & (
-  | { readonly kind: "enqueue"; readonly jobs: readonly ReturnType<typeof toSavedFollowUp>[] }
+  | {
+      readonly kind: "enqueue";
+      readonly jobs: readonly ReturnType<typeof toSavedFollowUp>[];
+      /** The positions of the jobs that a failed try has added. */
+      readonly added?: readonly number[];
+    }
   | { readonly kind: "job"; readonly message: SentMessage }
   | { readonly kind: "group"; readonly message: GroupMessage }
 );
@@ -44,6 +49,16 @@ export function withEffects<T extends HasOutbox>(
   for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });
   for (const message of toGroups) outbox.push({ id: crypto.randomUUID(), kind: "group", message });
   return outbox.length === 0 ? value : { ...value, outbox };
+}
+
+/** Notes which jobs are added. `added` has their positions by the id of their effect. */
+export function withAdded(value: HasOutbox, added: ReadonlyMap<string, readonly number[]>): HasOutbox {
+  const outbox = value.outbox?.map((effect) =>
+    effect.kind === "enqueue"
+      ? { ...effect, added: [...new Set([...(effect.added ?? []), ...(added.get(effect.id) ?? [])])] }
+      : effect,
+  );
+  return { ...value, outbox };
 }
 
 export function withoutEffects<T extends HasOutbox>(value: T, done: readonly Effect[] = []): T {

@@ -75,7 +75,9 @@ export class SingleJobs {
     }
     let { state } = found;
     let uid: string | undefined;
-    if (found.kind === "pending") await groups.send(api, messageForPending(found.group, "cancel"));
+    // If its group has just ended, the job is in the queue now.
+    if (found.kind === "pending" && !(await groups.send(api, messageForPending(found.group, "cancel"))))
+      return this.cancel(api, id);
     if (found.kind === "plain") {
       if (state !== "dead")
         throw new NotSupportedError(`Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}`);
