@@ -1,6 +1,7 @@
 /** Workflows at their limits and in races, on a real nats-server with its default `max_payload`. */
 import { describe, expect, test } from "bun:test";
 import { type ChildFailedError, defineWorker, jobFor, Producer, queue, startWorker } from "../../src/mod.ts";
+import { tapped } from "../support/nats_tap.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
 import { until } from "../support/until.ts";
 
@@ -209,12 +210,19 @@ describe("steps and signals", () => {
     await untilSizes(waiter);
   });
 
-  test("50 signals at once all reach one job", async () => {
-    const waiter = fresh().handle((job) => Promise.all(range(50).map((n) => job.waitFor(`s${n}`))), KEEP);
-    const producer = await start([waiter], 2);
+  test("200 signals at once all reach one job, in fewer writes", async () => {
+    const waiter = fresh().handle((job) => Promise.all(range(200).map((n) => job.waitFor(`s${n}`))), KEEP);
+    await start([waiter], 2);
+    let writes = 0;
+    const openWebSocket = tapped((text) => {
+      writes += text.split("PUB eddy.state.").length - 1;
+    });
+    const producer = new Producer(nats.deps({ openWebSocket }));
     const { id } = await producer.enqueue(waiter, 0);
-    await Promise.all(range(50).map((n) => producer.signal(waiter, id, `s${n}`, n)));
-    expect(await producer.result(waiter, id, PATIENT)).toEqual(range(50));
+    const results = await Promise.all(range(200).map((n) => producer.signal(waiter, id, `s${n}`, n)));
+    expect(new Set(results)).toEqual(new Set(["delivered"]));
+    expect(await producer.result(waiter, id, PATIENT)).toEqual(range(200));
+    expect(writes).toBeLessThan(200);
   });
 
   test("a job from a source has steps, children, signals and a result", async () => {

@@ -14,6 +14,7 @@ import { hasOwnId, identifyStored } from "../identity.ts";
 import { makeReady } from "../parked.ts";
 import { peeked, withRecord } from "../peeked.ts";
 import type { QueueState } from "../queue_state.ts";
+import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
 import { type Lookup, USE_INDEX } from "./lookup.ts";
 import {
@@ -39,6 +40,7 @@ export interface SingleJobsDeps {
 
 export class SingleJobs {
   readonly #deps: SingleJobsDeps;
+  readonly #signals = new CombinedChanges<JobRecord>();
 
   constructor(deps: SingleJobsDeps) {
     this.#deps = deps;
@@ -123,8 +125,10 @@ export class SingleJobs {
       else result = resultOfSignal(record.signals ?? [], signal);
       return result === "delivered" ? withSignal(record, signal) : undefined;
     };
-    const entry = await queue.store.update(api, keyOf(first), add, found.entry ?? null);
-    if (entry !== undefined && !isSettling(entry.value)) await records.finish(api, entry);
+    await this.#signals.add(keyOf(first), add, async (addAll) => {
+      const entry = await queue.store.update(api, keyOf(first), addAll, found.entry ?? null);
+      if (entry !== undefined && !isSettling(entry.value)) await records.finish(api, entry);
+    });
     return result;
   }
 }
