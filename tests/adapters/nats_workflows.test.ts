@@ -327,12 +327,16 @@ describe("trouble at the server", () => {
     const member = fresh().handle((job) => job.invoke("child", child, 0), options);
     const seen: unknown[] = [];
     const last = fresh().handle((job) => seen.push(job.group?.done), options);
-    await connect().enqueueMany(member, bodies(200), { whenDone: jobFor(last, 0) });
+    const members = await connect().enqueueMany(member, bodies(200), { whenDone: jobFor(last, 0) });
     await start([member, child, last], 2);
     await until("some ran", () => runs > 50);
     await nats.restart();
     await until("the group has ended", () => seen.length > 0);
-    for (const one of [member, child, last]) await untilSizes(one);
+    for (const one of [child, last]) await untilSizes(one);
+    // Sizes count the old message of an interrupted wake until the next sweep.
+    const producer = connect();
+    for (const { id } of members)
+      await until("the member is gone", async () => !(await producer.find(member, id)));
     expect(seen).toEqual([200]);
   });
 });
