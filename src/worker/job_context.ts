@@ -26,7 +26,7 @@ export interface JobContext<Job = never> {
   pause(forMs: number): Promise<void>;
   /** Has the broker store what a job saved, within this time. */
   save(job: Job, withinMs: number): void;
-  /** True if the job's lease expired while the event loop was blocked, and the broker was not asked yet. */
+  /** True if another worker may have the job, for example because the event loop was blocked. */
   mayBeLost(job: Job): boolean;
   /** Ends a job's run as if its handler had returned, or thrown this error. */
   leave(job: Job, error?: Error): void;

@@ -235,7 +235,8 @@ export class Steps {
     const { after } = outer;
     if (call.untilDue && !(await call.untilDue(key))) return undefined;
     outer.races.started(key);
-    if (this.#mustStore || mayBeLost()) {
+    // The lease can also expire while the confirmation is in flight.
+    for (let mustAsk = this.#mustStore || mayBeLost(); mustAsk; mustAsk = mayBeLost()) {
       const { lastOrder } = work;
       if (this.#mustStore) work.markProgress();
       await work.assertHeld(store);
