@@ -441,7 +441,7 @@ export const CORE: readonly Mutant[] = [
     name: "due-only-when-empty",
     loses: "a report does not say when a job is due while others are ready",
     file: "src/drain/report.ts",
-    search: "early === undefined\n      ? Math.min",
+    search: "early === undefined ? Math.min",
     replace: "true ? Math.min",
     tests: ["tests/unit/drain_report.test.ts"],
   },

@@ -14,7 +14,8 @@ describe("in a project outside the checkout", () => {
   async function stats(broker: string, config: object): Promise<Ended> {
     await using folder = await scratch();
     await writeFile(folder.file("deno.json"), JSON.stringify(config));
-    const line = [DENO, "run", "--allow-all", "--no-lock", "--no-check", "--no-remote"];
+    // With an empty cache, Deno would print its downloads.
+    const line = [DENO, "run", "--quiet", "--allow-all", "--no-lock", "--no-check", "--no-remote"];
     const eddy = ["--config", "deno.json", join(ROOT, "runtimes/deno/main.ts"), "stats", "emails"];
     await using command = new RunningCommand([...line, ...eddy, "--broker", broker], {
       cwd: folder.path,
