@@ -117,7 +117,9 @@ function apply(storage: GroupStorage, message: GroupMessage, now: number): reado
     case "cancel":
       return cancel(storage, group);
     case "complete":
-      return group.moving === undefined ? complete(storage, group, message.counts ?? group.counts) : NONE;
+      // A copy keeps its mark after a move. Its group has checked its own.
+      if (group.moving !== undefined && group.home === undefined) return NONE;
+      return complete(storage, group, message.counts ?? group.counts);
     case "arrive":
       if (group.moving !== "in") return NONE;
       return update(storage, { ...group, moving: undefined, counts: sum(group.counts, message.counts) });

@@ -243,4 +243,24 @@ export const groupCases: readonly ConformanceCase[] = [
       same(await outcomeOf(queue, "in"), counted({ size: 3, done: 3 }), "the outcome");
     },
   },
+  {
+    name: "groups: one that has moved adds its pending job to another queue",
+    needs: NEEDS,
+    async run({ queue, open, passShort }) {
+      const { queue: target } = await open();
+      for (const id of ["a", "b"]) {
+        const [first, last] = group(queue, id, 2, { target: target.name }) as [NewJob, NewJob];
+        const copy: NewGroup = { ...(first.opens as NewGroup), counts: counted({}), moving: "in" };
+        await queue.changeGroup!({ kind: "open", id, group: copy });
+        await put(queue, last);
+        await queue.changeGroup!({ kind: "arrive", id, counts: counted({ size: 2, done: 1 }) });
+      }
+      await finish(queue);
+      await passShort();
+      await target.runNow!("after-b");
+      await passShort();
+      same(await outcomeOf(target, "a"), counted({ size: 2, done: 2 }), "the outcome");
+      same(await outcomeOf(target, "b"), counted({ size: 2, done: 1 }), "the outcome after runNow");
+    },
+  },
 ];

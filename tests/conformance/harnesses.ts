@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 287,
-  sqlite: 300,
-  redis: 300,
-  postgres: 300,
-  nats: 206,
+  memory: 288,
+  sqlite: 301,
+  redis: 301,
+  postgres: 301,
+  nats: 207,
   rabbitmq: 97,
 } as const;
 
