@@ -11,13 +11,18 @@ import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
-import { releasesOf, unpack } from "./stored/releases.ts";
+import { ROOT, releasesOf, unpack } from "./stored/releases.ts";
 
 const SETTINGS = { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
-/** Version 1 with other functions than its release, versions 2 and 3, and the releases. */
+/** Version 1 with other functions than its release, versions 2 and 3, and the releases of older versions. */
 const COMMITS = [
   ...new Set(["48064678", "a4a20fb4", "778cd2f7", ...releasesOf("postgres").map(([commit]) => commit)]),
-];
+].filter((commit) => !hasTodaysVersion(commit));
+
+function hasTodaysVersion(commit: string) {
+  const search = ["grep", "-qF", `const VERSION = ${VERSION};`, commit, "adapters/postgres/sql/constants.ts"];
+  return Bun.spawnSync(["git", ...search], { cwd: ROOT }).success;
+}
 
 const DEFINITIONS = `with relations as (select * from pg_class where relnamespace = 'eddy'::regnamespace)
   select concat_ws(' ', pg_get_functiondef(oid), proacl)
