@@ -108,7 +108,7 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
   https://HOST        Redis over HTTP, as Upstash serves it
   wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
                       ?maxBytes=N sets the size of new streams
-                      ?index=true lets you cancel new jobs before they start
+                      ?index=true lets you cancel any new job
   amqp://HOST/VHOST   RabbitMQ, or amqps:// with TLS
 
 Credentials belong in the environment, not in the URL:

@@ -43,6 +43,11 @@ export class ApiError extends BrokerError {
     this.errCode = errCode;
     this.description = description;
   }
+
+  /** True if the account or the server has reached a limit. */
+  get isLimit(): boolean {
+    return this.errCode in LIMIT_FIXES;
+  }
 }
 
 /**

@@ -118,7 +118,9 @@ export class Claims {
       await this.#readClock(claim.timeoutMs);
     }
     const { messages } = claim;
-    if (messages.length > 0 || claim.request.waitMs > 0) this.#tracking.sweeper.startIfDue(claim.timeoutMs);
+    this.#tracking.sweeper.startIfDue(claim.timeoutMs);
+    const { value, isStale } = queue.signalsPlainJobs;
+    if (value || isStale) for (const message of messages) message.mayHaveSignals = true;
     if (messages.some(needsAdmission)) {
       const failure = await this.#dropStale(claim);
       if (messages.length === 0 && failure !== undefined) {

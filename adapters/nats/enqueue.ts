@@ -60,17 +60,6 @@ export function outgoing(requestId: string, jobs: readonly NewJob[]): OutgoingJo
   }));
 }
 
-export async function enqueue(
-  queue: QueueState,
-  provisioning: Provisioning,
-  requestId: string,
-  jobs: readonly NewJob[],
-  timeoutMs: number,
-): Promise<readonly Enqueued[]> {
-  const placed = await publishJobs(queue, provisioning, outgoing(requestId, jobs), timeoutMs);
-  return placed.map(({ id, duplicate }) => ({ id, duplicate }));
-}
-
 export async function publishJobs(
   queue: QueueState,
   provisioning: Provisioning,

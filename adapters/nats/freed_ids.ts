@@ -5,6 +5,7 @@
  * @module
  */
 import type { Api } from "./api.ts";
+import { allEnded } from "./batched.ts";
 import { toToken } from "./names.ts";
 import type { QueueState } from "./queue_state.ts";
 
@@ -15,10 +16,11 @@ interface Freed {
   readonly forMs: number;
 }
 
-export async function freeId({ names, store }: QueueState, api: Api, id: string): Promise<void> {
+export async function freeIds({ names, store }: QueueState, api: Api, ids: readonly string[]): Promise<void> {
+  if (ids.length === 0) return;
   const { state, config } = await api.streamInfo(names.jobs);
   const freed: Freed = { upTo: state.last_seq, forMs: config.duplicate_window / 1e6 };
-  await store.put(api, `freed.${toToken(id)}`, freed);
+  await allEnded(ids.map((id) => store.put(api, `freed.${toToken(id)}`, freed)));
 }
 
 export function hasFreedIds({ store }: QueueState, api: Api): Promise<boolean> {

@@ -23,6 +23,8 @@ export interface JobMessage {
   readonly sentAt: number;
   /** How many deliveries a worker received, including this one. Each earlier one used up an attempt. */
   received: number;
+  /** True if its job may have a record with signals, although the message does not say so. */
+  mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */
   isAdmitted?: boolean;
   saved?: string | undefined;

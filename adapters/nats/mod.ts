@@ -57,7 +57,7 @@
  *   nobody gets them.
  * - *Ids.* The server forgets an id `dedupeWindowMs` after the enqueue, even if the job still waits or runs.
  *   So an id of your own with a longer delay is refused. A retry or a full queue can still make a job wait
- *   longer than that.
+ *   longer than that. Only a tracked job keeps its id, through its record.
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindowMs` in
  *   memory.

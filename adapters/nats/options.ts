@@ -40,7 +40,7 @@ export interface NatsBrokerOptions extends LoginOptions {
    */
   readonly maxBytes?: number | undefined;
   /**
-   * True to index the jobs that this broker enqueues, so that they can be cancelled before they start, and
+   * True to index the jobs that this broker enqueues, so that plain jobs can be cancelled too, and
    * found in a backlog of any size. Such jobs cost more round trips. Default false.
    */
   readonly index?: boolean | undefined;

@@ -97,7 +97,8 @@ export class Provisioning {
       configs.push(config);
     }
     queue.limits = configs.reduce(within, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
-    if (makes) this.#openWindowMs = jobs.duplicate_window / 1e6;
+    queue.dedupeWindowMs = jobs.duplicate_window / 1e6;
+    if (makes) this.#openWindowMs = queue.dedupeWindowMs;
   }
 
   /** Opens the queue for the follow-ups of another one, unless it is open. */

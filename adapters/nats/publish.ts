@@ -152,7 +152,7 @@ function readAnswer(
   if (CONFLICTS.has(error.err_code)) return { sequence: 0, duplicate: false, isConflict: true };
   const { description = "without a reason" } = error;
   const fix = FULL.test(description)
-    ? ". It is full. Remove messages, or raise the limit of the stream or the server"
+    ? ". It is full. Raise the limit of the stream or the server, or remove jobs"
     : "";
   const why = `the stream ${stream} refused the message: ${description.slice(0, 200)}${fix}`;
   return new BrokerError("nats", verb, `Cannot ${verb}: ${why}`);

@@ -102,8 +102,14 @@ export class NatsQueue implements BrokerQueue {
 
   async open(): Promise<void> {
     const { rules } = this.#settings;
-    const opening = this.#parts.provisioning.open(this.#settings);
-    await (rules ? this.#parts.queue.throttle.setRules(rules, opening, this.#timeoutMs) : opening);
+    const { queue, provisioning, tracking } = this.#parts;
+    const opening = provisioning.open(this.#settings);
+    // The first enqueue with an id would otherwise need a round trip for this.
+    const asking = this.#api("open").then((api) => tracking.takenIds.mayExist(api));
+    await Promise.all([
+      rules ? queue.throttle.setRules(rules, opening, this.#timeoutMs) : opening,
+      asking.catch(() => {}),
+    ]);
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {

@@ -24,6 +24,7 @@ import { tryPublish } from "./publish.ts";
 import { Timetable } from "./schedules/timetable.ts";
 import type { Session } from "./session.ts";
 import { StateStore } from "./state/store.ts";
+import { Watched } from "./state/watched.ts";
 
 class Listener extends Chained {
   readonly hear: () => void;
@@ -43,12 +44,16 @@ export class QueueState {
   readonly store: StateStore;
   readonly timetable: Timetable;
   readonly throttle: Throttle;
+  /** Set for good by the first signal to a job without a record. Claims then look for each job's record. */
+  readonly signalsPlainJobs: Watched<true>;
   readonly admission: Admission = new Admission(this);
   readonly leases = new Leases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();
   /** The lease of claims, in milliseconds: the longest that any worker of this broker asked for. */
   leaseMs = 0;
+  /** For how long the server remembers an id, in milliseconds. Unlimited until the queue is open. */
+  dedupeWindowMs = Number.POSITIVE_INFINITY;
   limits: ConsumerLimits = NO_LIMITS;
   maxBodyBytes = 1_000_000;
   /** The largest message that the server and the stream take, with its headers. */
@@ -74,6 +79,11 @@ export class QueueState {
     this.store = new StateStore(this.names, options);
     this.timetable = new Timetable(this, () => this.#news());
     this.throttle = new Throttle(this, () => this.#news());
+    this.signalsPlainJobs = new Watched(this.store, "signals", () => {});
+  }
+
+  get #watched(): readonly Pick<Watched<unknown>, "key" | "heard" | "read">[] {
+    return [this.timetable.root, this.throttle.ledger, this.signalsPlainJobs];
   }
 
   /** Connects if necessary. Requests that share the result are sent together. */
@@ -133,7 +143,7 @@ export class QueueState {
     this.#hear(session, timeoutMs);
     const { names } = this;
     const api = new Api(session, "claim", timeoutMs);
-    await Promise.all([this.askPaused(api), this.timetable.root.read(api), this.throttle.ledger.read(api)]);
+    await Promise.all([this.askPaused(api), ...this.#watched.map((one) => one.read(api))]);
     for (const subject of (await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()) {
       this.delayed.add(subject);
     }
@@ -146,7 +156,7 @@ export class QueueState {
     this.#heardOver = session;
     const { names } = this;
     void session.down.then(() => this.#news());
-    const watched = new Map([this.timetable.root, this.throttle.ledger].map((one) => [`.${one.key}`, one]));
+    const watched = new Map(this.#watched.map((one) => [`.${one.key}`, one]));
     session.subscribe(`${names.news}.>`, (message) => {
       const tail = message.subject.slice(names.news.length);
       const value = watched.get(tail);

@@ -14,7 +14,7 @@
 import type { Save, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
 import { BrokerError } from "../../src/errors.ts";
 import { asError } from "../../src/util/async.ts";
-import { Api, StreamGoneError } from "./api.ts";
+import { Api, ApiError, StreamGoneError } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { destinationOf } from "./destination.ts";
@@ -95,7 +95,9 @@ export class Settling {
   async #commit(api: Api, tracked: readonly TrackedRuling[], results: SettleResult[] = []): Promise<void> {
     const served = new Set<Held>();
     const settling = tracked.toSorted(byPlace).map(async ([held, verdict, at]) => {
-      const { result, mustAck } = await this.#holding.settle(api, held, verdict);
+      const { result, mustAck } = await this.#holding
+        .settle(api, held, verdict)
+        .catch((error) => this.#failed(api, held, error));
       results[at] = result;
       if (mustAck) served.add(held);
       if (result === "lost") this.#queue.leases.settled(held, this.#queue.now(), "lost");
@@ -108,6 +110,13 @@ export class Settling {
       if (error instanceof StreamGoneError) await this.#provisioning.makeAnew();
       throw error;
     }
+  }
+
+  /** Rethrows an error. If the state stream cannot be created, the job would block its slot, so it dies. */
+  async #failed({ session, verb, timeoutMs }: Api, held: Held, error: unknown): Promise<never> {
+    if (error instanceof ApiError && error.isLimit && !this.#queue.store.exists)
+      await this.#move(session, [[held, { kind: "dead", error: error.message }]], verb, timeoutMs, "lost");
+    throw error;
   }
 
   /**
@@ -173,7 +182,13 @@ export class Settling {
   }
 
   /** Publishes a copy of each job where its verdict sends it, and then ends the originals. */
-  async #move(session: Session, rulings: readonly Ruling[], verb: string, timeoutMs: number): Promise<void> {
+  async #move(
+    session: Session,
+    rulings: readonly Ruling[],
+    verb: string,
+    timeoutMs: number,
+    result?: SettleResult,
+  ): Promise<void> {
     const queue = this.#queue;
     const delays = rulings.some(([, verdict]) => verdict.kind === "retry" && verdict.delayMs > 0);
     if (delays) await queue.readClock(session, verb, timeoutMs);
@@ -194,16 +209,22 @@ export class Settling {
     const stored = copies.filter((_, at) => acks[at] !== undefined);
     for (const { subject } of stored) queue.stored(subject);
     const helds = stored.map(({ held }) => held);
-    await this.#end(session, helds, verb, timeoutMs);
+    await this.#end(session, helds, verb, timeoutMs, result);
     if (failed instanceof StreamGoneError) await this.#provisioning.makeAnew();
     if (failed !== undefined) throw failed;
   }
 
   /** Acks deliveries, which ends them at the server. */
-  async #end(session: Session, helds: readonly Held[], verb: string, timeoutMs: number): Promise<void> {
+  async #end(
+    session: Session,
+    helds: readonly Held[],
+    verb: string,
+    timeoutMs: number,
+    result?: SettleResult,
+  ): Promise<void> {
     await tellServer(session, helds, ACK, verb, timeoutMs);
     const now = this.#queue.now();
-    for (const held of helds) this.#queue.leases.settled(held, now);
+    for (const held of helds) this.#queue.leases.settled(held, now, result);
   }
 }
 

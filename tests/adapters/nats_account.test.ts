@@ -1,7 +1,9 @@
 /** Tests the sizes of streams, and the limits of a hosted account. */
 import { expect, test } from "bun:test";
 import { ACK, ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { Broker } from "../../src/broker.ts";
+import { queue as define, defineWorker, drain } from "../../src/mod.ts";
 import { eddy } from "../cli/process.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
 import { LONG } from "../support/nats_fixture.ts";
@@ -28,6 +30,22 @@ test("with default options, all streams that the account allows fit into its sto
   expect(await open(broker, "three").catch(String)).toContain("Each queue needs two streams");
   // A longer window changes the stream, although all storage is reserved.
   await broker.queue("one", { ...LONG, dedupeWindowMs: 120_000 }).open();
+});
+
+test("without room for a state stream, a job with a step dies with that reason, and others run", async () => {
+  await using nats = await startNatsAccount();
+  const broker = nats.connect();
+  const [emails] = [await open(broker), await open(broker, "other")];
+  await put(emails, job("steps", { body: "true" }), job("plain", { body: "false" }));
+  const ran: string[] = [];
+  const handler = define<boolean>("emails").handle((one) =>
+    one.body ? one.step("send", () => ran.push(one.id)) : ran.push(one.id),
+  );
+  await drain(defineWorker({ queues: [handler], log: () => {} }), { broker, platform: bunPlatform() });
+  expect(ran).toEqual(["plain"]);
+  expect(await emails.peek!("dead", 9)).toMatchObject([
+    { id: "steps", attempts: 1, error: expect.stringContaining("a third for steps") },
+  ]);
 });
 
 test("streams have no size unless one is needed, and existing ones stay as they are", async () => {

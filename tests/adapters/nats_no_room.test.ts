@@ -35,7 +35,7 @@ test("if the stream is full, ready jobs are delivered, due jobs follow once ther
     (error: unknown) => error,
   );
   expect(failed).toMatchObject({ name: "BrokerError" });
-  expect((failed as Error).message).toContain("maximum messages exceeded. It is full. Remove messages");
+  expect((failed as Error).message).toContain("maximum messages exceeded. It is full. Raise the limit");
   expect(await settle(queue, ready, ACK)).toEqual(["done", "done"]);
   const due: string[] = [];
   while (due.length < 4) {
@@ -59,7 +59,7 @@ test("if a full stream accepts no clock message, an old one is not used", async 
     () => undefined,
     (error: unknown) => error,
   );
-  expect((failed as Error).message).toContain("maximum messages exceeded. It is full. Remove messages");
+  expect((failed as Error).message).toContain("maximum messages exceeded. It is full. Raise the limit");
   await limit(name, 10);
   const [before] = (await queue.peek?.("delayed", 10)) ?? [];
   expect(before?.id).toBe("first");

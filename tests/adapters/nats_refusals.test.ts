@@ -159,7 +159,7 @@ describe("an existing stream", () => {
     await queue.open();
     const jobs = ["a", "b", "c", "d", "e", "f", "g"].map((id) => job(id));
     await expect(queue.enqueue("request", jobs)).rejects.toThrow(
-      "It is full. Remove messages, or raise the limit of the stream or the server (2 of 7 jobs; sending the same request again adds only the missing ones)",
+      "It is full. Raise the limit of the stream or the server, or remove jobs (2 of 7 jobs; sending the same request again adds only the missing ones)",
     );
     const deliveries = await take(queue);
     expect(ids(deliveries)).toEqual(["a", "b", "c", "d", "e"]);

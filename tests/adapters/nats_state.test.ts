@@ -36,12 +36,11 @@ test("a sweep leaves young tombstones, waiting jobs and results that have not ex
   expect((await queue.find!("waits"))?.state).toBe("delayed");
 });
 
-test("a drain sweeps", async () => {
+test("a drain sweeps, even if it finds no job", async () => {
   const queue = await nats.open(nats.name());
   await put(queue, "a");
   await settle(queue, await next(queue), { kind: "ack", keep: { forMs: 1, most: 1_000 } });
   const worker = defineWorker({ queues: [define(queue.name).handle(() => {})] });
-  await put(queue, job("b", { body: "1" }));
   await drain(worker, { broker: nats.connect(), platform: bunPlatform() });
   expect(
     await eventually(
@@ -62,7 +61,7 @@ test("a sweep tells a parent that its child was purged, and keeps a signal only 
     [["c", GONE]],
     [["x", "1"]],
   ]);
-  expect(await kindsIn(nats, queue.name)).toEqual(["job", "job"]);
+  expect(await kindsIn(nats, queue.name)).toEqual(["job", "job", "shared"]);
 });
 
 test("a large text is stored in parts, which end with it", async () => {
@@ -106,6 +105,20 @@ test("without the index, only a dead letter can be cancelled, and a long queue i
   const other = await nats.open(queue.name);
   expect([(await other.find!("9-500"))?.state, await other.cancel!("indexed")]).toEqual(["ready", "ready"]);
   await expect(other.find!("first")).rejects.toThrow(/too many to search.*index: true/);
+});
+
+test("in a long queue, an old result does not answer for a later job with its id", async () => {
+  const queue = await nats.open(nats.name(), {}, { dedupeWindowMs: 100 });
+  await put(queue, job("x", { dedupe: true }));
+  await settle(queue, await next(queue), { kind: "ack", keep: { forMs: 600_000, most: 10 } });
+  await Bun.sleep(100);
+  await eventually(
+    () => queue.enqueue(crypto.randomUUID(), [job("x", { dedupe: true })]),
+    ([one]) => !one?.duplicate,
+  );
+  for (let batch = 0; batch < 10; batch += 1) await put(queue, ...idsOf(`${batch}-`, 1_000));
+  const other = await nats.open(queue.name, {}, { dedupeWindowMs: 100 });
+  await expect(other.find!("x")).rejects.toThrow("too many to search");
 });
 
 test("a state stream that would lose steps is refused", async () => {

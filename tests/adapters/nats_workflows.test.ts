@@ -210,6 +210,22 @@ describe("steps and signals", () => {
     await untilSizes(waiter);
   });
 
+  test.each(["worker", "drain"])(
+    "a signal before the start wins a race against a step, in a %s",
+    async (mode) => {
+      const racer = fresh().handle(
+        (job) => Promise.race([job.waitFor("abort"), job.step("work", () => "worked")]),
+        KEEP,
+      );
+      const producer = await start([racer], mode === "worker" ? 1 : 0);
+      const { id } = await producer.enqueue(racer, 0, { delayMs: 600_000 });
+      await producer.signal(racer, id, "abort", "aborted");
+      await producer.runNow(racer, id);
+      if (mode === "drain") await nats.drain(workerOf([racer]));
+      expect(await producer.result(racer, id, PATIENT)).toBe("aborted");
+    },
+  );
+
   test("200 signals at once all reach one job, in fewer writes", async () => {
     const waiter = fresh().handle((job) => Promise.all(range(200).map((n) => job.waitFor(`s${n}`))), KEEP);
     await start([waiter], 2);

@@ -7,7 +7,7 @@
 import { afterAll, afterEach, beforeAll } from "bun:test";
 import { NatsBroker, type NatsBrokerOptions } from "../../adapters/nats/mod.ts";
 import type { BrokerQueue, QueueSettings } from "../../src/broker.ts";
-import { type NatsServer, startNats } from "./nats_server.ts";
+import { type NatsServer, type NatsServerOptions, startNats } from "./nats_server.ts";
 import { Operator } from "./nats_tap.ts";
 
 /** Long enough that nothing expires during a test. */
@@ -23,8 +23,16 @@ export class NatsFixture {
     this.#url = url;
   }
 
-  async start(): Promise<void> {
-    const server = await startNats();
+  async start(options?: NatsServerOptions): Promise<void> {
+    const server = await startNats(options);
+    this.#running = { server, operator: await Operator.connect(server.url) };
+  }
+
+  /** Kills the server, and starts it again with its files. */
+  async kill(): Promise<void> {
+    const { server, operator } = this.#nats;
+    await operator.close();
+    await server.restart();
     this.#running = { server, operator: await Operator.connect(server.url) };
   }
 
@@ -81,9 +89,9 @@ export class NatsFixture {
  * Starts one nats-server for all tests of the calling file. Brokers connect to the result of `url`, by
  * default the server itself.
  */
-export function natsForFile(url?: () => string): NatsFixture {
+export function natsForFile(url?: () => string, options?: NatsServerOptions): NatsFixture {
   const nats = new NatsFixture(url);
-  beforeAll(() => nats.start());
+  beforeAll(() => nats.start(options));
   afterEach(() => nats.closeAll());
   afterAll(() => nats.stop());
   return nats;

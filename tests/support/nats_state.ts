@@ -8,6 +8,7 @@ import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { QueueParts } from "../../adapters/nats/queue.ts";
 import { QueueState } from "../../adapters/nats/queue_state.ts";
 import type { NatsFixture } from "./nats_fixture.ts";
+import { until } from "./until.ts";
 
 /** Returns the first token of each key in a queue's state, without the sweeper's own. */
 export async function kindsIn({ operator }: NatsFixture, queue: string): Promise<string[]> {
@@ -19,13 +20,16 @@ export async function kindsIn({ operator }: NatsFixture, queue: string): Promise
 }
 
 /** Sweeps a queue whose effects stay within it. By default all entries count as old. */
-export async function sweep({ server }: NatsFixture, queue: string, ageMs = -60_000): Promise<void> {
+export async function sweep({ server }: NatsFixture, queue: string, ageMs = 0): Promise<void> {
   const options = resolveNatsOptions({ url: server.url });
   const link = new Link(options);
   const parts: QueueParts = new QueueParts(new QueueState(queue, link, options), () => parts.tracking);
   // A visit may change a record, which the next round then removes.
-  for (let round = 0; round < 3; round += 1)
-    await parts.tracking.sweeper.sweep(await parts.queue.api("claim", 10_000), ageMs);
+  for (let round = 0; round < 3; round += 1) {
+    const [api, lastWrite] = [await parts.queue.api("claim", 10_000), Date.now()];
+    await until("the server's clock is past", async () => (await parts.queue.serverNow(api)) > lastWrite);
+    await parts.tracking.sweeper.sweep(api, ageMs);
+  }
   await link.close();
 }
 

@@ -6,9 +6,11 @@
 import type { JobState } from "../../../src/broker.ts";
 import type { Api } from "../api.ts";
 import { allEnded } from "../batched.ts";
+import { freeIds } from "../freed_ids.ts";
+import { hasOwnId } from "../identity.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Lookup } from "./lookup.ts";
-import { cancelled, JOB, type JobRecord } from "./record.ts";
+import { cancelled, isPending, JOB, type JobRecord } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
 /**
@@ -34,12 +36,23 @@ export async function cancelAll(
     const { state } = await api.streamInfo(queue.names.state);
     for await (const page of store.pages<JobRecord>(api, `${JOB}.>`)) {
       const old = page.filter(({ revision }) => revision <= state.last_seq);
-      const entries = await allEnded(old.map((entry) => store.update(api, entry.key, cancel, entry)));
-      pages.push(entries.filter((entry): entry is JobEntry => entry?.value.state === "cancelled"));
+      const real = await records.withoutRevived(api, old);
+      const entries = await allEnded(real.map((entry) => store.update(api, entry.key, cancel, entry)));
+      const isNew = (entry: JobEntry | undefined, at: number): entry is JobEntry =>
+        entry?.value.state === "cancelled" &&
+        (real[at]?.value.state !== "cancelled" || isPending(entry.value));
+      pages.push(entries.filter(isNew));
       if (old.length < page.length) break;
     }
   }
   return async () => {
-    for (const page of pages) await allEnded(page.map((entry) => records.finish(api, entry)));
+    for (const page of pages) {
+      await allEnded(page.map((entry) => records.finish(api, entry)));
+      await freeIds(
+        queue,
+        api,
+        page.flatMap(({ value }) => (hasOwnId(value.uid) ? value.id : [])),
+      );
+    }
   };
 }

@@ -12,6 +12,7 @@ import type { QueueState } from "../queue_state.ts";
 import type { Entry } from "../state/store.ts";
 import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
 import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
+import { withoutRevived } from "./revived.ts";
 
 /** The first token of a group's key. */
 export const GROUP = "group";
@@ -74,23 +75,42 @@ export class Groups {
   /** Returns a group that is followed by a job with this id. */
   async pendingWithId(api: Api, id: string): Promise<GroupRecord | undefined> {
     const keys = await this.#queue.store.keys(api, `${PENDING}.${toToken(id)}.*`);
+    if (keys.length === 0) return undefined;
     const states = await this.#read(api, keys.map(idIn));
     return states.map(({ group, outbox, completed }) => group ?? (outbox && completed)).find(Boolean);
   }
 
-  /** Finishes an old entry's effects, or removes it if its group has ended. */
-  async sweep(api: Api, entry: Entry<GroupState>): Promise<void> {
+  /**
+   * Finishes an old entry's effects. An open group is written again, so that none stays behind the sweep.
+   *
+   * @returns true if the entry is to be removed.
+   */
+  async sweep(api: Api, entry: Entry<GroupState>, wasVisited: boolean): Promise<boolean> {
     const { store } = this.#queue;
-    const { group, outbox, pendingKey } = entry.value;
-    if (group !== undefined || outbox !== undefined) return this.#finish(api, entry);
-    const pending = pendingKey === undefined ? undefined : await store.read(api, pendingKey);
-    if (pending !== undefined) await store.remove(api, pending);
-    await store.remove(api, entry);
+    const { key, value } = entry;
+    if (isLive(value) && !wasVisited) {
+      await (value.outbox ? this.#finish(api, entry) : store.replace(api, key, entry, value));
+      return false;
+    }
+    const pending = value.pendingKey === undefined ? undefined : await store.read(api, value.pendingKey);
+    if (pending !== undefined && pending.revision < entry.revision) await store.remove(api, pending);
+    return true;
   }
 
   async #read(api: Api, ids: readonly string[]): Promise<GroupState[]> {
-    const entries = await Promise.all(ids.map((id) => this.#queue.store.read<GroupState>(api, keyOf(id))));
-    return entries.flatMap((entry) => entry?.value ?? []);
+    const { store } = this.#queue;
+    const reading = Promise.all(ids.map((id) => store.read<GroupState>(api, keyOf(id))));
+    return (await withoutRevived(api, store, reading, isLive)).map(({ value }) => value);
+  }
+
+  /** Returns a group's entry for a change. Removes a revived one, which would complete again. */
+  async #readToChange(api: Api, key: string): Promise<Entry<GroupState> | undefined> {
+    const { store } = this.#queue;
+    const reading = store.read<GroupState>(api, key);
+    const [entry] = await withoutRevived(api, store, Promise.all([reading]), isLive);
+    const stored = await reading;
+    if (stored !== undefined && entry === undefined) await store.remove(api, stored);
+    return entry;
   }
 
   /** Members that end together count in one write. */
@@ -104,7 +124,7 @@ export class Groups {
         ? `${PENDING}.${toToken(opened.whenDone.job.id)}.${toToken(id)}`
         : undefined;
     if (pendingKey !== undefined) await store.put(api, pendingKey, null);
-    const known = await store.read<GroupState>(api, key);
+    const known = await this.#readToChange(api, key);
     if (known === undefined && opened === undefined) await store.catchUp(api);
 
     const once = new CountedOnce(api, (queue) => this.#peer(queue).queue.store);
@@ -165,6 +185,10 @@ function applied(state: GroupState, message: GroupMessage, now: number): GroupSt
   );
   const completed = jobs.length > 0 ? state.group : state.completed;
   return withEffects({ ...state, group, completed, receipts: group && state.receipts }, { jobs, toGroups });
+}
+
+function isLive({ group, outbox }: GroupState): boolean {
+  return group !== undefined || outbox !== undefined;
 }
 
 function keyOf(id: string): string {

@@ -52,8 +52,8 @@ export interface Settled {
 }
 
 /** True if the job may have a record that has to be read before anything is done with the message. */
-export function needsAdmission({ envelope, info, isAdmitted }: JobMessage): boolean {
-  return (envelope.turn !== undefined || info.delivered > 1) && !isAdmitted;
+export function needsAdmission({ envelope, info, mayHaveSignals = false, isAdmitted }: JobMessage): boolean {
+  return (envelope.turn !== undefined || info.delivered > 1 || mayHaveSignals) && !isAdmitted;
 }
 
 export class Holding {

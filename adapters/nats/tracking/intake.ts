@@ -9,13 +9,14 @@ import { hashOf } from "../../../src/util/hash.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
 import type { Api } from "../api.ts";
 import { allEnded, getMessage } from "../batched.ts";
-import { enqueue, type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue.ts";
+import { type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue.ts";
 import { identifyStored, locationOf, newUid } from "../identity.ts";
 import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
 import { hasTies, isTracked, type JobRecord, keyOf, startedWith, untracked } from "./record.ts";
+import type { TakenIds } from "./taken_ids.ts";
 
 /** A job that an effect adds. Its `name` begins with the effect's id. */
 export interface SentJob extends OutgoingJob {
@@ -28,18 +29,24 @@ export class Intake {
   readonly #queue: QueueState;
   readonly #provisioning: Provisioning;
   readonly #groups: Groups;
+  readonly #takenIds: TakenIds;
 
-  constructor(queue: QueueState, provisioning: Provisioning, groups: Groups) {
+  constructor(queue: QueueState, provisioning: Provisioning, groups: Groups, takenIds: TakenIds) {
     this.#queue = queue;
     this.#provisioning = provisioning;
     this.#groups = groups;
+    this.#takenIds = takenIds;
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[], timeoutMs: number): Promise<readonly Enqueued[]> {
-    if (!jobs.some((job) => this.#tracks(job)))
-      return enqueue(this.#queue, this.#provisioning, requestId, jobs, timeoutMs);
     const named = outgoing(requestId, jobs);
-    return this.add(await this.#queue.api("enqueue", timeoutMs), named);
+    const hasTracked = jobs.some((job) => this.#tracks(job));
+    if (hasTracked || jobs.some(({ dedupe }) => dedupe)) {
+      const api = await this.#queue.api("enqueue", timeoutMs);
+      if (hasTracked || (await this.#takenIds.mayExist(api))) return this.add(api, named);
+    }
+    const placed = await publishJobs(this.#queue, this.#provisioning, named, timeoutMs);
+    return placed.map(({ id, duplicate }) => ({ id, duplicate }));
   }
 
   async add(api: Api, sent: readonly SentJob[]): Promise<readonly Enqueued[]> {
@@ -53,11 +60,12 @@ export class Intake {
       if (jobs.some((one) => one.isTracked)) await this.#queue.store.ensure(api);
       await allEnded(jobs.map((one) => this.#prepare(api, one)));
     });
-    const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
-    await allEnded(
-      jobs.map((one, at) => (one.isTracked ? this.#track(api, one, placed[at] as Placed) : undefined)),
-    );
-    return placed.map(({ id, duplicate }) => ({ id, duplicate }));
+    const duplicates = await this.#takenIds.duplicatesAmong(api, jobs);
+    const others = jobs.filter((one) => !duplicates.has(one));
+    const placed = await publishJobs(this.#queue, this.#provisioning, others, api.timeoutMs);
+    const added = new Map(others.map((one, at) => [one, placed[at]?.duplicate ? undefined : placed[at]]));
+    await allEnded(jobs.map((one) => (one.isTracked ? this.#track(api, one, added.get(one)) : undefined)));
+    return jobs.map((one) => ({ id: one.job.id, duplicate: added.get(one) === undefined }));
   }
 
   #tracks(job: NewJob): boolean {
@@ -72,13 +80,10 @@ export class Intake {
     await this.#queue.store.update(api, keyOf(record), (stored) => (stored ? undefined : record), null);
   }
 
-  async #track(
-    api: Api,
-    { job, uid, name, sender }: NamedJob,
-    { duplicate, subject, ack }: Placed,
-  ): Promise<void> {
+  /** @param placed is undefined for a duplicate. */
+  async #track(api: Api, { job, uid, name, sender }: NamedJob, placed: Placed | undefined): Promise<void> {
     const { store, names } = this.#queue;
-    if (duplicate) {
+    if (placed === undefined) {
       // A repeat looks like a duplicate once the job has left its first message.
       if (
         sender === undefined ||
@@ -89,6 +94,7 @@ export class Intake {
         await this.#groups.send(api, message, { ...sender, id: name });
       return;
     }
+    const { subject, ack } = placed;
     const earlier = ack.duplicate ? await getMessage(api, names.jobs, { seq: ack.sequence }) : undefined;
     const identity = ack.duplicate
       ? earlier && identifyStored(names, earlier)

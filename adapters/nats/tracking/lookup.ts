@@ -10,7 +10,7 @@ import type { Api, StoredMessage } from "../api.ts";
 import { hasOwnId, identifyStored, type Location } from "../identity.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { hasEnded, isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { MOST_SCANNED, Scan } from "./scan.ts";
@@ -102,8 +102,10 @@ export class Lookup {
     if (found !== undefined) return found;
     // The job may have ended during the scan.
     const done = isOnlyJob ? kept : await this.#results.find(api, id);
-    if (done !== undefined && states.includes("done")) return { kind: "done", state: "done", job: done.job };
-    if (isCertain || index || uids.length > 0) return undefined;
+    // An old result may be that of an earlier job with this id.
+    const isLast = isCertain || index || (done ? await this.#isRecent(api, done.job) : uids.length > 0);
+    if (isLast)
+      return done && states.includes("done") ? { kind: "done", state: "done", job: done.job } : undefined;
     const why = `queue ${this.#queue.name} has over ${MOST_SCANNED} jobs or dead letters, which is too many to search`;
     throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
       unchanged: true,
@@ -133,10 +135,7 @@ export class Lookup {
 
   /** True if a record has outlived its message. Only checks ids that can be used again. */
   async #isPurged(api: Api, { key, revision, value }: JobEntry): Promise<boolean> {
-    const { uid, message } = value;
-    if (!hasOwnId(uid) || hasEnded(value) || message === undefined || !this.#records.isOwn(message))
-      return false;
-    if ((await this.#records.load(api, value, message)) !== undefined) return false;
+    if (!hasOwnId(value.uid) || !(await this.#records.lacksMessage(api, value))) return false;
     return (await this.#queue.store.read(api, key))?.revision === revision;
   }
 
@@ -159,6 +158,10 @@ export class Lookup {
     const isHeld = stored.sequence <= (info?.delivered.stream_seq ?? 0);
     const state = isHeld ? "held" : (await this.#isDue(api, location)) ? "ready" : location.state;
     return { kind: "plain", state, stored, entry };
+  }
+
+  async #isRecent(api: Api, { doneAt = 0 }: PeekedJob): Promise<boolean> {
+    return doneAt + this.#queue.dedupeWindowMs > (await this.#queue.serverNow(api));
   }
 
   async #isDue(api: Api, location: Location | undefined): Promise<boolean> {

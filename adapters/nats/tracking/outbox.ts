@@ -1,6 +1,6 @@
 /**
  * The effects of a change to a job or a group. They are stored with the change, and removed once they are
- * carried out. After a crash they are carried out again, so each has an id by which its receiver knows a repeat.
+ * carried out. After a crash they are carried out again, so each has an id that shows a repeat.
  *
  * @module
  */

@@ -16,8 +16,18 @@ import type { Publication } from "../publish.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Entry } from "../state/store.ts";
 import { type CarryOut, withoutEffects } from "./outbox.ts";
-import { arrived, isPending, isSettling, type JobRecord, keyOf, withMessage, woken } from "./record.ts";
+import {
+  arrived,
+  hasEnded,
+  isPending,
+  isSettling,
+  type JobRecord,
+  keyOf,
+  withMessage,
+  woken,
+} from "./record.ts";
 import type { Results } from "./results.ts";
+import { withoutRevived } from "./revived.ts";
 
 export type JobEntry = Entry<JobRecord>;
 
@@ -41,7 +51,20 @@ export class JobRecords {
   }
 
   withId(api: Api, id: string): Promise<JobEntry[]> {
-    return this.#queue.store.readAll(api, keyOf({ id, uid: "*" }));
+    return this.withoutRevived(api, this.#queue.store.readAll(api, keyOf({ id, uid: "*" })));
+  }
+
+  withoutRevived(api: Api, entries: Promise<JobEntry[]> | JobEntry[]): Promise<JobEntry[]> {
+    const isOutdated = (record: JobRecord): boolean | Promise<boolean> =>
+      isPending(record) || this.lacksMessage(api, record);
+    return withoutRevived(api, this.#queue.store, entries, isOutdated);
+  }
+
+  /** True if the message of a job that has not ended is missing. False for a source. */
+  async lacksMessage(api: Api, record: JobRecord): Promise<boolean> {
+    const { message } = record;
+    if (hasEnded(record) || message === undefined || !this.isOwn(message)) return false;
+    return (await this.load(api, record, message)) === undefined;
   }
 
   /** Changes a record as a client that does not hold the job. `change` may return it as it is. */

@@ -9,7 +9,7 @@ import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { removeMessage } from "../batched.ts";
-import { freeId } from "../freed_ids.ts";
+import { freeIds } from "../freed_ids.ts";
 import { hasOwnId, identifyStored } from "../identity.ts";
 import { makeReady } from "../parked.ts";
 import { peeked, withRecord } from "../peeked.ts";
@@ -93,7 +93,7 @@ export class SingleJobs {
       });
       uid = found.entry.value.uid;
     }
-    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeId(queue, api, id);
+    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeIds(queue, api, [id]);
     return state;
   }
 
@@ -115,7 +115,7 @@ export class SingleJobs {
     const found = await lookup.find(api, id);
     if (found === undefined) return (await results.hasEndedWithSignals(api, id)) ? "ended" : "unknown";
     if (found.kind === "done" || found.kind === "pending") return found.kind === "done" ? "ended" : "unknown";
-    // A plain job finds the signal when it first writes its record, as it does in order to wait.
+    if (found.kind === "plain") await queue.signalsPlainJobs.update(api, (is) => (is ? undefined : true));
     const first =
       found.kind === "plain" ? untracked(identifyStored(queue.names, found.stored)) : found.entry.value;
     let result: SignalResult = "unknown";

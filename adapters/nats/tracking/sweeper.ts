@@ -17,20 +17,15 @@ import type { Lookup } from "./lookup.ts";
 import { cancelled, hasEnded, isTracked, JOB } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
+import { CURSOR, type Cursor } from "./revived.ts";
 
 /** The cursor's distance in milliseconds, unless two leases are longer. No write arrives that late. */
 const LEAST_AGE_MS = 600_000;
 const EVERY_MS = 60_000;
-/** The cursor then starts over, to find the records of jobs that were purged by hand. */
+/** The cursor then starts over, to remove the records whose jobs have vanished since their visit. */
 const ROUND_MS = 7 * 86_400_000;
 /** How long a closing connection lets a sweep go on. Otherwise short drains would never finish one. */
 const CLOSING_MS = 500;
-const CURSOR = "sweep";
-
-interface Cursor {
-  readonly from: number;
-  readonly roundBeganAt: number;
-}
 
 export interface SweeperDeps {
   readonly queue: QueueState;
@@ -82,55 +77,76 @@ export class Sweeper {
     const { store, names } = this.#deps.queue;
     let cursor: Entry<Cursor> | undefined = await store.read<Cursor>(api, CURSOR);
     if (cursor === undefined && !(await store.has(api, ">"))) return;
-    const { from, roundBeganAt } =
-      cursor !== undefined && now - cursor.value.roundBeganAt < ROUND_MS
-        ? cursor.value
-        : { from: 1, roundBeganAt: now };
-    for await (const page of walk(api, names.state, ">", from)) {
-      const old = page.filter(({ storedAt }) => storedAt <= now - ageMs);
+    let at = cursor?.value ?? { from: 1, visitedTo: 1, roundBeganAt: now };
+    if (now - at.roundBeganAt >= ROUND_MS) at = { ...at, from: 1, roundBeganAt: now };
+    let isStuck = false;
+    for await (const page of walk(api, names.state, ">", at.from)) {
+      // The cursor must skip nothing, even if a server's clock was set back.
+      const young = page.findIndex(({ storedAt }) => storedAt > now - ageMs);
+      const old = young < 0 ? page : page.slice(0, young);
       const last = old.at(-1);
       if (last === undefined) return;
-      await allEnded(old.map((message) => this.#visit(api, message)));
-      const next = { from: last.sequence + 1, roundBeganAt };
-      cursor = await store.replace(api, CURSOR, cursor, next);
-      // Without a cursor, another worker is ahead.
-      if (cursor === undefined || old.length < page.length) return;
+      const visits = old.map((one) => this.#visit(api, one, one.sequence < at.visitedTo));
+      const visitedTo = Math.max(at.visitedTo, last.sequence + 1);
+      try {
+        await allEnded(visits);
+        // This comes before the removals, because the server may revive an entry at any time after its own.
+        if (!isStuck) cursor = await store.replace(api, CURSOR, cursor, { ...at, visitedTo });
+      } catch {
+        // A full stream refuses writes. The removals go on, to make room.
+        isStuck = true;
+      }
+      const garbage = await Promise.all(visits.map((visit) => visit.catch(() => undefined)));
+      await allEnded(garbage.map((entry) => entry && store.remove(api, entry)));
+      if (!isStuck) {
+        at = { ...at, from: last.sequence + 1, visitedTo };
+        cursor &&= await store.replace(api, CURSOR, cursor, at);
+        // Another worker is ahead.
+        if (cursor === undefined) return;
+      }
+      if (old.length < page.length) return;
     }
   }
 
-  async #visit(api: Api, message: StoredMessage): Promise<void> {
+  /** Returns the message's entry if that is to be removed. */
+  async #visit(api: Api, message: StoredMessage, wasVisited: boolean): Promise<Entry<unknown> | undefined> {
     const { queue, groups } = this.#deps;
     const [kind] = queue.store.keyOf(message.subject).split(".");
-    if (kind === PART) return queue.store.removeUnusedPart(api, message);
+    if (kind === PART) await queue.store.removeUnusedPart(api, message);
     const entry = kind === JOB || kind === GROUP ? await queue.store.entryOf(api, message) : undefined;
-    if (entry === undefined) return;
+    if (entry === undefined) return undefined;
     try {
-      await (kind === JOB
-        ? this.#visitJob(api, entry as JobEntry)
-        : groups.sweep(api, entry as Entry<GroupState>));
+      const isGarbage = await (kind === JOB
+        ? this.#visitJob(api, entry as JobEntry, wasVisited)
+        : groups.sweep(api, entry as Entry<GroupState>, wasVisited));
+      return isGarbage ? entry : undefined;
     } catch {
       // Its follow-up may be for a full queue. A rewrite puts it behind the others, for a later visit.
-      await queue.store.replace(api, entry.key, entry, entry.value);
+      if (!wasVisited) await queue.store.replace(api, entry.key, entry, entry.value);
+      return undefined;
     }
   }
 
-  async #visitJob(api: Api, entry: JobEntry): Promise<void> {
+  /** Returns true if the record is to be removed. Only its first visit has effects. See `revived.ts`. */
+  async #visitJob(api: Api, entry: JobEntry, wasVisited: boolean): Promise<boolean> {
     const { queue, records, lookup } = this.#deps;
     const record = entry.value;
     const { message, former = [] } = record;
-    await Promise.all(former.map((location) => records.discard(api, record, location)));
-    await records.finish(api, entry);
+    if (!wasVisited) {
+      await Promise.all(former.map((location) => records.discard(api, record, location)));
+      await records.finish(api, entry);
+    }
     if (hasEnded(record)) {
       // A killed server may have forgotten the ack. Without the tombstone, the job would begin again.
       await records.discard(api, record, message);
-      return queue.store.remove(api, entry);
+      return true;
     }
-    if (message !== undefined && (!records.isOwn(message) || (await records.load(api, record, message))))
-      return;
-    if (!(await lookup.isGone(api, record))) return;
-    if (!isTracked(record)) return queue.store.remove(api, entry);
+    if (message !== undefined && !(await records.lacksMessage(api, record))) return false;
+    if (!(await lookup.isGone(api, record))) return false;
+    if (wasVisited || !isTracked(record)) return true;
     await records.change(api, entry, (now) =>
       now === record ? { ...cancelled(record, queue.name), move: undefined } : now,
     );
+    return false;
   }
 }

@@ -17,6 +17,7 @@ import { JobRecords } from "./records.ts";
 import { Results } from "./results.ts";
 import { SingleJobs } from "./single_jobs.ts";
 import { Sweeper } from "./sweeper.ts";
+import { TakenIds } from "./taken_ids.ts";
 
 export class Tracking {
   readonly queue: QueueState;
@@ -25,6 +26,7 @@ export class Tracking {
   readonly records: JobRecords;
   readonly groups: Groups;
   readonly holding: Holding;
+  readonly takenIds: TakenIds;
   readonly intake: Intake;
   readonly mail: Mail;
   readonly lookup: Lookup;
@@ -41,7 +43,8 @@ export class Tracking {
     this.records = new JobRecords(queue, this.results, carryOut);
     this.groups = new Groups(queue, carryOut, peer);
     this.holding = new Holding(queue, this.records);
-    this.intake = new Intake(queue, provisioning, this.groups);
+    this.takenIds = new TakenIds(queue, this.records);
+    this.intake = new Intake(queue, provisioning, this.groups, this.takenIds);
     this.mail = new Mail(queue, this.records);
     this.lookup = new Lookup(queue, this.records, this.results, this.groups);
     this.singleJobs = new SingleJobs(this);

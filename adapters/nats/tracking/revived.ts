@@ -1,0 +1,41 @@
+/**
+ * Recognises removed entries that the server has revived.
+ *
+ * The server keeps no lasting note that a write has replaced a value. If it is killed, any earlier value of a
+ * removed key can return, with effects that were carried out long ago. Such a value lies behind the sweep, which
+ * leaves nothing there that has work to do.
+ *
+ * @module
+ */
+import type { Api } from "../api.ts";
+import type { Entry, StateStore } from "../state/store.ts";
+
+/** The key of the {@linkcode Cursor}. */
+export const CURSOR = "sweep";
+
+/** The progress of the sweeps, in sequences of the state stream. */
+export interface Cursor {
+  /** Where the next sweep begins. */
+  readonly from: number;
+  /** All entries before this have had a visit, in this round or an earlier one. */
+  readonly visitedTo: number;
+  readonly roundBeganAt: number;
+}
+
+/** @param isOutdated returns true for a value that a visit would not have left as it is. */
+export async function withoutRevived<T>(
+  api: Api,
+  store: StateStore,
+  reading: Promise<readonly (Entry<T> | undefined)[]> | readonly Entry<T>[],
+  isOutdated: (value: T) => boolean | Promise<boolean>,
+): Promise<Entry<T>[]> {
+  const [found, cursor] = await Promise.all([reading, store.read<Cursor>(api, CURSOR)]);
+  const entries = found.flatMap((entry) => entry ?? []);
+  const checking = entries.map(async ({ key, revision, value }) => {
+    if (revision >= (cursor?.value.visitedTo ?? 0) || !(await isOutdated(value))) return false;
+    // Otherwise it was replaced after it was read.
+    return (await store.read(api, key))?.revision === revision;
+  });
+  const isRevived = await Promise.all(checking);
+  return entries.filter((_, at) => !isRevived[at]);
+}

@@ -1,0 +1,74 @@
+/**
+ * Keeps the id of a tracked job taken until the job ends. The server forgets an id after the dedupe window, and
+ * a job may sleep or wait for much longer.
+ *
+ * @module
+ */
+import type { Api } from "../api.ts";
+import type { OutgoingJob } from "../enqueue.ts";
+import { readEnvelope } from "../envelope.ts";
+import { hasOwnId } from "../identity.ts";
+import { toToken } from "../names.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Session } from "../session.ts";
+import { hasEnded, isTracked, JOB, type JobRecord, keyOf } from "./record.ts";
+import type { JobRecords } from "./records.ts";
+
+/** Older servers read the whole stream to find a subject with a wildcard. */
+const SUBJECT_TREE_VERSION = "2.10.10";
+
+export class TakenIds {
+  readonly #queue: QueueState;
+  readonly #records: JobRecords;
+  #known: { readonly session: Session; readonly at: number; readonly hasRecords: boolean } | undefined;
+
+  constructor(queue: QueueState, records: JobRecords) {
+    this.#queue = queue;
+    this.#records = records;
+  }
+
+  /**
+   * False if the queue has no tracked jobs, so that enqueues need no lookup. It asks again after half a dedupe
+   * window. Until then the server still knows the ids of newer jobs.
+   */
+  async mayExist(api: Api): Promise<boolean> {
+    const { store, dedupeWindowMs } = this.#queue;
+    const at = this.#queue.now();
+    if (this.#known?.session !== api.session || at - this.#known.at > dedupeWindowMs / 2)
+      this.#known = { session: api.session, at, hasRecords: await store.has(api, `${JOB}.>`) };
+    return this.#known.hasRecords;
+  }
+
+  /** Returns the jobs whose id belongs to another job that has not ended. */
+  async duplicatesAmong<T extends OutgoingJob>(api: Api, jobs: readonly T[]): Promise<Set<T>> {
+    let asked = jobs.filter(({ job }) => job.dedupe);
+    if (asked.length === 0 || !(await this.mayExist(api))) return new Set();
+    if (asked.length > 1 && api.session.isOlderThan(SUBJECT_TREE_VERSION)) {
+      const keys = await this.#queue.store.keys(api, `${JOB}.>`);
+      const tokens = new Set(keys.map((key) => key.split(".")[1]));
+      asked = asked.filter(({ job }) => tokens.has(toToken(job.id)));
+    }
+    const isTaken = await Promise.all(asked.map((one) => this.#isTaken(api, one)));
+    return new Set(asked.filter((_, at) => isTaken[at]));
+  }
+
+  async #isTaken(api: Api, { job, name }: OutgoingJob): Promise<boolean> {
+    const { store } = this.#queue;
+    for await (const page of store.pages<JobRecord>(api, keyOf({ id: job.id, uid: "*" }))) {
+      for (const { key, revision, value } of page) {
+        if (!keepsId(value)) continue;
+        const stored = await this.#records.load(api, value, value.message);
+        // A repeat of the job's own request is no duplicate.
+        if (stored !== undefined) return readEnvelope(stored.headers).request !== name;
+        // The job has moved on to another message, or else it was purged.
+        const later = await store.read<JobRecord>(api, key);
+        if (later !== undefined && later.revision !== revision && keepsId(later.value)) return true;
+      }
+    }
+    return false;
+  }
+}
+
+function keepsId(record: JobRecord): boolean {
+  return isTracked(record) && !hasEnded(record) && record.state !== "dead" && hasOwnId(record.uid);
+}
