@@ -112,13 +112,13 @@ export class Provisioning {
   }
 
   /** Runs writes to the state. Its stream can only be created again after that of the jobs. */
-  async withStreams(write: () => Promise<unknown>): Promise<void> {
+  async withStreams<T>(write: () => Promise<T>): Promise<T> {
     try {
-      await write();
+      return await write();
     } catch (error) {
       if (!(error instanceof ApiError) || error.errCode !== STREAM_NOT_FOUND) throw error;
       await this.makeAnew();
-      await write();
+      return write();
     }
   }
 

@@ -55,12 +55,12 @@ export class Intake {
       const name = one.sender !== undefined || hasTies(one.job) ? one.name : crypto.randomUUID();
       return { ...one, uid: newUid(hashOf(name), one.job.dedupe), isTracked: this.#tracks(one.job) };
     });
-    await this.#provisioning.withStreams(async () => {
+    const duplicates = await this.#provisioning.withStreams(async () => {
       // A missing permission or a limit of streams is then reported before a job is stored.
       if (jobs.some((one) => one.isTracked)) await this.#queue.store.ensure(api);
       await allEnded(jobs.map((one) => this.#prepare(api, one)));
+      return this.#takenIds.duplicatesAmong(api, jobs);
     });
-    const duplicates = await this.#takenIds.duplicatesAmong(api, jobs);
     const others = jobs.filter((one) => !duplicates.has(one));
     const placed = await publishJobs(this.#queue, this.#provisioning, others, api.timeoutMs);
     const added = new Map(others.map((one, at) => [one, placed[at]?.duplicate ? undefined : placed[at]]));
