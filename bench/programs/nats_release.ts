@@ -23,7 +23,7 @@ interface Setup {
 /** Jobs per second. */
 type Rates = Readonly<Record<"enqueue" | "work", number>>;
 
-const [commit = "e183adf3", rounds = "11"] = process.argv.slice(2);
+const [commit = "e183adf3", rounds = "31"] = process.argv.slice(2);
 const server = await startNats();
 
 async function measure({ root, jobs, concurrency, options, work }: Setup): Promise<Rates> {
