@@ -48,11 +48,8 @@ export async function cancelAll(
   return async () => {
     for (const page of pages) {
       await allEnded(page.map((entry) => records.finish(api, entry)));
-      await freeIds(
-        queue,
-        api,
-        page.flatMap(({ value }) => (hasOwnId(value.uid) ? value.id : [])),
-      );
+      const ownIds = page.flatMap(({ value }) => (hasOwnId(value.uid) ? value.id : []));
+      await freeIds(queue, api, ownIds);
     }
   };
 }

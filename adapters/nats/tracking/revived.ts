@@ -2,8 +2,8 @@
  * Recognises removed entries that the server has revived.
  *
  * The server keeps no lasting note that a write has replaced a value. If it is killed, any earlier value of a
- * removed key can return, with effects that were carried out long ago. Such a value lies behind the sweep, which
- * leaves nothing there that has work to do.
+ * removed key can return, with effects that were carried out long ago. Such a value lies behind the sweep.
+ * The sweep leaves no pending record and no open group there, so one that is found there is not real.
  *
  * @module
  */
