@@ -117,7 +117,7 @@ function apply(storage: GroupStorage, message: GroupMessage, now: number): reado
     case "cancel":
       return cancel(storage, group);
     case "complete":
-      // A copy keeps its mark after a move. Its group has checked its own.
+      // A copy stays marked as moving. It gets this message only after the group itself has arrived.
       if (group.moving !== undefined && group.home === undefined) return NONE;
       return complete(storage, group, message.counts ?? group.counts);
     case "arrive":

@@ -112,7 +112,7 @@ export class Settling {
     }
   }
 
-  /** Rethrows an error. If the state stream cannot be created, the job would block its slot, so it dies. */
+  /** Rethrows an error. Without room for a state stream, first dead-letters the job to free its slot. */
   async #failed({ session, verb, timeoutMs }: Api, held: Held, error: unknown): Promise<never> {
     if (error instanceof ApiError && error.isLimit && !this.#queue.store.exists)
       await this.#move(session, [[held, { kind: "dead", error: error.message }]], verb, timeoutMs, "lost");

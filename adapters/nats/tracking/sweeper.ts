@@ -90,7 +90,7 @@ export class Sweeper {
       const visitedTo = Math.max(at.visitedTo, last.sequence + 1);
       try {
         await allEnded(visits);
-        // This comes before the removals, because the server may revive an entry at any time after its own.
+        // The cursor moves before the removals, because a removed entry may be revived at once.
         if (!isStuck) cursor = await store.replace(api, CURSOR, cursor, { ...at, visitedTo });
       } catch {
         // A full stream refuses writes. The removals go on, to make room.

@@ -28,8 +28,8 @@ export class TakenIds {
   }
 
   /**
-   * False if the queue has no tracked jobs, so that enqueues need no lookup. It asks again after half a dedupe
-   * window. Until then the server still knows the ids of newer jobs.
+   * False if the queue has no tracked jobs, so that enqueues need no lookup. The result is cached for half a
+   * dedupe window. Until then the server still knows the ids of newer jobs.
    */
   async mayExist(api: Api): Promise<boolean> {
     const { store, dedupeWindowMs } = this.#queue;
