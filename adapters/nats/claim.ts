@@ -115,11 +115,6 @@ export class Claim extends Chained implements PullOwner {
     for (;;) {
       const session = await queue.link.session("claim", this.failAt - queue.now(), request.signal);
       await queue.attach(session, timeoutMs);
-      // A claim that waits is notified of a resume. A claim that may not wait has to ask the server.
-      if (queue.paused && asksAgain) {
-        asksAgain = false;
-        await queue.askPaused(new Api(session, "claim", timeoutMs));
-      }
       const { timetable, throttle, clock } = queue;
       timetable.root.keepFresh(session, timeoutMs);
       throttle.ledger.keepFresh(session, timeoutMs);
@@ -128,6 +123,12 @@ export class Claim extends Chained implements PullOwner {
       const from = queue.now();
       if (!this.isPaused && (await this.#pollWithinLimits(session))) return;
       if (this.#blockedMs() > 0) {
+        // A claim that waits is notified when a limit is lifted. A claim that may not wait has to ask.
+        if (asksAgain) {
+          asksAgain = false;
+          await queue.askLimits(new Api(session, "claim", timeoutMs));
+          continue;
+        }
         this.#isLimited = true;
         await this.#whileBlocked(session);
         if (this.#isOver() || queue.now() + 1 >= this.#endsAt()) return;

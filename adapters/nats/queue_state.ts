@@ -143,7 +143,7 @@ export class QueueState {
     this.#hear(session, timeoutMs);
     const { names } = this;
     const api = new Api(session, "claim", timeoutMs);
-    await Promise.all([this.askPaused(api), ...this.#watched.map((one) => one.read(api))]);
+    await Promise.all([this.#askPaused(api), ...this.#watched.map((one) => one.read(api))]);
     for (const subject of (await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()) {
       this.delayed.add(subject);
     }
@@ -171,10 +171,15 @@ export class QueueState {
   }
 
   /**
-   * Asks the server whether the queue is paused. The notification of a resume may arrive after the caller of
-   * `resume` continues.
+   * Asks the server whether the pauses and the rate still hold. The notification of a change may arrive after
+   * the client that made it continues.
    */
-  async askPaused(api: Api): Promise<void> {
+  async askLimits(api: Api): Promise<void> {
+    const { paused, throttle } = this;
+    await Promise.all([paused && this.#askPaused(api), throttle.isOn && throttle.ledger.read(api)]);
+  }
+
+  async #askPaused(api: Api): Promise<void> {
     this.#setPaused(await isPaused(api, this.names));
   }
 

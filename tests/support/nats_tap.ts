@@ -19,6 +19,31 @@ export function tapped(seen: (text: string) => void): (url: string) => WebSocket
   };
 }
 
+/** A WebSocket that waits for `before` each time before it sends a frame. Frames keep their order. */
+export function gated(before: (text: string) => Promise<void>): (url: string) => WebSocket {
+  return (url) => {
+    const socket = new WebSocket(url);
+    const send = socket.send.bind(socket);
+    let sending = Promise.resolve();
+    socket.send = (data) => {
+      const frame = (data as Uint8Array).slice();
+      sending = sending.then(() => before(new TextDecoder().decode(frame))).then(() => send(frame));
+    };
+    return socket;
+  };
+}
+
+/** A WebSocket that gets no notifications about queues, as if they were all late. */
+export function deaf(url: string): WebSocket {
+  const socket = new WebSocket(url);
+  const send = socket.send.bind(socket);
+  socket.send = (data) => {
+    const text = Buffer.from(data as Uint8Array<ArrayBuffer>).toString("latin1");
+    send(Buffer.from(text.replace(/^SUB eddy\./gm, "SUB none."), "latin1"));
+  };
+  return socket;
+}
+
 /**
  * The response of a cluster (nats-server 2.10.14 or later) to a message whose first copy is not committed
  * yet.
