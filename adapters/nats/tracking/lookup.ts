@@ -98,7 +98,9 @@ export class Lookup {
       (await scanned(this.#jobs, UNFINISHED)) ??
       pending ??
       tracked("dead") ??
-      (await scanned(this.#dead, ["dead"]));
+      (await scanned(this.#dead, ["dead"])) ??
+      // A dead letter may have been redriven between the two scans.
+      (states.includes("dead") ? await scanned(this.#jobs, UNFINISHED) : undefined);
     if (found !== undefined) return found;
     // The job may have ended during the scan.
     const done = isOnlyJob ? kept : await this.#results.find(api, id);

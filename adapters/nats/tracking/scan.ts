@@ -14,6 +14,17 @@ import { walk } from "../walk.ts";
 export const MOST_SCANNED = 10_000;
 /** How many of the newest sequences are read before all others. Most lookups are for a new job. */
 const NEWEST = [8, 1_000];
+/** How often a search reads the messages that came meanwhile. A busy stream always has more. */
+const MOST_ROUNDS = 8;
+
+/** How much of a stream was read. Only `exact` rules out a job that has moved ahead of the reader. */
+type Coverage = "part" | "whole" | "exact";
+
+interface Search {
+  readonly id: string;
+  /** The messages with this id that were read during the search. */
+  readonly seen: StoredMessage[];
+}
 
 export interface Scanned {
   readonly messages: readonly StoredMessage[];
@@ -25,6 +36,7 @@ export class Scan {
   readonly #names: QueueNames;
   readonly #stream: string;
   readonly #sequences = new Map<string, Set<number>>();
+  readonly #searches = new Set<Search>();
   #created = "";
   /** The range of the sequences that were read, without its end. */
   #from = 0;
@@ -42,31 +54,41 @@ export class Scan {
     id: string,
     accepts: (stored: StoredMessage) => boolean | Promise<boolean>,
   ): Promise<Scanned> {
-    const known = async (): Promise<StoredMessage[]> => {
-      const messages = await this.#load(api, id);
-      const accepted = await Promise.all(messages.map(accepts));
-      return messages.filter((_, at) => accepted[at]);
+    const accepted = async (messages: readonly StoredMessage[]): Promise<StoredMessage[]> => {
+      const verdicts = await Promise.all(messages.map(accepts));
+      return messages.filter((_, at) => verdicts[at]);
     };
-    let messages = await known();
-    let isWhole = false;
-    for (const count of [...NEWEST, Infinity]) {
-      if (messages.length > 0 || isWhole) break;
-      isWhole = await this.#readInTurn(api, "", count);
-      messages = await known();
+    const search: Search = { id, seen: [] };
+    const known = async (): Promise<StoredMessage[]> => {
+      search.seen.length = 0;
+      return accepted(await this.#load(api, id));
+    };
+    this.#searches.add(search);
+    try {
+      let messages = await known();
+      let coverage: Coverage = "part";
+      for (const count of [...NEWEST, Infinity]) {
+        if (messages.length > 0 || coverage !== "part") break;
+        coverage = await this.#readInTurn(api, "", count);
+        if (coverage === "exact" && search.seen.length > 0) coverage = "whole";
+        messages = await known();
+      }
+      // A job that moves gets a new message at the end. That may be gone again before it can be loaded.
+      for (let round = 0; messages.length === 0 && coverage === "whole" && round < MOST_ROUNDS; round += 1) {
+        coverage = await this.#readInTurn(api, "", Infinity);
+        messages = await accepted(search.seen.splice(0));
+      }
+      return { messages, isCertain: coverage !== "part" || messages.length > 0 };
+    } finally {
+      this.#searches.delete(search);
     }
-    // A retry may have moved the job to the end meanwhile.
-    if (messages.length === 0 && isWhole) {
-      await this.#readInTurn(api, "", Infinity);
-      messages = await known();
-    }
-    return { messages, isCertain: isWhole || messages.length > 0 };
   }
 
-  readonly #readInTurn = batched<number, boolean>(async (api, _, counts) => {
+  readonly #readInTurn = batched<number, Coverage>(async (api, _, counts) => {
     const reading = this.#reading.then(() => this.#read(api, Math.max(...counts)));
     this.#reading = reading.catch(() => {});
-    const isWhole = await reading;
-    return counts.map(() => isWhole);
+    const coverage = await reading;
+    return counts.map(() => coverage);
   });
 
   async #load(api: Api, id: string): Promise<StoredMessage[]> {
@@ -80,10 +102,10 @@ export class Scan {
     return (await Promise.all(loading)).flat();
   }
 
-  /** Reads the newest `count` sequences. Returns true if the whole stream is known then. */
-  async #read(api: Api, count: number): Promise<boolean> {
+  /** Reads the newest `count` sequences. */
+  async #read(api: Api, count: number): Promise<Coverage> {
     const { state, created } = await api.streamInfo(this.#stream);
-    if (state.messages === 0) return true;
+    if (state.messages === 0) return "exact";
     const end = state.last_seq + 1;
     const isLong = state.messages > MOST_SCANNED;
     const from = Math.max(state.first_seq, end - (isLong ? Math.min(count, Math.max(...NEWEST)) : count));
@@ -91,22 +113,27 @@ export class Scan {
     if (isOutdated) this.#sequences.clear();
     if (isOutdated || (isLong && end - this.#to > MOST_SCANNED))
       [this.#created, this.#from, this.#to] = [created, end, end];
-    await this.#readRange(api, this.#to, end);
+    const hasNewer = await this.#readRange(api, this.#to, end);
     this.#to = end;
-    await this.#readRange(api, from, this.#from);
+    const hasOlder = await this.#readRange(api, from, this.#from);
     this.#from = Math.min(from, this.#from);
-    return this.#from <= state.first_seq;
+    return this.#from > state.first_seq ? "part" : hasNewer && hasOlder ? "exact" : "whole";
   }
 
-  async #readRange(api: Api, from: number, to: number): Promise<void> {
-    if (from >= to) return;
+  /** Returns true if no job can have left the range unseen: it has no gaps, or the stream ends before it. */
+  async #readRange(api: Api, from: number, to: number): Promise<boolean> {
+    if (from >= to) return true;
+    let inRange: number | undefined;
     for await (const page of walk(api, this.#stream, ">", from)) {
+      inRange = (inRange ?? 0) + page.filter(({ sequence }) => sequence < to).length;
       for (const stored of page) {
         if (stored.subject.startsWith(`${this.#names.subject}.state.`)) continue;
         const { id } = identifyStored(this.#names, stored);
         this.#sequences.set(id, (this.#sequences.get(id) ?? new Set<number>()).add(stored.sequence));
+        for (const search of this.#searches) if (search.id === id) search.seen.push(stored);
       }
-      if (page.some(({ sequence }) => sequence >= to - 1)) return;
+      if (page.some(({ sequence }) => sequence >= to - 1)) break;
     }
+    return inRange === undefined || inRange === to - from;
   }
 }
