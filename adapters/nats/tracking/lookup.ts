@@ -13,7 +13,7 @@ import type { Groups } from "./groups.ts";
 import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
-import { MOST_SCANNED, Scan } from "./scan.ts";
+import { MOST_ROUNDS, MOST_SCANNED, Scan } from "./scan.ts";
 
 export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
 
@@ -94,13 +94,13 @@ export class Lookup {
       group && states.includes("delayed")
         ? ({ kind: "pending", state: "delayed", group } as const)
         : undefined;
-    const found =
-      (await scanned(this.#jobs, UNFINISHED)) ??
-      pending ??
-      tracked("dead") ??
-      (await scanned(this.#dead, ["dead"])) ??
-      // A dead letter may have been redriven between the two scans.
-      (states.includes("dead") ? await scanned(this.#jobs, UNFINISHED) : undefined);
+    const found = await this.#despiteRedrives(
+      async () =>
+        (await scanned(this.#jobs, UNFINISHED)) ??
+        pending ??
+        tracked("dead") ??
+        (await scanned(this.#dead, ["dead"])),
+    );
     if (found !== undefined) return found;
     // The job may have ended during the scan.
     const done = isOnlyJob ? kept : await this.#results.find(api, id);
@@ -115,15 +115,24 @@ export class Lookup {
 
   /** True if neither stream has a message of this job. */
   async isGone(api: Api, { id, uid }: JobRecord): Promise<boolean> {
-    for (const scan of [this.#jobs, this.#dead]) {
-      const { messages, isCertain } = await scan.find(
-        api,
-        id,
-        (one) => identifyStored(this.#queue.names, one).uid === uid,
-      );
-      if (messages.length > 0 || !isCertain) return false;
+    const isOwn = (one: StoredMessage): boolean => identifyStored(this.#queue.names, one).uid === uid;
+    const mayExist = await this.#despiteRedrives(async () => {
+      for (const scan of [this.#jobs, this.#dead]) {
+        const { messages, isCertain } = await scan.find(api, id, isOwn);
+        if (messages.length > 0 || !isCertain) return true;
+      }
+      return undefined;
+    });
+    return !mayExist;
+  }
+
+  /** Repeats a search of the jobs and then the dead letters, if a dead letter may have left in between. */
+  async #despiteRedrives<T>(search: () => Promise<T | undefined>): Promise<T | undefined> {
+    for (let round = 1; ; round += 1) {
+      const { removed } = this.#dead;
+      const found = await search();
+      if (found !== undefined || this.#dead.removed === removed || round === MOST_ROUNDS) return found;
     }
-    return true;
   }
 
   /** Returns a tracked job's state as users see it. Undefined once it has ended. */

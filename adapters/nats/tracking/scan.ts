@@ -15,7 +15,7 @@ export const MOST_SCANNED = 10_000;
 /** How many of the newest sequences are read before all others. Most lookups are for a new job. */
 const NEWEST = [8, 1_000];
 /** How often a search reads the messages that came meanwhile. A busy stream always has more. */
-const MOST_ROUNDS = 8;
+export const MOST_ROUNDS = 8;
 
 /** How much of a stream was read. Only `exact` rules out a job that has moved ahead of the reader. */
 type Coverage = "part" | "whole" | "exact";
@@ -33,6 +33,8 @@ export interface Scanned {
 }
 
 export class Scan {
+  /** How many messages had left the stream by its last read. */
+  removed = 0;
   readonly #names: QueueNames;
   readonly #stream: string;
   readonly #sequences = new Map<string, Set<number>>();
@@ -105,6 +107,7 @@ export class Scan {
   /** Reads the newest `count` sequences. */
   async #read(api: Api, count: number): Promise<Coverage> {
     const { state, created } = await api.streamInfo(this.#stream);
+    this.removed = state.last_seq - state.messages;
     if (state.messages === 0) return "exact";
     const end = state.last_seq + 1;
     const isLong = state.messages > MOST_SCANNED;
@@ -113,19 +116,19 @@ export class Scan {
     if (isOutdated) this.#sequences.clear();
     if (isOutdated || (isLong && end - this.#to > MOST_SCANNED))
       [this.#created, this.#from, this.#to] = [created, end, end];
-    const hasNewer = await this.#readRange(api, this.#to, end);
+    const hasAllNewer = await this.#readRange(api, this.#to, end);
     this.#to = end;
-    const hasOlder = await this.#readRange(api, from, this.#from);
+    const hasAllOlder = await this.#readRange(api, from, this.#from);
     this.#from = Math.min(from, this.#from);
-    return this.#from > state.first_seq ? "part" : hasNewer && hasOlder ? "exact" : "whole";
+    return this.#from > state.first_seq ? "part" : hasAllNewer && hasAllOlder ? "exact" : "whole";
   }
 
-  /** Returns true if no job can have left the range unseen: it has no gaps, or the stream ends before it. */
+  /** Returns true if the range has no gaps, so that no job can have left it unseen. */
   async #readRange(api: Api, from: number, to: number): Promise<boolean> {
     if (from >= to) return true;
-    let inRange: number | undefined;
+    let inRange = 0;
     for await (const page of walk(api, this.#stream, ">", from)) {
-      inRange = (inRange ?? 0) + page.filter(({ sequence }) => sequence < to).length;
+      inRange += page.filter(({ sequence }) => sequence < to).length;
       for (const stored of page) {
         if (stored.subject.startsWith(`${this.#names.subject}.state.`)) continue;
         const { id } = identifyStored(this.#names, stored);
@@ -134,6 +137,6 @@ export class Scan {
       }
       if (page.some(({ sequence }) => sequence >= to - 1)) break;
     }
-    return inRange === undefined || inRange === to - from;
+    return inRange === to - from;
   }
 }
