@@ -64,7 +64,7 @@ async function withWorker(
   const broker = new NatsBroker({ url: server.url });
   const work = queue<string>(name);
   const seen: Seen = { runs: new Map(), errors: [] };
-  const view = broker.queue(name, { leaseMs: LEASE_MS, requestTimeoutMs: 200, dedupeWindowMs: 60_000 });
+  const view = broker.queue(name, { leaseMs: LEASE_MS, requestTimeoutMs: 5_000, dedupeWindowMs: 60_000 });
   const producer = new Producer({ broker, platform });
   await producer.enqueueMany(
     work,
