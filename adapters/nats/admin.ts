@@ -21,7 +21,7 @@ import { pull } from "./pull.ts";
 import { isPaused, type QueueState } from "./queue_state.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";
-import { cancelAll } from "./tracking/clearing.ts";
+import { clearJobs } from "./tracking/clearing.ts";
 import { type JobRecord, keyOf } from "./tracking/record.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
@@ -127,9 +127,9 @@ export class Admin {
 
   async clear(states: readonly ClearedState[], timeoutMs: number): Promise<number> {
     const api = await this.#queue.api("clear", timeoutMs);
-    const finish = await cancelAll(api, this.#tracking, states);
-    const removed = await this.#clearMessages(states, timeoutMs);
-    await finish();
+    const removed = await clearJobs(api, this.#tracking, states, () =>
+      this.#clearMessages(states, timeoutMs),
+    );
     return removed + (states.includes("done") ? await this.#tracking.results.clear(api) : 0);
   }
 

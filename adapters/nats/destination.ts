@@ -6,9 +6,9 @@
 import type { Verdict } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import { BrokerError } from "../../src/errors.ts";
-import type { Api } from "./api.ts";
+import type { Api, StoredMessage } from "./api.ts";
 import { asciiJson, H, type HeaderList, ownHeaders, savedHeaders, sizeOf } from "./envelope.ts";
-import { identifyDelivered } from "./identity.ts";
+import { identifyDelivered, type Location } from "./identity.ts";
 import type { Held } from "./leases.ts";
 import { placeOf } from "./message.ts";
 import { laterTail, levelTail, returnedTail } from "./names.ts";
@@ -110,6 +110,12 @@ function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdi
     case "ack":
       throw new TypeError("Cannot move a job that is acked");
   }
+}
+
+/** Returns where the original of a copy was. Undefined for any other message. */
+export function originOf({ headers }: StoredMessage): Pick<Location, "stream" | "sequence"> | undefined {
+  const [, stream, sequence] = /^move:([^:]+):(\d+):/.exec(headers?.get(H.messageId) ?? "") ?? [];
+  return stream === undefined ? undefined : { stream, sequence: Number(sequence) };
 }
 
 /**

@@ -6,6 +6,7 @@
  */
 import type { Api } from "./api.ts";
 import { allEnded } from "./batched.ts";
+import type { Location } from "./identity.ts";
 import { toToken } from "./names.ts";
 import type { QueueState } from "./queue_state.ts";
 
@@ -16,11 +17,28 @@ interface Freed {
   readonly forMs: number;
 }
 
-export async function freeIds({ names, store }: QueueState, api: Api, ids: readonly string[]): Promise<void> {
-  if (ids.length === 0) return;
+export interface Removed {
+  readonly id: string;
+  /** Its last messages, oldest first, as far as they are known. */
+  readonly messages: readonly (Pick<Location, "stream" | "sequence"> | undefined)[];
+}
+
+/** A later job with one of these ids keeps it. */
+export async function freeIds(
+  { names, store }: QueueState,
+  api: Api,
+  jobs: readonly Removed[],
+): Promise<void> {
+  if (jobs.length === 0) return;
   const { state, config } = await api.streamInfo(names.jobs);
-  const freed: Freed = { upTo: state.last_seq, forMs: config.duplicate_window / 1e6 };
-  await allEnded(ids.map((id) => store.put(api, `freed.${toToken(id)}`, freed)));
+  const forMs = config.duplicate_window / 1e6;
+  const freeing = jobs.map(({ id, messages }) => {
+    const upTo = messages.findLast((one) => one?.stream === names.jobs)?.sequence ?? state.last_seq;
+    const raised = (freed: Freed | undefined): Freed | undefined =>
+      freed !== undefined && freed.upTo >= upTo ? undefined : { upTo, forMs };
+    return store.update(api, `freed.${toToken(id)}`, raised, null);
+  });
+  await allEnded(freeing);
 }
 
 export function hasFreedIds({ store }: QueueState, api: Api): Promise<boolean> {

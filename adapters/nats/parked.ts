@@ -1,16 +1,16 @@
 /**
- * Copies a delayed job or a dead letter to the ready jobs.
+ * Copies a delayed job or a dead letter to the ready jobs, or prevents that.
  *
  * @module
  */
 
 import { levelOf } from "../kit/levels.ts";
 import type { Api, StoredMessage } from "./api.ts";
-import { publishMessage, removeMessage } from "./batched.ts";
+import { getMessage, publishMessage, removeMessage } from "./batched.ts";
 import { H, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
-import { levelTail, parseLater, type QueueNames } from "./names.ts";
-import type { Publication } from "./publish.ts";
+import { CLOCK_TAIL, levelTail, parseLater, type QueueNames } from "./names.ts";
+import { type Publication, tryPublish } from "./publish.ts";
 import type { QueueState } from "./queue_state.ts";
 
 /**
@@ -27,7 +27,7 @@ export function readyCopy(names: QueueNames, stored: StoredMessage, turn?: numbe
     subject: names.subject + levelTail(later?.level ?? levelOf(priorityIn(envelope))),
     payload: stored.data,
     headers: toNats([
-      [H.messageId, later ? `due:${sequence}` : `redrive:${sequence}:${storedAt}`],
+      [H.messageId, later ? `due:${sequence}` : redriveId(stored)],
       // Another client may have published it without an id.
       [H.id, envelope.id ?? `seq:${sequence}`],
       [H.uid, uidOf(envelope, sequence, storedAt)],
@@ -46,6 +46,32 @@ export async function makeReady(queue: QueueState, api: Api, stored: StoredMessa
   await publishMessage(api, copy);
   queue.stored(copy.subject);
   await removeMessage(api, locationOf(queue.names, subject, sequence).stream, sequence);
+}
+
+/**
+ * Removes the dead letter of a plain job. Returns false if a redrive came first.
+ *
+ * It first gives the id of the ready copy to a message that is no job. The server stores only one of the two.
+ */
+export async function discardDead({ names }: QueueState, api: Api, stored: StoredMessage): Promise<boolean> {
+  const subject = names.subject + CLOCK_TAIL;
+  const headers = toNats([
+    [H.messageId, redriveId(stored)],
+    [H.rollup, "sub"],
+  ]);
+  // A full stream refuses this message, but also the copy.
+  const { acks } = await tryPublish(api.session, api.verb, api.timeoutMs, [
+    { stream: names.jobs, subject, payload: "", headers },
+  ]);
+  const [ack] = acks;
+  const isFirst =
+    !ack?.duplicate || (await getMessage(api, names.jobs, { seq: ack.sequence }))?.subject === subject;
+  await removeMessage(api, names.dead, stored.sequence);
+  return isFirst;
+}
+
+function redriveId({ sequence, storedAt }: StoredMessage): string {
+  return `redrive:${sequence}:${storedAt}`;
 }
 
 /** True if the job's record decides what becomes of this message. */

@@ -76,6 +76,23 @@ describe.each(["2.9", "2.10", "newest"] as const)("ids on nats-server %s", (vers
     ]);
   });
 
+  test.each([
+    ["clear", "steps"],
+    ["cancel", "steps"],
+    ["cancel", undefined],
+  ])("a %s of an old dead letter with %p saved does not free the id of a newer job", async (verb, saved) => {
+    const name = `newer-${verb}-${saved}`;
+    const short = await nats.open(name, SHORT);
+    await put(short, own("a"));
+    await settle(short, await next(short), { ...DEAD, ...(saved && { saved }) });
+    await passWindow(short);
+    const queue = await nats.open(name);
+    expect(await areDuplicates(queue, "a")).toEqual([false]);
+    await settle(queue, await next(queue), ACK);
+    expect(await (verb === "clear" ? queue.clear(["dead"]) : queue.cancel("a"))).toBeTruthy();
+    expect(await areDuplicates(queue, "a")).toEqual([true]);
+  });
+
   test("in a queue without records, an enqueue with an id is one message", async () => {
     let sent = "";
     const settings = { dedupeWindowMs: 600_000 };

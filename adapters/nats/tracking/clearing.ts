@@ -10,46 +10,98 @@ import { freeIds } from "../freed_ids.ts";
 import { hasOwnId } from "../identity.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Lookup } from "./lookup.ts";
-import { cancelled, isPending, JOB, type JobRecord } from "./record.ts";
+import { cancelled, hasEnded, isPending, JOB, type JobRecord, onlyKeepsSignals, trailOf } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
+interface ClearingDeps {
+  readonly queue: QueueState;
+  readonly lookup: Lookup;
+  readonly records: JobRecords;
+}
+
 /**
- * Cancels the tracked jobs in these states. Returns a function that carries out the effects. Call that after
- * the messages are purged, because it may make other jobs ready.
+ * Cancels the tracked jobs in these states, and calls `purge` to remove the messages. The effects come last,
+ * because they may make other jobs ready.
+ *
+ * @returns the result of `purge`.
  */
-export async function cancelAll(
+export async function clearJobs(
   api: Api,
-  {
-    queue,
-    lookup,
-    records,
-  }: { readonly queue: QueueState; readonly lookup: Lookup; readonly records: JobRecords },
+  deps: ClearingDeps,
   states: readonly JobState[],
-): Promise<() => Promise<void>> {
-  const { store, name } = queue;
+  purge: () => Promise<number>,
+): Promise<number> {
+  const { queue, records } = deps;
+  const before = await cancelEach(api, deps, (entry) => cancelInStates(api, deps, states, entry));
+  const removed = await purge();
+  // Jobs that moved meanwhile may have lost their messages too.
+  const after = await cancelEach(api, deps, (entry) => cancelIfPurged(api, deps, states, entry));
+  for (const page of [...before, ...after]) {
+    await allEnded(page.map((entry) => records.finish(api, entry)));
+    const own = page.filter(({ value }) => hasOwnId(value.uid));
+    await freeIds(
+      queue,
+      api,
+      own.map(({ value }) => ({ id: value.id, messages: trailOf(value) })),
+    );
+  }
+  return removed;
+}
+
+/** Passes each record to `cancel`. Returns the entries that it has cancelled, in pages. */
+async function cancelEach(
+  api: Api,
+  { queue: { store, names }, records }: ClearingDeps,
+  cancel: (entry: JobEntry) => Promise<JobEntry | undefined>,
+): Promise<JobEntry[][]> {
+  const pages: JobEntry[][] = [];
+  if (!(await store.has(api, `${JOB}.>`))) return pages;
+  const { state } = await api.streamInfo(names.state);
+  for await (const page of store.pages<JobRecord>(api, `${JOB}.>`)) {
+    const entries = await allEnded((await records.withoutRevived(api, page)).map(cancel));
+    pages.push(entries.filter((entry): entry is JobEntry => entry?.value.state === "cancelled"));
+    // Workers never stop writing.
+    if (page.some(({ revision }) => revision > state.last_seq)) break;
+  }
+  return pages;
+}
+
+async function cancelInStates(
+  api: Api,
+  { queue, lookup }: ClearingDeps,
+  states: readonly JobState[],
+  entry: JobEntry,
+): Promise<JobEntry | undefined> {
+  // An earlier cancel may have failed halfway.
+  if (hasEnded(entry.value)) return isPending(entry.value) ? entry : undefined;
   const cancel = async (record: JobRecord | undefined): Promise<JobRecord | undefined> => {
     const state = record && (await lookup.stateOf(api, record));
-    return record && state && states.includes(state) ? cancelled(record, name) : undefined;
+    return record && state && states.includes(state) ? cancelled(record, queue.name) : undefined;
   };
-  const pages: JobEntry[][] = [];
-  if (await store.has(api, `${JOB}.>`)) {
-    const { state } = await api.streamInfo(queue.names.state);
-    for await (const page of store.pages<JobRecord>(api, `${JOB}.>`)) {
-      const old = page.filter(({ revision }) => revision <= state.last_seq);
-      const real = await records.withoutRevived(api, old);
-      const entries = await allEnded(real.map((entry) => store.update(api, entry.key, cancel, entry)));
-      const isNew = (entry: JobEntry | undefined, at: number): entry is JobEntry =>
-        entry?.value.state === "cancelled" &&
-        (real[at]?.value.state !== "cancelled" || isPending(entry.value));
-      pages.push(entries.filter(isNew));
-      if (old.length < page.length) break;
-    }
+  return queue.store.update(api, entry.key, cancel, entry);
+}
+
+async function cancelIfPurged(
+  api: Api,
+  { queue, lookup, records }: ClearingDeps,
+  states: readonly JobState[],
+  entry: JobEntry,
+): Promise<JobEntry | undefined> {
+  const { store, name } = queue;
+  const { key, value } = entry;
+  if (hasEnded(value)) return undefined;
+  if (onlyKeepsSignals(value)) {
+    if (await lookup.isGone(api, value)) await store.remove(api, entry);
+    return undefined;
   }
-  return async () => {
-    for (const page of pages) {
-      await allEnded(page.map((entry) => records.finish(api, entry)));
-      const ownIds = page.flatMap(({ value }) => (hasOwnId(value.uid) ? value.id : []));
-      await freeIds(queue, api, ownIds);
-    }
+  // Its next message may have been published and purged already.
+  if (value.move !== undefined) await records.finish(api, entry);
+  const cancel = async (record: JobRecord | undefined): Promise<JobRecord | undefined> => {
+    if (record?.message === undefined || record.state === "held") return undefined;
+    const were = [record.message.state, await lookup.stateOf(api, record)];
+    const isPurged =
+      states.some((state) => were.includes(state)) && (await records.lacksMessage(api, record));
+    return isPurged ? { ...cancelled(record, name), move: undefined } : undefined;
   };
+  return store.update(api, key, cancel, value.move === undefined ? entry : undefined);
 }

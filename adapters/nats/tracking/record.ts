@@ -78,6 +78,16 @@ export function isTracked(record: JobRecord | undefined): boolean {
   return record !== undefined && record.state !== "untracked";
 }
 
+/** True for a plain job that got signals. Its worker may ack it without writing to the record. */
+export function onlyKeepsSignals({ state, signals }: JobRecord): boolean {
+  return state === "untracked" && signals !== undefined;
+}
+
+/** Returns the job's last messages, oldest first. */
+export function trailOf({ former = [], message }: JobRecord): Location[] {
+  return [...former, ...(message ? [message] : [])];
+}
+
 export function hasEnded({ state }: JobRecord): boolean {
   return state === "done" || state === "cancelled";
 }
@@ -114,8 +124,7 @@ export function startedWith(record: JobRecord | undefined, identity: Identity): 
 
 /** Returns the record after its move. */
 export function arrived(record: JobRecord, message: Location): JobRecord {
-  const former = [...(record.former ?? []), ...(record.message ? [record.message] : [])].slice(-MOST_FORMER);
-  return { ...record, message, former, move: undefined };
+  return { ...record, message, former: trailOf(record).slice(-MOST_FORMER), move: undefined };
 }
 
 /** Makes a delayed job or a dead letter ready. Returns other records as they are. */

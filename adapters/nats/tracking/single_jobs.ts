@@ -8,10 +8,10 @@ import { NotSupportedError } from "../../../src/errors.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
-import { removeMessage } from "../batched.ts";
-import { freeIds } from "../freed_ids.ts";
+import { originOf } from "../destination.ts";
+import { freeIds, type Removed } from "../freed_ids.ts";
 import { hasOwnId, identifyStored } from "../identity.ts";
-import { makeReady } from "../parked.ts";
+import { discardDead, makeReady } from "../parked.ts";
 import { peeked, withRecord } from "../peeked.ts";
 import type { QueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
@@ -23,6 +23,8 @@ import {
   isSettling,
   type JobRecord,
   keyOf,
+  onlyKeepsSignals,
+  trailOf,
   untracked,
   withSignal,
   woken,
@@ -77,14 +79,17 @@ export class SingleJobs {
     }
     let { state } = found;
     let uid: string | undefined;
+    let messages: Removed["messages"] = [];
     // If its group has just ended, the job is in the queue now.
     if (found.kind === "pending" && !(await groups.send(api, messageForPending(found.group, "cancel"))))
       return this.cancel(api, id);
     if (found.kind === "plain") {
       if (state !== "dead")
         throw new NotSupportedError(`Cannot cancel job ${id}: NATS has no record of it. ${USE_INDEX}`);
-      await removeMessage(api, queue.names.dead, found.stored.sequence);
+      if (!(await discardDead(queue, api, found.stored))) return this.cancel(api, id);
+      if (found.entry !== undefined) await queue.store.remove(api, found.entry);
       uid = identifyStored(queue.names, found.stored).uid;
+      messages = [originOf(found.stored)];
     }
     if (found.kind === "tracked") {
       await records.change(api, found.entry, (record) => {
@@ -92,8 +97,9 @@ export class SingleJobs {
         return hasEnded(record) ? record : cancelled(record, queue.name);
       });
       uid = found.entry.value.uid;
+      messages = trailOf(found.entry.value);
     }
-    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeIds(queue, api, [id]);
+    if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeIds(queue, api, [{ id, messages }]);
     return state;
   }
 
@@ -111,9 +117,9 @@ export class SingleJobs {
   }
 
   async signal(api: Api, id: string, signal: Signal): Promise<SignalResult> {
-    const { queue, lookup, records, results } = this.#deps;
+    const { queue, lookup, records } = this.#deps;
     const found = await lookup.find(api, id);
-    if (found === undefined) return (await results.hasEndedWithSignals(api, id)) ? "ended" : "unknown";
+    if (found === undefined) return (await this.#hasEndedWithSignals(api, id)) ? "ended" : "unknown";
     if (found.kind === "done" || found.kind === "pending") return found.kind === "done" ? "ended" : "unknown";
     if (found.kind === "plain") await queue.signalsPlainJobs.update(api, (is) => (is ? undefined : true));
     const first =
@@ -130,5 +136,13 @@ export class SingleJobs {
       if (entry !== undefined && !isSettling(entry.value)) await records.finish(api, entry);
     });
     return result;
+  }
+
+  /** For a job that was not found. The sweeper replaces the record of a plain one by a note. */
+  async #hasEndedWithSignals(api: Api, id: string): Promise<boolean> {
+    const { lookup, records, results } = this.#deps;
+    for (const { value } of await records.withId(api, id))
+      if (onlyKeepsSignals(value) && (await lookup.isGone(api, value))) return true;
+    return results.hasEndedWithSignals(api, id);
   }
 }

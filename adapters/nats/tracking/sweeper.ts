@@ -14,7 +14,7 @@ import { type Entry, PART } from "../state/store.ts";
 import { walk } from "../walk.ts";
 import { GROUP, type GroupState, type Groups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
-import { cancelled, hasEnded, isTracked, JOB } from "./record.ts";
+import { cancelled, hasEnded, isTracked, JOB, onlyKeepsSignals } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { CURSOR, type Cursor } from "./revived.ts";
@@ -129,7 +129,7 @@ export class Sweeper {
 
   /** Returns true if the record is to be removed. Only its first visit has effects. See `revived.ts`. */
   async #visitJob(api: Api, entry: JobEntry, wasVisited: boolean): Promise<boolean> {
-    const { queue, records, lookup } = this.#deps;
+    const { queue, records, results, lookup } = this.#deps;
     const record = entry.value;
     const { message, former = [] } = record;
     if (!wasVisited) {
@@ -143,6 +143,7 @@ export class Sweeper {
     }
     if (message !== undefined && !(await records.lacksMessage(api, record))) return false;
     if (!(await lookup.isGone(api, record))) return false;
+    if (!wasVisited && onlyKeepsSignals(record)) await results.add(api, record.id, { hadSignals: true }, "");
     if (wasVisited || !isTracked(record)) return true;
     await records.change(api, entry, (now) =>
       now === record ? { ...cancelled(record, queue.name), move: undefined } : now,
