@@ -61,7 +61,8 @@ test("a sweep tells a parent that its child was purged, and keeps a signal only 
     [["c", GONE]],
     [["x", "1"]],
   ]);
-  expect(await kindsIn(nats, queue.name)).toEqual(["job", "job", "shared"]);
+  // A purge by hand looks like the ack of a plain job, so it leaves the same note.
+  expect(await kindsIn(nats, queue.name)).toEqual(["ended", "job", "job", "shared"]);
 });
 
 test("a large text is stored in parts, which end with it", async () => {
