@@ -55,7 +55,8 @@ export function freePlanCases(store: () => TemplateOptions) {
     else await app.finish();
     const listed = await app.get<{ queues: unknown[] }>("/v1/queues");
     expect(listed.queues[0]).toMatchObject({ sizes: { ready: 0, dead } });
-    expect(app.calls.length).toBeLessThan(2 * calls);
+    // One run may be cut off, at worst before its last call. A whole run and the second job follow.
+    expect(app.calls.length).toBeLessThanOrEqual(2 * calls);
   });
 
   test("none of 30 queues starves", async () => {
