@@ -23,7 +23,7 @@ export interface Removed {
   readonly messages: readonly (Pick<Location, "stream" | "sequence"> | undefined)[];
 }
 
-/** A later job with one of these ids keeps it. */
+/** Frees the ids of removed jobs. A newer job with the same id is not affected. */
 export async function freeIds(
   { names, store }: QueueState,
   api: Api,

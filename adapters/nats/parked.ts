@@ -1,5 +1,5 @@
 /**
- * Copies a delayed job or a dead letter to the ready jobs, or prevents that.
+ * Copies a delayed job or a dead letter to the ready jobs, and discards dead letters.
  *
  * @module
  */
@@ -51,7 +51,8 @@ export async function makeReady(queue: QueueState, api: Api, stored: StoredMessa
 /**
  * Removes the dead letter of a plain job. Returns false if a redrive came first.
  *
- * It first gives the id of the ready copy to a message that is no job. The server stores only one of the two.
+ * It first publishes an empty message with the id that a redrive would use. The server then drops the copy of
+ * any later redrive as a duplicate.
  */
 export async function discardDead({ names }: QueueState, api: Api, stored: StoredMessage): Promise<boolean> {
   const subject = names.subject + CLOCK_TAIL;
@@ -59,7 +60,7 @@ export async function discardDead({ names }: QueueState, api: Api, stored: Store
     [H.messageId, redriveId(stored)],
     [H.rollup, "sub"],
   ]);
-  // A full stream refuses this message, but also the copy.
+  // A refusal is ignored, because a full stream refuses redrives too.
   const { acks } = await tryPublish(api.session, api.verb, api.timeoutMs, [
     { stream: names.jobs, subject, payload: "", headers },
   ]);

@@ -172,7 +172,7 @@ export class QueueState {
 
   /**
    * Asks the server whether the pauses and the rate still hold. The notification of a change may arrive after
-   * the client that made it continues.
+   * the call that made it has returned.
    */
   async askLimits(api: Api): Promise<void> {
     const { paused, throttle } = this;

@@ -17,7 +17,13 @@ const NEWEST = [8, 1_000];
 /** How often a search reads the messages that came meanwhile. A busy stream always has more. */
 export const MOST_ROUNDS = 8;
 
-/** How much of a stream was read. Only `exact` rules out a job that has moved ahead of the reader. */
+/**
+ * How much of a stream was read.
+ *
+ * - `part`: older messages are still unread.
+ * - `whole`: all were read, but a job may have moved to the end meanwhile.
+ * - `exact`: all were read, and no job can have been missed.
+ */
 type Coverage = "part" | "whole" | "exact";
 
 interface Search {
@@ -72,6 +78,7 @@ export class Scan {
       for (const count of [...NEWEST, Infinity]) {
         if (messages.length > 0 || coverage !== "part") break;
         coverage = await this.#readInTurn(api, "", count);
+        // The load below misses a job that has moved since it was seen.
         if (coverage === "exact" && search.seen.length > 0) coverage = "whole";
         messages = await known();
       }
