@@ -8,6 +8,7 @@
 import type { Enqueued, JobState } from "../src/broker.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enqueue_options.ts";
 import { whyNotJson } from "../src/define/json.ts";
+import { checkJsonBody } from "../src/define/json_losses.ts";
 import type { JobResult, Returning } from "../src/define/result_type.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
@@ -324,11 +325,15 @@ function absent(error: unknown): undefined {
 }
 
 function jsonOf(what: string, value: unknown): string {
+  let json: string;
   try {
-    return JSON.stringify(value);
+    json = JSON.stringify(value);
   } catch (error) {
     throw new TypeError(`${what} cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
   }
+  const warning = checkJsonBody(value, json);
+  if (warning !== undefined) console.warn(warning);
+  return json;
 }
 
 /** JSON has no bytes. */

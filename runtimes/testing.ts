@@ -13,7 +13,7 @@
  */
 
 import { MemoryBroker } from "../adapters/memory.ts";
-import { withoutTies } from "../src/groups/headers.ts";
+import { shownHeaders } from "../src/groups/headers.ts";
 import {
   type BrokerQueue,
   defineWorker,
@@ -148,7 +148,7 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
           queue: name,
           body: parsed(body),
           delayMs,
-          headers: withoutTies(headers),
+          headers: shownHeaders(headers),
         });
       }
     }

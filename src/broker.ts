@@ -334,7 +334,7 @@ export type Verdict =
       readonly delayMs: number;
       readonly error?: string;
       readonly saved?: string | undefined;
-      /** True if the delivery does not count as an attempt. Needs `save`. */
+      /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
       readonly isFree?: boolean | undefined;
       /** Needs `signals`. */
       readonly wait?: Wait | undefined;

@@ -141,7 +141,8 @@ export class RabbitMqQueue implements BrokerQueue {
       return this.#publisher.publish(queue, [copy], this.#settings.requestTimeoutMs);
     };
     await this.#publisher.declare(this.name);
-    if (verdict.kind === "retry") await publish(this.name, { attempts: attempt }, verdict.delayMs);
+    if (verdict.kind === "retry")
+      await publish(this.name, { attempts: attempt - (verdict.isFree ? 1 : 0) }, verdict.delayMs);
     if (verdict.kind === "release") await publish(this.name, { attempts: attempt - 1, suspect });
     if (verdict.kind === "dead") {
       const { attempts = attempt, error } = verdict;

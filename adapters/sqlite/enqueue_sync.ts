@@ -34,6 +34,7 @@ export interface ObjectStorageWithAlarm extends ObjectStorage {
 const TARGET = {
   broker: { name: "sqlite", capabilities: ALL_BUT_WAITS },
   platform: { randomId: () => crypto.randomUUID() },
+  log: (_level: string, message: string, fields: object) => console.warn(message, fields),
 };
 
 interface Prepared {

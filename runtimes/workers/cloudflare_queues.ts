@@ -15,6 +15,7 @@ import type {
   RawBody,
 } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
+import { withoutMark } from "../../src/define/checked.ts";
 import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
 import { BrokerError, BrokerRefusedError, describeThrown } from "../../src/errors.ts";
 import { having, invalid, options, validate } from "../../src/util/validate.ts";
@@ -182,7 +183,7 @@ function inRequests(jobs: readonly NewJob[]): MessageToSend[][] {
 
 /** @throws {RangeError} if Cloudflare Queues cannot do what an option of the job asks for. */
 function messageOf({ body, headers, delayMs }: NewJob): MessageToSend {
-  const [header] = Object.keys(headers);
+  const [header] = Object.keys(withoutMark(headers));
   if (header !== undefined) {
     const option = header === EXPIRES_HEADER ? "expiresMs" : "headers";
     throw new RangeError(`Cloudflare Queues does not support ${option}. Put the values into the body`);

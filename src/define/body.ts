@@ -10,6 +10,7 @@ import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
 import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
+import { checkJsonBody } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
 
@@ -63,10 +64,14 @@ export function joined<B extends ArrayBufferLike>(
  *
  * @throws {TypeError} when the codec cannot hold the value.
  */
-export function encodeBody(codec: Codec, value: unknown): RawBody {
+export function encodeBody(codec: Codec, value: unknown, warn?: (text: string) => void): RawBody {
   switch (codec) {
-    case "json":
-      return withinDepth(toJson(value));
+    case "json": {
+      const json = withinDepth(toJson(value));
+      const warning = checkJsonBody(value, json);
+      if (warning !== undefined) warn?.(warning);
+      return json;
+    }
     case "text":
       if (typeof value !== "string") {
         throw new TypeError(
@@ -249,12 +254,16 @@ function mismatch(reason: string, issues: readonly BodyIssue[] = []): BodyFault 
 }
 
 /**
- * Returns the queue without its schema, for bodies that were checked already. A schema need not decide the
- * same way twice.
+ * Returns the queue with a schema that takes everything, for bodies that were checked already. A schema need
+ * not decide the same way twice.
  */
 export function withoutSchema<Queue extends BodyRules>(queue: Queue): Queue {
-  return { ...queue, schema: undefined };
+  return { ...queue, schema: queue.schema && ANY_BODY };
 }
+
+const ANY_BODY: StandardSchema = {
+  "~standard": { version: 1, vendor: "eddy", validate: (value) => ({ value }) },
+};
 
 const DATE_HINT = "JSON turns dates into strings, so let the schema take an ISO string and convert it";
 

@@ -6,6 +6,7 @@
 
 import type { Job } from "./job.ts";
 import { whyNotJson } from "./json.ts";
+import { lossesOf } from "./json_losses.ts";
 
 /** The longest result that is kept, in characters of JSON. */
 const MOST_RESULT_LENGTH = 250_000;
@@ -14,7 +15,7 @@ const MOST_RESULT_LENGTH = 250_000;
 const LOST = "eddy:lost";
 
 /** Classes that JSON writes as `{}`, whatever they hold. */
-const OPAQUE = /^\[object (Map|Set|RegExp|Promise|ArrayBuffer|Blob|File|Response|ReadableStream)\]$/;
+const OPAQUE = /^\[object (Map|Set|RegExp|Promise|Response|ReadableStream)\]$/;
 
 /** Returns a handler's result as JSON. If it cannot be kept, logs and returns the reason instead. */
 export function writeResult(job: Pick<Job, "log">, value: unknown): string | undefined {
@@ -33,10 +34,8 @@ export function writeResult(job: Pick<Job, "log">, value: unknown): string | und
 export function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
   try {
     const json = JSON.stringify(value);
-    const opaque = json?.includes("{}") ? opaqueClassIn(value) : undefined;
-    return opaque === undefined
-      ? { json }
-      : { why: `cannot be written as JSON: it has an instance of ${opaque}` };
+    const opaque = json && (lossesOf(value, json).bytes ?? (json.includes("{}") && opaqueClassIn(value)));
+    return opaque ? { why: `cannot be written as JSON: it has an instance of ${opaque}` } : { json };
   } catch (error) {
     return { why: `cannot be written as JSON: ${whyNotJson(error)}` };
   }

@@ -45,6 +45,10 @@ export interface StepRecord {
   readonly error?: SavedError | undefined;
   /** The step that was called after the error was caught. Without it, a failed step runs again. */
   readonly next?: string | undefined;
+  /** True if the failed step never runs again, because its caller went on and then failed for good. */
+  readonly isSealed?: true | undefined;
+  /** True once a worker has warned that the handler no longer calls it. */
+  readonly wasSkipped?: true | undefined;
   /** The earlier `next` of a caught step that had to run again. */
   readonly formerNext?: string | undefined;
   /** True if its caller can catch the real error, but not the saved one. So it runs in each attempt. */

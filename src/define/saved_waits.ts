@@ -17,6 +17,10 @@ export interface SavedWait {
   readonly isDue?: true | undefined;
   /** How many attempts of the step have failed. */
   readonly failed?: number | undefined;
+  /** The handler's `timeoutMs`, if that ended the step's last attempt. */
+  readonly timeoutMs?: number | undefined;
+  /** True once a worker has warned that the handler no longer calls it. */
+  readonly wasSkipped?: true | undefined;
   /** How many children of its name were invoked together. */
   readonly namesakes?: number | undefined;
   readonly child?: SavedChild | undefined;

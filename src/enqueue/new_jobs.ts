@@ -16,12 +16,14 @@ import {
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
+import { CHECKED_HEADER } from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
+import type { LogSink } from "../define/log.ts";
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import { isPromise } from "../util/async.ts";
+import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { invalid, isRecord, oneOf, options, validate, whole } from "../util/validate.ts";
 
@@ -93,7 +95,22 @@ export const EXPIRES_HEADER = "eddy-expires-ms";
 /** The broker that the jobs are for, and the source of their ids. */
 export interface Target {
   readonly broker: Pick<Broker, "name" | "capabilities">;
-  readonly platform: Pick<Platform, "randomId">;
+  readonly platform: Pick<Platform, "randomId" | "log">;
+  /** Default: the platform's. */
+  readonly log?: LogSink | undefined;
+}
+
+/** The queues whose bodies have had a warning. */
+const warned = new WeakSet<object>();
+
+/** Returns the function that encodes bodies for a queue. */
+export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => RawBody {
+  const warn = (text: string): void => {
+    if (!warned.has(queue))
+      ignoreRejection((target.log ?? target.platform.log)?.("warn", text, { queue: queue.name }));
+    warned.add(queue);
+  };
+  return (body) => encodeBody(queue.codec, body, warn);
 }
 
 /**
@@ -105,7 +122,7 @@ export interface Target {
  */
 export function toNewJobs(
   { broker, platform }: Target,
-  queue: Pick<QueueRef, "name">,
+  queue: Pick<QueueRef, "name" | "schema">,
   jobs: readonly unknown[],
   encode: (body: unknown, purpose: string) => RawBody,
 ): NewJob[] {
@@ -138,10 +155,12 @@ export function toNewJobs(
     } catch (error) {
       throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
     }
+    // Every caller checks the body before it sends the job.
+    const all = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
     return {
       id: id === undefined ? platform.randomId() : storedId(id),
       body: typeof raw === "string" ? raw : copied(raw, purpose),
-      headers: expiresMs === undefined ? headers : { ...headers, [EXPIRES_HEADER]: String(expiresMs) },
+      headers: expiresMs === undefined ? all : { ...all, [EXPIRES_HEADER]: String(expiresMs) },
       priority,
       delayMs,
       dedupe: id !== undefined,
@@ -161,7 +180,7 @@ export async function checkAndEncode(
   jobs: readonly unknown[],
 ): Promise<NewJob[]> {
   // Comes before the first await, so that later changes to the caller's objects have no effect.
-  const newJobs = toNewJobs(target, queue, jobs, (body) => encodeBody(queue.codec, body));
+  const newJobs = toNewJobs(target, queue, jobs, encoderFor(target, queue));
   if (queue.schema !== undefined) await assertAllFit(queue, newJobs);
   return newJobs;
 }
@@ -178,7 +197,7 @@ export function checkAndEncodeSync<Input>(
   options: EnqueueOptions,
 ): NewJob {
   const jobs = [withBody(queue, body, options)];
-  const [job] = toNewJobs(target, queue, jobs, (value) => encodeBody(queue.codec, value)) as [NewJob];
+  const [job] = toNewJobs(target, queue, jobs, encoderFor(target, queue)) as [NewJob];
   if (queue.schema === undefined) return job;
   const read = readBody(queue, job.body);
   if (isPromise(read)) {

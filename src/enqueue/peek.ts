@@ -4,6 +4,7 @@
  * @module
  */
 import type { BrokerQueue, JobState, PeekedJob, PeekOptions } from "../broker.ts";
+import { withoutMark } from "../define/checked.ts";
 import { escapeId, shownId } from "../names.ts";
 import { searchFor } from "../util/search.ts";
 
@@ -29,7 +30,8 @@ export async function peekJobs(
     for (let asked = most; ; asked *= 8) {
       const jobs = await peek(state, asked, { ...options, search: text });
       const hits = jobs.filter(isHit);
-      if (hits.length >= most || jobs.length < asked) return hits.slice(0, most).map(withShownIds);
+      if (hits.length >= most || jobs.length < asked)
+        return hits.slice(0, most).map((job) => withShownIds({ ...job, headers: withoutMark(job.headers) }));
     }
   }
 

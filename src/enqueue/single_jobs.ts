@@ -17,7 +17,7 @@ import {
   ResultLostError,
   UnknownJobError,
 } from "../errors.ts";
-import { type GroupTies, tiesOf, withoutTies } from "../groups/headers.ts";
+import { type GroupTies, shownHeaders, tiesOf } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
@@ -34,9 +34,9 @@ export interface JobDetails
     GroupTies,
     WaitDetails {
   readonly queue: string;
-  /** Why the last attempt failed. */
+  /** Why the last attempt failed. Unset if the job is done. */
   readonly failure?: JobFailure | undefined;
-  /** Why up to ten attempts before it failed, oldest first, without stacks. Unset if there were none. */
+  /** Why about ten attempts before it failed, oldest first, without stacks. Unset if there were none. */
   readonly failures?: readonly JobFailure[];
   /** The last value that its handler gave to `job.progress`. */
   readonly progress?: unknown;
@@ -143,22 +143,27 @@ function notSupported(broker: string, verb: string): NotSupportedError {
 /** Returns a job with what its handler saved. */
 export function detailsOf(queue: string, job: PeekedJob): JobDetails {
   const { error, result, saved, signals: _, ...rest } = withShownIds(job);
-  const { steps = {}, notes = [], progress, failure, failures } = readSaved(saved);
+  const { steps = {}, notes = [], progress, failure, failures: earlier = [] } = readSaved(saved);
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =
     failure ??
     (error === undefined ? undefined : { message: error, attempt: job.attempts, at: job.diedAt ?? 0 });
+  const isDone = job.state === "done";
+  const failures =
+    isDone && failure
+      ? [...earlier, { attempt: failure.attempt, at: failure.at, message: failure.message }]
+      : earlier;
   return {
     ...rest,
     ...tiesOf(job.headers),
     ...waitDetailsOf(job),
-    headers: withoutTies(job.headers),
+    headers: shownHeaders(job.headers),
     queue,
     steps,
     notes,
     ...(progress === undefined ? {} : { progress }),
-    ...(known === undefined ? {} : { failure: known }),
-    ...(failures === undefined ? {} : { failures }),
+    ...(known === undefined || isDone ? {} : { failure: known }),
+    ...(failures.length === 0 ? {} : { failures }),
     ...(result === undefined ? {} : readResult(result)),
   };
 }

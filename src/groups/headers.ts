@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import {
   AFTER_HEADER,
   GROUP_COUNTS,
@@ -12,6 +13,7 @@ import {
   type Membership,
   PARENT_HEADER,
 } from "../broker.ts";
+import { withoutMark } from "../define/checked.ts";
 
 type Headers = Readonly<Record<string, string>>;
 
@@ -54,6 +56,10 @@ export function tiesOf({ [MEMBER_HEADER]: member, [AFTER_HEADER]: after }: Heade
 }
 
 /** Returns the headers as they were enqueued, so that a handler can pass them on. */
+export function shownHeaders(headers: Headers): Headers {
+  return withoutMark(withoutTies(headers));
+}
+
 export function withoutTies(headers: Headers): Headers {
   if (!(MEMBER_HEADER in headers || AFTER_HEADER in headers || PARENT_HEADER in headers)) return headers;
   const { [MEMBER_HEADER]: _member, [AFTER_HEADER]: _after, [PARENT_HEADER]: _parent, ...own } = headers;

@@ -12,11 +12,10 @@ import type { Log, LogLevel } from "../define/log.ts";
 import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
 import { attemptOf, hasWaited } from "../define/saved.ts";
-import type { StepResult } from "../define/step_result.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
-import { tiesOf, withoutTies } from "../groups/headers.ts";
+import { shownHeaders, tiesOf } from "../groups/headers.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
@@ -32,8 +31,10 @@ import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
 import { never } from "./steps/call.ts";
+import { reportSkipped } from "./steps/skipped.ts";
 import type { Steps } from "./steps/steps.ts";
 import type { Waits } from "./waits/waits.ts";
+import { watchBody } from "./watch_body.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);
 
@@ -58,10 +59,20 @@ export class ActiveJob implements Job<unknown> {
   #calls: JobCalls | undefined;
   #followUps: FollowUps | undefined;
   #hasEnded = false;
+  /** True if the handler has ended without steps, and the job only waits for its calls of `job.enqueue`. */
+  #isClosed = false;
   /** True if `job.fetch` was used. Its callers can expect a refusal, while those of `fetch` cannot. */
   #usesOwnFetch = false;
-  /** True if the handler answered a refused `job.fetch` by enqueuing its remaining work to its own queue. */
+  /** True if the handler has taken the signal outside of steps. */
+  #hasSignal = false;
+  /** True if the abort has made a request, a step or a wait fail. */
+  wasCallAborted = false;
+  /** True if the handler called `retry` or `deadLetter` after the abort. */
+  decidedAfterAbort = false;
+  /** True if the handler answered the end of a drain's budget by enqueuing the rest to its own queue. */
   hasContinuation = false;
+  /** The error of a `job.enqueue` that the handler did not await. */
+  unseenFailure: { readonly error: unknown } | undefined;
   /** True if text, progress or notes may have used some of a drain's requests. */
   hasLiveSaves = false;
 
@@ -103,7 +114,7 @@ export class ActiveJob implements Job<unknown> {
     return this.#delivery.enqueuedAt;
   }
   get headers(): Readonly<Record<string, string>> {
-    return withoutTies(this.#delivery.headers);
+    return shownHeaders(this.#delivery.headers);
   }
   get group(): Job["group"] {
     return tiesOf(this.#delivery.headers).group;
@@ -116,12 +127,32 @@ export class ActiveJob implements Job<unknown> {
   }
 
   get signal(): AbortSignal {
+    this.#takeSignal();
     // Created on first use: most handlers never ask for it.
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
       if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason);
     }
     return this.#controller.signal;
+  }
+
+  /** Notes that the calling step, or else the whole handler, can see an abort without Eddy noticing. */
+  #takeSignal(): void {
+    if (this.steps?.takeSignal() !== true) this.#hasSignal = true;
+  }
+
+  /** True if the signal was aborted, and the handler may have caught that. */
+  get couldSeeAbort(): boolean {
+    return this.#abortReason !== undefined && (this.#hasSignal || this.wasCallAborted);
+  }
+
+  /** True if the handler has used this job's signal, also through `job.fetch` or a step. */
+  get usesOwnSignal(): boolean {
+    return this.#hasSignal || this.#usesOwnFetch || this.steps !== undefined;
+  }
+
+  get canRetryFree(): boolean {
+    return this.#context.broker.capabilities.has("save");
   }
 
   get log(): Log {
@@ -145,7 +176,8 @@ export class ActiveJob implements Job<unknown> {
     this.#usesOwnFetch = true;
     const withSignal = { ...init, signal };
     try {
-      return await (this.spending?.request(send, input, withSignal) ?? send(input, withSignal));
+      const response = await (this.spending?.request(send, input, withSignal) ?? send(input, withSignal));
+      return watchBody(response, { failed: () => this.callFailed(), taken: () => this.#takeSignal() });
     } catch (error) {
       this.callFailed();
       throw error;
@@ -154,7 +186,9 @@ export class ActiveJob implements Job<unknown> {
 
   /** Some SDKs return their errors. If an abort caused one, the step's result must not be saved. */
   callFailed(): void {
-    if (this.#abortReason !== undefined) this.steps?.spoilResult();
+    if (this.#abortReason === undefined) return;
+    this.wasCallAborted = true;
+    this.steps?.spoilResult();
   }
 
   retry(given: RetryOptions = {}): void {
@@ -167,16 +201,21 @@ export class ActiveJob implements Job<unknown> {
         `Cannot retry job ${this.id}: delayMs is ${String(delayMs)}; give whole milliseconds from 0 on`,
       );
     }
-    this.#decision = {
+    this.#decide({
       kind: "retry",
       delayMs,
       reason: reason === undefined ? undefined : String(reason),
       isFree,
-    };
+    });
   }
 
   deadLetter(reason: string): void {
-    this.#decision = { kind: "dead", reason: String(reason) };
+    this.#decide({ kind: "dead", reason: String(reason) });
+  }
+
+  #decide(decision: Outcome): void {
+    this.#decision = decision;
+    this.decidedAfterAbort = this.#abortReason !== undefined;
   }
 
   async pauseQueue({ forMs }: { readonly forMs: number }): Promise<void> {
@@ -190,7 +229,7 @@ export class ActiveJob implements Job<unknown> {
     await this.#context.pause(forMs);
   }
 
-  step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>> {
+  step<T>(name: string, run: () => unknown, options?: StepOptions): Promise<T> {
     if (options !== undefined && typeof run === "function")
       return this.#allCalls.wait("job.step with options", (calls, caller) =>
         calls.step(caller, String(name), run, options),
@@ -230,8 +269,11 @@ export class ActiveJob implements Job<unknown> {
       followUps: this.#allFollowUps,
       store: () => this.#save(0),
       mayBeLost: () => this.#context.mayBeLost(this),
-      leave: (error) => this.#context.leave(this, error),
-      hasEnded: () => this.#hasEnded,
+      leave: (error) => {
+        this.wasCallAborted ||= this.#abortReason !== undefined;
+        this.#context.leave(this, error);
+      },
+      hasEnded: () => this.#hasEnded || this.#isClosed,
     });
     return this.#calls;
   }
@@ -272,30 +314,34 @@ export class ActiveJob implements Job<unknown> {
     this.#saveLive(SAVE_WITHIN_MS);
   }
 
-  async enqueue<Input>(
+  enqueue<Input>(
     queue: QueueRef<Input>,
     body: NoInfer<Input>,
     options: EnqueueOptions = {},
   ): Promise<string> {
-    const [id] = await this.enqueueMany(queue, [{ ...options, body }]);
-    return id as string;
+    return this.#tracked(async (enqueuer) => {
+      const [id] = await this.#enqueueMany(enqueuer, queue, [{ ...options, body }], {});
+      return id as string;
+    });
   }
 
-  async enqueueMany<Input>(
+  enqueueMany<Input>(
     queue: QueueRef<Input>,
     jobs: readonly JobToEnqueue<NoInfer<Input>>[],
     group: GroupOptions = {},
   ): Promise<readonly string[]> {
-    this.#mustSupport("followUps", "job.enqueue");
+    return this.#tracked((enqueuer) => this.#enqueueMany(enqueuer, queue, jobs, group));
+  }
+
+  /** Starts a call of `job.enqueue`. The step or handler that made it ends only after it. */
+  #tracked<T>(start: (enqueuer: Enqueuer) => Promise<T>): Promise<T> {
     if (this.#calls?.isLeftBehind()) return never();
-    this.#assertInTime("job.enqueue");
     const scope = this.steps?.enqueuingScope;
     const enqueuer = scope?.enqueuer ?? this.#allFollowUps.ofHandler;
-    const call = this.#enqueueMany(enqueuer, queue, jobs, group);
-    const ended = Promise.allSettled([call]);
-    enqueuer.calls.push(ended);
+    const { promise, ended } = enqueuer.track(start(enqueuer));
+    if (this.#isTooLate) this.log.error(this.#endedBefore("job.enqueue").message);
     scope?.order.prolongTurn(ended);
-    return await call;
+    return promise;
   }
 
   async #enqueueMany(
@@ -304,15 +350,18 @@ export class ActiveJob implements Job<unknown> {
     jobs: readonly unknown[],
     group: GroupOptions,
   ): Promise<readonly string[]> {
-    const target = { broker: this.#context.broker, platform: enqueuer };
+    this.#mustSupport("followUps", "job.enqueue");
+    this.#assertInTime("job.enqueue");
+    const target = { broker: this.#context.broker, platform: enqueuer, log: this.#context.log };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);
     if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);
+    const knowsOfEnd = this.refusal ? this.#usesOwnFetch : this.#hasSignal;
     this.hasContinuation ||=
-      this.#usesOwnFetch && this.steps === undefined && this.refusal !== undefined && name === this.queue;
+      this.#abortReason instanceof OutOfBudgetError && knowsOfEnd && !this.#calls && name === this.queue;
     return planned.ids;
   }
 
@@ -384,14 +433,36 @@ export class ActiveJob implements Job<unknown> {
     if (this.canSave) this.#context.save(this, withinMs);
   }
 
+  /** True if the handler has called a step or `job.enqueue`, which it may not have awaited. */
+  get hasCalls(): boolean {
+    return this.steps !== undefined || this.#followUps?.ofHandler.hasCalls === true;
+  }
+
+  /** Call when the handler has ended. Resolves when the calls that it left behind have ended too. */
+  async finish(ended: Outcome): Promise<void> {
+    this.#isClosed = this.steps === undefined;
+    await this.steps?.finish(ended, this.#decision);
+    if (ended.kind === "returned" && !this.waits?.isSuspended)
+      this.unseenFailure = await this.#followUps?.ofHandler.finish();
+  }
+
+  /** Warns of saved steps and waits that the handler has passed without calling them. */
+  reportSkipped(): void {
+    if (this.#delivery.saved !== undefined) reportSkipped(this.work, this.steps?.calledKeys, this.log);
+  }
+
   /** Call when its handler has ended or is no longer waited for. It takes no more work after that. */
   end(): void {
     this.#hasEnded = true;
     this.steps?.stop(this.#endedBefore("job.step"));
   }
 
+  get #isTooLate(): boolean {
+    return this.#hasEnded || this.#isClosed || this.steps?.isTooLate === true;
+  }
+
   #assertInTime(call: string): void {
-    if (this.#hasEnded || this.steps?.isTooLate) throw this.#endedBefore(call);
+    if (this.#isTooLate) throw this.#endedBefore(call);
   }
 
   #endedBefore(call: string): Error {
@@ -443,7 +514,8 @@ export class ActiveJob implements Job<unknown> {
   abort(reason: Error): void {
     if (this.#abortReason === undefined) {
       this.#abortReason = reason;
-      this.steps?.stop(reason);
+      this.wasCallAborted = (this.steps?.openWork ?? 0) > 0;
+      this.steps?.abort(reason, this.#hasSignal);
       this.#controller?.abort(reason);
     }
     // Requests in flight have been counted. Aborting them would only make their steps run again.

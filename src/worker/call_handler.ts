@@ -8,8 +8,11 @@ import type { Job } from "../define/job.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
+import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveJob } from "./active_job.ts";
+import { outcomeAfterAbort } from "./interruptions.ts";
+import { outcomeOfInvalid } from "./invalid_bodies.ts";
 import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { Run } from "./records.ts";
@@ -55,7 +58,7 @@ function callWith(
   const isCallable = (_: unknown, index: number) =>
     faults[index] === undefined && run.jobs[index]?.abortReason === undefined;
   const jobs = run.jobs.filter(isCallable);
-  // `outcomeOf` makes jobs with an invalid body dead letters.
+  // `outcomeOf` decides about jobs with an invalid body.
   if (jobs.length === 0) return INTERRUPTED;
   run.called = jobs.length === run.jobs.length ? run.held : run.held.filter(isCallable);
   started(run);
@@ -98,11 +101,16 @@ function threw(error: unknown): Outcome {
 }
 
 /** Returns how one job of a run ended, given how the run did. */
-export function outcomeOf(run: Run, index: number, ended: Outcome): Outcome {
+export function outcomeOf(run: Run, index: number, ended: Outcome, platform: Platform): Outcome {
+  const job = run.jobs[index] as ActiveJob;
   const fault = run.faults[index];
-  if (fault !== undefined) return { kind: "dead", reason: fault.reason };
-  const { decision, abortReason, steps, waits } = run.jobs[index] as ActiveJob;
-  const imposed = steps?.outcome ?? waits?.outcomeAfter(ended);
+  if (fault !== undefined) return outcomeOfInvalid(job, fault, platform.wallNow());
+  const { decision, abortReason, steps, waits } = job;
+  const imposed =
+    steps?.outcome ??
+    waits?.outcomeBefore(ended, abortReason) ??
+    outcomeAfterAbort(run, job, ended) ??
+    waits?.outcomeAfter(ended);
   if (imposed !== undefined) return imposed;
   const threwForGood = ended.kind === "threw" && isPermanent(ended.error);
   if (decision?.kind === "retry") {
@@ -113,6 +121,7 @@ export function outcomeOf(run: Run, index: number, ended: Outcome): Outcome {
     if (ended.kind === "ignored") return { ...ended, delayMs: decision.delayMs };
   }
   if (decision !== undefined) return decision;
+  if (job.unseenFailure !== undefined) return { kind: "threw", ...job.unseenFailure };
   // An error after the worker has stopped the handler is not the job's fault.
   if (ended.kind === "threw" && !threwForGood && abortReason instanceof WorkerStoppedError)
     return INTERRUPTED;

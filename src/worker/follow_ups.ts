@@ -10,6 +10,7 @@ import { jobSize } from "../enqueue/new_jobs.ts";
 import { TooLargeError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import type { SavedWork } from "./saved_work.ts";
+import { StepPromise } from "./steps/step_promise.ts";
 import { SentJobs } from "./waits/sent_jobs.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
@@ -19,11 +20,13 @@ const MOST_FOLLOW_UP_BYTES = 250_000;
 /** A follow-up, and the `order` of the last step that had returned when it was enqueued. */
 type Placed = readonly [after: number, followUp: FollowUp];
 
+type Failed = { readonly error: unknown } | undefined;
+
 /** The follow-ups of the handler itself, or of one step's function. */
 export class Enqueuer {
   readonly placed: Placed[] = [];
-  /** The calls of `job.enqueue`. They never reject. */
-  readonly calls: Promise<unknown>[] = [];
+  /** The calls of `job.enqueue`. Each `ended` resolves to the error, if there is one. */
+  readonly #calls: { readonly promise: StepPromise<unknown>; readonly ended: Promise<Failed> }[] = [];
   readonly #platform: Pick<Platform, "randomId">;
   readonly #ids: string[];
   usedIds = 0;
@@ -40,6 +43,33 @@ export class Enqueuer {
     while (this.usedIds >= this.#ids.length) this.#ids.push(this.#platform.randomId());
     return this.#ids[this.usedIds++] as string;
   };
+
+  get hasCalls(): boolean {
+    return this.#calls.length > 0;
+  }
+
+  /** Returns the promise for the caller of `job.enqueue`. Its rejection never counts as unhandled. */
+  track<T>(call: Promise<T>): { readonly promise: Promise<T>; readonly ended: Promise<Failed> } {
+    const promise = StepPromise.of(() => call);
+    const ended = new Promise<Failed>((resolve) =>
+      promise.onEnd(
+        () => resolve(undefined),
+        (error) => resolve({ error }),
+      ),
+    );
+    this.#calls.push({ promise, ended });
+    return { promise: promise as Promise<T>, ended };
+  }
+
+  /** Waits for the calls of `job.enqueue`. Returns the first error that nothing has awaited. */
+  async finish(): Promise<Failed> {
+    let unseen: Failed;
+    for (const { promise, ended } of this.#calls) {
+      const failed = await ended;
+      if (!promise.isAwaited) unseen ??= failed;
+    }
+    return unseen;
+  }
 
   /** Returns the ids that no step has saved yet. */
   takeNewIds(): StepRecord["ids"] {

@@ -183,12 +183,12 @@ export class HandlerRunner {
       this.#handlerEnded(run, error ? { kind: "threw", error } : RETURNED, platform.now());
   }
 
-  /** Waits for steps that still run. They would otherwise run again in the next attempt. */
+  /** Waits for steps that still run, and would otherwise run again. Also for calls of `job.enqueue`. */
   #handlerEnded(run: Run, ended: Outcome, now: number): void {
-    if (!run.jobs.some(hasSteps)) return this.#endRun(run, ended, now);
+    if (!run.jobs.some(hasCalls)) return this.#endRun(run, ended, now);
     if (run.isEnding) return run.jobs[0]?.waits?.handlerWentOn();
     run.isEnding = true;
-    const finished = run.jobs.map(({ steps, decision }) => steps?.finish(ended, decision));
+    const finished = run.jobs.map((job) => job.finish(ended));
     void Promise.all(finished).then(() => this.#endRun(run, ended, this.#deps.platform.now()));
   }
 
@@ -205,7 +205,7 @@ export class HandlerRunner {
     }
     const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, run, ended, now);
     for (const [index, held] of run.held.entries()) {
-      const own = outcomeOf(run, index, ended);
+      const own = outcomeOf(run, index, ended, this.#deps.platform);
       const outcome = cutoff ? outcomeAfterCutoff(run, index, own, cutoff, state.can.saves) : own;
       // A handler that ignored the worker's stop says nothing about how long a job takes.
       if (outcome.kind !== "ignored" || outcome.timeout !== undefined) state.claimSize.ran(ranMs, now);
@@ -331,6 +331,6 @@ export class HandlerRunner {
   }
 }
 
-function hasSteps({ steps }: ActiveJob): boolean {
-  return steps !== undefined;
+function hasCalls(job: ActiveJob): boolean {
+  return job.hasCalls;
 }

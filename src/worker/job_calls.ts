@@ -22,6 +22,7 @@ interface CallingJob {
   readonly log: Log;
   readonly spending: JobSpending | undefined;
   readonly abortReason: Error | undefined;
+  wasCallAborted: boolean;
 }
 
 interface JobCallsDeps
@@ -58,6 +59,7 @@ export class JobCalls {
   call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
     const job = this.#job;
     if (this.isLeftBehind()) return never();
+    job.wasCallAborted ||= job.abortReason !== undefined;
     const promise = StepPromise.of(start);
     // A call that was refused before any step began is an ordinary rejection.
     if (this.steps === undefined && job.abortReason === undefined) return promise as Promise<T>;

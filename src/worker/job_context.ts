@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker } from "../broker.ts";
+import type { Broker, Signal } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
@@ -30,6 +30,8 @@ export interface JobContext<Job = never> {
   mayBeLost(job: Job): boolean;
   /** Ends a job's run as if its handler had returned, or thrown this error. */
   leave(job: Job, error?: Error): void;
+  /** Asks the broker for the signals that a running job of this queue has by now. */
+  signalsOf(id: string): Promise<readonly Signal[]>;
   /** Sends a signal to a job of this queue. */
   signal(id: string, name: string, value: string): Promise<void>;
 }

@@ -371,6 +371,7 @@ export class WorkerLoop implements JobRunner {
       pause: (forMs) => outsideHandlers(platform, () => consumer.pause(forMs)),
       save: (job, withinMs) => consumer.save(job, withinMs),
       signal: (...signal) => outsideHandlers(platform, () => consumer.signal(...signal)),
+      signalsOf: (id) => outsideHandlers(platform, () => consumer.signalsOf(id)),
       leave: (job, error) => consumer.handlers.leave(job, error),
       mayBeLost: (job) => consumer.mayBeLost(job),
     };

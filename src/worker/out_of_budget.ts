@@ -5,6 +5,7 @@
  * @module
  */
 import type { ActiveJob } from "./active_job.ts";
+import { seenAbort } from "./interruptions.ts";
 import { OutOfBudgetError, type Resource } from "./job_budget.ts";
 import type { Outcome } from "./outcome.ts";
 import type { Run } from "./records.ts";
@@ -22,7 +23,7 @@ export function lackedResource(run: Run, ended: Outcome): Resource | undefined {
     if (refusal === undefined) continue;
     if (ended.kind !== "returned" || !hasContinuation) return refusal.resource;
   }
-  if (ended.kind === "returned" && !run.jobs.some(hasFailed)) return undefined;
+  if (ended.kind === "returned" && !run.jobs.some(hasFailed) && !seenAbort(run)) return undefined;
   for (const { abortReason } of run.jobs)
     if (abortReason instanceof OutOfBudgetError) return abortReason.resource;
   return undefined;
@@ -40,7 +41,7 @@ export function outcomeAfterCutoff(
   if (outcome.kind === "ignored")
     return doesNotFit === undefined
       ? { ...outcome, isFree: canRetryFree }
-      : { ...outcome, reason: `${doesNotFit}. Its handler also ignored its aborted signal` };
+      : { ...outcome, isFree: false, reason: `${doesNotFit}. Its handler also ignored its aborted signal` };
   return doesNotFit === undefined ? { kind: "interrupted" } : { kind: "threw", error: new Error(doesNotFit) };
 }
 

@@ -14,6 +14,7 @@ import type {
   RenewResult,
   Settlement,
   SettleResult,
+  Signal,
 } from "../broker.ts";
 import { MEMBER_HEADER } from "../broker.ts";
 import { withoutOverrun } from "../define/saved.ts";
@@ -407,6 +408,15 @@ export class QueueConsumer {
     await this.#deps.queue.signal?.(id, name, value);
     state.worker.pollAgain(state.name);
     this.#deps.changed();
+  }
+
+  /** See {@linkcode JobContext.signalsOf}. */
+  async signalsOf(id: string): Promise<readonly Signal[]> {
+    const { state } = this;
+    if (!state.worker.canAfford("renewal", state)) throw new OutOfBudgetError("requests");
+    const job = await this.#deps.queue.find?.(id, ["held"]);
+    if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
+    return job.signals ?? [];
   }
 
   /** See {@linkcode JobContext.save}. */

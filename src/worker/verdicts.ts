@@ -91,6 +91,7 @@ export function withWork(
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
   const verdict = withAnswer(job.withWaits(plain, outcome), job, outcome, platform);
+  if (outcome.kind === "returned" || outcome.kind === "waiting") job.reportSkipped();
   if (job.hasStream) job.work.output?.runEnded(verdict, job.work.lastOrder);
   if (verdict.kind === "ack") {
     const { enqueue, member } = followUpsOf(job);

@@ -71,12 +71,7 @@ describe("looking a job up", () => {
         doneAt: expect.any(Number),
         priority: "normal",
         headers: {},
-        failure: {
-          message: "TypeError: no luck",
-          stack: expect.stringContaining("jobs.test.ts"),
-          attempt: 1,
-          at: expect.any(Number),
-        },
+        failures: [{ message: "TypeError: no luck", attempt: 1, at: expect.any(Number) }],
         steps: { measure: 7 },
         progress: { percent: 50 },
         notes: [

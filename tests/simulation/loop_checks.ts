@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { ClaimReply, ClaimRequest, Verdict } from "../../src/broker.ts";
+import { JobTimeoutError } from "../../src/errors.ts";
 import type { QueueModel } from "./model.ts";
 import type { QueuePlan } from "./plan.ts";
 import type { Run, RunRecord } from "./run_record.ts";
@@ -99,9 +101,15 @@ export function checkJust(
     if (run.outcome === undefined ? verdict.kind === "retry" && verdict.isFree : verdict.kind === "release")
       return;
   }
+  if (run?.seenAbort instanceof JobTimeoutError) {
+    if (verdict.kind === (attempt < maxAttempts ? "retry" : "dead")) return;
+  } else if (run?.seenAbort !== undefined) {
+    if (run.outcome === undefined ? verdict.kind === "retry" && verdict.isFree : verdict.kind === "release")
+      return;
+  }
   switch (verdict.kind) {
     case "ack":
-      if (run?.outcome !== "returned") unjust();
+      if (run?.outcome !== "returned" || run.mustRepeat) unjust();
       break;
     case "release":
       if (run !== undefined && !run.interrupted) unjust();

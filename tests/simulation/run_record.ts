@@ -6,6 +6,7 @@
 
 import type { Job } from "../../src/define/job.ts";
 import { JobTimeoutError, WorkerStoppedError } from "../../src/errors.ts";
+import type { ActiveJob } from "../../src/worker/active_job.ts";
 import { OutOfBudgetError } from "../../src/worker/job_budget.ts";
 import type { Machine } from "./machine.ts";
 import type { QueueModel } from "./model.ts";
@@ -15,6 +16,10 @@ import type { Fail } from "./violation.ts";
 export type Run = Map<string, RunRecord>;
 
 export type Ending = "returned" | "threw" | "permanent" | "retry" | "free" | "dead" | "cancelled";
+
+/** Reading `job.signal` here would count as if the handler had taken it. */
+const abortOf = (job: Job) => (job as ActiveJob).abortReason;
+const couldSeeAbort = (job: Job) => (job as ActiveJob).couldSeeAbort;
 
 export class RunRecord {
   readonly #job: Job;
@@ -32,6 +37,8 @@ export class RunRecord {
   outcome: Ending | undefined;
   /** True if it threw after the worker's stop had aborted it. */
   interrupted = false;
+  /** True if its handler has the signal, and ended after the abort. */
+  mustRepeat = false;
   /** True if it exceeded its timeout. */
   #timedOut = false;
 
@@ -69,11 +76,11 @@ export class RunRecord {
     // The end of an abandoned handler has no effect.
     if (this.#left) return;
     this.outcome = outcome;
-    const { signal } = this.#job;
+    const abort = abortOf(this.#job);
+    this.mustRepeat = this.#looks && abort !== undefined && this.batch.length === 1;
     this.interrupted =
       // Another job of the batch was cancelled.
-      outcome === "cancelled" ||
-      (outcome === "threw" && signal.aborted && signal.reason instanceof WorkerStoppedError);
+      outcome === "cancelled" || (outcome === "threw" && abort instanceof WorkerStoppedError);
     if (this.#looks && this.#abortedAt === undefined) this.#checkInTime(this.#machine.trueNow());
   }
 
@@ -91,9 +98,14 @@ export class RunRecord {
   /** True if a drain's budget ended before its handler returned. */
   get wasCutShort(): boolean {
     return (
-      this.outcome !== "returned" &&
-      this.batch.some(({ signal }) => signal.reason instanceof OutOfBudgetError)
+      (this.outcome !== "returned" || this.seenAbort !== undefined) &&
+      this.batch.some((job) => abortOf(job) instanceof OutOfBudgetError)
     );
+  }
+
+  /** The reason of an abort that its handler may have caught. */
+  get seenAbort(): Error | undefined {
+    return this.batch.filter(couldSeeAbort).map(abortOf)[0];
   }
 
   mayDie(attempt: number, maxAttempts: number): boolean {
@@ -117,7 +129,7 @@ export class RunRecord {
   }
 
   #gaveUp(): boolean {
-    return this.#timedOut || (this.#job.signal.aborted && this.#job.signal.reason instanceof JobTimeoutError);
+    return this.#timedOut || abortOf(this.#job) instanceof JobTimeoutError;
   }
 
   /**

@@ -254,10 +254,17 @@ describe("a handler that computes beyond the end of the run", () => {
         const report = await platform.run(
           drain(definition, { broker, platform, on, budget: { maxMs: 1_000 } }),
         );
-        expect(report).toMatchObject({ stopped: "time", acked: 4, retried: 0, abandoned: 0, lost: 0 });
+        // A handler that has seen the abort may have skipped work. This one has had a whole budget.
+        const retried = when === "at once" || when === "later" ? 0 : 1;
+        const acked = 4 - retried;
+        expect(report).toMatchObject({ stopped: "time", acked, retried, abandoned: 0, lost: 0 });
         expect(report.released).toBeGreaterThan(0);
-        expect(await world.sizes()).toMatchObject({ held: 0, ready: 16 });
-        expect((await world.peek("ready")).every(({ attempts }) => attempts === 0)).toBe(true);
+        expect(await world.sizes()).toMatchObject({ held: 0, dead: 0 });
+        const left = [...(await world.peek("ready")), ...(await world.peek("delayed"))];
+        expect(left.map(({ attempts }) => attempts).sort()).toEqual([
+          ...Array(16).fill(0),
+          ...Array(retried).fill(1),
+        ]);
       }
     }
   });

@@ -87,13 +87,13 @@ describe("after a stop", () => {
     expect((await world.peek("ready"))[0]).toMatchObject({ attempts: 0 });
   });
 
-  test("a job whose handler returns after the abort is acked", async () => {
+  test("a job whose handler catches the abort and returns is released", async () => {
     const world = new World();
     await world.add(1);
     const worker = await world.start((job) => aborted(job.signal).catch(() => {}), {}, { graceMs: 100 });
     await world.platform.pass(10);
     await world.platform.run(worker.stop());
-    expect(worker.stats()[0]).toMatchObject({ acked: 1, released: 0 });
+    expect(worker.stats()[0]).toMatchObject({ acked: 0, released: 1 });
   });
 
   test("a handler that ignores the abort is abandoned after abortWaitMs and logged; its job loses an attempt", async () => {

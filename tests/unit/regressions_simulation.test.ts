@@ -217,13 +217,13 @@ describe("a drain", () => {
   });
 });
 
-test("a PermanentError counts even after the stop signal; any other error is attributed to the signal", async () => {
+test("a PermanentError counts after the stop if the handler never took its signal; any other error does not", async () => {
   for (const permanent of [true, false]) {
     const world = new World();
     await world.add(1);
     const worker = await world.start(
-      async (job) => {
-        await new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+      async () => {
+        await world.platform.sleep(100);
         throw permanent ? new PermanentError("never") : new Error("interrupted");
       },
       {},

@@ -44,6 +44,8 @@ export async function flow(
   const producer = new Producer({ broker, platform });
   const seen: unknown[] = [];
   const logs: string[] = [];
+  /** The fields of the warnings among them. */
+  const warnings: Record<string, unknown>[] = [];
   const tools: Tools = {
     see: (value) => seen[seen.push(value) - 1] as typeof value,
     io: (ms) => platform.sleep(ms),
@@ -53,7 +55,10 @@ export async function flow(
       parents.handle((job) => handler(job, tools), { maxAttempts: 1, keepDone: { forMs: 1e10 }, ...options }),
       children.handle((job) => child(job, tools), { maxAttempts: 1 }),
     ],
-    log: (_, message) => void logs.push(message),
+    log: (level, message, fields) => {
+      logs.push(message);
+      if (level === "warn") warnings.push(fields);
+    },
     ...(around && { around }),
   });
   await producer.enqueue(parents, null, { id: "p", ...given });
@@ -75,5 +80,5 @@ export async function flow(
     return find();
   };
   const signal = (name: string, value?: unknown) => producer.signal(parents, "p", name, value);
-  return { platform, broker, producer, worker, seen, logs, find, after, signal };
+  return { platform, broker, producer, worker, seen, logs, warnings, find, after, signal };
 }

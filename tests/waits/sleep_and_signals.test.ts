@@ -69,6 +69,32 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect((await after("9d"))?.result).toBe(2);
   });
 
+  test.each([
+    ["the timeout", 3_000, undefined],
+    ["a signal before the timeout", 100, "stop"],
+  ])("%s wins a race against a running step", async (_, signalMs, expected) => {
+    const { after, signal, seen } = await flow(host, async (job, { io, see }): Promise<void> => {
+      const slow = job.step("slow", async () => {
+        await io(signalMs);
+        await signal("stop", "stop");
+        await io(3_000);
+        return see("step");
+      });
+      const winner = await Promise.race([slow, job.waitFor("stop", { timeout: 200 })]);
+      await job.step("remind", () => see("reminder"));
+      await job.sleep("nap", "10s");
+      see(winner);
+    });
+    expect([(await after())?.state, seen]).toEqual(["done", ["reminder", "step", expected]]);
+  });
+
+  test("a job that is done has no failure, but shows those of earlier attempts", async () => {
+    const { after } = await flow(host, failOnce, { maxAttempts: 2 });
+    const job = await after();
+    expect(job).toMatchObject({ state: "done", failures: [{ attempt: 1, message: "Error: down" }] });
+    expect(job).not.toHaveProperty("failure");
+  });
+
   test("the signal that came first wins a race, also in replays", async () => {
     const { after, signal } = await flow(host, async (job) => {
       const winner = await Promise.race([job.sleep("s", "1h"), job.waitFor("a"), job.waitFor("b")]);

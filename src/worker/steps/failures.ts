@@ -2,14 +2,17 @@
  * Decides which failed steps run again in the next attempt, and which throw their saved error.
  *
  * A failure counts as caught when the handler calls another step after it. That step may be a fallback, so
- * the failed one must not run again, unless the handler passes its error on.
+ * the failed one must not run again, unless the handler passes its error on. After a `PermanentError`, of the
+ * step or of the handler, it never does.
  *
  * @module
  */
 import type { StepRecord } from "../../define/saved.ts";
+import { isPermanent } from "../permanent_errors.ts";
 import type { SavedWork } from "../saved_work.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
 import { hasLostClass } from "./error_classes.ts";
+import { saveError } from "./saved_errors.ts";
 
 /** How many attempts have to end at the same place before a caught step runs again. */
 const STUCK = 4;
@@ -28,6 +31,8 @@ export interface Failure {
   readonly isReplayed: boolean;
   /** True if it counts as caught only because the job began to wait, as in `Promise.allSettled`. */
   readonly wasOutlived: boolean;
+  /** True if the step had attempts of its own, and has used them. */
+  readonly isSpent: boolean;
 }
 
 /** The failed steps that a handler, or the function of an outer step, has seen in this attempt. */
@@ -38,9 +43,15 @@ export class Failures {
   #latest: Failure[] = [];
   readonly #callsBySite = new Map<string, number>();
   #calls = 0;
+  /** The keys of the steps so far, without waits. */
+  readonly #steps: string[] = [];
+  /** The last call that followed a failure, and the number of steps before it. */
+  #fallback: { readonly key: string; readonly stepsBefore: number } | undefined;
+  readonly #outer: string | undefined;
 
-  constructor(work: SavedWork) {
+  constructor(work: SavedWork, outer: string | undefined) {
     this.#work = work;
+    this.#outer = outer;
   }
 
   add(failure: Failure): void {
@@ -49,8 +60,10 @@ export class Failures {
   }
 
   /** Call for each step. Returns true if it makes failures count as caught. */
-  called(key: string, site: string): boolean {
+  called(key: string, site: string, isWait: boolean): boolean {
     this.#calls += 1;
+    if (this.#latest.length > 0) this.#fallback = { key, stepsBefore: this.#steps.length };
+    if (!isWait) this.#steps.push(key);
     this.#callsBySite.set(site, (this.#callsBySite.get(site) ?? 0) + 1);
     const caught = this.#latest.splice(0).filter((one) => !one.isReplayed && !this.#recordOf(one).mustFail);
     for (const failure of caught) this.#change(failure, { next: key });
@@ -60,6 +73,26 @@ export class Failures {
   /** True if the error comes from a step. */
   explain(thrown: unknown): boolean {
     return this.#all.some(({ error }) => isCausedBy(thrown, error));
+  }
+
+  /**
+   * Call when the code has failed for good, and its steps have ended. It may have undone its work after a
+   * failure. So no step that it had called by then may run after a redrive.
+   */
+  seal(thrown: unknown): void {
+    const work = this.#work;
+    const { key: next, stepsBefore = 0 } = this.#fallback ?? {};
+    for (const key of this.#steps.slice(0, stepsBefore)) {
+      if (work.hasResult(key)) continue;
+      // A step without a record still runs, or waits for its next attempt.
+      const record = work.records.get(key) ?? {
+        order: work.lastOrder + 1,
+        outer: this.#outer,
+        namesakes: 0,
+        error: saveError(thrown),
+      };
+      work.amendStep(key, { ...record, next: record.next ?? next, isSealed: true });
+    }
   }
 
   /**
@@ -77,11 +110,24 @@ export class Failures {
     const lacksField = passedOn.length === 0 && isImmediate && isTypeError(thrown);
     const slipped = passedOn.filter(({ wasOutlived, error }) => !wasOutlived || hasLostClass(error));
     const missed = this.#latest.filter((one) => one.isReplayed && (lacksField || slipped.includes(one)));
-    for (const failure of missed) this.#change(failure, { mustFail: true });
-    for (const failure of [...missed, ...passedOn]) this.#reopen(failure);
+    const needed = missed.filter((one) => this.#mayRetry(one));
+    for (const failure of needed) this.#change(failure, { mustFail: true });
+    for (const failure of [...needed, ...passedOn]) {
+      // The error of a spent step makes the job a dead letter, so this one is for a redrive.
+      const isForRedrive = failure.isSpent && isCausedBy(thrown, failure.error) && !missed.includes(failure);
+      if (isForRedrive ? this.#mayReopen(failure) : this.#mayRetry(failure)) this.#reopen(failure);
+    }
     if (missed.length === 0 && passedOn.every(({ isReplayed }) => isReplayed))
       for (const failure of this.#all) this.#countOwnError(failure, isImmediate);
-    return missed.length > 0;
+    return needed.length > 0;
+  }
+
+  #mayReopen(failure: Failure): boolean {
+    return !isPermanent(failure.error) && !this.#recordOf(failure).isSealed;
+  }
+
+  #mayRetry(failure: Failure): boolean {
+    return !failure.isSpent && this.#mayReopen(failure);
   }
 
   /**
@@ -91,7 +137,7 @@ export class Failures {
   #countOwnError(failure: Failure, isImmediate: boolean): void {
     const isInLoop = this.#callsBySite.get(failure.site) !== 1;
     const isAboutLaterStep = this.#latest.some(({ site }) => site !== failure.site);
-    if (isAboutLaterStep || !(isInLoop || isImmediate)) return;
+    if (isAboutLaterStep || !(isInLoop || isImmediate) || !this.#mayRetry(failure)) return;
     const { stuck } = this.#recordOf(failure);
     const times = stuck?.afterCalls === this.#calls ? stuck.times + 1 : 1;
     this.#change(failure, { stuck: { afterCalls: this.#calls, times } });

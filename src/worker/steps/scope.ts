@@ -28,6 +28,8 @@ export class Scope {
   isClosed = false;
   /** True if the code has seen an interruption as an error, and may have caught it. */
   isSpoiled = false;
+  /** True if the code has the job's signal, so that it can see an interruption without Eddy noticing. */
+  hasSignal = false;
   /** The key of the step that returned last, once a step has failed in any attempt. */
   after: string | undefined;
   /** True if a caught step ran again or will. The code may then take another path than before. */
@@ -46,7 +48,7 @@ export class Scope {
       final.map(([one]) => one),
     );
     this.races = new Races(platform);
-    this.failures = new Failures(work);
+    this.failures = new Failures(work, key);
     this.#work = work;
     this.#mayDiverge = work.earlierSteps(key).some(([, { formerNext }]) => formerNext !== undefined);
   }

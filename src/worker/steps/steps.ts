@@ -6,11 +6,12 @@
 
 import type { Log } from "../../define/log.ts";
 import { isFinal, type StepRecord } from "../../define/saved.ts";
-import { decodeResult, encodeResult } from "../../define/step_result.ts";
+import { decodeResult, type Encoding, encodeResult } from "../../define/step_result.ts";
 import { PermanentError, TooLargeError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import type { FollowUps } from "../follow_ups.ts";
 import type { Outcome } from "../outcome.ts";
+import { isPermanent } from "../permanent_errors.ts";
 import type { SavedWork } from "../saved_work.ts";
 import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
@@ -58,8 +59,11 @@ export class Steps {
   /** Fails the attempt, because the handler returned without awaiting this step. */
   #unseen: { readonly error: unknown } | undefined;
   #onClosed: (() => void) | undefined;
+  #hasWarnedOfResult = false;
   /** The number of the handler's steps and children that have not returned. */
   openWork = 0;
+  /** The keys of the steps whose function ran when the job's signal was aborted. */
+  abortedKeys: readonly string[] = [];
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -97,8 +101,8 @@ export class Steps {
     return this.#handler.calls.size;
   }
 
-  get calledCount(): number {
-    return this.#calledKeys.size;
+  get calledKeys(): ReadonlySet<string> {
+    return this.#calledKeys;
   }
 
   /** Reports when the handler has reacted to all results, and when it has ended. */
@@ -113,7 +117,8 @@ export class Steps {
 
   /** Call when the job begins to wait. The handler has outlived its failed steps, so they count as caught. */
   waitsAt(key: string): void {
-    if (this.#rejected.every(({ promise }) => promise.isAwaited)) this.#handler.failures.called(key, "");
+    if (this.#rejected.every(({ promise }) => promise.isAwaited))
+      this.#handler.failures.called(key, "", true);
   }
 
   async step(call: StepCall): Promise<unknown> {
@@ -160,7 +165,7 @@ export class Steps {
     if (scope.isShifted(name, key)) throw this.fail(new PermanentError(ambiguous(name)));
     const site = siteOf(name, run);
     this.#calledKeys.add(key);
-    if (scope.failures.called(key, site)) this.#mustStore = true;
+    if (scope.failures.called(key, site, call.wait !== undefined)) this.#mustStore = true;
     // Earlier releases saved results under their plain name, without a record.
     if (key === scope.pathOf(name) && work.hasResult(name) && !work.records.has(name))
       return { value: decodeResult(work.resultOf(name)) };
@@ -184,7 +189,8 @@ export class Steps {
     scope.returned(key, "error" in ended);
     if ("value" in ended) return ended;
     const wasOutlived = isReplayed && this.#calledKeys.has(saved.next as string);
-    scope.failures.add({ key, error: ended.error, site, isReplayed, wasOutlived });
+    const isSpent = call.triesAgain !== undefined;
+    scope.failures.add({ key, error: ended.error, site, isReplayed, wasOutlived, isSpent });
     call.onError?.(key, ended.error);
     throw ended.error;
   }
@@ -206,7 +212,7 @@ export class Steps {
     if (end === undefined) return undefined;
     const { value, child, failure, hasTimedOut } = end;
     const together = await namesakes;
-    this.#record(
+    await this.#record(
       outer,
       key,
       { value },
@@ -218,7 +224,6 @@ export class Steps {
         namesakes: together === 1 ? undefined : together,
       },
     );
-    outer.order.add(key);
     // Otherwise a replay would come to the same result, so it can travel with the next request.
     if (hasTimedOut || failure || outer.calls.size > 1) this.#mustStore = true;
     if (work.hasWaitingStep) await work.untilStored(this.#deps.store);
@@ -243,23 +248,23 @@ export class Steps {
       this.#mustStore &&= work.lastOrder !== lastOrder;
     }
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
+    scope.hasSignal = outer.hasSignal;
     const ended = await this.#callFunction(scope, call.run);
     const counted = await namesakes;
     const together = this.#stopped ? 0 : counted;
     // An interruption is neither a failure nor a result of the step.
     if ("error" in ended && this.interruption) throw ended.error;
-    if (scope.isSpoiled) throw this.interruption;
+    if (scope.isSpoiled || (scope.hasSignal && this.#stopped)) throw this.interruption;
     work.output?.stepEnded(key, "error" in ended);
     if ("error" in ended && call.triesAgain?.(key, ended.error)) {
       outer.races.returned(key);
       return this.#run(outer, key, call, namesakes);
     }
-    this.#record(outer, key, ended, {
+    await this.#record(outer, key, ended, {
       after,
       followUps: scope.enqueuer.toSaved(),
       namesakes: together === 1 ? undefined : together,
     });
-    outer.order.add(key);
     // A failure waits only for the results before it. It is stored when it is caught.
     if ("value" in ended || work.hasWaitingStep) await work.untilStored(store);
     return "value" in ended ? { value: decodeResult(work.resultOf(key)) } : ended;
@@ -270,20 +275,26 @@ export class Steps {
     this.#scopes.add(scope);
     this.#running.add(scope);
     try {
-      return { value: await this.#deps.spend(asyncContext ? () => asyncContext.run(scope, run) : run) };
+      const value = await this.#deps.spend(asyncContext ? () => asyncContext.run(scope, run) : run);
+      // The function may not have awaited `job.enqueue`.
+      const unseen = await scope.enqueuer.finish();
+      if (unseen !== undefined) throw unseen.error;
+      return { value };
     } catch (error) {
       await this.#close(scope, { error });
+      if (isPermanent(error)) this.#seal(scope, error);
+      await scope.enqueuer.finish();
       return { error };
     } finally {
-      // The function may not have awaited `job.enqueue`.
-      for (const call of scope.enqueuer.calls) await call;
       this.#running.delete(scope);
       scope.stopWaiting();
     }
   }
 
-  #record(outer: Scope, key: string, ended: Ended, call: Omit<StepRecord, "order">): void {
-    const { work } = this.#deps;
+  /** Saves how a step ended, and gives it its place in the order. That happens at once, except with blobs. */
+  async #record(outer: Scope, key: string, ended: Ended, call: Omit<StepRecord, "order">): Promise<void> {
+    const { work, log } = this.#deps;
+    const encoding: Encoding = { blobs: new Map() };
     const record = {
       ...call,
       overtaken: outer.races.overtaken.get(key),
@@ -291,18 +302,34 @@ export class Steps {
     };
     try {
       if ("error" in ended) work.addStep(key, { ...record, error: saveError(ended.error) });
-      else work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, encodeResult(ended.value));
+      else {
+        let result = encodeResult(ended.value, encoding);
+        for (const blob of encoding.blobs.keys()) encoding.blobs.set(blob, await blob.arrayBuffer());
+        if (encoding.blobs.size > 0) result = encodeResult(ended.value, encoding);
+        work.addStep(key, { ...record, ids: outer.enqueuer.takeNewIds() }, result);
+      }
     } catch (cause) {
       // Another attempt would repeat the step's work, and fail in the same way.
       if (cause instanceof TooLargeError) throw this.fail(cause);
       const why = "JSON cannot hold a BigInt, a cycle or very deep nesting. Return plain data";
       throw this.fail(new PermanentError(`Cannot save the result of step ${key}: ${why}`, { cause }));
     }
+    outer.order.add(key);
+    if (encoding.emptied === undefined || this.#hasWarnedOfResult) return;
+    this.#hasWarnedOfResult = true;
+    log.warn(
+      `A step returned an instance of ${encoding.emptied}, whose content is not saved. Return plain data`,
+      { step: key },
+    );
   }
 
   #threw({ failures, order }: Scope, error: unknown): void {
     if (this.#stopped === undefined && failures.threw(error, order.isInTurn))
       this.#restart ??= new Error(NEEDS_REAL_ERROR);
+  }
+
+  #seal({ failures }: Scope, error: unknown): void {
+    if (this.#stopped === undefined) failures.seal(error);
   }
 
   /** Makes the job a dead letter, whatever the handler does. Returns the first such error. */
@@ -329,6 +356,20 @@ export class Steps {
     else this.#scope.isSpoiled = true;
   }
 
+  /** Call when code takes the job's signal. Returns false if that code is not known to be a step. */
+  takeSignal(): boolean {
+    const scope = this.#scope;
+    if (this.#running.has(scope)) scope.hasSignal = true;
+    return this.#running.has(scope);
+  }
+
+  /** @param isShared true if the handler has taken the signal outside of steps, so any step may use it. */
+  abort(reason: Error, isShared: boolean): void {
+    for (const scope of this.#running) scope.hasSignal ||= isShared;
+    this.abortedKeys = [...this.#running].map(({ key }) => key as string);
+    this.stop(reason);
+  }
+
   /** Call when the job must not go on. */
   stop(reason: Error): void {
     this.#stopped ??= reason;
@@ -340,7 +381,12 @@ export class Steps {
   /** Call when the handler has ended. Resolves when the steps that still run have ended too. */
   async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
     this.#onClosed?.();
-    if (ended.kind === "threw") return await this.#close(this.#handler, ended);
+    await (ended.kind === "threw" ? this.#close(this.#handler, ended) : this.#returned(decision));
+    if (decision?.kind === "dead") this.#seal(this.#handler, new PermanentError(decision.reason));
+    else if (ended.kind === "threw" && isPermanent(ended.error)) this.#seal(this.#handler, ended.error);
+  }
+
+  async #returned(decision: Outcome | undefined): Promise<void> {
     if (decision?.kind === "retry" && !decision.isFree)
       this.#threw(this.#handler, new Error(` ${decision.reason ?? ""}`));
     if (decision === undefined && this.#stopped === undefined) this.#checkFallbacks();

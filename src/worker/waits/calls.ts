@@ -8,7 +8,13 @@ import type { Log } from "../../define/log.ts";
 import { resolveStepOptions } from "../../define/options.ts";
 import type { SavedWait } from "../../define/saved_waits.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../../define/wait_options.ts";
-import { cutErrorText, describeThrown, PermanentError, TooLargeError } from "../../errors.ts";
+import {
+  cutErrorText,
+  describeThrown,
+  JobTimeoutError,
+  PermanentError,
+  TooLargeError,
+} from "../../errors.ts";
 import type { Duration } from "../../util/duration.ts";
 import { errorOfChild } from "../../waits/answers.ts";
 import { storedName } from "../../waits/signal.ts";
@@ -41,6 +47,12 @@ interface FinalFailure {
   readonly afterCalls: number;
 }
 
+interface RetryableStep {
+  readonly caller: Caller;
+  readonly name: string;
+  readonly triesAgain: NonNullable<StepCall["triesAgain"]>;
+}
+
 /** Each method throws at once if an argument cannot be used. */
 export class WaitCalls {
   readonly #deps: CallsDeps;
@@ -48,7 +60,7 @@ export class WaitCalls {
   /** The signals that the handler has certainly seen, and how many other branches may still ask. */
   readonly #received = new Map<string, number>();
   /** The steps with attempts of their own, by key. */
-  readonly #retryable = new Map<string, Caller>();
+  readonly #retryable = new Map<string, RetryableStep>();
   readonly #failures: FinalFailure[] = [];
 
   constructor(deps: CallsDeps) {
@@ -119,16 +131,16 @@ export class WaitCalls {
       const { child, failure } = work.records.get(ownKey) ?? {};
       if (!child || !failure) return value;
       const error = errorOfChild(child, failure);
-      this.#failures.push({ key: ownKey, name, error, afterCalls: steps.calledCount });
+      this.#failures.push({ key: ownKey, name, error, afterCalls: steps.calledKeys.size });
       throw error;
     });
   }
 
   #wait(caller: Caller, saved: SavedWait, hooks: Partial<StepCall> = {}): Promise<unknown> {
     const { steps, open, parking } = this.#deps;
-    if (steps.openCalls >= MOST_OPEN_WAITS)
+    if (Math.max(steps.openCalls, open.skipped) >= MOST_OPEN_WAITS)
       throw new TooLargeError(
-        `A job can have ${MOST_OPEN_WAITS} waits that have not ended. Split the work into several jobs`,
+        `A job can have ${MOST_OPEN_WAITS} waits that have not ended. Split the work into several jobs, and give each wait the same name in every run`,
       );
     const wait = (key: string): Promise<WaitEnd | undefined> => {
       if (!open.all.has(key)) open.set(key, saved);
@@ -167,21 +179,38 @@ export class WaitCalls {
       });
       return true;
     };
+    let timeoutMs: number | undefined;
     return steps.step({
       name,
-      run,
+      run: () => (timeoutMs === undefined ? run() : Promise.reject(new JobTimeoutError(timeoutMs))),
       untilDue,
       triesAgain,
-      onKey: (key) => this.#retryable.set(key, caller),
-      onError: (key, error) => this.#failures.push({ key, name, error, afterCalls: steps.calledCount }),
+      onKey: (key) => {
+        timeoutMs = open.all.get(key)?.timeoutMs;
+        this.#retryable.set(key, { caller, name, triesAgain });
+      },
+      onError: (key, error) => this.#failures.push({ key, name, error, afterCalls: steps.calledKeys.size }),
     });
+  }
+
+  /** Counts a timeout as an attempt of the steps that it interrupted. Returns false if none has its own. */
+  chargeTimeout(error: JobTimeoutError): boolean {
+    const { steps, open, work } = this.#deps;
+    const keys = steps.abortedKeys.filter((key) => this.#retryable.has(key) && !work.hasResult(key));
+    for (const key of keys) {
+      const { name, triesAgain } = this.#retryable.get(key) as RetryableStep;
+      const failed = (open.all.get(key)?.failed ?? 0) + 1;
+      if (!triesAgain(key, error))
+        open.set(key, { kind: "retry", name, until: 0, failed, timeoutMs: error.timeoutMs });
+    }
+    return keys.length > 0;
   }
 
   /** The key of a step that has failed and has attempts left, but that nothing has awaited. */
   get abandonedStep(): string | undefined {
     const { open, work } = this.#deps;
     return [...this.#retryable].find(
-      ([key, { isAwaited }]) => !isAwaited && open.all.has(key) && !work.hasResult(key),
+      ([key, { caller }]) => !caller.isAwaited && open.all.has(key) && !work.hasResult(key),
     )?.[0];
   }
 
@@ -195,7 +224,8 @@ export class WaitCalls {
     const { work, open, steps } = this.#deps;
     for (const { key, name, error, afterCalls } of this.#failures) {
       const child = work.records.get(key)?.child;
-      const wasHandled = afterCalls < steps.calledCount && !isCausedBy(thrown, error);
+      const wasHandled =
+        afterCalls < steps.calledKeys.size && (isPermanent(thrown) || !isCausedBy(thrown, error));
       if (child === undefined || wasHandled) continue;
       work.removeStep(key);
       open.set(key, { kind: "child", name, child });

@@ -5,10 +5,9 @@
  * @module
  */
 import { type Delivery, type NewJob, PARENT_HEADER } from "../../broker.ts";
-import { encodeBody } from "../../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../../define/enqueue_options.ts";
 import type { SavedChild, SavedWait } from "../../define/saved_waits.ts";
-import { assertAllFit, mustSupport, toNewJobs, withBody } from "../../enqueue/new_jobs.ts";
+import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../enqueue/new_jobs.ts";
 import { withHeader } from "../../groups/headers.ts";
 import { hashOf } from "../../util/hash.ts";
 import { invalid } from "../../util/validate.ts";
@@ -62,7 +61,7 @@ export class Children {
         "a child gets a new id, and is enqueued only once. Leave it out",
       );
     const given = [withBody(queue, body, options)];
-    const [job] = toNewJobs(context, queue, given, (value) => encodeBody(queue.codec, value)) as [NewJob];
+    const [job] = toNewJobs(context, queue, given, encoderFor(context, queue)) as [NewJob];
     if (queue.name !== context.queue.name)
       mustSupport(context.broker, "otherQueues", `queue ${queue.name}`, purpose);
     else if (

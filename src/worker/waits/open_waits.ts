@@ -21,9 +21,11 @@ const LATE = "~late~";
 
 export class OpenWaits {
   readonly #work: SavedWork;
-  readonly #signals: readonly Signal[];
+  #signals: readonly Signal[] = [];
   /** The places in `#signals`, by name. */
-  readonly #places: ReadonlyMap<string, readonly number[]>;
+  #places: ReadonlyMap<string, readonly number[]> = new Map();
+  /** The number of waits that the handler no longer calls. */
+  readonly skipped: number;
   readonly #waits: Map<string, SavedWait>;
   /** Children that start only with a verdict, and the waits that are saved then. */
   readonly #starting = new Map<string, { readonly wait: SavedWait; readonly job: FollowUp | undefined }>();
@@ -32,16 +34,25 @@ export class OpenWaits {
   constructor(work: SavedWork, signals: readonly Signal[] = []) {
     const { waits = {}, suspension } = work.waiting;
     this.#work = work;
-    this.#signals = signals;
-    this.#places = Map.groupBy(signals.keys(), (place) => (signals[place] as Signal)[0]);
     this.#waits = new Map(Object.entries(waits));
-    if (suspension === undefined) return;
+    this.skipped = Object.values(waits).filter(({ wasSkipped }) => wasSkipped).length;
+    if (suspension === undefined) {
+      this.learn(signals, -Infinity);
+      return;
+    }
     // Without a signal, the broker's clock or `runNow` has ended the delay.
     const names = new Set(this.#namesOf(suspension));
     const reached = signals.slice(suspension.seen).some(([name]) => names.has(name))
       ? suspension.at
       : suspension.until;
     this.#checksChildren = reached - suspension.at >= CHECK_CHILDREN_MS;
+    this.learn(signals, reached);
+  }
+
+  /** Takes all signals that the job had at a time. The timeouts up to that time are due. */
+  learn(signals: readonly Signal[], reached: number): void {
+    this.#signals = signals;
+    this.#places = Map.groupBy(signals.keys(), (place) => (signals[place] as Signal)[0]);
     for (const [key, wait] of this.#waits)
       if ((wait.until ?? Infinity) <= reached) this.#waits.set(key, { ...wait, isDue: true });
   }
@@ -82,6 +93,12 @@ export class OpenWaits {
   timerOf(key: string): number {
     const wait = this.#waits.get(key);
     return wait?.kind === "sleep" || wait?.kind === "retry" ? (wait.until as number) : Infinity;
+  }
+
+  /** Returns when a wait for a signal, or for a child that has started, times out. */
+  timeoutOf(key: string): number {
+    const isTimeout = !this.#starting.has(key) && this.timerOf(key) === Infinity;
+    return (isTimeout ? this.#waits.get(key)?.until : undefined) ?? Infinity;
   }
 
   /** True if a wait has a timeout, or is the backoff of a step. */

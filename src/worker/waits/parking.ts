@@ -6,6 +6,7 @@
  *
  * @module
  */
+import type { Signal } from "../../broker.ts";
 import type { CancelTimer, Platform } from "../../platform.ts";
 import { LONGEST_TIMER_MS } from "../../util/validate.ts";
 import type { WaitEnd } from "../steps/call.ts";
@@ -18,6 +19,8 @@ const SILENCE_MS = 1_000;
 /** How long requests outside of steps can keep a job from waiting, in milliseconds. */
 const FETCHING_MS = 60_000;
 const FETCHING_POLL_MS = 100;
+/** The pause after the broker could not be asked for signals, in milliseconds. */
+const ASK_AGAIN_MS = 5_000;
 /** The share of its remaining time that a run may spend on either. */
 const MOST_SHARE = 0.8;
 
@@ -29,6 +32,7 @@ export interface ParkingDeps {
   readonly deadline: number;
   /** True if the handler is known to have a request in flight. */
   readonly isFetching: () => boolean;
+  readonly readSignals: () => Promise<readonly Signal[]>;
   /** Ends the run, to wait for the calls with these keys. */
   readonly suspend: (keys: readonly string[]) => void;
   /** Ends the run, because the job must not go on. */
@@ -51,6 +55,8 @@ export class Parking {
   #isClosed = false;
   /** Set once a request has kept the job from waiting: the time from which requests no longer do so. */
   #fetchingUntil: number | undefined;
+  /** The time from which the broker may be asked for signals. */
+  #mayAskAt = 0;
 
   constructor(deps: ParkingDeps) {
     this.#deps = deps;
@@ -101,9 +107,23 @@ export class Parking {
       return suspend([...needed.map(([key]) => key), ...timed]);
     }
     const timers = [...this.#parked.keys()].map((key) => open.timerOf(key) - now);
+    const askAt = Math.max(this.#mayAskAt, Math.min(...needed.map(([key]) => open.timeoutOf(key))));
+    if (askAt <= now) void this.#askForSignals(now);
+    else timers.push(askAt - now);
     const ms = Math.min(isFetching ? FETCHING_POLL_MS : silenceMs, ...timers);
     if (ms <= LONGEST_TIMER_MS)
       this.#cancelTimer = platform.setTimer(ms, () => this.#decide(ms === silenceMs));
+  }
+
+  /** A timeout has come while the handler is busy. Only the broker knows whether the signal came first. */
+  async #askForSignals(now: number): Promise<void> {
+    const { open, readSignals } = this.#deps;
+    this.#mayAskAt = Infinity;
+    const signals = await readSignals().catch(() => undefined);
+    if (this.#isClosed) return;
+    if (signals !== undefined) open.learn(signals, now);
+    this.#mayAskAt = signals === undefined ? now + ASK_AGAIN_MS : now;
+    this.#decide();
   }
 
   #staysForRequest(now: number): boolean {

@@ -6,7 +6,7 @@
  */
 import { type JobMessage, MEMBER_HEADER, type Verdict } from "../../broker.ts";
 import { mustSupport } from "../../enqueue/new_jobs.ts";
-import { describeThrown, NotSupportedError, PermanentError } from "../../errors.ts";
+import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../errors.ts";
 import { withoutTies } from "../../groups/headers.ts";
 import { asError } from "../../util/async.ts";
 import type { Outcome } from "../outcome.ts";
@@ -46,6 +46,7 @@ export class Waits {
       ...deps,
       platform,
       open: this.#open,
+      readSignals: () => deps.context.signalsOf(deps.delivery.id),
       suspend: (keys) => {
         this.#suspended = { keys, at: platform.now() };
         deps.steps.waitsAt(keys[0] as string);
@@ -119,10 +120,18 @@ export class Waits {
     });
   }
 
-  /** Returns the outcome that replaces the handler's own, if there is one. */
-  outcomeAfter(ended: Outcome): Outcome | undefined {
+  /** Returns the outcome of a run that ends to wait: at a wait, or for a step that has timed out. */
+  outcomeBefore(ended: Outcome, abortReason: Error | undefined): Outcome | undefined {
     if (ended.kind === "returned" && this.#suspended)
       return { kind: "waiting", mayBeBusy: this.parking.wasUnsure };
+    if (!(abortReason instanceof JobTimeoutError && this.#calls.chargeTimeout(abortReason))) return undefined;
+    // The next run waits for the step's backoff, or throws its error.
+    if (ended.kind === "ignored") return { ...ended, isFree: true };
+    return { kind: "retry", delayMs: 0, reason: describeThrown(abortReason), isFree: true };
+  }
+
+  /** Returns the outcome that replaces the handler's own, if there is one. */
+  outcomeAfter(ended: Outcome): Outcome | undefined {
     const step = ended.kind === "returned" ? this.#calls.abandonedStep : undefined;
     if (step !== undefined) {
       const message = `Step ${step} failed, and the handler ended before its next attempt. Await job.step`;

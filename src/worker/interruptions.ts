@@ -1,0 +1,36 @@
+/**
+ * Decides about a run whose signal was aborted. A handler that could see the abort may have caught it and
+ * skipped work, so its end does not count. A handler that could not see it has done all of its work.
+ *
+ * @module
+ */
+import { JobTimeoutError } from "../errors.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { Outcome } from "./outcome.ts";
+import type { Run } from "./records.ts";
+
+/** Returns the reason of an abort that the handler could see. */
+export function seenAbort({ jobs }: Run): Error | undefined {
+  for (const job of jobs) if (job.couldSeeAbort && !job.hasContinuation) return job.abortReason;
+  return undefined;
+}
+
+/** Returns the outcome that replaces the handler's own for one job of the run, if there is one. */
+export function outcomeAfterAbort(run: Run, job: ActiveJob, ended: Outcome): Outcome | undefined {
+  const reason = seenAbort(run);
+  if (reason === undefined) return undefined;
+  // Another job of the batch was cancelled. The handler has used that job's signal only for that job.
+  if (job.abortReason === undefined && job.usesOwnSignal) return undefined;
+  const { decision } = job;
+  const isTimeout = reason instanceof JobTimeoutError;
+  if (ended.kind === "ignored") {
+    const delayMs = decision?.kind === "retry" ? decision.delayMs : undefined;
+    return { ...ended, delayMs, isFree: !isTimeout && job.canRetryFree };
+  }
+  // Such a retry has the same effect, and keeps its delay.
+  if (decision?.kind === "retry" && (decision.isFree || isTimeout)) return decision;
+  // A batch handler that answered the abort by marking some jobs has done the others.
+  const isDone = ended.kind === "returned" && decision === undefined && job.steps === undefined;
+  if (isDone && run.jobs.some(({ decidedAfterAbort }) => decidedAfterAbort)) return undefined;
+  return isTimeout ? { kind: "threw", error: reason } : { kind: "interrupted" };
+}

@@ -1,0 +1,26 @@
+/**
+ * Decides about a job whose body this worker cannot use.
+ *
+ * @module
+ */
+import type { BodyFault } from "../define/body.ts";
+import { CHECKED_HEADER } from "../define/checked.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { Outcome } from "./outcome.ts";
+
+/** For how long after its enqueue a job waits for a worker with its producer's schema, in milliseconds. */
+const DEPLOY_MS = 3_600_000;
+const LEAST_DELAY_MS = 1_000;
+const MOST_DELAY_MS = 60_000;
+
+/** @param now Unix milliseconds. */
+export function outcomeOfInvalid(job: ActiveJob, { code, reason }: BodyFault, now: number): Outcome {
+  const ageMs = now - job.enqueuedAt;
+  const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
+  if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
+  job.log.warn("The body fits its producer's schema, but not this worker's. The job waits for a deploy", {
+    error: reason,
+  });
+  const delayMs = Math.ceil(Math.min(MOST_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2)));
+  return { kind: "retry", delayMs, reason, isFree: true };
+}

@@ -1,0 +1,26 @@
+/**
+ * Warns of saved work that the handler no longer calls. Under a new name, that work is done again.
+ *
+ * @module
+ */
+import type { Log } from "../../define/log.ts";
+import { isFinal } from "../../define/saved.ts";
+import type { SavedWork } from "../saved_work.ts";
+
+const SKIPPED =
+  "The handler no longer calls a saved step or wait. If its name has changed, it runs again. Keep names the same in every run and deploy";
+const MOST_NAMES = 10;
+
+/** Call when the handler has returned or begun to wait. Names each step only once in a job's life. */
+export function reportSkipped(work: SavedWork, called: ReadonlySet<string> | undefined, log: Log): void {
+  const isNew = (key: string, { wasSkipped }: { readonly wasSkipped?: true | undefined }): boolean =>
+    !wasSkipped && !called?.has(key);
+  const steps = work.earlierSteps(undefined).filter(([key, record]) => isFinal(record) && isNew(key, record));
+  const waits = Object.entries(work.waiting.waits ?? {}).filter(([key, wait]) => isNew(key, wait));
+  const keys = [...steps, ...waits].map(([key]) => key);
+  if (keys.length === 0) return;
+  log.warn(SKIPPED, { steps: keys.slice(0, MOST_NAMES).join(", "), count: keys.length });
+  for (const [key] of steps) work.amendStep(key, { wasSkipped: true });
+  const marked = waits.map(([key, wait]) => [key, { ...wait, wasSkipped: true }]);
+  if (marked.length > 0) work.setWaiting({ waits: { ...work.waiting.waits, ...Object.fromEntries(marked) } });
+}
