@@ -23,6 +23,9 @@ export interface RetryOptions {
   readonly free?: boolean;
 }
 
+/** Is `unknown` for a known type. While `T` depends on a type parameter, it stays unresolved and nothing fits. */
+type UnlessGeneric<T> = T extends never ? T : unknown;
+
 /** One delivery of a job, as its handler receives it. */
 export interface Job<Body = unknown> {
   readonly id: string;
@@ -50,7 +53,8 @@ export interface Job<Body = unknown> {
   readonly group?: GroupCounts | undefined;
   /**
    * Aborted when the job must stop. The reason is a `LeaseLostError`, a `WorkerStoppedError`, a
-   * `JobTimeoutError` or a `JobCancelledError`. Pass it on to everything that the handler waits for.
+   * `JobTimeoutError` or a `JobCancelledError`. Pass it on to everything that the handler waits for. A handler
+   * or step that has taken it, and ends after the abort, runs again, even if it caught the error.
    */
   readonly signal: AbortSignal;
   /**
@@ -91,7 +95,13 @@ export interface Job<Body = unknown> {
    * @throws the reason of {@linkcode Job.signal} if the job must stop, so that no further step starts.
    * @throws {NotSupportedError} if the broker cannot save it.
    */
-  step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<StepResult<T>>;
+  step<T>(
+    name: string,
+    run: (() => T | Promise<T>) & UnlessGeneric<StepResult<T>>,
+    options?: StepOptions,
+  ): Promise<StepResult<T>>;
+  /** For generic code, where TypeScript cannot know how saving changes the result. It also counts as a `T`. */
+  step<T>(name: string, run: () => T | Promise<T>, options?: StepOptions): Promise<T & StepResult<T>>;
   /**
    * Waits for a duration such as `"3d"`, or until a date. The job holds no slot and uses no attempt.
    * Afterwards the handler runs again from its start, and skips its saved steps. This never throws.
