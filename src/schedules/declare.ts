@@ -7,9 +7,11 @@
 import * as v from "valibot";
 import { isQueueName, type NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
+import { withoutMark } from "../define/checked.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
+import { ignoreRejection } from "../util/async.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { hashOf } from "../util/hash.ts";
 import { expectedDuration, parseDuration } from "../util/parse_duration.ts";
@@ -164,6 +166,15 @@ function assertOverlap(missed: MissedRuns, overlap: Schedule["overlap"], purpose
   throw invalid("overlap", overlap, purpose, 'missed: "all" asks for every run. Leave out one of the two');
 }
 
+const AMBIGUOUS =
+  "The cron expression has both a stepped day of the month and a weekday. It is due on days that match either, while some schedulers need both. To need both, write + before the weekday";
+
+/** True for an expression such as `0 14 *\/10 * 1-5`, which schedulers read in different ways. */
+function isAmbiguous(expression: string): boolean {
+  const [day = "", , weekday = "*"] = expression.trim().split(/\s+/).slice(-3);
+  return day.includes("/") && !/^([*?]$|\+)/.test(weekday);
+}
+
 /**
  * Returns a schedule with its body encoded.
  *
@@ -173,10 +184,12 @@ export async function toTemplate(
   target: Target,
   { name, every, cron, timeZone, missed, overlap, queue, body, job }: Schedule,
 ): Promise<Template> {
+  if (cron !== undefined && isAmbiguous(cron))
+    ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];
   const { priority, key, headers } = example;
   const skipsOverlap = overlap === "skip" || undefined;
   const fixed = { name, every, cron, timeZone, missed, priority, key, skipsOverlap };
-  const version = hashOf(JSON.stringify([fixed, headers]), toBytes(example.body));
+  const version = hashOf(JSON.stringify([fixed, withoutMark(headers)]), toBytes(example.body));
   return { ...fixed, version, headers, body: example.body };
 }
