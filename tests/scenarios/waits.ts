@@ -3,6 +3,7 @@
  *
  * @module
  */
+import * as v from "valibot";
 import example, { onboarding } from "../../examples/onboarding.ts";
 import { type JobState, PermanentError, type Producer, queue } from "../../src/mod.ts";
 import type { Scenario } from "./scenario.ts";
@@ -154,5 +155,66 @@ export const WAIT_SCENARIOS: readonly Scenario[] = [
       };
     },
     expected: { recorded: ["failed"] },
+  },
+  {
+    name: "a timeout beats a running step, unless its signal has come",
+    app: ({ record }) => {
+      const answers = queue<string>("racing-answers");
+      const started = new Set<string>();
+      const sent = new Set<string>();
+      const decided = new Set<string>();
+      const handler = answers.handle(async (job) => {
+        const slow = job.step("slow", async () => {
+          started.add(job.body);
+          await untilTrue(() => decided.has(job.body));
+        });
+        await job.step("until sent", () => untilTrue(() => sent.has(job.body)));
+        record((await Promise.race([slow, job.waitFor("stop", { timeout: 50 })])) ?? "timeout");
+        decided.add(job.body);
+      });
+      return {
+        queues: [handler],
+        async start(producer) {
+          for (const body of ["silent", "stopped"]) {
+            const { id } = await producer.enqueue(answers, body);
+            await untilTrue(() => started.has(body));
+            if (body === "stopped") await producer.signal(answers, id, "stop", "signal");
+            sent.add(body);
+            await untilTrue(() => decided.has(body));
+          }
+        },
+      };
+    },
+    expected: { recorded: ["timeout", "signal"] },
+  },
+  {
+    name: "the bytes of a step survive a sleep, and a response is ignored",
+    app: ({ record, echoUrl }) => {
+      const uploads = queue("byte-uploads");
+      const handler = uploads.handle(async (job) => {
+        const echo = () => job.fetch(echoUrl, { method: "POST", body: "hi" });
+        const buffer = await job.step("buffer", async () => (await echo()).arrayBuffer());
+        const blob = await job.step("blob", async () => (await echo()).blob());
+        await job.step("response", () => new Response("ignored"));
+        await job.sleep("pause", 50);
+        record([[...new Uint8Array(buffer)], await blob.text()]);
+      });
+      return { queues: [handler], log: () => {}, start: (producer) => producer.enqueue(uploads, null) };
+    },
+    expected: { recorded: [[[104, 105], "hi"]] },
+  },
+  {
+    name: "a body that only its producer's schema takes is kept for a newer worker",
+    app: ({ record }) => {
+      // The schema's second answer stands for the worker after the deploy.
+      let checks = 0;
+      const older = queue("deployed-texts", { body: v.custom<string>(() => ++checks > 1) });
+      return {
+        queues: [older.handle((job) => record([job.body, job.attempt, job.headers]), { maxAttempts: 1 })],
+        log: () => {},
+        start: (producer) => producer.enqueue(queue("deployed-texts", { body: v.string() }), "sms"),
+      };
+    },
+    expected: { recorded: [["sms", 1, {}]] },
   },
 ];
