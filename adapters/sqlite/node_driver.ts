@@ -7,7 +7,8 @@
  *
  * @module
  */
-import { DatabaseSync, type StatementSync } from "node:sqlite";
+import process from "node:process";
+import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./driver.ts";
 import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";
 
@@ -32,7 +33,9 @@ class NodeDatabase implements FileDatabase {
   readonly #db: DatabaseSync;
 
   constructor(file: string) {
-    this.#db = new DatabaseSync(file);
+    // Supabase lacks this module, and refuses to bundle a function that can reach an import of it.
+    const sqlite = process.getBuiltinModule("node:sqlite") as { DatabaseSync: typeof DatabaseSync };
+    this.#db = new sqlite.DatabaseSync(file);
   }
 
   exec(sql: string): void {
