@@ -82,7 +82,7 @@ function sending<J extends JobToEnqueue<unknown>, T>(
   jobs: readonly J[],
   send: (traced: readonly J[]) => Promise<T>,
 ): Promise<T> {
-  const attributes = { "messaging.batch.message_count": jobs.length };
+  const attributes = jobs.length === 1 ? {} : { "messaging.batch.message_count": jobs.length };
   return inSpan("send", queue, { kind: SpanKind.PRODUCER, attributes }, context.active(), () => {
     const headers = traceHeaders();
     return send(jobs.map((job) => ({ ...job, headers: { ...headers, ...job.headers } })));

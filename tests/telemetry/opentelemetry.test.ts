@@ -108,4 +108,7 @@ test("a batch has links to the traces of its jobs", async () => {
     spans("send images").map((span) => span.spanContext().spanId),
   );
   expect(batch.attributes["messaging.batch.message_count"]).toBe(2);
+  await producer.enqueueMany(images, [{ body: 3 }, { body: 4 }]);
+  const counts = spans("send images").map(({ attributes }) => attributes["messaging.batch.message_count"]);
+  expect(counts).toEqual([undefined, undefined, 2]);
 });
