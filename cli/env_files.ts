@@ -58,7 +58,12 @@ export async function loadEnvFiles(
   const added = Object.keys(written)
     .filter((name) => permits("env", name) && present(name) === undefined)
     .map((name) => [name, expanded(name, written, present)] as const);
-  for (const [name, value] of added) process.env[name] = value;
+  for (const [name, value] of added) {
+    process.env[name] = value;
+    if (!refersToUnset(name, written, present)) continue;
+    // The other variable is not named, because it may be the rest of a password.
+    io.err(`${name} in a .env file refers to a variable that is not set. For a dollar sign, write \\$`);
+  }
   return { paths, variables: added.map(([name]) => name) };
 }
 
@@ -110,6 +115,14 @@ function encodingOf([first, second]: Uint8Array): "utf-16" | "utf-8" {
 
 /** Matches an escaped dollar sign, `$NAME`, `${NAME}` and `${NAME:-default}`. */
 const REFERENCE = /\\\$|\$(\w+)|\$\{(\w+)(?::-([^}]*))?\}/g;
+
+/** True if a variable's value has a reference without a default that nothing defines. */
+function refersToUnset(name: string, written: Env, present: (name: string) => string | undefined): boolean {
+  return [...(written[name] ?? "").matchAll(REFERENCE)].some(([, bare, braced, fallback]) => {
+    const other = bare ?? braced;
+    return other !== undefined && (fallback ?? written[other] ?? present(other)) === undefined;
+  });
+}
 
 /**
  * Returns a variable's value with its references replaced, as Bun and Next.js do.

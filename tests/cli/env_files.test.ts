@@ -32,6 +32,16 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
     expect(await seen({ ".env": Buffer.from(text, encoding) })).toEqual(["Müller #1", "x$A", "1\n2"]);
   });
 
+  test("a reference to an unset variable gets a warning, without any part of the value", async () => {
+    await using folder = await scratch({ ".env": `A='pa$sword'\nB=$A$EMPTY\\$x\${NONE:-}\nEMPTY=` });
+    await using command = new RunningCommand([...START[runtime], "stats", "--broker=memory:"], {
+      cwd: folder.path,
+    });
+    const { code, err } = await command.ended();
+    expect([code, err.match(/^\w+(?= in a .env file refers to)/gm)]).toEqual([0, ["A"]]);
+    expect(err).not.toContain("sword");
+  });
+
   test("a folder called .env is skipped", async () => {
     expect(await seen({ ".env/python": "", ".env.local": "A=1" })).toEqual(["1", null, null]);
   });
