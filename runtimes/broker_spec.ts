@@ -5,14 +5,20 @@
  */
 
 import type { RedisSource, RedisSources } from "../adapters/redis/sources.ts";
-import { readAddress, URL_FORM } from "../adapters/redis/tcp/address.ts";
+import { readAddress, takeOnEvictions, URL_FORM } from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 
 /** The kind of a broker, and how to reach it. */
 export type BrokerSpec =
   | { readonly kind: "memory" }
   | { readonly kind: "sqlite"; readonly file: string }
-  | { readonly kind: "redis"; readonly url: string; readonly token: string; readonly sources?: RedisSources }
+  | {
+      readonly kind: "redis";
+      readonly url: string;
+      readonly token: string;
+      readonly sources?: RedisSources;
+      readonly onEvictions?: "refuse" | "ignore";
+    }
   | { readonly kind: "redis-tcp"; readonly url: string; readonly sources?: RedisSources }
   | { readonly kind: "postgres"; readonly url: string }
   | { readonly kind: "rabbitmq"; readonly url: string }
@@ -168,7 +174,9 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
     throw new UnusableBroker(`Missing ${variable}: Redis over HTTP needs a token${nats}`, "environment");
   }
   const sources = takeSources(url.searchParams, refuse);
-  return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...(sources && { sources }) };
+  const onEvictions = takeOnEvictions(url.searchParams, refuse);
+  const settings = { ...(sources && { sources }), ...(onEvictions && { onEvictions }) };
+  return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...settings };
 }
 
 function overTcp(text: string, refuse: Refuse): ChosenBroker {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { RedisClient } from "./client.ts";
 
 /** The fields of `INFO` that concern evictions; `undefined` if they could not be read. */
 export interface EvictionInfo {
@@ -11,11 +12,19 @@ export interface EvictionInfo {
   readonly evicted: number | undefined;
 }
 
+/**
+ * Returns the sections of `INFO` that a script has read. If it could read none, as on Redis Cloud, returns the
+ * reply to a plain `INFO`, or `""`. Never rejects.
+ */
+export async function orPlainInfo(client: RedisClient, verb: string, fromScript: string): Promise<string> {
+  return fromScript || (await client.command(verb, "INFO").then(String, () => ""));
+}
+
 /** Reads the sections `stats` and `memory` of `INFO`. */
-export function readEvictionInfo(stats: string, memory: string): EvictionInfo {
-  const evicted = /^evicted_keys:(\d+)/m.exec(stats)?.[1];
+export function readEvictionInfo(info: string): EvictionInfo {
+  const evicted = /^evicted_keys:(\d+)/m.exec(info)?.[1];
   return {
-    policy: /^maxmemory_policy:(\S+)/m.exec(memory)?.[1],
+    policy: /^maxmemory_policy:(\S+)/m.exec(info)?.[1],
     evicted: evicted === undefined ? undefined : Number(evicted),
   };
 }
@@ -29,7 +38,7 @@ export function evictionProblem(info: EvictionInfo, evictedBefore: number): stri
   if (info.policy !== undefined && info.policy !== "noeviction") {
     return (
       `Redis' maxmemory-policy is ${info.policy}, so it may delete jobs when its memory is full; ` +
-      "set maxmemory-policy to noeviction"
+      "set maxmemory-policy to noeviction, or accept the risk with ?onEvictions=ignore in the broker's URL, or that option"
     );
   }
   if (info.evicted !== undefined && info.evicted > evictedBefore) {

@@ -7,11 +7,12 @@
 import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";
 import { BrokerError } from "../../src/errors.ts";
 import type { Connection } from "./connection.ts";
+import { orPlainInfo } from "./data_loss.ts";
 
 /** Reads INFO in a script, as workers do. A section that is not allowed there is left out. */
 const READ_INFO = `
 local text = ''
-for _, section in ipairs({'memory', 'persistence'}) do
+for _, section in ipairs({'memory', 'persistence', 'cluster'}) do
   local reply = redis.pcall('INFO', section)
   if type(reply) == 'string' then text = text .. reply .. '\\n' end
 end
@@ -28,6 +29,12 @@ const LASTING_KEYS = ["leases", "queue", "ready:1", "returned", "dead", "dead:or
 /** The doctor warns when this share of the memory is used. */
 const NEARLY_FULL = 0.9;
 
+const IS_CLUSTER = warning(
+  "cluster",
+  "Redis is in cluster mode. Eddy follows no redirects, and a second shard would separate its queues",
+  "Keep to one shard, or use a Redis without cluster mode",
+);
+
 /** Returns the doctor's access to a Redis. */
 export function redisDiagnostics(connection: Connection, timeoutMs: number): Diagnostics {
   const client = connection.client(timeoutMs);
@@ -37,19 +44,22 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
       wake: `Allow the ${client.login} to SUBSCRIBE, and turn off response buffering in any proxy before Redis`,
     },
     async inspect() {
-      const info = await client.command("read the settings", "EVAL", READ_INFO, "0");
-      if (typeof info !== "string")
+      const verb = "read the settings";
+      const sections = await client.command(verb, "EVAL", READ_INFO, "0");
+      if (typeof sections !== "string")
         throw new BrokerError(
           "redis",
           "open",
           `${client.origin} does not answer like Redis; set url to the REST address`,
         );
+      const info = await orPlainInfo(client, verb, sections);
       const field = (name: string): string | undefined =>
         new RegExp(`^${name}:([\\w-]+)`, "m").exec(info)?.[1];
       return [
         checkEviction(field("maxmemory_policy"), onEvictions === "ignore"),
         checkDurability(field("aof_enabled")),
         checkMemory(Number(field("used_memory")), Number(field("maxmemory"))),
+        ...(field("cluster_enabled") === "1" ? [IS_CLUSTER] : []),
       ];
     },
     async deleteScratch(name) {

@@ -127,6 +127,11 @@ export function errorReply(verb: string, text: string, login = "token"): Request
       "is a cluster, and keeps a source elsewhere than its queue; use a list with the queue's name in its key, as in {emails}";
     return new RequestFailure(why, "refused");
   }
+  if (text.includes("script tried accessing undeclared key")) {
+    const why =
+      "forbids undeclared keys in scripts, as Dragonfly does; start it with --default_lua_flags=allow-undeclared-keys, or use Redis or Valkey";
+    return new RequestFailure(why, "refused");
+  }
   const format = new RegExp(`${NEWER_FORMAT} (\\d{1,9})?`).exec(text);
   if (format !== null) {
     const why = `has a queue in format ${format[1] ?? "unknown"}, but this Eddy only knows format ${FORMAT}`;

@@ -40,6 +40,7 @@ import {
   type EvictionInfo,
   evictionBaseline,
   evictionProblem,
+  orPlainInfo,
   readEvictionInfo,
   restartWarning,
   VANISHED,
@@ -141,11 +142,12 @@ export class RedisQueue implements BrokerQueue {
     if (typeof denied === "string" && denied !== "")
       throw missingRights(denied, this.#client.login).during("open", this.#client.origin);
     this.#permissions.pass();
-    let signs = readEvictionInfo(String(stats), String(memory));
+    const info = await orPlainInfo(this.#client, "open", [stats, memory, persistence].join(""));
+    let signs = readEvictionInfo(info);
     if (signs.policy === undefined) signs = { ...signs, policy: await this.#askPolicy() };
     if (!this.#isOpen) this.#evictedBefore = signs.evicted ?? 0;
     this.#judge("open", signs);
-    this.#warnOfLoss(persistence);
+    this.#warnOfLoss(info);
     this.#generation = generation;
     this.#memo = typeof memo === "string" && memo !== "" ? memo : undefined;
     this.#verifiedAt = performance.now();
@@ -414,7 +416,7 @@ export class RedisQueue implements BrokerQueue {
       throw this.#unexpectedReply(verb);
     }
     if (claim !== undefined && verify)
-      await this.#verify(verb, readEvictionInfo(String(stats), String(memory)), claim);
+      await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}${memory}`), claim);
     return {
       settled,
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
@@ -464,7 +466,7 @@ export class RedisQueue implements BrokerQueue {
       const [, memory = "", denied = ""] = reply.map(String);
       if (denied !== "") throw missingRights(denied, this.#client.login).during(verb, this.#client.origin);
       // Nothing was enqueued, so the handle can be used once Redis is set up well.
-      throw this.#refusal(verb, evictionProblem(readEvictionInfo("", memory), 0) ?? VANISHED);
+      throw this.#refusal(verb, evictionProblem(readEvictionInfo(memory), 0) ?? VANISHED);
     }
     if (reply[0] === "incomplete") {
       throw new BrokerError("redis", verb, `Cannot ${verb}: a part of a large request was lost on its way`);
@@ -514,7 +516,8 @@ export class RedisQueue implements BrokerQueue {
   }
 
   /** Refuses evictions that a claim found. First returns the claimed jobs, because they will not run here. */
-  async #verify(verb: string, signs: EvictionInfo, claim: ClaimRequest): Promise<void> {
+  async #verify(verb: string, info: string, claim: ClaimRequest): Promise<void> {
+    const signs = readEvictionInfo(info);
     this.#verifiedAt = performance.now();
     try {
       this.#judge(verb, signs);
@@ -526,7 +529,7 @@ export class RedisQueue implements BrokerQueue {
     this.#evictedBefore = evictionBaseline(this.#evictedBefore, signs);
   }
 
-  /** Some users may not run INFO in a script, but may read the configuration. */
+  /** Some users may not run INFO, but may read the configuration. */
   async #askPolicy(): Promise<string | undefined> {
     try {
       const reply = await this.#client.command("open", "CONFIG", "GET", "maxmemory-policy");

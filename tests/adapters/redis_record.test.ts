@@ -218,8 +218,7 @@ describe("settlements", () => {
 describe("the guard", () => {
   test("reads INFO, and objects only to evictions", () => {
     const signs = readEvictionInfo(
-      "# Stats\r\nevicted_keys:3\r\n",
-      "# Memory\r\nmaxmemory_policy:noeviction\r\n",
+      "# Stats\r\nevicted_keys:3\r\n# Memory\r\nmaxmemory_policy:noeviction\r\n",
     );
     expect(signs).toEqual({ evicted: 3, policy: "noeviction" });
     expect(evictionProblem(signs, 3)).toBeUndefined();

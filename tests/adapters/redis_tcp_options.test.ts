@@ -16,6 +16,10 @@ test.each([
   [{ url: "rediss://localhost?key=hush" }, "key cannot be read (ENOENT)"],
   [{ url: "rediss://localhost", tls: { ca: "hush.pem" } }, "ca is not in PEM format"],
   [{ url: "rediss://localhost", tls: { cas: "hush" } }, "cas"],
+  [{ url: "redis://localhost?rejectUnauthorized=false" }, "rejectUnauthorized needs TLS"],
+  [{ url: "rediss://localhost?rejectUnauthorized=hush" }, "Use rejectUnauthorized=false"],
+  [{ url: "rediss://localhost", tls: { rejectUnauthorized: 0 } }, "neither true nor false"],
+  [{ url: "redis://localhost?onEvictions=hush" }, "Use onEvictions=ignore"],
   [{ url: "redis://localhost", token: "hush" }, "token"],
 ])("%j is refused without its secret", (options, message) => {
   const create = () => new RedisTcpBroker(options as never);

@@ -2,8 +2,10 @@
 /** `rediss://` with a private CA and client certificates, on each runtime's own TLS. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { $ } from "bun";
+import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
 import { scratch } from "../cli/process.ts";
 import { freePort } from "../support/kept_server.ts";
+import { LONG } from "../support/redis_fixture.ts";
 import { type RedisServer, startRedis } from "../support/redis_server.ts";
 import { DENO } from "./deno/process.ts";
 import { NODE } from "./node/process.ts";
@@ -48,6 +50,9 @@ test.each(RUNTIMES)(
       [`rediss://localhost:${port}?ca=ca.pem&${client}`]: "accepted",
       [`rediss://localhost:${port}?${client}`]: "has a certificate that cannot be trusted",
       [`rediss://127.0.0.1:${port}?ca=ca.pem&${client}`]: "has a certificate that cannot be trusted",
+      [`rediss://127.0.0.1:${port}?rejectUnauthorized=false&${client}`]: "accepted",
+      [`rediss://localhost:${port}?rejectUnauthorized=true&${client}`]:
+        "a certificate that cannot be trusted",
       [`rediss://localhost:${port}?ca=ca.pem`]: "TLS handshake|closed the connection",
       [`redis://localhost:${port}`]: "closed the connection",
     };
@@ -57,9 +62,19 @@ test.each(RUNTIMES)(
     expect(output.trim().split("\n")).toEqual(
       Object.values(outcomes).map((text) => expect.stringMatching(new RegExp(text))),
     );
-    expect(await server.command("LLEN", "eddy:{mail}:ready:1")).toBe(2);
+    expect(await server.command("LLEN", "eddy:{mail}:ready:1")).toBe(3);
   },
 );
+
+test("the option rejectUnauthorized accepts any certificate", async () => {
+  const [cert = "", key = ""] = await Promise.all(
+    ["cert.pem", "key.pem"].map((name) => Bun.file(folder.file(name)).text()),
+  );
+  const tls = { cert, key, rejectUnauthorized: false };
+  const broker = new RedisTcpBroker({ url: `rediss://localhost:${port}`, tls });
+  await broker.queue("unverified", LONG).open();
+  expect(await broker.queues(5_000).finally(() => broker.close())).toContain("unverified");
+});
 
 test.each(RUNTIMES)("%s survives TLS alerts that race with the first write", async (_, runtime) => {
   const urls = Array(40).fill(`rediss://localhost:${port}?ca=ca.pem`);

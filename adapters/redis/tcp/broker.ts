@@ -15,6 +15,8 @@ export class TcpBroker extends BaseRedisBroker {
     useLibrary(library);
     const endpoint = resolveEndpoint(options);
     const login = { url: `${endpoint.origin}/${endpoint.database}`, token: endpoint.username };
-    super(new Connection({ ...resolveSettings(options), ...login }, new TcpTransport(endpoint)));
+    const { onEvictions = endpoint.onEvictions ?? "refuse" } = options;
+    const settings = resolveSettings({ ...options, onEvictions });
+    super(new Connection({ ...settings, ...login }, new TcpTransport(endpoint)));
   }
 }

@@ -44,7 +44,8 @@ export function socketFailure(error: unknown): RequestFailure {
     return new RequestFailure(`did not complete the TLS handshake (${code}); ${fix}`);
   }
   if (/^\w*(?:CERT|SIGNATURE)\w*$/.test(code)) {
-    const fix = "check the host's name, and name a private CA with ?ca=FILE in the URL";
+    const fix =
+      "check the host's name, and name a private CA with ?ca=FILE in the URL. If your provider offers none, as on Heroku, add ?rejectUnauthorized=false";
     return new RequestFailure(`has a certificate that cannot be trusted (${code}); ${fix}`);
   }
   if (error instanceof Error && error.name === "NotCapable") {

@@ -26,6 +26,11 @@ export interface RedisTls {
   readonly key?: string;
   /** The name that the server's certificate must have. Default: the URL's host. */
   readonly servername?: string;
+  /**
+   * False to accept any certificate, as Heroku requires. The connection is still encrypted, but anyone on the
+   * way can pose as the server. In the URL: `?rejectUnauthorized=false`. Default true.
+   */
+  readonly rejectUnauthorized?: boolean;
 }
 
 /** Everything that opening a connection needs. */
@@ -34,7 +39,13 @@ export interface Endpoint extends RedisAddress {
 }
 
 const OPTION_FIELDS: ReadonlySet<string> = new Set(["url", "tls", ...SETTINGS]);
-const TLS_FIELDS: ReadonlySet<string> = new Set<keyof RedisTls>(["ca", "cert", "key", "servername"]);
+const TLS_FIELDS: ReadonlySet<string> = new Set<keyof RedisTls>([
+  "ca",
+  "cert",
+  "key",
+  "servername",
+  "rejectUnauthorized",
+]);
 
 /** @throws {TypeError} when an option is unknown or has a wrong value. The message shows no value. */
 export function resolveEndpoint(options: RedisTcpOptions): Endpoint {
@@ -49,7 +60,14 @@ export function resolveEndpoint(options: RedisTcpOptions): Endpoint {
     assertKnownFields(`use ${WHAT}`, "tls.", options.tls, TLS_FIELDS);
   }
   const files = Object.entries(address.files).map(([name, path]) => [name, readPem(name, path)]);
-  const tls: RedisTls = { ...Object.fromEntries(files), ...options.tls };
+  const { rejectUnauthorized = address.rejectUnauthorized, ...given } = options.tls ?? {};
+  if (typeof rejectUnauthorized !== "boolean")
+    throw refusal("tls.rejectUnauthorized is neither true nor false");
+  const tls: RedisTls = {
+    ...Object.fromEntries(files),
+    ...given,
+    ...(!rejectUnauthorized && { rejectUnauthorized }),
+  };
   for (const name of ["ca", "cert", "key"] as const) {
     if (tls[name] === undefined || String(tls[name]).includes("-----BEGIN ")) continue;
     throw refusal(`${name} is not in PEM format; expected a text with -----BEGIN`);
