@@ -12,7 +12,8 @@ import type { BrokerRefusedError } from "../errors.ts";
 import { WorkerStoppedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
-import { type EventListener, Events, type QueueStats } from "./events.ts";
+import type { EventListener, QueueStats } from "./events.ts";
+import { eventsOf } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
 
 export interface WorkerDeps {
@@ -63,8 +64,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
   validateValue("worker", DEFINITION, definition, "to start a worker");
   validate(DEPS, deps, "to start a worker");
   const { broker, platform } = deps;
-  const events = new Events();
-  if (deps.on !== undefined) events.on(deps.on);
+  const events = eventsOf(definition, deps.on);
   const done = Promise.withResolvers<void>();
   // If the caller ignores `done`, its rejection must not end the process.
   done.promise.catch(() => {});
