@@ -37,6 +37,9 @@ export interface DrainLimits extends BudgetLimits {
   readonly maxWaitMs: number;
   /** True if it waits for retries and delayed jobs, and not only for rate limits. */
   readonly waitsForDelayed: boolean;
+  /** The processor time for jobs and their steps together, and that of one job, in milliseconds. */
+  readonly maxCpuMs: number;
+  readonly cpuMsPerJob: number;
 }
 
 /** A job that starts within this share of the drain's time has the whole time. */
@@ -49,6 +52,8 @@ const UNKNOWN_REQUESTS = 3;
 const SCHEDULES_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
+/** The processor time that is planned for one step, in milliseconds. */
+const CPU_MS_PER_STEP = 2;
 
 /** The budget of one running drain. `decide` asks it before each claim, start and request. */
 export class DrainBudget implements Budget {
@@ -73,6 +78,7 @@ export class DrainBudget implements Budget {
   /** The number of jobs that have started, and of claims that have returned. */
   #started = 0;
   #claims = 0;
+  #steps = 0;
   #scheduleCalls = 0;
   /** Claims that brought no job, and surveys after the first. */
   #polls = 0;
@@ -201,6 +207,7 @@ export class DrainBudget implements Budget {
 
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd {
     if (this.#isAtLimit) return "requests";
+    if (this.#isOutOfCpu) return "jobs";
     const alone = this.whole.holder;
     if (alone !== undefined && (alone !== queue || queue.unfinished > 0)) return 0;
     const spent = this.#spending(queue, now);
@@ -229,6 +236,7 @@ export class DrainBudget implements Budget {
 
   refusesStart(queue: QueueState, { delivery }: HeldJob, now: number): BudgetEnd | "later" | undefined {
     if (this.#isAtLimit) return "requests";
+    if (this.#isOutOfCpu) return "jobs";
     // This job was too long for the rest of an earlier drain. Released, it is the first of the next one.
     const { overranAfterMs = 0 } = readSaved(delivery.saved);
     if (overranAfterMs > 0 && this.workEndsAt - now < 2 * overranAfterMs && !this.#isEarly(now))
@@ -375,6 +383,12 @@ export class DrainBudget implements Budget {
     return sum;
   }
 
+  /** True if another step would not fit into the processor time. Without steps, `maxJobs` keeps to that. */
+  get #isOutOfCpu(): boolean {
+    const { maxCpuMs, cpuMsPerJob } = this.#limits;
+    return this.#steps > 0 && (this.#steps + 1) * CPU_MS_PER_STEP + this.#started * cpuMsPerJob > maxCpuMs;
+  }
+
   #isEarly(at: number): boolean {
     return at - this.#startedAt <= this.#firstReplyMs + this.#requestMs + this.#limits.maxMs * EARLY_SHARE;
   }
@@ -397,8 +411,12 @@ export class DrainBudget implements Budget {
     this.#fetches += 1;
   }
 
+  countStep(): void {
+    this.#steps += 1;
+  }
+
   refusesStep({ ms, requests }: StepCost): Resource | undefined {
-    if (this.workEndsAt - this.#platform.now() < ms) return "time";
+    if (this.#isOutOfCpu || this.workEndsAt - this.#platform.now() < ms) return "time";
     return requests > 0 && this.#spareRequests < requests ? "requests" : undefined;
   }
 

@@ -23,8 +23,9 @@ import {
   validateValue,
   whole,
 } from "../util/validate.ts";
-import { type EventListener, Events } from "../worker/events.ts";
+import type { EventListener } from "../worker/events.ts";
 import { OutOfBudgetError } from "../worker/job_budget.ts";
+import { eventsOf } from "../worker/listeners.ts";
 import type { WorkerLoopDeps } from "../worker/loop.ts";
 import { WorkerLoop } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
@@ -73,24 +74,21 @@ export interface DrainDeps {
   readonly budget?: BudgetOptions | undefined;
 }
 
+export const BUDGET = options({
+  maxMs: v.optional(whole(1)),
+  maxRequests: v.optional(whole(1)),
+  maxJobs: v.optional(whole(1)),
+  maxWaitMs: v.optional(whole(0)),
+  cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
+});
+
 const DEPS = options({
   ...PORTS,
   log: v.optional(callable<LogSink>()),
   on: v.optional(callable<EventListener>()),
   queues: v.optional(v.array(v.string("a queue's name"), "a list of queue names")),
   signal: v.optional(SIGNAL),
-  budget: v.optional(
-    options({
-      maxMs: v.optional(whole(1)),
-      maxRequests: v.optional(whole(1)),
-      maxJobs: v.optional(whole(1)),
-      maxWaitMs: v.optional(whole(0)),
-      cpuMsPerJob: v.optional(
-        v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0"),
-      ),
-    }),
-    {},
-  ),
+  budget: v.optional(BUDGET, {}),
 });
 
 /** A drain gives up on a broker after this many failed requests in a row. */
@@ -142,8 +140,7 @@ export async function hostedDrain(
   const queues = chosenQueues(definition, deps.queues);
   const limits = resolveBudget(given, platform);
   const budget = new DrainBudget(platform, broker, limits);
-  const events = new Events();
-  if (deps.on !== undefined) events.on(deps.on);
+  const events = eventsOf(definition, deps.on);
   let failure: Error | undefined;
   let failures = 0;
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
@@ -309,6 +306,9 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
     maxRequests,
     // The caller's own number counts more than an estimate of Eddy's processor time.
     maxJobs: cpuMsPerJob === undefined ? (maxJobs ?? byCpu) : Math.min(maxJobs ?? byCpu, byCpu),
+    // Where requests are limited, that limit ends a run of steps.
+    maxCpuMs: Number.isFinite(limits.requests) ? Number.POSITIVE_INFINITY : limits.cpuMs,
+    cpuMsPerJob: (cpuMsPerJob ?? 0) + OWN_CPU_MS_PER_JOB,
     maxWaitMs: maxWaitMs ?? options.maxMs ?? DEFAULT_WAIT_MS,
     waitsForDelayed: maxWaitMs !== undefined || Number.isFinite(maxMs),
   };

@@ -36,6 +36,8 @@ export interface JobBudget {
   countRedirect(): void;
   /** Call when the platform has refused a handler's request. */
   hitRequestLimit(): void;
+  /** Call when a step begins. */
+  countStep(): void;
   /** Returns what would run out during a step. */
   refusesStep(cost: StepCost): Resource | undefined;
 }
@@ -126,6 +128,7 @@ export class JobSpending {
     const lacking =
       this.#runningSteps === 0 && this.#largestStep && this.#budget.refusesStep(this.#largestStep);
     if (lacking) throw this.#refuse(lacking);
+    this.#budget.countStep();
     const startedAt = this.#platform.now();
     const requestsBefore = this.requests;
     this.#runningSteps += 1;

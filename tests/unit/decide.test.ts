@@ -129,6 +129,7 @@ function budget(of: Partial<Budget> = {}): Budget {
     openWithinMs: NEVER,
     roomFor: (_, wanted) => wanted,
     refusesStart: () => undefined,
+    countStep() {},
     affords: () => true,
     takeFetch: () => true,
     workEndsAtWall: () => NEVER,
