@@ -3,9 +3,12 @@
  *
  * @module
  */
+import type { BudgetOptions } from "../../src/drain/drain.ts";
+
+type Budget = BudgetOptions & { readonly maxMs: number };
 
 /** Runs a drain. `onStart` receives a function that makes it poll its queues. */
-type Drain = (maxMs: number, onStart: (wake: () => void) => void) => Promise<unknown>;
+type Drain = (budget: Budget, onStart: (wake: () => void) => void) => Promise<unknown>;
 
 /** A request that had to wait starts no drain with less time than this, in milliseconds. */
 const LEAST_MS = 250;
@@ -27,21 +30,21 @@ export class BackgroundDrains {
    * Drains within `maxMs` from now. A running drain may be about to end, so the newest request that finds one
    * drains again after it.
    */
-  async request(maxMs: number): Promise<void> {
-    if (this.#running === undefined) return await this.#run(maxMs);
-    const endsAt = this.#now() + maxMs;
+  async request(budget: Budget): Promise<void> {
+    if (this.#running === undefined) return await this.#run(budget);
+    const endsAt = this.#now() + budget.maxMs;
     this.#wake?.();
     this.#resume?.(false);
     const isItsTurn = await new Promise<boolean>((resolve) => {
       this.#resume = resolve;
     });
     const leftMs = Math.floor(endsAt - this.#now());
-    if (isItsTurn && leftMs >= LEAST_MS) await this.request(leftMs);
+    if (isItsTurn && leftMs >= LEAST_MS) await this.request({ ...budget, maxMs: leftMs });
   }
 
-  async #run(maxMs: number): Promise<void> {
+  async #run(budget: Budget): Promise<void> {
     try {
-      this.#running = this.#drain(maxMs, (wake) => {
+      this.#running = this.#drain(budget, (wake) => {
         this.#wake = wake;
       });
       await this.#running;

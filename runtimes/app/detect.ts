@@ -4,13 +4,14 @@
  * @module
  */
 import process from "node:process";
-import type { Platform } from "../../src/platform.ts";
+import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { type OpenBroker, openBrokerWith } from "../brokers.ts";
 import { bunPlatform } from "../bun/platform.ts";
 import { openSqlite as openBunSqlite } from "../bun/sqlite.ts";
 import { denoPlatform } from "../deno/platform.ts";
 import { nodePlatform } from "../node/platform.ts";
 import { openSqlite } from "../node/sqlite.ts";
+import { DRAIN_MS } from "./host.ts";
 
 interface Invocation {
   waitUntil?(work: Promise<unknown>): void;
@@ -19,15 +20,42 @@ interface Invocation {
 interface Globals {
   readonly Deno?: { readonly permissions?: { querySync?(asked: object): { readonly state: string } } };
   readonly EdgeRuntime?: Invocation;
-  readonly Netlify?: { readonly context?: Invocation | null };
+  readonly Netlify?: {
+    readonly context?: (Invocation & { readonly deploy?: { readonly context?: string } }) | null;
+  };
   readonly [context: symbol]: { get?(): Invocation | undefined } | undefined;
 }
 
 const globals = globalThis as unknown as Globals;
 
 export function detectRuntime(): { readonly platform: Platform; readonly openBroker: OpenBroker } {
-  if ("Bun" in globalThis) return { platform: bunPlatform(), openBroker: openBrokerWith(openBunSqlite) };
-  return { platform: globals.Deno ? denoPlatform() : nodePlatform(), openBroker: openBrokerWith(openSqlite) };
+  const isBun = "Bun" in globalThis;
+  const platform = isBun ? bunPlatform() : globals.Deno ? denoPlatform() : nodePlatform();
+  return {
+    platform: { ...platform, limits: { ...platform.limits, ...hostLimits() } },
+    openBroker: openBrokerWith(isBun ? openBunSqlite : openSqlite),
+  };
+}
+
+function isOnSupabase(): boolean {
+  return Boolean(globals.Deno && globals.EdgeRuntime);
+}
+
+function hostLimits(): Partial<PlatformLimits> {
+  // Supabase sends an instance requests until it has used one second of CPU time, and kills it at two.
+  if (isOnSupabase()) return { cpuMs: 1_000 };
+  // A function cannot read its `maxDuration`, so Eddy assumes the same time as for a drain.
+  return hostVariable("VERCEL_REGION") ? { wallMs: DRAIN_MS } : {};
+}
+
+/** Returns the host's name for this deployment, such as `production` or `preview`. Undefined on other machines. */
+export function deploymentName(): string | undefined {
+  const name =
+    hostVariable("VERCEL_TARGET_ENV") ??
+    hostVariable("VERCEL_ENV") ??
+    globals.Netlify?.context?.deploy?.context;
+  const isLocal = name === "development" || name === "dev";
+  return hostVariable("DENO_TIMELINE") ?? (isLocal ? undefined : name);
 }
 
 /** Returns a variable that a host sets. Deno does not ask for the permission to read it. */
@@ -47,7 +75,7 @@ const HOSTS: Readonly<Record<string, string>> = {
 
 /** Returns the host's name if it discards the files of its instances. */
 export function hostWithoutDisk(): string | undefined {
-  if (globals.Deno && globals.EdgeRuntime) return "Supabase";
+  if (isOnSupabase()) return "Supabase";
   if (hostVariable("VERCEL_REGION") === "dev1" || hostVariable("NETLIFY_DEV")) return undefined;
   return Object.entries(HOSTS).find(([variable]) => hostVariable(variable))?.[1];
 }

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { DrainDeps, DrainReport } from "../../src/drain/drain.ts";
+import type { BudgetOptions, DrainDeps, DrainReport } from "../../src/drain/drain.ts";
 import type { Producer } from "../../src/enqueue/producer.ts";
+import type { EventListener } from "../../src/worker/events.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
 import type { QueueObjectStub } from "../workers/object_protocol.ts";
 import type { ObjectContext, ScheduledEvent } from "../workers/types.ts";
@@ -14,6 +15,11 @@ import type { Variables } from "./options.ts";
 export type RouteHandler = (request: Request) => Promise<Response>;
 
 export type DrainOptions = Omit<DrainDeps, "broker" | "platform">;
+
+export interface StartOptions {
+  /** Receives this worker's events, beside the option `on` of `createJobs`. */
+  readonly on?: EventListener | undefined;
+}
 
 /** The time of a drain unless its budget has one, in milliseconds. It ends before the next minute's cron. */
 export const DRAIN_MS = 50_000;
@@ -28,6 +34,8 @@ export interface Runner {
    * Starts a long-lived worker in this process. It replaces any that was started for one of its queues at the
    * same broker URL, so a reload during development leaves no old handlers running.
    */
+  start(options: StartOptions): Promise<RunningWorker>;
+  /** Starts a long-lived worker in this process, without options. It can be any callback. */
   start(): Promise<RunningWorker>;
   /** Stops the worker and the drains gracefully, and disconnects. The next call connects again. */
   close(): Promise<void>;
@@ -51,8 +59,8 @@ export interface Host extends Runner {
   produce<T>(work: (producer: Producer) => Promise<T>): Promise<T>;
   /** Returns the HTTP API with the dashboard's files. */
   api(tokens: Tokens): RouteHandler;
-  /** Drains within the time that the host allows after a response, or within `maxMs`. */
-  drainInBackground(maxMs: number | undefined): Promise<void>;
+  /** Drains within the budget, by default for as long as the host allows after a response. */
+  drainInBackground(budget: BudgetOptions): Promise<void>;
   /** Keeps the invocation alive after its response. */
   waitUntil(work: Promise<unknown>): void;
 }

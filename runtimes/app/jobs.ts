@@ -6,6 +6,7 @@
 
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamResponse } from "../../src/streams/response.ts";
 import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
@@ -28,9 +29,9 @@ export interface Jobs extends ProducerMethods, Runner {
   brokerOption(): JobsOptions["broker"];
   /**
    * Starts a drain that goes on after the response, and returns at once. A failure is logged, and leaves the
-   * jobs in their queues. `maxMs` is 50 seconds by default, and 25 on Cloudflare Workers.
+   * jobs in their queues. `maxMs` is the default of `budget.maxMs`: 50 seconds, and 25 on Cloudflare Workers.
    */
-  drainInBackground(options?: { readonly maxMs?: number }): void;
+  drainInBackground(options?: { readonly maxMs?: number; readonly budget?: BudgetOptions | undefined }): void;
   /** Returns a route that drains, for a scheduler that sends `CRON_SECRET` as a Bearer token. */
   cron(options?: CronOptions): RouteHandler;
   /** Returns a route that serves the dashboard and the HTTP API. */
@@ -41,7 +42,7 @@ export interface Jobs extends ProducerMethods, Runner {
   readonly stream: RouteHandler;
 }
 
-const BACKGROUND = options({ maxMs: v.optional(whole(1)) });
+const BACKGROUND = options({ maxMs: v.optional(whole(1)), budget: v.optional(BUDGET, {}) });
 
 export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOptions): Jobs {
   const settings = resolveSettings(given);
@@ -64,11 +65,11 @@ export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOpti
     worker,
     brokerOption: () => settings.broker,
     drainInBackground(options = {}) {
-      const { maxMs } = validate(BACKGROUND, options, "to drain in the background");
+      const { maxMs, budget } = validate(BACKGROUND, options, "to drain in the background");
       const { log = consoleLog } = worker();
       const report = (error: unknown) =>
         log("error", "Could not drain. The jobs wait for the next drain", { error: describeThrown(error) });
-      host.waitUntil(host.drainInBackground(maxMs).catch(report));
+      host.waitUntil(host.drainInBackground({ ...budget, maxMs: budget.maxMs ?? maxMs }).catch(report));
     },
     cron: (options = {}) => cronRoute(host, options),
     dashboard: (options = {}) => dashboardRoute(host, options),

@@ -11,7 +11,7 @@ import { processHost } from "./process_host.ts";
 export * from "../../src/mod.ts";
 export type { CronOptions } from "./cron_route.ts";
 export type { Authorization, DashboardOptions } from "./dashboard_route.ts";
-export type { DrainOptions, RouteHandler } from "./host.ts";
+export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
 export type { Jobs } from "./jobs.ts";
 export type { ProducerMethods } from "./lazy_producer.ts";
 export type { JobsOptions } from "./options.ts";

@@ -10,7 +10,9 @@ import type { HandlerParts } from "../../src/define/queue.ts";
 import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { oneOf, options, validate } from "../../src/util/validate.ts";
+import { callable, oneOf, options, validate } from "../../src/util/validate.ts";
+import type { EventListener } from "../../src/worker/events.ts";
+import { withListener } from "../../src/worker/listeners.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../broker_spec.ts";
 import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
 import type { WorkersPlan } from "../workers/limits.ts";
@@ -33,11 +35,16 @@ export interface JobsOptions extends WorkerOptions {
    * `EDDY_QUEUE`, else Upstash's variables, else the file `eddy.sqlite`.
    */
   readonly broker?: string | ((env: OwnEnv, platform: Platform) => Broker | Promise<Broker>) | undefined;
+  /** Receives the events of every worker and drain of these jobs, also in a Durable Object. */
+  readonly on?: EventListener | undefined;
   /** Signs the tokens of streams. Default: `EDDY_HTTP_TOKEN` or `EDDY_TOKEN`. */
   readonly streamSecret?: string | undefined;
   /** The plan of your Cloudflare account. Default `"free"`. */
   readonly plan?: WorkersPlan;
-  /** The values of `DENO_TIMELINE` that run jobs on Deno Deploy. Default `["production"]`. */
+  /**
+   * The deployments that run jobs: timelines of Deno Deploy, environments of Vercel, and deploy contexts of
+   * Netlify. Add only those with a database of their own. Default `["production"]`.
+   */
   readonly timelines?: readonly string[];
 }
 
@@ -61,6 +68,7 @@ export function resolveSettings(given: JobsOptions): Settings {
       v.optional(v.unknown()),
     ),
     broker: v.optional(BROKER),
+    on: v.optional(callable()),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
     timelines: v.optional(v.array(v.string("a timeline's name"), "a list of timelines")),
@@ -72,6 +80,7 @@ export function resolveSettings(given: JobsOptions): Settings {
   );
   const {
     broker,
+    on,
     streamSecret,
     plan = "free",
     timelines = ["production"],
@@ -87,7 +96,7 @@ export function resolveSettings(given: JobsOptions): Settings {
     timelines,
     hasWorker: source !== undefined,
     worker(env) {
-      if (source !== undefined) return definitionOf(source, env);
+      if (source !== undefined) return withListener(definitionOf(source, env), on);
       throw new InvalidOptionError("These jobs have no handlers. Pass queues or worker to createJobs");
     },
   };

@@ -5,14 +5,19 @@
  */
 
 import process from "node:process";
+import { getPath } from "hono/utils/url";
+import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import { callable, validateValue } from "../../src/util/validate.ts";
+import { withListener } from "../../src/worker/listeners.ts";
 import { describeBroker } from "../broker_spec.ts";
 import { consoleLog } from "../console_log.ts";
 import { sharedConnection } from "./connections.ts";
-import { detectRuntime, hostVariable, hostWithoutDisk, waitUntil } from "./detect.ts";
-import { DRAIN_MS, type Host, type RouteHandler, type Tokens } from "./host.ts";
+import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
+import { DRAIN_MS, type Host, type RouteHandler, type StartOptions, type Tokens } from "./host.ts";
 import { brokerSpec, type Settings } from "./options.ts";
+import { whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
 
 export function processHost(settings: Settings): Host {
@@ -25,9 +30,18 @@ export function processHost(settings: Settings): Host {
       opening = undefined;
       throw error;
     }));
+  let hasWarned = false;
   const mayRunJobs = () => {
-    const timeline = hostVariable("DENO_TIMELINE");
-    return timeline === undefined || settings.timelines.includes(timeline);
+    const why = whyNoJobs(settings.timelines);
+    if (why !== undefined && !hasWarned) {
+      hasWarned = true;
+      (worker().log ?? consoleLog)("warn", why, {});
+    }
+    return why === undefined;
+  };
+  const assertMayRunJobs = () => {
+    const why = whyNoJobs(settings.timelines);
+    if (why !== undefined) throw new InvalidOptionError(why);
   };
 
   return {
@@ -37,10 +51,19 @@ export function processHost(settings: Settings): Host {
     waitUntil,
     withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
     produce: async (work) => (await session()).produce(work),
-    drain: async (options = {}) => (await session()).drain(options),
-    start: async () => (await session()).start(),
-    async drainInBackground(maxMs = DRAIN_MS) {
-      if (mayRunJobs()) await (await session()).background.request(maxMs);
+    async drain(options = {}) {
+      assertMayRunJobs();
+      return (await session()).drain(options);
+    },
+    // As a callback it may get any argument, so other fields are not refused.
+    async start(options?: StartOptions) {
+      validateValue("on", v.optional(callable()), options?.on, "to start a worker");
+      // An error would keep a preview from serving its pages.
+      const allowed = mayRunJobs() ? worker() : { ...worker(), queues: [] };
+      return (await session()).start(withListener(allowed, options?.on));
+    },
+    async drainInBackground({ maxMs = DRAIN_MS, ...budget }) {
+      if (mayRunJobs()) await (await session()).background.request({ ...budget, maxMs });
     },
     async scheduled() {
       if (!mayRunJobs()) return;
@@ -50,6 +73,7 @@ export function processHost(settings: Settings): Host {
     api(tokens) {
       const apis = new WeakMap<object, Promise<RouteHandler>>();
       return async (request) => {
+        if (getPath(request) === "/v1/drain") assertMayRunJobs();
         const current = await session();
         // The API keeps its queues open, so it is replaced together with the producer.
         const owner = current.running ?? current.producer;

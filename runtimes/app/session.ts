@@ -34,9 +34,9 @@ export class Session {
     this.ports = { broker: connection.broker, platform };
     this.producer = new Producer(this.ports);
     this.background = new BackgroundDrains(
-      async (maxMs, onStart) => {
+      async (budget, onStart) => {
         if (this.stopping.aborted || this.running !== undefined) return;
-        await this.drain({ budget: { maxMs } }, { onStart, countsLeft: false });
+        await this.drain({ budget }, { onStart, countsLeft: false });
       },
       () => platform.now(),
     );
@@ -81,8 +81,7 @@ export class Session {
     }
   }
 
-  async start(): Promise<RunningWorker> {
-    const definition = this.#definition();
+  async start(definition: WorkerDefinition): Promise<RunningWorker> {
     const { workers } = this.#connection;
     const names = definition.queues.map(({ handler }) => handler.queue.name);
     const replaced = names.map((name) => stop(workers.get(name), "it was started again"));

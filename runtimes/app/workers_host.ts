@@ -60,11 +60,12 @@ export function workersHost(settings: Settings): Host {
       }),
     withPorts,
     drain: drainNow,
-    async drainInBackground(maxMs = BACKGROUND_MS) {
+    async drainInBackground(budget) {
       // The objects run their jobs themselves.
       if (namespaceOf(settings) !== undefined) return;
-      const maxRequests = Math.floor(workersLimits(plan, "request").requests * BACKGROUND_SHARE);
-      await drainNow({ budget: { maxMs, maxRequests } });
+      const share = Math.floor(workersLimits(plan, "request").requests * BACKGROUND_SHARE);
+      const { maxMs = BACKGROUND_MS, maxRequests = share } = budget;
+      await drainNow({ budget: { ...budget, maxMs, maxRequests } });
     },
     scheduled: (event = { cron: "", scheduledTime: Date.now() }) =>
       createCronHandler({ ...options, drain: namespaceOf(settings) ? false : {} }).scheduled(event, env, ctx),

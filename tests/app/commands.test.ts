@@ -30,3 +30,9 @@ test("its broker comes before EDDY_BROKER, and after --broker", async () => {
 test("a broker from a function is not replaced by the default one", async () => {
   expect(await eddy("() => {}", "enqueue", "notes", "1")).toContain("Pass its URL with --broker");
 });
+
+test.each(["worker", "drain"])("eddy %s calls its listener", async (command) => {
+  const on = `on: (event) => event.type === "finished" && (console.log("Heard"), process.exit())`;
+  await eddy("undefined", "enqueue", "notes", "1");
+  expect(await eddy(`undefined, ${on}`, command)).toContain("Heard");
+});
