@@ -52,8 +52,8 @@ const UNKNOWN_REQUESTS = 3;
 const SCHEDULES_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
-/** The processor time that is planned for one step, in milliseconds. */
-const CPU_MS_PER_STEP = 2;
+/** The processor time that is planned for one step or wait, in milliseconds. */
+const CPU_MS_PER_STEP = 3;
 
 /** The budget of one running drain. `decide` asks it before each claim, start and request. */
 export class DrainBudget implements Budget {

@@ -147,6 +147,7 @@ export async function hostedDrain(
   events.on((event) => {
     lingering.hear(event);
     if (event.type === "claimed") failures = 0;
+    if (event.type === "finished" && event.waiting) budget.countStep();
     if (event.type !== "brokerError") return;
     if (platform.requestMeter?.isLimitError(event.error)) return budget.hitRequestLimit(true);
     if (event.retryInMs === undefined) return;

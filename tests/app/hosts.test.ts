@@ -85,12 +85,13 @@ test.each([
 });
 
 describe("on Supabase", () => {
-  async function backlog(count: number, steps: number, concurrency: number) {
+  async function backlog(count: number, steps: number, concurrency: number, sleeps = false) {
     Object.assign(globalThis, { Deno: {}, EdgeRuntime: {} });
     const seen = { steps: 0 };
     const handler = numbers.handle(
       async (job) => {
         for (let step = 0; step < steps; step++) await job.step(`step ${step}`, () => ++seen.steps);
+        if (sleeps) await job.sleep("nap", "1h");
       },
       { concurrency, maxAttempts: 1 },
     );
@@ -100,25 +101,34 @@ describe("on Supabase", () => {
   }
 
   test.each([
-    [200, 5, 1],
-    [50, 20, 50],
-    [1, 1_000, 1],
-  ])("%i jobs of %i steps in %i slots take several drains, and no step runs twice", async (...sizes) => {
-    const { jobs, seen } = await backlog(...sizes);
-    const first = await jobs.drain();
-    expect(seen.steps).toBeWithin(450, 501);
-    expect(first.stopped).not.toBe("empty");
-    const reports = [first, await jobs.drain(), await jobs.drain()];
-    expect(reports.reduce((sum, { acked }) => sum + acked, 0)).toBe(sizes[0]);
-    expect(seen.steps).toBe(1_000);
+    [120, 5, 1],
+    [30, 20, 30],
+    [1, 600, 1],
+  ])(
+    "%i jobs of %i steps in %i slots take two drains, and no step runs twice",
+    async (count, steps, slots) => {
+      const { jobs, seen } = await backlog(count, steps, slots);
+      const first = await jobs.drain();
+      expect(seen.steps).toBeWithin(300, 334);
+      expect(first.stopped).not.toBe("empty");
+      const reports = [first, await jobs.drain()];
+      expect(reports.reduce((sum, { acked }) => sum + acked, 0)).toBe(count);
+      expect(seen.steps).toBe(600);
+    },
+  );
+
+  test("a sleep counts as a step", async () => {
+    const { jobs } = await backlog(600, 0, 1, true);
+    const { released, stopped } = await jobs.drain();
+    expect([released < 400, stopped]).toEqual([true, "jobs"]);
   });
 
   test("a drain in the background and one by the API count steps too", async () => {
     const { jobs, seen } = await backlog(300, 5, 1);
     await drainInBackground(jobs);
-    expect(seen.steps).toBeWithin(450, 501);
+    expect(seen.steps).toBeWithin(300, 334);
     await jobs.dashboard({ token: "secret" })(request("/v1/drain", "POST"));
-    expect(seen.steps).toBeWithin(900, 1_001);
+    expect(seen.steps).toBeWithin(600, 667);
   });
 });
 
