@@ -7,7 +7,6 @@
  *
  * @module
  */
-import process from "node:process";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./driver.ts";
 import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";

@@ -30,7 +30,7 @@ test.each([
   await using app = store.deploy("examples/deno_cron.ts", timeline);
   expect(await app.exited()).toMatchObject({
     code: 0,
-    err: "",
+    err: ready === 0 ? "" : expect.stringContaining("runs no jobs"),
     out: expect.stringContaining("Warm-up: 200"),
   });
   expect(await store.json("stats", "emails")).toMatchObject([{ ready, held: 0, delayed: 0, dead: 0 }]);
