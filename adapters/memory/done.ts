@@ -25,6 +25,10 @@ export class DoneJobs {
     return found !== undefined && found.until > now ? found.job : undefined;
   }
 
+  delete(id: string): void {
+    this.#jobs.delete(id);
+  }
+
   /** Returns up to `limit` jobs, newest first. */
   newest(limit: number, now: number): PeekedJob[] {
     const kept = [...this.#jobs.values()].filter(({ until }) => until > now);

@@ -19,6 +19,7 @@ export interface GroupsDeps {
   /** Returns the groups of any queue. */
   groupsOf(queue: string): MemoryGroups;
   add(followUp: FollowUp): void;
+  forgetDone(queue: string, id: string): void;
   wallNow(): number;
 }
 
@@ -30,10 +31,11 @@ export class MemoryGroups {
   readonly #storage: GroupStorage;
   readonly #wallNow: () => number;
 
-  constructor({ groupsOf, add, wallNow }: GroupsDeps) {
+  constructor({ groupsOf, add, forgetDone, wallNow }: GroupsDeps) {
     this.#wallNow = wallNow;
     this.#storage = {
       add,
+      forgetDone,
       get: (queue, id) => groupsOf(queue).#groups.get(id),
       set: (group) => {
         const { queue, job } = group.whenDone;

@@ -84,6 +84,10 @@ export class MemorySignals {
     if (signals !== undefined) this.#acked.set(id, true, this.#deps.now());
   }
 
+  forgetAcked(id: string): void {
+    this.#acked.delete(id);
+  }
+
   /** Tells the parent and the children of a deleted job. This may change other jobs, so call it last. */
   deleted({ id, headers, wait }: Job): void {
     if (wait !== undefined || PARENT_HEADER in headers)

@@ -98,6 +98,7 @@ export class QueueStore {
     this.groups = new MemoryGroups({
       groupsOf: (name) => queue(name).groups,
       add: (followUp) => queue(followUp.queue).#follow(followUp, at()),
+      forgetDone: (name, id) => queue(name).#forgetDone(id),
       wallNow: () => at().wall,
     });
     this.signals = new MemorySignals({
@@ -356,9 +357,16 @@ export class QueueStore {
   #addUnlessTaken(job: NewJob, at: Instant, windowMs: number): boolean {
     if (job.unique === "latest" && !this.#ids.isHeldUntilEnd(job.id)) this.#replace(job.id, at.now);
     const isNew = !(job.dedupe && this.#ids.isTaken(job.id, at.now));
+    if (isNew && job.dedupe) this.#forgetDone(job.id);
     if (isNew) this.#add(job, at, windowMs);
     this.groups.apply(messagesOfNew(job, isNew));
     return isNew;
+  }
+
+  /** Forgets the job that is done and has this id, so that it is not taken for a newer one. */
+  #forgetDone(id: string): void {
+    this.#done.delete(id);
+    this.signals.forgetAcked(id);
   }
 
   /**

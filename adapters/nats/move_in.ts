@@ -18,32 +18,40 @@ import type { QueueState } from "./queue_state.ts";
 import { isPlainText } from "./tracking/holding.ts";
 import { hasTies, type JobRecord, keyOf, startedWith, untracked } from "./tracking/record.ts";
 import type { JobEntry } from "./tracking/records.ts";
+import type { Results } from "./tracking/results.ts";
 
-export async function moveIn(queue: QueueState, api: Api, { id, jobs }: MovedBatch): Promise<number> {
+export async function moveIn(
+  queue: QueueState,
+  results: Results,
+  api: Api,
+  { id, jobs }: MovedBatch,
+): Promise<number> {
   const { names, store, clock } = queue;
   if (jobs.some((job) => job.dueAt !== undefined))
     await queue.readClock(api.session, api.verb, api.timeoutMs);
   const now = clock.latest(queue.now());
   const entries = await allEnded(jobs.map((job, at) => prepare(queue, api, job, `${id}/${at}`)));
+  const older = await allEnded(jobs.map((job) => (job.dedupe ? results.entriesOf(api, job.id) : [])));
   const arriving = jobs.map(async (job, at) => {
     const entry = entries[at];
     const { stream, subject, headers } = placeOf(names, job, `${id}/${at}`, now);
     const all: HeaderList = entry
       ? [...headers, [H.uid, entry.value.uid], [H.turn, "0"]]
       : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
-    const { sequence } = await publishMessage(api, {
+    const ack = await publishMessage(api, {
       stream,
       subject,
       payload: job.body,
       headers: toNats(all),
     });
     queue.stored(subject);
+    await results.forget(api, older[at] ?? [], ack, stream);
     if (entry === undefined) return;
     const identity = {
       ...job,
       uid: entry.value.uid,
       turn: 0,
-      location: locationOf(names, subject, sequence),
+      location: locationOf(names, subject, ack.sequence),
     };
     await store.update(api, entry.key, (record) => startedWith(record, identity), entry);
   });

@@ -201,6 +201,6 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async moveIn(batch: MovedBatch): Promise<number> {
-    return moveIn(this.#parts.queue, await this.#api("moveIn"), batch);
+    return moveIn(this.#parts.queue, this.#parts.tracking.results, await this.#api("moveIn"), batch);
   }
 }

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { KeepDone } from "../../src/broker.ts";
+import type { Delivery, KeepDone } from "../../src/broker.ts";
 import { dueTime } from "./clock.ts";
+import { holdsId } from "./ids.ts";
 import { inSlice } from "./slices.ts";
 import type { Tables } from "./statements.ts";
 
@@ -32,6 +33,18 @@ export function keepDone(
 ): KeptDone {
   const row = sql.keepDone.get(dueTime(now, forMs), now, saved ?? null, result ?? null, seq);
   return { added: (before?.added ?? 0) + 1, last: Number(row?.place), most };
+}
+
+/** Forgets the job that is done and has this id, so that it is not taken for a newer one. */
+export function forgetDone({ sql, queue }: Tables, id: string): void {
+  sql.forgetDone.run(queue, id);
+  sql.forgetSeen.run(queue, "ended", id);
+}
+
+/** Call after the ack of a job that is remembered. With `unique`, the next one may be waiting already. */
+export function forgetIfFollowed(tables: Tables, delivery: Delivery): void {
+  if (!holdsId(delivery) && tables.sql.holdersOfId.get(tables.queue, delivery.id) !== undefined)
+    forgetDone(tables, delivery.id);
 }
 
 /** Deletes the oldest jobs that are past their time, or more than `most` places behind. */

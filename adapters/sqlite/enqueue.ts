@@ -3,6 +3,7 @@ import { messagesOfNew } from "../kit/groups.ts";
 import { levelOf } from "../kit/levels.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../kit/remembered.ts";
 import { dueTime } from "./clock.ts";
+import { forgetDone } from "./done.ts";
 import { isTaken, UNTIL_STARTED } from "./ids.ts";
 import { placeOfNew } from "./keys.ts";
 import { storedBody, storedHeaders } from "./rows.ts";
@@ -74,6 +75,7 @@ function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boo
   const isNew = !(job.dedupe && isTaken(tables, id, now));
   for (const message of messagesOfNew(job, isNew)) sql.groups.messages.push(message);
   if (!isNew) return false;
+  if (job.dedupe) forgetDone(tables, id);
   const isDelayed = delayMs > 0;
   const place = key === undefined || isDelayed ? undefined : placeOfNew(tables, key, now);
   sql.addJob.run(

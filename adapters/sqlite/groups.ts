@@ -12,10 +12,11 @@ import {
   storedGroupOf,
   UNFINISHED,
 } from "../kit/groups.ts";
+import { forgetDone } from "./done.ts";
 import type { SqlSource } from "./driver.ts";
 import { addOneJob, queueNumber } from "./enqueue.ts";
 import { findJob } from "./find.ts";
-import type { Statements, Tables } from "./statements.ts";
+import { type Statements, Tables } from "./statements.ts";
 
 /** Applies the messages that work on the queue `here` has noted. Returns the queues that got jobs. */
 export function updateGroups(
@@ -39,6 +40,7 @@ export function updateGroups(
       const added = addOneJob(sql, queue, job, now, dedupeWindowMs);
       if (added !== undefined) news.push(added);
     },
+    forgetDone: (queue, id) => forgetDone(new Tables(sql, queueNumber(sql, queue)), id),
     forward:
       forward &&
       ((message) => {

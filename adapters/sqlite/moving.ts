@@ -11,6 +11,7 @@ import type { MovedBatch, MovedJob } from "../../src/broker.ts";
 import { levelOf } from "../kit/levels.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS } from "../kit/remembered.ts";
+import { forgetDone } from "./done.ts";
 import type { SqlRow } from "./driver.ts";
 import { forgetSeen, seenRowsOf } from "./enqueue.ts";
 import { isTaken, UNTIL_STARTED } from "./ids.ts";
@@ -96,6 +97,7 @@ export function moveIn(tables: Tables, { id, jobs }: MovedBatch, now: number, wi
       sql.groups.count({ headers: storedHeaders(job.headers) }, "done");
       continue;
     }
+    if (job.dedupe) forgetDone(tables, job.id);
     const isDelayed = !isDead && dueAt > now;
     const place = key === undefined || isDead || isDelayed ? undefined : placeOfNew(tables, key, now);
     sql.addMoved.run(

@@ -278,6 +278,7 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
       )`,
     ),
     doneJob: prepare(`SELECT ${LOOK_DONE} FROM eddy_done WHERE queue = ? AND id = ? AND until > ?`),
+    forgetDone: prepare("DELETE FROM eddy_done WHERE queue = ? AND id = ?"),
     doneBody: prepare("SELECT body FROM eddy_done WHERE n = ?"),
     peekDone: prepare(
       `SELECT ${LOOK_DONE} FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND until > ?

@@ -30,6 +30,7 @@ test("the outermost job comes once and last, and no record remains", () => {
           set: (one) => void records.set(`${one.queue} ${one.id}`, one),
           delete: (one) => void records.delete(`${one.queue} ${one.id}`),
           add,
+          forgetDone: () => {},
           forward: (message) => {
             if (message.queue !== here)
               later(`${here}>${message.queue}`, () => apply(message.queue, [message]));

@@ -12,6 +12,7 @@ import type { QueueState } from "../queue_state.ts";
 import type { Entry } from "../state/store.ts";
 import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
 import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
+import type { Results } from "./results.ts";
 import { withoutRevived } from "./revived.ts";
 
 /** The first token of a group's key. */
@@ -40,11 +41,13 @@ export class Groups {
   readonly #queue: QueueState;
   readonly #carryOut: CarryOut;
   readonly #peer: GroupPeer;
+  readonly #results: Results;
 
-  constructor(queue: QueueState, carryOut: CarryOut, peer: GroupPeer) {
+  constructor(queue: QueueState, carryOut: CarryOut, peer: GroupPeer, results: Results) {
     this.#queue = queue;
     this.#carryOut = carryOut;
     this.#peer = peer;
+    this.#results = results;
   }
 
   /**
@@ -141,11 +144,17 @@ export class Groups {
       const messages = arrivals
         .filter(({ receipt }) => !receipt || fresh.delete(receipt.id))
         .map(({ message }) => message);
-      return messages.reduce<GroupState>((next, message) => applied(next, message, now), {
-        pendingKey,
-        ...state,
-        receipts,
-      });
+      const cancelledIds: string[] = [];
+      const changed = messages.reduce<GroupState>(
+        (next, message) => applied(next, message, now, cancelledIds),
+        {
+          pendingKey,
+          ...state,
+          receipts,
+        },
+      );
+      for (const id of cancelledIds) await this.#results.forget(api, await this.#results.entriesOf(api, id));
+      return changed;
     };
     const entry = await store.update(api, key, change, known);
     // A group and its copy tell each other to forget, which has to end somewhere.
@@ -163,8 +172,12 @@ export class Groups {
   }
 }
 
-/** Applies a message to its group. All that follows from it goes into the outbox. */
-function applied(state: GroupState, message: GroupMessage, now: number): GroupState {
+/**
+ * Applies a message to its group. All that follows from it goes into the outbox.
+ *
+ * @param cancelledIds receives the chosen id of a pending job of this queue, if that job is cancelled.
+ */
+function applied(state: GroupState, message: GroupMessage, now: number, cancelledIds: string[]): GroupState {
   let { group } = state;
   const jobs: FollowUp[] = [];
   const toGroups: GroupMessage[] = [];
@@ -178,6 +191,7 @@ function applied(state: GroupState, message: GroupMessage, now: number): GroupSt
         group = undefined;
       },
       add: (job) => jobs.push(job),
+      forgetDone: (_, id) => cancelledIds.push(id),
       forward: (next) => next !== message && toGroups.push(next) > 0,
     },
     [message],

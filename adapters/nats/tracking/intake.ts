@@ -16,6 +16,7 @@ import type { QueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
 import { hasTies, isTracked, type JobRecord, keyOf, startedWith, untracked } from "./record.ts";
+import type { Results } from "./results.ts";
 import type { TakenIds } from "./taken_ids.ts";
 
 /** A job that an effect adds. Its `name` begins with the effect's id. */
@@ -30,12 +31,20 @@ export class Intake {
   readonly #provisioning: Provisioning;
   readonly #groups: Groups;
   readonly #takenIds: TakenIds;
+  readonly #results: Results;
 
-  constructor(queue: QueueState, provisioning: Provisioning, groups: Groups, takenIds: TakenIds) {
+  constructor(
+    queue: QueueState,
+    provisioning: Provisioning,
+    groups: Groups,
+    takenIds: TakenIds,
+    results: Results,
+  ) {
     this.#queue = queue;
     this.#provisioning = provisioning;
     this.#groups = groups;
     this.#takenIds = takenIds;
+    this.#results = results;
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[], timeoutMs: number): Promise<readonly Enqueued[]> {
@@ -62,9 +71,18 @@ export class Intake {
       return this.#takenIds.duplicatesAmong(api, jobs);
     });
     const others = jobs.filter((one) => !duplicates.has(one));
+    const mayBeReused = others.some(({ job }) => job.dedupe) && (await this.#takenIds.mayExist(api));
+    const older = await allEnded(
+      others.map(({ job }) => (mayBeReused && job.dedupe ? this.#results.entriesOf(api, job.id) : [])),
+    );
     const placed = await publishJobs(this.#queue, this.#provisioning, others, api.timeoutMs);
     const added = new Map(others.map((one, at) => [one, placed[at]?.duplicate ? undefined : placed[at]]));
     await allEnded(jobs.map((one) => (one.isTracked ? this.#track(api, one, added.get(one)) : undefined)));
+    await allEnded(
+      placed.map(({ duplicate, ack }, at) =>
+        duplicate ? undefined : this.#results.forget(api, older[at] ?? [], ack),
+      ),
+    );
     return jobs.map((one) => ({ id: one.job.id, duplicate: added.get(one) === undefined }));
   }
 

@@ -6,8 +6,9 @@
 import { ENDED_KNOWN_MS, type KeepDone, type PeekedJob, type RawBody } from "../../../src/broker.ts";
 import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
 import type { Api } from "../api.ts";
-import { batched } from "../batched.ts";
+import { batched, getMessage } from "../batched.ts";
 import { toToken } from "../names.ts";
+import type { PubAck } from "../publish.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { StoredEntry } from "../state/store.ts";
 
@@ -72,6 +73,29 @@ export class Results {
 
   async hasEndedWithSignals(api: Api, id: string): Promise<boolean> {
     return (await this.#read(api, `ended.${toToken(id)}`)) !== undefined;
+  }
+
+  /** Returns the entries of the job that is done and has this id. Read them before a newer job can end. */
+  async entriesOf(api: Api, id: string): Promise<StoredEntry<unknown>[]> {
+    const { store } = this.#queue;
+    const read = () =>
+      Promise.all(["done", "ended"].map((kind) => store.read(api, `${kind}.${toToken(id)}`)));
+    return ((await store.ifPermitted(api, read)) ?? []).flatMap((entry) => entry ?? []);
+  }
+
+  /** Removes such entries, so that they are not taken for the newer job that `ack` confirms in a stream. */
+  async forget(
+    api: Api,
+    entries: readonly StoredEntry<unknown>[],
+    ack?: PubAck,
+    stream: string = this.#queue.names.jobs,
+  ): Promise<void> {
+    const { store } = this.#queue;
+    let upTo = Number.POSITIVE_INFINITY;
+    // After a repeated request, the entries may be those of the newer job itself.
+    if (ack?.duplicate && entries.length > 0)
+      upTo = (await getMessage(api, stream, { seq: ack.sequence }))?.storedAt ?? 0;
+    await Promise.all(entries.map((entry) => entry.storedAt < upTo && store.remove(api, entry)));
   }
 
   /** Returns the newest first. */

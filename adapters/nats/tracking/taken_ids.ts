@@ -28,15 +28,21 @@ export class TakenIds {
   }
 
   /**
-   * False if the queue has no tracked jobs, so that enqueues need no lookup. The result is cached for half a
-   * dedupe window. Until then the server still knows the ids of newer jobs.
+   * False if the queue has no tracked jobs and remembers none as done, so that enqueues need no lookup. The
+   * result is cached for half a dedupe window. Until then the server still knows the ids of newer jobs.
    */
   async mayExist(api: Api): Promise<boolean> {
-    const { store, dedupeWindowMs } = this.#queue;
+    const { dedupeWindowMs } = this.#queue;
     const at = this.#queue.now();
     if (this.#known?.session !== api.session || at - this.#known.at > dedupeWindowMs / 2)
-      this.#known = { session: api.session, at, hasRecords: await store.has(api, `${JOB}.>`) };
+      this.#known = { session: api.session, at, hasRecords: await this.#hasRecords(api) };
     return this.#known.hasRecords;
+  }
+
+  async #hasRecords(api: Api): Promise<boolean> {
+    const { store } = this.#queue;
+    if (await store.has(api, `${JOB}.>`)) return true;
+    return store.exists && ((await store.has(api, "done.*")) || store.has(api, "ended.*"));
   }
 
   /** Returns the jobs whose id belongs to another job that has not ended. */

@@ -41,10 +41,10 @@ export class Tracking {
     this.provisioning = provisioning;
     this.results = new Results(queue);
     this.records = new JobRecords(queue, this.results, carryOut);
-    this.groups = new Groups(queue, carryOut, peer);
+    this.groups = new Groups(queue, carryOut, peer, this.results);
     this.holding = new Holding(queue, this.records);
     this.takenIds = new TakenIds(queue, this.records);
-    this.intake = new Intake(queue, provisioning, this.groups, this.takenIds);
+    this.intake = new Intake(queue, provisioning, this.groups, this.takenIds, this.results);
     this.mail = new Mail(queue, this.records);
     this.lookup = new Lookup(queue, this.records, this.results, this.groups);
     this.singleJobs = new SingleJobs(this);

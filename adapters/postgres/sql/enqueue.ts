@@ -48,6 +48,7 @@ begin
       continue;
     end if;
     _last := _job;
+    perform eddy.note_reused(_queue.n, _job.id);
   end loop;
   if _taken <> '{}' then perform eddy.count_duplicates(_jobs, _taken, _now); end if;
   perform pg_advisory_xact_lock_shared(${ADDING_LOCK});

@@ -126,6 +126,8 @@ $$;
 create or replace function eddy.cancel_group(_group eddy.groups) returns void language plpgsql as $$
 begin
   delete from eddy.groups where queue = _group.queue and id = _group.id;
+  perform eddy.note_reused(n, _group.job_id) from eddy.queues
+  where name = _group.target and _group.job->>'dedupe' is not null;
   perform eddy.note_event(_group.outer_group, 'cancelled');
 end $$;
 

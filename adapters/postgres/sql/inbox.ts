@@ -79,7 +79,7 @@ begin
   return _queue;
 end $$;
 
--- Deletes the waiting jobs that newer ones with "latest" have replaced.
+-- Deletes the waiting jobs that newer ones with "latest" have replaced. Also see eddy.note_reused.
 create or replace function eddy.replace_older(_queue eddy.queues, _now bigint) returns void
 language plpgsql as $$
 declare
@@ -91,6 +91,9 @@ begin
     where queue = _queue.name and due_at <= _now and replaces is not null
     order by due_at, n limit ${MOST_ROWS} for update skip locked
   loop
+    if left(_note.replaces, 1) = '|' then
+      perform eddy.forget_done(_queue.n, substr(_note.replaces, 2), _note.n);
+    end if;
     _older := array(select place from eddy.with_id(_queue.n, _note.replaces)
       where ${WAITS_AS_UNIQUE} and coalesce(first_place, 0) < _note.n);
     for _job in delete from eddy.jobs where place = any (array(

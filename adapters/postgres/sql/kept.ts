@@ -1,5 +1,6 @@
-import { MOST_SWEPT } from "./constants.ts";
+import { MOST_SWEPT, NEVER } from "./constants.ts";
 import { IS_MEMBER } from "./groups.ts";
+import { WAITS_AS_UNIQUE } from "./ids.ts";
 
 /** By how much this transaction has changed the number of kept jobs, and not yet stored it. */
 const CHANGE = "coalesce(nullif(current_setting('eddy.kept_change', true), ''), '0')::bigint";
@@ -20,6 +21,38 @@ begin
   perform set_config('eddy.kept_change', (${CHANGE} + _change)::text, true);
 end $$;
 
+-- Has the next request forget the job that is done and has this id. Locks nothing. No id contains a bar.
+create or replace function eddy.note_reused(_queue int, _id text) returns void language plpgsql as $$
+begin
+  -- A job with "unique" may be done by the time that this transaction commits.
+  if exists (select from eddy.with_id(_queue, _id) where state = 'done' or dedupe_ms < 0)
+    or exists (select from eddy.seen where queue = _queue and kind = 'ended' and id = _id)
+  then
+    insert into eddy.inbox (n, queue, replaces)
+    select nextval('eddy.places'), name, '|' || _id from eddy.queues where n = _queue;
+  end if;
+end $$;
+
+-- Carries out such a note. The job only expires, because its count has to be locked last.
+create or replace function eddy.forget_done(_queue int, _id text, _before bigint) returns void
+language plpgsql as $$
+declare
+  _older bigint[] := array(select place from eddy.with_id(_queue, _id)
+    where state = 'done' and coalesce(first_place, place) < _before);
+begin
+  update eddy.jobs set due_at = 0
+  where place = any (array(select place from eddy.jobs where place = any (_older) for update skip locked));
+  delete from eddy.seen where ctid = (select ctid from eddy.seen
+    where queue = _queue and kind = 'ended' and id = _id for update skip locked);
+end $$;
+
+-- Call when an acked job with "unique" is remembered as done. The next one may be waiting already.
+create or replace function eddy.forget_if_followed(_queue int, _id text) returns void language plpgsql as $$
+begin
+  perform eddy.forget_done(_queue, _id, ${NEVER})
+  where exists (select from eddy.with_id(_queue, _id) where ${WAITS_AS_UNIQUE});
+end $$;
+
 -- Applies up to 1,024 acks of one lease that keep their jobs. Returns the jobs' new places.
 create or replace function eddy.keep(_lease eddy.leases, _acks jsonb, _now bigint) returns bigint[]
 language plpgsql as $$
@@ -29,6 +62,7 @@ declare
   _places bigint[];
   _ids text[];
   _signalled bigint[];
+  _unique text[];
   _older bigint[];
   _replaced int := 0;
 begin
@@ -39,10 +73,11 @@ begin
         select _first + at, _now + (_acks->at->'keep'->>'forMs')::bigint, _acks->at->'keep'->>'result',
           coalesce(_acks->at->>'saved', j.saved)
         from (select array_position(_held, j.place) - 1 as at offset 0) a)
-    where place = any (_held) and lease = _lease.n and state = 'held' returning place, id, signals
+    where place = any (_held) and lease = _lease.n and state = 'held' returning place, id, signals, dedupe_ms
   )
-  select coalesce(array_agg(place), '{}'), array_agg(id), array_agg(place) filter (where signals is not null)
-  into _places, _ids, _signalled from done;
+  select coalesce(array_agg(place), '{}'), array_agg(id), array_agg(place) filter (where signals is not null),
+    array_agg(id) filter (where dedupe_ms < 0)
+  into _places, _ids, _signalled, _unique from done;
   if _signalled is not null then
     update eddy.jobs set signals = null where place = any (_signalled);
     perform eddy.remember_ended(queue, id, _now) from eddy.jobs where place = any (_signalled);
@@ -53,6 +88,9 @@ begin
     delete from eddy.jobs
     where place = any (array(select place from eddy.jobs where place = any (_older) for update skip locked));
     get diagnostics _replaced = row_count;
+  end if;
+  if _unique is not null then
+    perform eddy.forget_if_followed(_lease.queue, id) from unnest(_unique) id;
   end if;
   perform eddy.count_kept(cardinality(_places) - _replaced);
   return _places;

@@ -153,14 +153,14 @@ begin
   return _job;
 end $$;
 
--- The same, and locks the job, so that no claim takes it meanwhile.
+-- The same, and locks a job that is not done, so that no claim takes it meanwhile.
 create or replace function eddy.lock_job(_queue eddy.queues, _id text, _states text[], _now bigint)
 returns eddy.jobs language plpgsql as $$
 declare _job eddy.jobs;
 begin
   loop
     _job := eddy.find_job(_queue, _id, _states, _now);
-    if _job.id is null then return _job; end if;
+    if _job.id is null or _job.state = 'done' then return _job; end if;
     begin
       -- The lease comes first, as for a verdict.
       perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for update;

@@ -114,6 +114,8 @@ begin
     if not eddy.take_id(_queue.n, _job.id, _now) then _taken := _taken || _job.at; end if;
   end loop;
   perform eddy.count_duplicates(_args->'jobs', _taken, _now);
+  perform eddy.note_reused(_queue.n, id) from jsonb_to_recordset(_args->'jobs') j (at int, id text, dedupe bigint)
+  where dedupe is not null and at <> all (_taken);
   perform pg_advisory_xact_lock_shared(${ADDING_LOCK});
   _place := nextval('eddy.places');
   insert into eddy.jobs (place, queue, state, due_at, turn, enqueued_at, level, is_text, id, key, headers, saved,

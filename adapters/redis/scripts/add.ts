@@ -70,7 +70,7 @@ end
 -- Returns a digit for each job, 1 for a duplicate. For may_jump see to_ready.
 local function add(q, jobs, window, may_jump)
   local number, at = places(q, #jobs / 2), whole(now)
-  local lists, later, digits, largest = {{}, {}, {}}, {}, {}, 0
+  local lists, later, digits, chosen, largest = {{}, {}, {}}, {}, {}, {}, 0
   local function flush()
     for i, list in ipairs(lists) do to_ready(q, i - 1, list, may_jump) end
     zadd(q.prefix .. 'delayed', later)
@@ -91,6 +91,7 @@ local function add(q, jobs, window, may_jump)
     digits[#digits + 1] = is_new and '0' or '1'
     if is_new then
       number = number + 1
+      if unique ~= '' then chosen[#chosen + 1] = id_of(record) end
       largest = math.max(largest, #record)
       if delay ~= '0' then
         add_pair(later, whole(now + delay), record)
@@ -103,6 +104,7 @@ local function add(q, jobs, window, may_jump)
   end
   flush()
   measure(q, largest)
+  forget_done(q, chosen)
   return table.concat(digits)
 end
 `;

@@ -120,6 +120,8 @@ end
 
 local function cancel_group(group)
   forget_group(group)
+  local target = string.find(group.when, '[uwl]') and reach(group.target)
+  if target then forget_done(target, {string.match(group.entry, '^[^|]+')}) end
   note_event(group.outer, 'cancelled')
 end
 

@@ -6,6 +6,9 @@
  *
  * An id that stayed taken would swallow later jobs. So a key that cannot be updated is deleted.
  *
+ * A job that is done may leave the keys `done:ID` and `ended:ID`, which a newer job with its id deletes. A
+ * queue that ever had such a key has the field `kept`. Others pay no command.
+ *
  * @module
  */
 import { lua } from "./lua.ts";
@@ -61,6 +64,23 @@ local function free_id(record, is_dead)
       release_id(id, 0)
     end
   end)
+end
+
+-- Forgets the jobs that are done and have these ids, so that they are not taken for newer ones.
+local function forget_done(q, ids)
+  if not q.kept or #ids == 0 then return end
+  in_parts(function(unlisting)
+    local unlinking = {'UNLINK'}
+    for i = 3, #unlisting do
+      add_pair(unlinking, q.prefix .. 'done:' .. unlisting[i], q.prefix .. 'ended:' .. unlisting[i])
+    end
+    on_commit(function()
+      local deleted, refusal = write(unlinking)
+      -- Readers skip an entry that stays behind.
+      if not refusal and deleted > 0 then write(unlisting) end
+      return refusal
+    end)
+  end, 'ZREM', q.prefix .. 'done', ids)
 end
 
 -- Notes that a job with NewJob.unique waits as this record.

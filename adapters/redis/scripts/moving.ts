@@ -78,7 +78,7 @@ if before then return {'ok', tonumber(before)} end
 change.brings_jobs = true
 prepare()
 mark(state, marked)
-local due, added = {}, 0
+local due, chosen, added = {}, {}, 0
 for time in arg do
   local record = arg()
   local is_dead, id = contains(time, '|'), held_id(record)
@@ -88,6 +88,7 @@ for time in arg do
   note_new(state, record, is_new)
   if is_new then
     added = added + 1
+    chosen[#chosen + 1] = id or marks(record) or nil
     measure(state, #record)
     if header_at(record, '${PARENT_HEADER}') or split_waits(record).children ~= '' then
       mark_related(state)
@@ -106,6 +107,7 @@ end
 -- The jobs arrive without places, and those that join a line are found by theirs.
 append(renumber(state, due))
 set_for('${REMEMBER_BATCH_MS}', key, added)
+forget_done(state, chosen)
 state.news = true
 update_groups()
 conclude()
