@@ -601,7 +601,8 @@ export class QueueStore {
         this.signals.acked(job);
         this.#ids.end(job, now);
         this.#endTurn(job, true, now);
-        if (keep !== undefined) {
+        if ((keep ?? job.signals) && job.unique && this.#ids.isTaken(job.id, now)) this.#forgetDone(job.id);
+        else if (keep !== undefined) {
           const { result } = keep;
           const done = { ...this.#peeked(job, "done", at), ...(result === undefined ? {} : { result }) };
           this.#done.add(done, keep, now);

@@ -2,7 +2,7 @@ import type { FollowUp, Settlement, SettleResult, Verdict } from "../../src/brok
 import { append, joinAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
-import { type KeptDone, keepDone, trimDone } from "./done.ts";
+import { forgetIfFollowed, type KeptDone, keepDone, trimDone } from "./done.ts";
 import { hadMailbox, holdsId, seqOf, startWindow } from "./ids.ts";
 import { callAfterAck, callNext } from "./keys.ts";
 import { endLease, findLease, keepHeld } from "./leases.ts";
@@ -86,6 +86,7 @@ export function settleAll(
         if (keep !== undefined) done = keepDone(tables, seq, { ...keep, saved }, now, done);
         if (mayHaveMailbox) closeMailbox(tables, seq, now);
         sql.remove.run(seq);
+        if (keep !== undefined || mayHaveMailbox) forgetIfFollowed(tables, delivery);
         if (delivery.key !== undefined) callAfterAck(tables, delivery.key, now);
         break;
       }

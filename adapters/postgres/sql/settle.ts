@@ -71,6 +71,7 @@ begin
   if _job.headers is not null then perform eddy.note_member(_job.headers, _event); end if;
   if _job.signals is not null and _event <> 'dead' then
     perform eddy.remember_ended(_queue.n, _job.id, _now);
+    if _job.dedupe_ms < 0 then perform eddy.forget_if_followed(_queue.n, _job.id); end if;
   end if;
   if _job.dedupe_ms >= 0 then perform eddy.free_id(_queue.n, _job.id, _now + _job.dedupe_ms); end if;
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;

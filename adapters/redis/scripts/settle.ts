@@ -122,6 +122,13 @@ local function carry_out(record, verdict, finished, follow_ups)
   if death.why then note_member(record, 'dead') end
   if death.why then return bury(record, death.id, death.why, death.attempts) end
   end_id(held_id(record))
+  if verdict.keep or contains(record, '\r') then
+    -- With NewJob.unique, the next job may be waiting already.
+    local id = state.keys == '2' and marks(record)
+    if id and call('EXISTS', id_key(state, id)) == 1 then return forget_done(state, {id}) end
+    if not state.kept then insist({'HSET', QUEUE, 'kept', '1'}) end
+    state.kept = '1'
+  end
   record = end_waits(record)
   if verdict.keep then finished[#finished + 1] = {record = record, keep = verdict.keep} end
 end
