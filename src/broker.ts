@@ -378,7 +378,13 @@ export interface Save {
   readonly isAppended?: boolean | undefined;
 }
 
-/** How to keep a finished job. */
+/**
+ * How to keep a finished job.
+ *
+ * A job that is done is never shown in place of a newer one with its id. So an engine forgets it, also for
+ * `peek` and `signal`, when it adds a job with `dedupe` and that id, or cancels a group with such a pending
+ * job. For the same reason, it forgets a job with `unique` at its ack if the next one waits already.
+ */
 export interface KeepDone {
   /** For how long, in milliseconds. */
   readonly forMs: number;
