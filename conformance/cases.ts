@@ -25,6 +25,7 @@ import { limitCases } from "./cases/limits.ts";
 import { movingCases } from "./cases/moving.ts";
 import { orderCases } from "./cases/order.ts";
 import { recordCases } from "./cases/records.ts";
+import { reusedIdCases } from "./cases/reused_ids.ts";
 import { settleCases } from "./cases/settle.ts";
 import { signalCases } from "./cases/signals.ts";
 
@@ -35,6 +36,7 @@ export const cases: readonly ConformanceCase[] = [
   ...enqueueCases,
   ...idCases,
   ...uniqueCases,
+  ...reusedIdCases,
   ...orderCases,
   ...limitCases,
   ...keyCases,

@@ -65,6 +65,21 @@ describe.each(["commit", "rollback"])("a transaction that ends with %s", (end) =
     }
   }
 
+  test("with the id of a kept job forgets that one only with a commit, and locks nothing", async () => {
+    const queue = await open();
+    const keep = { kind: "ack", keep: { forMs: 600_000, most: 9 } } as const;
+    const jobs = [job("done", { dedupe: true }), job("running", { dedupe: true, unique: "untilStarted" })];
+    await put(queue, ...jobs);
+    await settle(queue, await take(queue, 1), keep);
+    const running = await take(queue);
+    await during(queue, jobs, async () => {
+      await settle(queue, running, keep);
+      expect(await queue.cancel!("done")).toBe("done");
+    });
+    await drain(queue);
+    expect(ids(await queue.peek!("done", 9))).toEqual(end === "commit" ? [] : ["running", "done"]);
+  });
+
   describe.each([
     ["untilStarted", undefined],
     ["untilStarted", "k"],

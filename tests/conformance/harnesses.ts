@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 288,
-  sqlite: 301,
-  redis: 301,
-  postgres: 301,
-  nats: 207,
+  memory: 295,
+  sqlite: 309,
+  redis: 309,
+  postgres: 309,
+  nats: 214,
   rabbitmq: 97,
 } as const;
 

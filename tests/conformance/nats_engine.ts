@@ -23,7 +23,7 @@ export const NATS_LACKS: Harness["lacks"] = {
 
 /** The cases that cancel jobs which have saved nothing, or expect them to get signals or messages. */
 const NEEDS_INDEX =
-  /^(cancel:|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job))/;
+  /^(cancel:|reused id: .* cancelled|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job))/;
 
 /** Runs all other cases with the default options. */
 export function natsEngine(
