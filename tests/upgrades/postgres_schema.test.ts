@@ -16,7 +16,13 @@ import { ROOT, releasesOf, unpack } from "./stored/releases.ts";
 const SETTINGS = { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
 /** Version 1 with other functions than its release, versions 2 and 3, and the releases of older versions. */
 const COMMITS = [
-  ...new Set(["48064678", "a4a20fb4", "778cd2f7", ...releasesOf("postgres").map(([commit]) => commit)]),
+  ...new Set([
+    "48064678",
+    "a4a20fb4",
+    "778cd2f7",
+    "2f20e1ae",
+    ...releasesOf("postgres").map(([commit]) => commit),
+  ]),
 ].filter((commit) => !hasTodaysVersion(commit));
 
 function hasTodaysVersion(commit: string) {
@@ -185,11 +191,14 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
 
   test("lets old workers go on while the upgrade waits for a transaction", async () => {
     const old = await openOld();
+    const isOnlyFunctions = (await version()) >= 5;
     let upgrade: Promise<unknown> | undefined;
     await sql.begin(async (tx) => {
       await put(new OldBroker({ client: sql }).within(tx).queue("jobs", SETTINGS), "slow");
       upgrade = opened(new PostgresBroker({ client: sql }));
-      while ((await tx`select from pg_locks where not granted`).length === 0) await Bun.sleep(5);
+      // From version 5 on, no table changes, so the upgrade need not wait.
+      if (isOnlyFunctions) await upgrade;
+      else while ((await tx`select from pg_locks where not granted`).length === 0) await Bun.sleep(5);
       expect(ids(await drain(old))).toEqual(["old"]);
     });
     await upgrade;
@@ -197,12 +206,15 @@ describe.each(COMMITS)("the schema of %s", (commit) => {
     expect(await version()).toBe(VERSION);
   });
 
-  test("refuses signals by name until it is upgraded", async () => {
+  test("refuses signals by name until it has version 5", async () => {
     const broker = new PostgresBroker({ client: sql });
+    const hasSignals = (await version()) >= 5;
     await sql.begin(async (tx) => {
       const within = broker.within(tx);
-      await expect((await opened(within)).signal!("old", "x", "1")).rejects.toThrow("Cannot store signals");
-      expect(within.capabilities.has("signals")).toBe(false);
+      const signalling = (await opened(within)).signal!("old", "early", "1");
+      if (hasSignals) expect(await signalling).toBe("delivered");
+      else await expect(signalling).rejects.toThrow("Cannot store signals");
+      expect(within.capabilities.has("signals")).toBe(hasSignals);
     });
     expect(await (await opened(broker)).signal!("old", "x", "1")).toBe("delivered");
     expect(ids(await drain(await openOld()))).toEqual(["old"]);
