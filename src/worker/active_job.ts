@@ -24,7 +24,8 @@ import type { Duration } from "../util/duration.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
-import { JobSpending, OutOfBudgetError } from "./job_budget.ts";
+import { JobAbort } from "./job_abort.ts";
+import { JobSpending, type OutOfBudgetError } from "./job_budget.ts";
 import { JobCalls } from "./job_calls.ts";
 import type { JobContext } from "./job_context.ts";
 import type { Outcome } from "./outcome.ts";
@@ -49,11 +50,9 @@ export class ActiveJob implements Job<unknown> {
   readonly #attempt: number;
   readonly deadline: number;
   #body: unknown;
-  #controller: AbortController | undefined;
-  #fetchController: AbortController | undefined;
-  #abortReason: Error | undefined;
   #decision: Outcome | undefined;
-  // The next four are only made for handlers that use them.
+  // The next five are only made for handlers that use them.
+  #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
   #calls: JobCalls | undefined;
@@ -61,16 +60,6 @@ export class ActiveJob implements Job<unknown> {
   #hasEnded = false;
   /** True if the handler has ended without steps, and the job only waits for its calls of `job.enqueue`. */
   #isClosed = false;
-  /** True if `job.fetch` was used. Its callers can expect a refusal, while those of `fetch` cannot. */
-  #usesOwnFetch = false;
-  /** True if the handler has taken the signal outside of steps. */
-  #hasSignal = false;
-  /** True if the abort has made a request, a step or a wait fail. */
-  wasCallAborted = false;
-  /** True if the handler called `retry` or `deadLetter` after the abort. */
-  decidedAfterAbort = false;
-  /** True if the handler answered the end of a drain's budget by enqueuing the rest to its own queue. */
-  hasContinuation = false;
   /** The error of a `job.enqueue` that the handler did not await. */
   unseenFailure: { readonly error: unknown } | undefined;
   /** True if text, progress or notes may have used some of a drain's requests. */
@@ -127,28 +116,7 @@ export class ActiveJob implements Job<unknown> {
   }
 
   get signal(): AbortSignal {
-    this.#takeSignal();
-    // Created on first use: most handlers never ask for it.
-    if (this.#controller === undefined) {
-      this.#controller = new AbortController();
-      if (this.#abortReason !== undefined) this.#controller.abort(this.#abortReason);
-    }
-    return this.#controller.signal;
-  }
-
-  /** Notes that the calling step, or else the whole handler, can see an abort without Eddy noticing. */
-  #takeSignal(): void {
-    if (this.steps?.takeSignal() !== true) this.#hasSignal = true;
-  }
-
-  /** True if the signal was aborted, and the handler may have caught that. */
-  get couldSeeAbort(): boolean {
-    return this.#abortReason !== undefined && (this.#hasSignal || this.wasCallAborted);
-  }
-
-  /** True if the handler has used this job's signal, also through `job.fetch` or a step. */
-  get usesOwnSignal(): boolean {
-    return this.#hasSignal || this.#usesOwnFetch || this.steps !== undefined;
+    return this.aborting.takeSignal();
   }
 
   get canRetryFree(): boolean {
@@ -169,15 +137,16 @@ export class ActiveJob implements Job<unknown> {
 
   async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
     const own = init?.signal ?? (input instanceof Request ? input.signal : undefined);
-    this.#fetchController ??= new AbortController();
-    const ofJob = this.#abortReason === undefined ? this.#fetchController.signal : this.signal;
+    const ofJob = this.aborting.fetchSignal;
     const signal = own ? AbortSignal.any([own, ofJob]) : ofJob;
     const send: Platform["fetch"] = (...request) => this.#context.platform.fetch(...request);
-    this.#usesOwnFetch = true;
     const withSignal = { ...init, signal };
     try {
       const response = await (this.spending?.request(send, input, withSignal) ?? send(input, withSignal));
-      return watchBody(response, { failed: () => this.callFailed(), taken: () => this.#takeSignal() });
+      return watchBody(response, {
+        failed: () => this.callFailed(),
+        taken: () => this.aborting.takeSignal(),
+      });
     } catch (error) {
       this.callFailed();
       throw error;
@@ -186,8 +155,8 @@ export class ActiveJob implements Job<unknown> {
 
   /** Some SDKs return their errors. If an abort caused one, the step's result must not be saved. */
   callFailed(): void {
-    if (this.#abortReason === undefined) return;
-    this.wasCallAborted = true;
+    if (this.abortReason === undefined) return;
+    this.aborting.noteCall();
     this.steps?.spoilResult();
   }
 
@@ -215,7 +184,7 @@ export class ActiveJob implements Job<unknown> {
 
   #decide(decision: Outcome): void {
     this.#decision = decision;
-    this.decidedAfterAbort = this.#abortReason !== undefined;
+    if (this.abortReason !== undefined) this.aborting.hasDecision = true;
   }
 
   async pauseQueue({ forMs }: { readonly forMs: number }): Promise<void> {
@@ -238,7 +207,7 @@ export class ActiveJob implements Job<unknown> {
       this.#mustSupport("save", "job.step");
       if (typeof run !== "function")
         throw invalid("run", typeof run, `for step ${name}`, "expected a function, such as () => send()");
-      if (this.#abortReason !== undefined) throw this.#abortReason;
+      if (this.abortReason !== undefined) throw this.abortReason;
       this.#assertInTime("job.step");
       return this.#allCalls.allSteps.step({ name: String(name), run });
     });
@@ -270,7 +239,7 @@ export class ActiveJob implements Job<unknown> {
       store: () => this.#save(0),
       mayBeLost: () => this.#context.mayBeLost(this),
       leave: (error) => {
-        this.wasCallAborted ||= this.#abortReason !== undefined;
+        this.#abort?.noteCall();
         this.#context.leave(this, error);
       },
       hasEnded: () => this.#hasEnded || this.#isClosed,
@@ -359,9 +328,7 @@ export class ActiveJob implements Job<unknown> {
     if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);
-    const knowsOfEnd = this.refusal ? this.#usesOwnFetch : this.#hasSignal;
-    this.hasContinuation ||=
-      this.#abortReason instanceof OutOfBudgetError && knowsOfEnd && !this.#calls && name === this.queue;
+    if (this.#calls === undefined && name === this.queue) this.#abort?.noteFollowUp();
     return planned.ids;
   }
 
@@ -406,7 +373,7 @@ export class ActiveJob implements Job<unknown> {
 
   /** True if its work is stored while it runs. Otherwise its verdict takes the work along. */
   get canSave(): boolean {
-    return !this.#hasEnded && this.#abortReason === undefined;
+    return !this.#hasEnded && this.abortReason === undefined;
   }
 
   /** Saves what only onlookers wait for. In a drain, the handler's own requests come first. */
@@ -507,20 +474,17 @@ export class ActiveJob implements Job<unknown> {
 
   /** The reason of the aborted signal. */
   get abortReason(): Error | undefined {
-    return this.#abortReason;
+    return this.#abort?.reason;
   }
 
   /** Aborts the handler's signal. Only the first reason counts. */
   abort(reason: Error): void {
-    if (this.#abortReason === undefined) {
-      this.#abortReason = reason;
-      this.wasCallAborted = (this.steps?.openWork ?? 0) > 0;
-      this.steps?.abort(reason, this.#hasSignal);
-      this.#controller?.abort(reason);
-    }
-    // Requests in flight have been counted. Aborting them would only make their steps run again.
-    const lacksRequests = reason instanceof OutOfBudgetError && reason.resource === "requests";
-    if (!lacksRequests || this.steps === undefined) this.#fetchController?.abort(reason);
+    this.aborting.abort(reason);
+  }
+
+  get aborting(): JobAbort {
+    this.#abort ??= new JobAbort(this);
+    return this.#abort;
   }
 
   /** Decodes and validates the body. Returns what is wrong with it, as a promise if the schema is async. */

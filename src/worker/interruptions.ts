@@ -11,7 +11,8 @@ import type { Run } from "./records.ts";
 
 /** Returns the reason of an abort that the handler could see. */
 export function seenAbort({ jobs }: Run): Error | undefined {
-  for (const job of jobs) if (job.couldSeeAbort && !job.hasContinuation) return job.abortReason;
+  for (const job of jobs)
+    if (job.abortReason && job.aborting.couldBeSeen && !job.aborting.hasContinuation) return job.abortReason;
   return undefined;
 }
 
@@ -20,7 +21,7 @@ export function outcomeAfterAbort(run: Run, job: ActiveJob, ended: Outcome): Out
   const reason = seenAbort(run);
   if (reason === undefined) return undefined;
   // Another job of the batch was cancelled. The handler has used that job's signal only for that job.
-  if (job.abortReason === undefined && job.usesOwnSignal) return undefined;
+  if (job.abortReason === undefined && job.aborting.isUsed) return undefined;
   const { decision } = job;
   const isTimeout = reason instanceof JobTimeoutError;
   if (ended.kind === "ignored") {
@@ -31,6 +32,6 @@ export function outcomeAfterAbort(run: Run, job: ActiveJob, ended: Outcome): Out
   if (decision?.kind === "retry" && (decision.isFree || isTimeout)) return decision;
   // A batch handler that answered the abort by marking some jobs has done the others.
   const isDone = ended.kind === "returned" && decision === undefined && job.steps === undefined;
-  if (isDone && run.jobs.some(({ decidedAfterAbort }) => decidedAfterAbort)) return undefined;
+  if (isDone && run.jobs.some(({ aborting }) => aborting.hasDecision)) return undefined;
   return isTimeout ? { kind: "threw", error: reason } : { kind: "interrupted" };
 }

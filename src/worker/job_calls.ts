@@ -5,6 +5,7 @@
  */
 import type { Delivery } from "../broker.ts";
 import type { Log } from "../define/log.ts";
+import type { JobAbort } from "./job_abort.ts";
 import { type JobSpending, OutOfBudgetError } from "./job_budget.ts";
 import type { SavedWork } from "./saved_work.ts";
 import { never } from "./steps/call.ts";
@@ -22,7 +23,7 @@ interface CallingJob {
   readonly log: Log;
   readonly spending: JobSpending | undefined;
   readonly abortReason: Error | undefined;
-  wasCallAborted: boolean;
+  readonly aborting: Pick<JobAbort, "noteCall">;
 }
 
 interface JobCallsDeps
@@ -59,7 +60,7 @@ export class JobCalls {
   call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
     const job = this.#job;
     if (this.isLeftBehind()) return never();
-    job.wasCallAborted ||= job.abortReason !== undefined;
+    job.aborting.noteCall();
     const promise = StepPromise.of(start);
     // A call that was refused before any step began is an ordinary rejection.
     if (this.steps === undefined && job.abortReason === undefined) return promise as Promise<T>;

@@ -19,9 +19,9 @@ export interface Cutoff {
 
 /** Returns what ran out, if that kept a handler from finishing. */
 export function lackedResource(run: Run, ended: Outcome): Resource | undefined {
-  for (const { refusal, hasContinuation } of run.jobs) {
-    if (refusal === undefined) continue;
-    if (ended.kind !== "returned" || !hasContinuation) return refusal.resource;
+  for (const job of run.jobs) {
+    if (job.refusal === undefined) continue;
+    if (ended.kind !== "returned" || !job.aborting.hasContinuation) return job.refusal.resource;
   }
   if (ended.kind === "returned" && !run.jobs.some(hasFailed) && !seenAbort(run)) return undefined;
   for (const { abortReason } of run.jobs)

@@ -19,7 +19,7 @@ export type Ending = "returned" | "threw" | "permanent" | "retry" | "free" | "de
 
 /** Reading `job.signal` here would count as if the handler had taken it. */
 const abortOf = (job: Job) => (job as ActiveJob).abortReason;
-const couldSeeAbort = (job: Job) => (job as ActiveJob).couldSeeAbort;
+const couldSeeAbort = (job: Job) => (job as ActiveJob).aborting.couldBeSeen;
 
 export class RunRecord {
   readonly #job: Job;
