@@ -141,14 +141,13 @@ export class Claims {
       if (received.messages[0]?.properties.headers?.["x-stream-offset"] !== undefined)
         throw streamError(this.#queue);
       const { messages, hasMore } = await this.#countAttempts(channel, received, timeoutMs);
-      if (this.#isClosing || this.lease(lease.id) !== lease) {
-        await this.#release(channel, messages, timeoutMs);
-        throw new Error(this.#isClosing ? "the broker is closed" : "it took too long and was given up");
+      if (!this.#isClosing && this.lease(lease.id) === lease) {
+        this.#held.add(lease);
+        lease.hold(channel, messages, leaseMs);
+        const deliveries = messages.map((message) => deliveryOf(message, lease.id));
+        return { deliveries, ...(hasMore && { nextDueMs: 0 }) };
       }
-      this.#held.add(lease);
-      lease.hold(channel, messages, leaseMs);
-      const deliveries = messages.map((message) => deliveryOf(message, lease.id));
-      return { deliveries, ...(hasMore && { nextDueMs: 0 }) };
+      await this.#release(channel, messages, timeoutMs);
     } catch (error) {
       // Returns the messages that came.
       closeSoon(channel);
@@ -157,6 +156,9 @@ export class Claims {
       this.#canGet = false;
       return this.#take(lease, request, times);
     }
+    // The channel stays open, because it may still hold back acks of the release.
+    this.#connection.reuse(channel);
+    throw new Error(this.#isClosing ? "the broker is closed" : "it took too long and was given up");
   }
 
   /**

@@ -49,7 +49,7 @@ export async function receive(
     const mayBeExclusive = isFirst && consumerCount === 1;
     const take: typeof get = ready >= BACKLOG || canGet === false || mayBeExclusive ? consume : get;
     isFirst = false;
-    const messages = ready === 0 ? [] : await take(channel, queue, Math.min(ready, max), getMs);
+    const messages = ready === 0 ? [] : await take(channel, queue, Math.min(ready, max), getMs, isOver);
     if (messages.length > 0) return { messages, hasMore: ready > messages.length };
     const leftMs = until - performance.now();
     if (leftMs > 0 && !isOver()) await pause(Math.min(pauseMs, leftMs));
@@ -66,6 +66,7 @@ async function get(
   queue: string,
   count: number,
   forMs: number,
+  isOver: () => boolean,
 ): Promise<AMQPMessage[]> {
   const messages: AMQPMessage[] = [];
   const until = performance.now() + forMs;
@@ -73,7 +74,7 @@ async function get(
     const length = Math.min(GETS_AT_ONCE, count - messages.length);
     const some = await Promise.all(Array.from({ length }, () => channel.basicGet(queue, { noAck: false })));
     messages.push(...some.filter((message) => message !== null));
-    if (some.includes(null)) break;
+    if (some.includes(null) || isOver()) break;
   }
   return messages;
 }
