@@ -12,13 +12,10 @@ import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
 import type { Link } from "./link.ts";
 import { namesOf } from "./names.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
-import type { Session } from "./session.ts";
+import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
 
 /** The doctor warns when this share of a stream is used. Retries are copies, so they need room. */
 const NEARLY_FULL = 0.8;
-
-/** Older clusters can lose jobs after a node was down. */
-const SAFE_CLUSTER_VERSION = "2.10.14";
 
 /** Returns the doctor's access to a NATS account. */
 export function natsDiagnostics(link: Link, options: ResolvedNatsOptions, timeoutMs: number): Diagnostics {
@@ -75,7 +72,7 @@ function checkStreamLimit({ streams, maxStreams }: Account): Finding {
 function checkDurability(session: Session, streams: readonly StreamInfo[]): Finding {
   const check = "durability";
   const update = (version: string): string => `Update nats-server to ${version} or later`;
-  if (session.isClustered && session.isOlderThan(SAFE_CLUSTER_VERSION))
+  if (session.isUnsafeCluster)
     return failed(check, "This cluster can lose jobs after a node was down", update(SAFE_CLUSTER_VERSION));
   const sized = namesWhere(streams, ({ config }) => config.max_bytes > 0);
   if (sized !== "" && session.isOlderThan(SAFE_MAX_BYTES_VERSION))

@@ -40,6 +40,7 @@ export class Link {
   #refused: BrokerRefusedError | undefined;
   #lastFailure = new NatsConnectError("unopened", "there was no response yet");
   #connectedOnce = false;
+  readonly #warnings = new Set<string>();
   #failures = 0;
   #refusals = 0;
   /** How many WebSockets were opened. */
@@ -56,6 +57,13 @@ export class Link {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** Reports a warning, unless it was reported before. */
+  warn(text: string): void {
+    if (this.#warnings.has(text)) return;
+    this.#warnings.add(text);
+    this.#options.onWarning(text);
   }
 
   /**

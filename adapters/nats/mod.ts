@@ -53,8 +53,8 @@
  *   verdict again adds no second copy within `dedupeWindowMs`.
  * - *Killed servers.* A server that is killed forgets the acks and counts of its last few hundred
  *   milliseconds. Those jobs run again. After a normal shutdown, it forgets only acks that it confirmed
- *   during the shutdown. Messages are never lost. A few acked ones may stay forever: they count as held, and
- *   nobody gets them.
+ *   during the shutdown. A few acked messages may stay forever: they count as held, and nobody gets them.
+ *   nats-server 2.10 can also forget a stream's last sequence. See `skipped_jobs.ts`.
  * - *Ids.* The server forgets an id `dedupeWindowMs` after the enqueue, even if the job still waits or runs.
  *   So an id of your own with a longer delay is refused. A retry or a full queue can still make a job wait
  *   longer than that. Only a tracked job keeps its id, through its record.

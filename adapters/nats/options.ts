@@ -73,6 +73,8 @@ export interface NatsBrokerOptions extends LoginOptions {
    * @deprecated Set the consumer's `max_deliver` to -1.
    */
   readonly leastMaxDeliver?: number | undefined;
+  /** Called with each warning once, for example if the cluster's version can lose jobs. Default: `console.warn`. */
+  readonly onWarning?: ((text: string) => void) | undefined;
   /** Opens a WebSocket. Default: the runtime's own. You can pass a Platform's `openWebSocket`. */
   readonly openWebSocket?: ((url: string) => WebSocket) | undefined;
   /** Returns monotonic milliseconds. Default `performance.now()`. */
@@ -96,6 +98,7 @@ export interface ResolvedNatsOptions {
   readonly pongWithinMs: number;
   readonly leastMaxDeliver: number;
   readonly reconnectMaxMs: number;
+  readonly onWarning: (text: string) => void;
   readonly openWebSocket: (url: string) => WebSocket;
   readonly now: () => number;
   readonly random: () => number;
@@ -125,6 +128,7 @@ const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof NatsBrokerOptions>([
   "pongWithinMs",
   "leastMaxDeliver",
   "reconnectMaxMs",
+  "onWarning",
   "openWebSocket",
   "now",
   "random",
@@ -149,6 +153,8 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
     refuse("prefix is invalid. Use 1 to 60 characters of A-Z a-z 0-9 _ -");
   const storage = options.storage ?? "file";
   if (storage !== "file" && storage !== "memory") refuse('storage is neither "file" nor "memory"');
+  const { onWarning = (text: string) => console.warn(text) } = options;
+  checkFunction(WHAT, "onWarning", onWarning, "(text) => console.warn(text)");
   const { openWebSocket = (url: string) => new WebSocket(url) } = options;
   checkFunction(WHAT, "openWebSocket", openWebSocket, "(url) => new WebSocket(url)");
   const { now = () => performance.now(), random = () => Math.random() } = options;
@@ -175,6 +181,7 @@ export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOpti
         : checkTimerMs(WHAT, "pongWithinMs", pongWithinMs),
     leastMaxDeliver: checkWhole(WHAT, "leastMaxDeliver", options.leastMaxDeliver ?? 1_000, 1),
     reconnectMaxMs: checkTimerMs(WHAT, "reconnectMaxMs", options.reconnectMaxMs ?? 1_000),
+    onWarning,
     openWebSocket,
     now,
     random,

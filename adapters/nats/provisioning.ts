@@ -6,10 +6,18 @@
  *
  * @module
  */
-import type { ConsumerConfig, StreamConfig } from "nats.ws";
+import type { ConsumerConfig, ConsumerInfo, StreamConfig } from "nats.ws";
 import type { QueueSettings } from "../../src/broker.ts";
 import { BrokerRefusedError, InvalidOptionError, QueueAbsentError } from "../../src/errors.ts";
-import { Api, ApiError, NO_CLUSTER, STREAM_NOT_FOUND, SUBJECTS_OVERLAP, unless } from "./api.ts";
+import {
+  Api,
+  ApiError,
+  CONSUMER_NOT_FOUND,
+  NO_CLUSTER,
+  STREAM_NOT_FOUND,
+  SUBJECTS_OVERLAP,
+  unless,
+} from "./api.ts";
 import {
   ackWaitMs,
   type ConsumerLimits,
@@ -27,7 +35,8 @@ import {
 import type { Consumer } from "./consumers.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { Session } from "./session.ts";
+import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
+import { skipsJobs } from "./skipped_jobs.ts";
 
 /** Space for headers in the server's `max_payload`, in bytes. The rest is for the body. */
 const HEADER_ROOM = 16_384;
@@ -69,6 +78,11 @@ export class Provisioning {
     checkWindow(queue.name, settings.dedupeWindowMs);
     const session = await queue.link.session("open", settings.requestTimeoutMs);
     assertVersion(session);
+    if (session.isUnsafeCluster) {
+      queue.link.warn(
+        `This NATS cluster runs nats-server ${session.serverVersion.slice(0, 20)}, which can lose jobs after a node was down. Update all nodes to ${SAFE_CLUSTER_VERSION} or later`,
+      );
+    }
     const api = new Api(session, "open", settings.requestTimeoutMs);
     const memory = options.storage === "memory";
     const makes = settings.create !== false;
@@ -172,9 +186,10 @@ export class Provisioning {
         `the consumer ${consumer.name} of the stream ${consumer.stream} had its ack_wait lowered to ${ackWaitMs(info.config)} ms while leases last ${leaseMs} ms, so jobs run twice. Restart the worker`,
       );
     }
-    if (consumer.kind !== "source" && (info === undefined || ackWaitMs(info.config) < leaseMs)) {
+    const isRemoved = info !== undefined && (await this.#removeIfSkipping(api, consumer, info));
+    if (consumer.kind !== "source" && (info === undefined || isRemoved || ackWaitMs(info.config) < leaseMs)) {
       const { stream, name, subject } = consumer;
-      const wanted = consumerConfig(name, subject, leaseMs);
+      const wanted = consumerConfig(name, subject, Math.max(leaseMs, info ? ackWaitMs(info.config) : 0));
       // A longer `ack_wait` is safe for clients with shorter leases.
       const config = { ...wanted, ...info?.config, ack_wait: wanted.ack_wait };
       // The server creates and changes consumers by the same request.
@@ -182,6 +197,17 @@ export class Provisioning {
     }
     consumer.seenOver = session;
     consumer.seenAt = this.#queue.now();
+  }
+
+  /** Returns true if it has deleted the consumer. A new one delivers all jobs of its subject. */
+  async #removeIfSkipping(api: Api, consumer: Consumer, info: ConsumerInfo): Promise<boolean> {
+    if (!(await skipsJobs(api, consumer, info))) return false;
+    const { stream, name } = consumer;
+    this.#queue.link.warn(
+      `After a crash of nats-server, the consumer ${name} of the stream ${stream} would skip jobs. Eddy deletes it and creates it again. Update nats-server`,
+    );
+    await unless(CONSUMER_NOT_FOUND, api.ask(`CONSUMER.DELETE.${stream}.${name}`));
+    return true;
   }
 
   #check(

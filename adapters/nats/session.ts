@@ -29,6 +29,9 @@ function setTimer(ms: number, fn: () => void): () => void {
   return () => clearTimeout(timer);
 }
 
+/** Older clusters can lose jobs after a node was down. */
+export const SAFE_CLUSTER_VERSION = "2.10.14";
+
 /** The pause before an unanswered request is sent again, in milliseconds. */
 const REPEAT_MS = 1_000;
 
@@ -134,6 +137,10 @@ export class Session {
     return this.serverVersion.localeCompare(version, "en", { numeric: true }) < 0;
   }
 
+  get isUnsafeCluster(): boolean {
+    return this.isClustered && this.isOlderThan(SAFE_CLUSTER_VERSION);
+  }
+
   /** Sends a message that needs no response. */
   publish(subject: string, payload: Uint8Array | string, reply?: string): void {
     if (!this.#isUp) return;
@@ -201,7 +208,9 @@ export class Session {
       const call = { verb, messages, fail };
       this.#calls.add(call);
       const timeout = this.timer.start(Math.max(1, timeoutMs), () => {
-        const why = `${this.origin} did not respond within ${Math.round(timeoutMs)} ms`;
+        // Earlier requests of the same verb may have used up its time.
+        const limit = timeoutMs < 1 ? "in time" : `within ${Math.round(timeoutMs)} ms`;
+        const why = `${this.origin} did not respond ${limit}`;
         fail(new BrokerError("nats", verb, `Cannot ${verb}: ${why}`));
         this.foundNoLeader(timeoutMs);
       });

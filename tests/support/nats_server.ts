@@ -60,6 +60,11 @@ export class NatsServer {
     );
   }
 
+  /** Returns the folder with the messages of a stream. */
+  messagesFolder(stream: string): string {
+    return join(this.#directory, "store/jetstream/$G/streams", stream, "msgs");
+  }
+
   /**
    * Starts the process (again) with the same ports and data, with or without JetStream. Kills a running one
    * first.

@@ -1,0 +1,31 @@
+/**
+ * Finds consumers that skip jobs after a crash of the server.
+ *
+ * When an ack empties a stream's last file, nats-server 2.10 deletes that file before it writes the next one.
+ * If it is killed in between, the stream gives out its sequences again. The consumer keeps its position, so it
+ * never delivers these messages, and the next restart deletes them as acked.
+ *
+ * @module
+ */
+import type { ConsumerInfo } from "nats.ws";
+import type { Api } from "./api.ts";
+import type { Consumer } from "./consumers.ts";
+
+/** True if the consumer's position is beyond jobs that it never delivered, or beyond those to come. */
+export async function skipsJobs(
+  api: Api,
+  { kind, stream, subject }: Consumer,
+  { delivered, ack_floor }: ConsumerInfo,
+): Promise<boolean> {
+  // The server does not store `last_active`, so that is missing until the first delivery after its start.
+  const isFirstUse = delivered.consumer_seq > 0 && delivered.last_active === undefined;
+  // Older servers keep their last file. After a crash they have acked messages again, which look skipped.
+  if (!isFirstUse || kind === "source" || api.session.isOlderThan("2.10")) return false;
+  const [{ config, state }, [oldest]] = await Promise.all([
+    api.streamInfo(stream),
+    api.get(stream, [{ seq: 1, next_by_subj: subject }]),
+  ]);
+  // With replicas, the stream's leader may lag behind the consumer's without any fault.
+  if (config.num_replicas > 1) return false;
+  return delivered.stream_seq > state.last_seq || (oldest?.sequence ?? Infinity) <= ack_floor.stream_seq;
+}
