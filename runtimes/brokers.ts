@@ -118,6 +118,7 @@ export async function connectBroker(
           password,
           nkeySeed,
           credentials: credentialsFile === undefined ? undefined : await readCredentialsFile(credentialsFile),
+          onWarning,
           openWebSocket: (url) => platform.openWebSocket(url),
           now: () => platform.now(),
           random: () => platform.random(),
