@@ -7,6 +7,7 @@ import type { Msg } from "nats.ws";
 import type { RawBody, Signal } from "../../src/broker.ts";
 import type { Consumer } from "./consumers.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
+import type { Session } from "./session.ts";
 
 /** A delivered message as a job. It does not keep the received bytes in memory. */
 export interface JobMessage {
@@ -23,6 +24,8 @@ export interface JobMessage {
   readonly sentAt: number;
   /** How many deliveries a worker received, including this one. Each earlier one used up an attempt. */
   received: number;
+  /** The connection over which it came. */
+  session?: Session;
   /** True if its job may have a record with signals, although the message does not say so. */
   mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */

@@ -128,6 +128,7 @@ class Pull {
     const { consumer, batch } = this.#request;
     const job = readMessage(consumer, message, this.#sentAt);
     if (job === undefined) return this.#ended(message);
+    job.session = this.#session;
     this.#got += 1;
     if (job.info.delivered > 1) consumer.deliveredAgain(this.#queue.now());
     this.#owner.took(job);

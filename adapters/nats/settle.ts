@@ -25,6 +25,7 @@ import type { Provisioning } from "./provisioning.ts";
 import { type Publication, tryPublish } from "./publish.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Session } from "./session.ts";
+import { stillStored } from "./skipped_jobs.ts";
 import { sleep } from "./sleep.ts";
 import { type Holding, needsAdmission } from "./tracking/holding.ts";
 
@@ -222,7 +223,9 @@ export class Settling {
     timeoutMs: number,
     result?: SettleResult,
   ): Promise<void> {
-    await tellServer(session, helds, ACK, verb, timeoutMs);
+    const mayBeStale = !session.isClustered && helds.some(({ message }) => message.session !== session);
+    const stored = mayBeStale ? await stillStored(new Api(session, verb, timeoutMs), helds) : helds;
+    await tellServer(session, stored, ACK, verb, timeoutMs);
     const now = this.#queue.now();
     for (const held of helds) this.#queue.leases.settled(held, now, result);
   }

@@ -1,5 +1,5 @@
 /**
- * Finds consumers that skip jobs after a crash of the server.
+ * Protects new jobs from a server that has forgotten a stream's last sequence.
  *
  * When an ack empties a stream's last file, nats-server 2.10 deletes that file before it writes the next one.
  * If it is killed in between, the stream gives out its sequences again. The consumer keeps its position, so it
@@ -9,7 +9,10 @@
  */
 import type { ConsumerInfo } from "nats.ws";
 import type { Api } from "./api.ts";
+import { allEnded, getMessage } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
+import type { Held } from "./leases.ts";
+import { storedMs } from "./message.ts";
 
 /** True if the consumer's position is beyond jobs that it never delivered, or beyond those to come. */
 export async function skipsJobs(
@@ -28,4 +31,19 @@ export async function skipsJobs(
   // With replicas, the stream's leader may lag behind the consumer's without any fault.
   if (config.num_replicas > 1) return false;
   return delivered.stream_seq > state.last_seq || (oldest?.sequence ?? Infinity) <= ack_floor.stream_seq;
+}
+
+/**
+ * Returns the deliveries whose messages still exist. Call before acks that follow a lost connection: an ack
+ * names only a sequence, and would delete a new job that has the same one.
+ */
+export async function stillStored(api: Api, helds: readonly Held[]): Promise<Held[]> {
+  const checks = helds.map(async ({ message: { consumer, info, session } }) => {
+    // A worker needs no permission to read a source.
+    if (session === api.session || consumer.kind === "source") return true;
+    const stored = await getMessage(api, info.stream, { seq: info.streamSequence });
+    return stored?.storedAt === storedMs(info);
+  });
+  const isStored = await allEnded(checks);
+  return helds.filter((_, at) => isStored[at]);
 }

@@ -24,14 +24,18 @@ async function run(queue: BrokerQueue, count: number): Promise<string[]> {
   return eventually(runSome, ({ length }) => length >= count);
 }
 
-/** Runs five jobs, and restarts the server without their stream's files. */
+/** Restarts the server without the files of a queue's jobs. */
+async function restartEmpty({ name }: BrokerQueue): Promise<void> {
+  await nats.server.shutDown();
+  const folder = nats.server.messagesFolder(`EDDY_JOBS_${name}`);
+  for (const file of await readdir(folder)) await rm(join(folder, file));
+  await nats.kill();
+}
+
 async function forgetSequence(queue: BrokerQueue, more: Partial<NewJob> = {}): Promise<void> {
   await put(queue, ...idsOf("old", 5).map((id) => job(id, more)));
   await run(queue, 5);
-  await nats.server.shutDown();
-  const folder = nats.server.messagesFolder(`EDDY_JOBS_${queue.name}`);
-  for (const file of await readdir(folder)) await rm(join(folder, file));
-  await nats.kill();
+  await restartEmpty(queue);
 }
 
 test.each([
@@ -60,6 +64,21 @@ test("workers that reconnect together get the jobs that come later", async () =>
     await put(worker, `new${at}`);
     expect(await run(worker, 1)).toEqual([`new${at}`]);
   }
+});
+
+test("an ack that is sent again deletes no new job with the same sequence", async () => {
+  const queue = await nats.open(nats.name());
+  await put(queue, "old");
+  const held = await eventually(
+    () => take(queue),
+    ({ length }) => length > 0,
+  );
+  await restartEmpty(queue);
+  await put(await nats.open(queue.name), "new");
+  expect(await settle(queue, held, ACK)).toEqual(["done"]);
+  await nats.server.shutDown();
+  await nats.kill();
+  expect(await queue.find?.("new")).toMatchObject({ id: "new" });
 });
 
 test("after any other restart the consumer stays, and a held job is not delivered again", async () => {
