@@ -46,6 +46,7 @@ export class MemoryBroker implements Broker {
   readonly capabilities: ReadonlySet<Capability> = new Set([
     ...ALL_BUT_WAITS,
     "append",
+    "verdictAppend",
     "groups",
     "history",
     "signals",

@@ -34,6 +34,7 @@ export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simul
  */
 const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "append",
+  "verdictAppend",
   "groups",
   "history",
   "rate",

@@ -63,6 +63,7 @@ export type Priority = "high" | "normal" | "low";
  * - `history`: the queue keeps a record of what its workers did. See `port/history.ts`.
  * - `save`: a job keeps a text that its handler saved, until it has ended.
  * - `append`: a save can add to that text. See {@linkcode Save.isAppended}.
+ * - `verdictAppend`: so can a verdict. See {@linkcode Verdict}.
  * - `keepDone`: an ack can keep the finished job for a while.
  * - `followUps`: an ack can add jobs to its queue, in the same step.
  * - `otherQueues`: and to other queues of the broker.
@@ -90,6 +91,7 @@ export type Capability =
   | "history"
   | "save"
   | "append"
+  | "verdictAppend"
   | "keepDone"
   | "followUps"
   | "otherQueues"
@@ -310,12 +312,18 @@ export interface ClaimReply {
   readonly memo?: string | undefined;
 }
 
-/** The decision about a delivered job. `saved` replaces the text that is saved with it. */
+/**
+ * The decision about a delivered job. `saved` replaces the text that is saved with it.
+ *
+ * With `isAppended`, `saved` is added to the end of that text instead: once, and if and only if the verdict
+ * takes effect. The request must not carry the earlier text. Needs `verdictAppend`.
+ */
 export type Verdict =
   /** The job is finished. The engine deletes it. */
   | {
       readonly kind: "ack";
       readonly saved?: string | undefined;
+      readonly isAppended?: boolean | undefined;
       /** Keeps the finished job. Needs `keepDone`. */
       readonly keep?: KeepDone | undefined;
       /**
@@ -334,6 +342,7 @@ export type Verdict =
       readonly delayMs: number;
       readonly error?: string;
       readonly saved?: string | undefined;
+      readonly isAppended?: boolean | undefined;
       /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
       readonly isFree?: boolean | undefined;
       /** Needs `signals`. */
@@ -352,11 +361,16 @@ export type Verdict =
       readonly error: string;
       readonly attempts?: number;
       readonly saved?: string | undefined;
+      readonly isAppended?: boolean | undefined;
       /** Needs `signals`. */
       readonly messages?: readonly JobMessage[] | undefined;
     }
   /** The job did not finish. It returns to its old place, and the delivery does not count as an attempt. */
-  | { readonly kind: "release"; readonly saved?: string | undefined };
+  | {
+      readonly kind: "release";
+      readonly saved?: string | undefined;
+      readonly isAppended?: boolean | undefined;
+    };
 
 /**
  * The job goes on under its lease, and the engine saves a text with it. Later deliveries and lookups return
@@ -372,8 +386,9 @@ export interface Save {
    * True to add `saved` to the end of the job's text, at a cost that does not depend on that text's length.
    * A repeated call may add it again, because the reader skips repeats. Needs `append`.
    *
-   * Lookups and later deliveries return the whole text, however the lease ends. A verdict's `saved` replaces
-   * all of it. So does a greater plain save, which the engine may compare with the text before the appends.
+   * Lookups and later deliveries return the whole text, however the lease ends. A verdict's plain `saved`
+   * replaces all of it. So does a greater plain save, which the engine may compare with the text before the
+   * appends.
    */
   readonly isAppended?: boolean | undefined;
 }

@@ -585,12 +585,12 @@ export class QueueStore {
     }
     const job = lease.jobs[slot];
     if (job === undefined) return slot < lease.jobs.length ? "done" : "lost";
-    if (verdict.kind === "save") {
-      if (verdict.isAppended) job.saved = (job.saved ?? "") + verdict.saved;
-      else if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;
-      return "done";
+    const { saved } = verdict;
+    if (saved !== undefined) {
+      if (verdict.isAppended) job.saved = (job.saved ?? "") + saved;
+      else if (verdict.kind !== "save" || job.saved === undefined || saved > job.saved) job.saved = saved;
     }
-    job.saved = verdict.saved ?? job.saved;
+    if (verdict.kind === "save") return "done";
     this.#leases.settle(lease, slot, now);
     // Idle workers may claim again.
     if (this.#rules.running !== undefined) this.#news();

@@ -76,6 +76,7 @@ const EXAMPLE = '{ client: postgres("postgres://…") }';
 const CAPABILITIES: ReadonlySet<Capability> = new Set([
   ...ALL_BUT_WAITS,
   "append",
+  "verdictAppend",
   "groups",
   "history",
   "signals",

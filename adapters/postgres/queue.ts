@@ -28,6 +28,7 @@ import type {
   SignalResult,
   StoredGroup,
 } from "../../src/broker.ts";
+import { joinResults, splitAppends } from "../kit/appends.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
@@ -302,7 +303,8 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async #exchange(verb: string, request: ExchangeRequest): Promise<ExchangeReply> {
-    const { settle, renew, claim, remember, history } = request;
+    const { renew, claim, remember, history } = request;
+    const settle = splitAppends(request.settle);
     const appends = !this.#connection.isBeforeVersion5 && appendsOf(request);
     if (appends && (await this.#call<boolean>(verb, appends, { name: "append" })).reply)
       return { settled: settle.map(() => "done"), renewed: [] };
@@ -345,7 +347,7 @@ export class PostgresQueue implements BrokerQueue {
     }
     for (const [n, { position }] of others.entries()) if (!settled?.[n]) results[position] = "lost";
     const done = {
-      settled: results,
+      settled: joinResults(request.settle, results),
       renewed: renewed ?? [],
       ...(reply.history && { history: reply.history }),
     };

@@ -21,6 +21,7 @@ export abstract class BaseRedisBroker implements Broker {
   readonly capabilities: ReadonlySet<Capability> = new Set([
     ...ALL_BUT_WAITS,
     "append",
+    "verdictAppend",
     "groups",
     "history",
     "signals",

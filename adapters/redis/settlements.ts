@@ -124,7 +124,8 @@ function verdictArgs(settlement: Settlement): string[] {
   // An acked job that is not kept needs no text.
   const isSaved = verdict.saved !== undefined && (verdict.kind !== "ack" || verdict.keep !== undefined);
   const followUps = followUpsOf(settlement);
-  const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? "+" : ""}`;
+  const textMark = verdict.isAppended ? "&+" : "+";
+  const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? textMark : ""}`;
   args[0] = `${slotOf(settlement)}${args[0]}${marks}`;
   return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
 }

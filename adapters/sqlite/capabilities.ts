@@ -4,6 +4,7 @@ import { ALL_BUT_WAITS } from "../kit/offers.ts";
 export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   ...ALL_BUT_WAITS,
   "append",
+  "verdictAppend",
   "groups",
   "history",
   "signals",

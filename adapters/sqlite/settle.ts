@@ -63,15 +63,18 @@ export function settleAll(
       lease.mayHaveAppends = true;
       return "done";
     }
+    const saved = verdict.isAppended ? undefined : verdict.saved;
+    const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
     if (lease.mayHaveAppends) {
-      if (verdict.kind === "ack" && verdict.keep === undefined) sql.forgetAppended.run(seq);
-      else joinAppended(sql, seq);
+      if (isKept && (saved === undefined || verdict.kind === "save")) joinAppended(sql, seq);
+      else sql.forgetAppended.run(seq);
     }
+    if (verdict.isAppended && verdict.saved !== undefined && isKept) sql.saveAppended.run(verdict.saved, seq);
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
       return "done";
     }
-    if (verdict.saved !== undefined && verdict.kind !== "ack") sql.save.run(verdict.saved, seq);
+    if (saved !== undefined && verdict.kind !== "ack") sql.save.run(saved, seq);
     lease.held.delete(seq);
     lease.touched = true;
     const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
@@ -82,7 +85,7 @@ export function settleAll(
     const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
     switch (verdict.kind) {
       case "ack": {
-        const { keep, saved } = verdict;
+        const { keep } = verdict;
         if (keep !== undefined) done = keepDone(tables, seq, { ...keep, saved }, now, done);
         if (mayHaveMailbox) closeMailbox(tables, seq, now);
         sql.remove.run(seq);

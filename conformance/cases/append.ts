@@ -1,6 +1,7 @@
 import type { BrokerQueue, Delivery, SettleResult } from "../../src/broker.ts";
 import { same } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { waitFor } from "../signal_steps.ts";
 import { DEAD, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
 
 /** Appends the texts in one request. */
@@ -14,7 +15,7 @@ function append(
   );
 }
 
-/** Saves that add to a job's text. */
+/** Saves and verdicts that add to a job's text. */
 export const appendCases: readonly ConformanceCase[] = [
   {
     name: "append: adds to the text of its own job, in order",
@@ -94,6 +95,55 @@ export const appendCases: readonly ConformanceCase[] = [
       await append(queue, second, "more");
       await settle(queue, [second], { kind: "release", saved: "0" });
       same((await takeOne(queue)).saved, "0", "after a verdict with a text");
+    },
+  },
+  {
+    name: "append: each verdict adds its text behind the saves, once",
+    needs: ["save", "append", "verdictAppend", "find", "runNow", "keepDone"],
+    async run({ queue }) {
+      const kept = { kind: "ack", keep: { forMs: LONG_MS, most: 1 } } as const;
+      await put(queue, "a");
+      let text = "";
+      for (const [round, plain] of [RELEASE, RETRY, RELEASE, RETRY, DEAD, kept].entries()) {
+        const held = await takeOne(queue);
+        const saved = `\n"é\t${plain.kind}\\`;
+        if (round > 1) await append(queue, held, "save");
+        text += round > 1 ? `save${saved}` : saved;
+        for (const which of ["", "repeated "]) {
+          const results = await settle(queue, [held], { ...plain, saved, isAppended: true });
+          same(results, ["done"], `the result of a ${which}${plain.kind}`);
+          same((await queue.find!("a"))?.saved, text, `the text after a ${which}${plain.kind}`);
+        }
+        await queue.runNow!("a");
+      }
+    },
+  },
+  {
+    name: "append: a verdict that is lost adds nothing, and the others of its request get their own results",
+    needs: ["save", "append", "verdictAppend", "abandon"],
+    async run({ queue }) {
+      await put(queue, job("a", { saved: "a" }), job("b", { saved: "b" }), job("c", { saved: "c" }));
+      const held = [await takeOne(queue), await takeOne(queue), await takeOne(queue)] as const;
+      await queue.abandon!([held[1].leaseId]);
+      const verdict = { kind: "release", saved: "+", isAppended: true } as const;
+      const results = await queue.settle(held.map((delivery) => ({ delivery, verdict })));
+      same(results, ["done", "lost", "done"], "the results");
+      same((await take(queue, 3)).map(({ saved }) => saved).sort(), ["a+", "b", "c+"], "the texts");
+    },
+  },
+  {
+    name: "append: a job that waits wakes with its whole text",
+    needs: ["save", "append", "verdictAppend", "signals"],
+    async run({ queue }) {
+      await put(queue, job("a", { saved: "0" }));
+      await queue.signal!("a", "early", "1");
+      const held = await takeOne(queue);
+      await append(queue, held, "1");
+      await settle(queue, [held], { ...waitFor(["go"], { seen: 1 }), saved: "2", isAppended: true });
+      same(await take(queue), [], "before the signal");
+      await queue.signal!("a", "go", "1");
+      const { saved, signals } = await takeOne(queue);
+      same([saved, signals?.length], ["012", 2], "the text and the number of signals");
     },
   },
 ];

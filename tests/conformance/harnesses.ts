@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 295,
-  sqlite: 309,
-  redis: 309,
-  postgres: 309,
+  memory: 298,
+  sqlite: 312,
+  redis: 312,
+  postgres: 312,
   nats: 214,
   rabbitmq: 97,
 } as const;

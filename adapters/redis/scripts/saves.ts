@@ -51,8 +51,10 @@ export const SAVES = lua`
 local function with_last_text(lease, record, verdict)
   -- The text of a wait lists its children. If they cannot be added, a redrive has to start them again.
   if verdict.saved and not (verdict.wait and why_unreachable(verdict.follow_ups)) then
-    local head, _, rest = split_saved(record)
-    if head then record = head .. '\t' .. verdict.saved .. rest end
+    if verdict.is_appended then record = with_appended(lease, {record}, verdict.slot)[1] end
+    local head, text, rest = split_saved(record)
+    local start = verdict.is_appended and text or ''
+    if head then record = head .. '\t"' .. start .. string.sub(verdict.saved, 2) .. rest end
   elseif state.appends and (verdict.kind ~= 'a' or why_unreachable(verdict.follow_ups)) then
     record = with_appended(lease, {record}, verdict.slot)[1]
   else

@@ -24,7 +24,7 @@ import { lua } from "./lua.ts";
  * - `?`: a wait. Its names and children as in `waits.ts`, and how many signals the delivery had.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
  *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
- * - `+`: the JSON of the text to save with the job.
+ * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
  *
  * The result has a letter for each verdict, `d` done or `l` lost, or one capital letter for all.
  */
@@ -40,6 +40,7 @@ local function read_verdict()
     verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
   end
   if string.sub(text, -1) == '+' then verdict.saved = arg() end
+  verdict.is_appended = contains(text, '&')
   return verdict
 end
 
