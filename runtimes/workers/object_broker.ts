@@ -5,6 +5,7 @@
  * @module
  */
 
+import { joinResults, splitAppends } from "../../adapters/kit/appends.ts";
 import { checkedQueue } from "../../adapters/kit/checked_queue.ts";
 import { type QueueMethods, wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { SQLITE_CAPABILITIES } from "../../adapters/sqlite/capabilities.ts";
@@ -126,9 +127,13 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
       remote.memo = (await call("open", [])) as string | undefined;
     },
     claim: (request) => remote.claim(sendable(request)),
-    settle: (settlements) => remote.settle(settlements.map(slim)),
-    exchange: ({ settle, claim, ...others }) =>
-      remote.exchange({ ...others, settle: settle.map(slim), claim: claim && sendable(claim) }),
+    // During a deploy the object may run an earlier release, where a verdict's text always replaces the old one.
+    settle: async (settle) => joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
+    exchange: async ({ settle, claim, ...others }) => {
+      const sent = { ...others, settle: splitAppends(settle).map(slim), claim: claim && sendable(claim) };
+      const reply = await remote.exchange(sent);
+      return { ...reply, settled: joinResults(settle, reply.settled) };
+    },
   }));
 }
 
