@@ -4,7 +4,8 @@
  *
  * @module
  */
-import type { Save } from "../broker.ts";
+import type { Save, Verdict } from "../broker.ts";
+import { byteLength } from "../define/body.ts";
 import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
 import type { Chunk } from "../streams/chunks.ts";
 import { Output } from "../streams/output.ts";
@@ -31,9 +32,15 @@ export class SavedText {
   readonly #changedFields = new Map<string, number>();
   readonly #changedSteps = new Map<string, number>();
   /** The characters of fields that may still be appended. */
-  #room: number;
+  #room = 0;
   /** True if the broker has all of it, as a single line. */
   #isCompact: boolean;
+  /** The most bytes that the broker may have, with all lines that are on their way. */
+  #storedBytes: number;
+  /** The most bytes that the broker can take. */
+  readonly #mostBytes: number;
+  /** True if a field or a step was removed, which no line can say. */
+  hasRemoval = false;
   /** Undefined if the job has never called `job.write`. */
   output: Output | undefined;
   /** The first position of the output that has changed since the last save. */
@@ -41,14 +48,22 @@ export class SavedText {
   /** The same for the saves that the broker has not confirmed, with the version of the last one. */
   #unconfirmed: { readonly at: number; readonly version: number } | undefined;
 
-  constructor(text: string | undefined) {
+  constructor(text: string | undefined, mostBytes = Infinity) {
     const { steps = {}, records = {}, output, ...fields } = readSaved(text);
     this.fields = fields;
     this.results = new Map(Object.entries(steps));
     this.records = new Map(Object.entries(records));
     this.#isCompact = !text?.includes("\n");
-    this.#room = this.#isCompact && fields.version !== undefined ? MOST_REPLACED : 0;
+    this.#storedBytes = byteLength(text ?? "");
+    this.#mostBytes = mostBytes;
     if (output !== undefined) this.#openOutput(output.chunks);
+    if (text === undefined || fields.version === undefined) return;
+    const { length } = this.#isCompact ? text : this.#whole;
+    this.#room = this.#roomAfter(length) - (text.length - length);
+  }
+
+  #roomAfter(wholeLength: number): number {
+    return Math.max(this.output ? MOST_REPLACED_IN_STREAM : MOST_REPLACED, wholeLength);
   }
 
   /** Returns the output, which the first call creates. */
@@ -78,9 +93,13 @@ export class SavedText {
   }
 
   change(change: SavedFields): void {
-    this.fields = changeSaved(this.fields, change);
+    const before = this.fields;
+    this.fields = changeSaved(before, change);
     this.#isCompact = false;
-    for (const name of Object.keys(change)) this.#changedFields.set(name, this.version);
+    for (const name of Object.keys(change) as (keyof SavedFields)[]) {
+      this.#changedFields.set(name, this.version);
+      this.hasRemoval ||= change[name] === undefined && before[name] !== undefined;
+    }
   }
 
   setRecord(key: string, record: StepRecord): void {
@@ -94,6 +113,22 @@ export class SavedText {
     return this.#isCompact ? undefined : this.#whole;
   }
 
+  /**
+   * Returns the text for a verdict after which the job runs again. Each run reads all lines, so they may at most
+   * double the text.
+   */
+  lastSave(canAppend: boolean): Pick<Verdict, "saved" | "isAppended"> {
+    const { saved, isAppended } = this.nextSave(canAppend && !this.hasRemoval).verdict;
+    if (!isAppended) return { saved };
+    const whole = this.#whole;
+    return this.#storedBytes > 2 * byteLength(whole) ? { saved: whole } : { saved, isAppended };
+  }
+
+  /** The size of the text as a single line. */
+  get bytes(): number {
+    return byteLength(this.#whole);
+  }
+
   get #whole(): string {
     return write({ ...this.fields, output: this.output?.editFrom(0) }, [...this.results], [...this.records]);
   }
@@ -105,22 +140,26 @@ export class SavedText {
       this.#unconfirmed = { at: Math.min(this.#unsentAt, this.#unconfirmed?.at ?? Infinity), version };
       this.#unsentAt = Infinity;
     }
-    if (!canAppend || this.#room <= 0)
-      return { verdict: { kind: "save", saved: this.#whole }, version, fieldsLength: 0 };
+    if (!canAppend || this.#room <= 0) return this.#wholeSave();
     const fields = {
       version,
       ...Object.fromEntries(pick(new Map(Object.entries(this.fields)), this.#changedFields)),
       output: this.#unconfirmed && this.output?.editFrom(this.#unconfirmed.at),
     };
     const line = write(fields, pick(results, this.#changedSteps), pick(records, this.#changedSteps));
+    this.#storedBytes += byteLength(line) + 1;
+    if (this.#storedBytes > this.#mostBytes) return this.#wholeSave();
     const fieldsLength = JSON.stringify(fields).length;
     return { verdict: { kind: "save", saved: `\n${line}`, isAppended: true }, version, fieldsLength };
   }
 
+  #wholeSave(): PendingSave {
+    return { verdict: { kind: "save", saved: this.#whole }, version: this.version, fieldsLength: 0 };
+  }
+
   confirm({ verdict, version, fieldsLength }: PendingSave): void {
-    this.#room = verdict.isAppended
-      ? this.#room - fieldsLength
-      : Math.max(this.output ? MOST_REPLACED_IN_STREAM : MOST_REPLACED, verdict.saved.length);
+    this.#room = verdict.isAppended ? this.#room - fieldsLength : this.#roomAfter(verdict.saved.length);
+    if (!verdict.isAppended) this.#storedBytes = byteLength(verdict.saved);
     if (this.#unconfirmed && this.#unconfirmed.version <= version) this.#unconfirmed = undefined;
     this.#isCompact = !verdict.isAppended && version === this.version;
     for (const changed of [this.#changedFields, this.#changedSteps])

@@ -89,6 +89,11 @@ export class SavedWork {
     return this.#text.nextSave(canAppend);
   }
 
+  /** See {@linkcode SavedText.lastSave}. */
+  lastSave(canAppend: boolean): ReturnType<SavedText["lastSave"]> {
+    return this.#text.lastSave(canAppend);
+  }
+
   /** Call when the broker has confirmed this save. */
   confirm(save: PendingSave): void {
     this.#text.confirm(save);
@@ -171,6 +176,7 @@ export class SavedWork {
   removeStep(key: string): void {
     this.#text.records.delete(key);
     this.#text.results.delete(key);
+    this.#text.hasRemoval = true;
     this.#add({});
   }
 
@@ -263,7 +269,7 @@ export class SavedWork {
 
   /** Call when the run has a verdict, and so was not killed. */
   setFreeAttempts(count: number): void {
-    if (count !== (this.#saved.freeAttempts ?? 0)) this.#add({ freeAttempts: count || undefined });
+    if (count !== (this.#saved.freeAttempts ?? 0)) this.#add({ freeAttempts: count });
   }
 
   /** The drain's time ended after the handler had run for this long, and the handler went on. */
