@@ -346,6 +346,11 @@ export class ActiveJob implements Job<unknown> {
     return this.work.nextSave(this.#context.broker.capabilities.has("append"));
   }
 
+  /** Returns the text for a verdict that waits. */
+  lastSave(): Pick<Verdict, "saved" | "isAppended"> {
+    return this.work.lastSave(this.#context.broker.capabilities.has("verdictAppend"));
+  }
+
   /** The work that the handler saves with the job. */
   get work(): SavedWork {
     this.#work ??= new SavedWork(

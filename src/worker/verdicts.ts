@@ -114,6 +114,7 @@ export function withWork(
   if (verdict.kind === "dead" && EXPIRES_HEADER in job.headers) job.work.setDead();
   // A redrive starts the broker's count again.
   job.work.setFreeAttempts(verdict.kind === "dead" ? 0 : job.freeAttempts);
+  if (outcome.kind === "waiting") return { ...verdict, ...job.lastSave() };
   const saved = job.unsaved;
   return saved === undefined ? verdict : { ...verdict, saved };
 }
