@@ -27,6 +27,11 @@ export function writeResult(job: Pick<Job, "log">, value: unknown): string | und
     : `has ${length} characters, and ${MOST_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
   const reason = `The handler's result ${why}`;
   job.log.warn(reason);
+  return lostResult(reason);
+}
+
+/** Returns the JSON that stands for a result that cannot be kept. */
+export function lostResult(reason: string): string {
   return JSON.stringify({ [LOST]: reason });
 }
 
