@@ -117,6 +117,13 @@ export interface BrokerLimits {
   /** The largest body in bytes. */
   readonly maxBodyBytes: number;
   /**
+   * The most bytes of a job's id, key, headers, body and saved text together. A handler that would save more
+   * gets a `TooLargeError`. Leave it out if the engine takes 10 MB beside the largest body.
+   *
+   * Workers do not count a verdict's result, error and waits. If those do not fit, only that job may suffer.
+   */
+  readonly maxJobBytes?: number | undefined;
+  /**
    * The length of a lease in milliseconds. It differs from `settings.leaseMs` only if the engine fixes it.
    */
   readonly leaseMs: number;
@@ -457,6 +464,8 @@ export interface ExchangeReply extends HistoryReply {
   readonly renewed: readonly RenewResult[];
   /** Present if the request had a claim. */
   readonly claimed?: ClaimReply | undefined;
+  /** What the engine could not keep of single jobs, such as a result. The worker logs these messages. */
+  readonly warnings?: readonly { readonly jobId: string; readonly message: string }[] | undefined;
 }
 
 /** The number of jobs in each state. */

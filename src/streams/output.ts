@@ -55,8 +55,11 @@ export class Output {
     this.#open = new Set(this.#parts.filter(({ expected }) => expected !== ""));
   }
 
-  /** @throws {TooLargeError} if the output has no room for the text. */
-  write(...[text, after, step]: Chunk): void {
+  /**
+   * @param makeRoom receives the part of the chunk that is new, and may refuse it by throwing.
+   * @throws {TooLargeError} if the output has no room for the text.
+   */
+  write([text, after, step]: Chunk, makeRoom: (added: Chunk) => void): void {
     if (this.#size + text.length > MOST_OUTPUT + CHUNK_OVERHEAD) {
       throw new TooLargeError(
         `Cannot write more text: job.write takes ${MOST_OUTPUT} characters per job. Store the text elsewhere and return a reference to it`,
@@ -65,6 +68,7 @@ export class Output {
     const rest = this.#skipRepeated(text, after, step);
     if (rest === "") return;
     for (const one of this.#open) if (one.after <= after) this.#dropExpected(one);
+    makeRoom([rest, after, step]);
     const index = this.#parts.findLastIndex((one) => one.text !== "" && one.reachedAfter <= after);
     let part = this.#parts[index];
     if (part?.after !== after || part.step !== step) {

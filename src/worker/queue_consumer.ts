@@ -23,7 +23,7 @@ import { BrokerError, BrokerRefusedError, JobCancelledError, LeaseLostError } fr
 import { readMembership } from "../groups/headers.ts";
 import type { HistoryRecorder } from "../history/recorder.ts";
 import { shownId } from "../names.ts";
-import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
+import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Action, PlannedClaim } from "./decide.ts";
@@ -216,6 +216,7 @@ export class QueueConsumer {
 
   #answered(request: Request, reply: ExchangeReply): void {
     const { state } = this;
+    for (const { jobId, message } of reply.warnings ?? []) this.#warn(jobId, message);
     if (!state.removeRequest(request)) return;
     const { verdicts, saves, renew, claim, sentAt } = request;
     const now = this.#deps.platform.now();
@@ -235,6 +236,15 @@ export class QueueConsumer {
     // The verdicts may have let other jobs past the queue's limits.
     else if (verdicts.length > 0 && state.worker.isDrain && state.can.exchanges) state.pollNow();
     this.#deps.changed();
+  }
+
+  #warn(jobId: string, message: string): void {
+    try {
+      const fields = { queue: this.state.name, job: shownId(jobId) };
+      ignoreRejection(this.#deps.context.log?.("warn", message, fields));
+    } catch {
+      // A log that fails must not cost the other jobs of the reply.
+    }
   }
 
   #settled({ job, verdict }: OutgoingVerdict, result: SettleResult, now: number): void {

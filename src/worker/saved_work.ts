@@ -9,6 +9,7 @@ import type { EncodedResult } from "../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../errors.ts";
 import type { Chunk } from "../streams/chunks.ts";
 import type { Output } from "../streams/output.ts";
+import type { JobSize } from "./job_size.ts";
 import { type PendingSave, type SavedFields, SavedText } from "./saved_text.ts";
 
 /** The most characters that a job may save. */
@@ -32,6 +33,8 @@ interface WaitingStep extends PromiseWithResolvers<void> {
 export class SavedWork {
   readonly #jobId: string;
   readonly #text: SavedText;
+  /** Undefined if the broker has no limit of its own. */
+  readonly #size: JobSize | undefined;
   /** The steps of earlier attempts in their order, by outer step. */
   readonly #earlier: ReadonlyMap<string | undefined, readonly KeyedRecord[]>;
   readonly #wereUnordered: readonly string[];
@@ -48,10 +51,11 @@ export class SavedWork {
   /** True if the broker has delivered saved steps, or confirmed a save of this run. */
   wasStored: boolean;
 
-  constructor(jobId: string, text?: string, freeIfKilled?: number) {
+  constructor(jobId: string, text?: string, freeIfKilled?: number, size?: JobSize) {
     this.#freeIfKilled = freeIfKilled;
     this.#jobId = jobId;
-    this.#text = new SavedText(text);
+    this.#size = size;
+    this.#text = new SavedText(text, size?.roomBytes);
     const { results, records, fields } = this.#text;
     this.wasStored = records.size > 0;
     const earlier = [...records].sort(([, a], [, b]) => a.order - b.order);
@@ -157,7 +161,9 @@ export class SavedWork {
       stuck: failed?.stuck,
       ...given,
     };
-    this.#makeRoom(`the ${result ? "result" : "error"} of step ${key}`, {
+    const what = `the ${result ? "result" : "error"} of step ${key}`;
+    this.#size?.add(what, this.#text, [key, record, result && [key, JSON.parse(result.json)]], failed);
+    this.#makeRoom(what, {
       results: this.#lengths.results + (result ? key.length + result.json.length : 0),
       records: this.#lengths.records + lengthOf(record) + (failed ? -lengthOf(failed) : key.length),
     });
@@ -217,13 +223,14 @@ export class SavedWork {
 
   setProgress(progress: unknown): void {
     const json = JSON.stringify(progress) ?? "null";
+    this.#size?.add("the progress", this.#text, progress, this.#saved.progress);
     this.#makeRoom("the progress", { progress: json.length });
     this.#add({ progress: JSON.parse(json) });
   }
 
   /** Adds to the output. Returns true if that needs a save. */
   write(...chunk: Chunk): boolean {
-    this.#text.beginOutput().write(...chunk);
+    this.#text.beginOutput().write(chunk, (added) => this.#size?.add("more text", this.#text, added));
     return this.#text.hasUnsentOutput;
   }
 
@@ -252,6 +259,7 @@ export class SavedWork {
   addNote(note: JobNote): void {
     const cut = { ...note, text: note.text.slice(0, MOST_NOTE_LENGTH) };
     const notes = [...(this.#saved.notes ?? []), cut].slice(-MOST_NOTES);
+    this.#size?.add("a note", this.#text, notes, this.#saved.notes);
     this.#makeRoom("a note", { notes: lengthOf(notes) });
     this.#add({ notes });
   }
