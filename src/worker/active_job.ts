@@ -28,6 +28,7 @@ import { JobAbort } from "./job_abort.ts";
 import { JobSpending, type OutOfBudgetError } from "./job_budget.ts";
 import { JobCalls } from "./job_calls.ts";
 import type { JobContext } from "./job_context.ts";
+import { JobSize } from "./job_size.ts";
 import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
@@ -353,10 +354,12 @@ export class ActiveJob implements Job<unknown> {
 
   /** The work that the handler saves with the job. */
   get work(): SavedWork {
+    const { maxJobBytes } = this.#context;
     this.#work ??= new SavedWork(
       this.id,
       this.#delivery.saved,
       this.#context.budget && this.freeAttempts + 1,
+      maxJobBytes === undefined ? undefined : new JobSize(this.#delivery, maxJobBytes),
     );
     return this.#work;
   }

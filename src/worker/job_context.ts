@@ -17,6 +17,8 @@ export interface JobContext<Job = never> {
   readonly queue: QueueDefinition;
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
+  /** See `BrokerLimits.maxJobBytes`. */
+  readonly maxJobBytes?: number | undefined;
   readonly log: LogSink | undefined;
   /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
   deadline(): number;

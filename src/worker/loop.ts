@@ -365,6 +365,7 @@ export class WorkerLoop implements JobRunner {
       queue: handler.queue,
       options,
       isBatch: handler.callback.kind === "batch",
+      maxJobBytes: queue.limits.maxJobBytes,
       log,
       deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
       budget,
