@@ -157,6 +157,16 @@ export class Connection {
     return this.#troubleOf(error) === "full";
   }
 
+  /** True if an error may mean the same. A full disk can also show as a failed write. */
+  mayBeFull(error: unknown): boolean {
+    return this.isFull(error) || this.#troubleOf(error) === "io";
+  }
+
+  /** See {@linkcode SqlDriver.maxJobBytes}. Known once the database is open. */
+  get maxJobBytes(): number | undefined {
+    return this.#opened?.driver.maxJobBytes;
+  }
+
   /** The largest text or blob in bytes. Known once the database is open. */
   get maxValueBytes(): number {
     return this.#opened?.driver.maxValueBytes ?? Infinity;

@@ -64,6 +64,8 @@ export interface SqlSource {
 export interface SqlDriver {
   /** The largest text or blob, in bytes. */
   readonly maxValueBytes: number;
+  /** The most bytes of the texts and blobs in a job's row, less room for an error. Absent if no job gets there. */
+  readonly maxJobBytes?: number;
   /** Runs one or more statements without parameters or results. */
   exec(sql: string): void;
   prepare(sql: string): SqlStatement;

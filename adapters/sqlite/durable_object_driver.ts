@@ -19,11 +19,11 @@ export interface ObjectStorage {
   transactionSync<T>(fn: () => T): T;
 }
 
-/**
- * The largest body. A row may have 2 MB in total, and the text that a handler saves with its job takes up to
- * 750 kB of that. The rest is for the job's headers, id and error.
- */
+/** The largest body. It leaves about half of a row to the job's saved work. */
 export const MAX_VALUE_BYTES = 1_150_000;
+
+/** Cloudflare's "2 MB" for a row are 2,200,000 bytes in workerd. The rest is for the job's error and numbers. */
+export const MAX_JOB_BYTES = 2_196_000;
 
 /** The name of the broker in its errors. */
 export const OBJECT_BROKER = "durable-object";
@@ -64,6 +64,7 @@ export function objectDriver(storage: ObjectStorage): ObjectDriver {
 
 export class ObjectDriver implements SqlDriver {
   readonly maxValueBytes = MAX_VALUE_BYTES;
+  readonly maxJobBytes = MAX_JOB_BYTES;
   readonly replacements: Buffered["replacements"];
   readonly #storage: ObjectStorage;
   readonly #buffer: Buffered;

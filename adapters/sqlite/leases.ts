@@ -3,7 +3,8 @@ import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
 import { joinAppended, withAppended } from "./appends.ts";
 import { endCancelled } from "./cancel.ts";
 import type { SqlRow, SqlStatement } from "./driver.ts";
-import { seqsOf } from "./rows.ts";
+import { blame } from "./oversized.ts";
+import { deliveryOf, seqsOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
 
 /** The number of forgotten leases that a claim deletes. More than it adds, so they cannot pile up. */
@@ -72,7 +73,7 @@ export function abandonLease(tables: Tables, id: string, now: number): void {
   if (lease === undefined) {
     tables.sql.addLease.run(tables.queue, id, 1, now + REMEMBER_LEASE_MS, null);
   } else if (!lease.ended && lease.held !== undefined) {
-    letGo(tables, lease.held, lease.stopping, now);
+    letGo(tables, lease.n, lease.held, lease.stopping, now);
     for (const seq of lease.held) tables.sql.release.run(seq);
     endLease(tables, lease.n, lease.held, now);
   }
@@ -89,7 +90,7 @@ export function takeBackRunOut(tables: Tables, now: number, most: number, mostBy
   for (const row of sql.runOut.all(queue, now, most)) {
     if (moved >= most || bytes >= mostBytes) return;
     const held = seqsOf(row.held) ?? [];
-    letGo(tables, held, seqsOf(row.stopping) ?? [], now);
+    letGo(tables, Number(row.n), held, seqsOf(row.stopping) ?? [], now);
     for (const seq of held) bytes += Number(sql.takeBack.get(seq)?.bytes ?? 0);
     endLease(tables, Number(row.n), held, now);
     moved += held.length;
@@ -97,9 +98,25 @@ export function takeBackRunOut(tables: Tables, now: number, most: number, mostBy
 }
 
 /** Call before a lease ends whose jobs have no verdicts. */
-function letGo(tables: Tables, held: readonly number[], stopping: readonly number[], now: number): void {
+function letGo(
+  tables: Tables,
+  n: number,
+  held: readonly number[],
+  stopping: readonly number[],
+  now: number,
+): void {
+  const { sql } = tables;
   for (const seq of stopping) endCancelled(tables, seq, now);
-  for (const seq of held) joinAppended(tables.sql, seq);
+  for (const seq of held) {
+    try {
+      joinAppended(sql, seq);
+    } catch (error) {
+      throw blame(error, () => ({
+        delivery: deliveryOf({ ...sql.job.get(seq) }, String(sql.leaseId.get(n)?.id)),
+        verdict: { kind: "release" },
+      }));
+    }
+  }
 }
 
 export function forgetLeases({ sql, queue }: Tables, now: number): void {

@@ -45,6 +45,7 @@ import { abandonLease, extendLease } from "./leases.ts";
 import { pause, setRules } from "./limits.ts";
 import { deliverMessages, dropMessages } from "./messages.ts";
 import { moveIn, moveOut } from "./moving.ts";
+import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./oversized.ts";
 import { readRecords, recordSummary, writeRecords } from "./records.ts";
 import { isSearch, searchJobs } from "./search.ts";
 import { type AddFollowUp, addsRows, needsRoom, settleAll, withoutKeep } from "./settle.ts";
@@ -56,6 +57,11 @@ import type { Watchers } from "./watcher.ts";
 
 /** The largest body, if the driver allows it. */
 export const MAX_BODY_BYTES = 16 * 1024 * 1024;
+
+const NO_ROOM =
+  "The job is done, but neither it nor its result was kept: the database has no room. Free some space";
+
+type Warnings = NonNullable<ExchangeReply["warnings"]>;
 
 const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead: 0, paused: false });
 
@@ -115,7 +121,8 @@ export class SqliteQueue implements BrokerQueue {
     this.#number = queue;
     if (hasNews) this.#announce();
     const maxBodyBytes = Math.min(MAX_BODY_BYTES, this.#connection.maxValueBytes);
-    this.#limits = Object.freeze({ ...this.#limits, maxBodyBytes });
+    const { maxJobBytes } = this.#connection;
+    this.#limits = Object.freeze({ ...this.#limits, maxBodyBytes, ...(maxJobBytes && { maxJobBytes }) });
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
@@ -126,7 +133,12 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async claim(request: ClaimRequest): Promise<ClaimReply> {
-    return this.#write("claim", (tables, now) => this.#claim(tables, request, now));
+    try {
+      return await this.#write("claim", (tables, now) => this.#claim(tables, request, now));
+    } catch (error) {
+      await this.#endOversized("claim", error);
+      return this.claim(request);
+    }
   }
 
   async settle(settlements: readonly Settlement[]): Promise<readonly SettleResult[]> {
@@ -142,9 +154,14 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async abandon(leaseIds: readonly string[]): Promise<void> {
-    await this.#write("abandon", (tables, now) => {
-      for (const leaseId of leaseIds) abandonLease(tables, leaseId, now);
-    });
+    try {
+      await this.#write("abandon", (tables, now) => {
+        for (const leaseId of leaseIds) abandonLease(tables, leaseId, now);
+      });
+    } catch (error) {
+      await this.#endOversized("abandon", error);
+      return this.abandon(leaseIds);
+    }
     this.#announce();
   }
 
@@ -312,13 +329,35 @@ export class SqliteQueue implements BrokerQueue {
       if (request.history !== undefined && this.#connection.isFull(error)) {
         return this.#exchange(verb, { ...request, history: undefined });
       }
-      if (this.#connection.isBusy(error) || !request.settle.some(needsRoom)) throw error;
-      // There may be no room. Then no finished jobs are kept, and the verdicts that make room come first.
+      if (!this.#connection.mayBeFull(error) || !request.settle.some(needsRoom)) {
+        const warnings = await this.#endOversized(verb, error);
+        const reply = await this.#exchange(verb, request);
+        return { ...reply, warnings: [...warnings, ...(reply.warnings ?? [])] };
+      }
+      // No finished jobs are kept, and the verdicts that make room come first.
       const settle = request.settle.map(withoutKeep);
       const first = settle.filter((one) => !needsRoom(one));
       await this.#exchangeOnce(verb, { settle: first, renew: request.renew }, false);
-      return this.#exchangeOnce(verb, { ...request, settle }, false);
+      const reply = await this.#exchangeOnce(verb, { ...request, settle }, false);
+      const unkept = request.settle.filter(({ verdict }) => verdict.kind === "ack" && verdict.keep);
+      return { ...reply, warnings: unkept.map(({ delivery }) => ({ jobId: delivery.id, message: NO_ROOM })) };
     }
+  }
+
+  /** Ends the job that made a verb fail by outgrowing its row. Throws the error if it has another cause. */
+  async #endOversized(verb: string, error: unknown): Promise<Warnings> {
+    const settlement = oversizedIn(error);
+    if (settlement === undefined) throw error;
+    const { delivery } = settlement;
+    const { maxJobBytes = this.#connection.maxValueBytes } = this.#limits;
+    const [most, least] = await this.#read(verb, (tables, now) =>
+      smallerVerdicts(tables, settlement, maxJobBytes, now),
+    );
+    const settle = async ({ verdict, message }: SmallerVerdict): Promise<Warnings> => {
+      await this.#exchangeOnce(verb, { settle: [{ delivery, verdict }], renew: [] }, false);
+      return [{ jobId: delivery.id, message }];
+    };
+    return settle(most).catch((again) => (oversizedIn(again) ? settle(least) : Promise.reject(again)));
   }
 
   async #exchangeOnce(verb: string, request: ExchangeRequest, addsJobs: boolean): Promise<ExchangeReply> {

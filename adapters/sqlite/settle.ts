@@ -6,6 +6,7 @@ import { forgetIfFollowed, type KeptDone, keepDone, trimDone } from "./done.ts";
 import { hadMailbox, holdsId, seqOf, startWindow } from "./ids.ts";
 import { callAfterAck, callNext } from "./keys.ts";
 import { endLease, findLease, keepHeld } from "./leases.ts";
+import { blame } from "./oversized.ts";
 import { closeMailbox, sendMessages, storeWait } from "./signals.ts";
 import type { Tables } from "./statements.ts";
 
@@ -43,7 +44,7 @@ export function settleAll(
   const news: number[] = [];
   let done: KeptDone | undefined;
 
-  const results = settlements.map(({ delivery, verdict }): SettleResult => {
+  const settle = ({ delivery, verdict }: Settlement): SettleResult => {
     const lease = leases.has(delivery.leaseId)
       ? leases.get(delivery.leaseId)
       : open(tables, delivery.leaseId, leases);
@@ -109,6 +110,13 @@ export function settleAll(
     }
     if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
     return "done";
+  };
+  const results = settlements.map((settlement) => {
+    try {
+      return settle(settlement);
+    } catch (error) {
+      throw blame(error, () => settlement);
+    }
   });
 
   for (const lease of leases.values()) {

@@ -201,6 +201,7 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
 
     lease: prepare(`SELECT n, ended, held, stopping, signalled,
         (SELECT max(seq) FROM eddy_appends) AS any_appended FROM eddy_leases WHERE queue = ? AND id = ?`),
+    leaseId: prepare("SELECT id FROM eddy_leases WHERE n = ?"),
     addLease: prepare("INSERT INTO eddy_leases (queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?)"),
     setHeld: prepare("UPDATE eddy_leases SET held = ? WHERE n = ?"),
     endLease: prepare("UPDATE eddy_leases SET ended = 1, until = ?, held = ? WHERE n = ?"),

@@ -6,7 +6,11 @@
  * @module
  */
 import { PURPOSE_OF, QUEUE_METHODS, type QueueMethod } from "../../adapters/kit/wrap_queue.ts";
-import { MAX_VALUE_BYTES, OBJECT_BROKER } from "../../adapters/sqlite/durable_object_driver.ts";
+import {
+  MAX_JOB_BYTES,
+  MAX_VALUE_BYTES,
+  OBJECT_BROKER,
+} from "../../adapters/sqlite/durable_object_driver.ts";
 import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import type { BrokerLimits, QueueSettings } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
@@ -58,6 +62,7 @@ export function objectLimits(leaseMs: number): BrokerLimits {
     renewable: true,
     exclusive: false,
     maxBodyBytes: MAX_VALUE_BYTES,
+    maxJobBytes: MAX_JOB_BYTES,
     leaseMs,
   });
 }

@@ -199,7 +199,10 @@ describe("if the database may not grow", () => {
   test("an ack counts although its job cannot be kept", async () => {
     const [a] = (await claimed("")) as [Delivery];
     const verdict: Verdict = { kind: "ack", keep: { forMs: 1000, most: 10, result: JSON.stringify(LARGE) } };
-    expect(await settle(queue, [a], verdict)).toEqual(["done"]);
+    expect(await queue.exchange!({ settle: [{ delivery: a, verdict }], renew: [] })).toMatchObject({
+      settled: ["done"],
+      warnings: [{ jobId: "a1", message: expect.stringContaining("nor its result was kept") }],
+    });
     expect(await queue.find!("a1")).toBeUndefined();
   });
 
