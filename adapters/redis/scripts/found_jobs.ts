@@ -45,12 +45,27 @@ local function waits_of(job)
   return job.waits
 end
 
--- Adds a signal in memory, unless names and values would exceed most bytes. True if it was added.
+local function characters_in(text)
+  local count = #text
+  -- In parts, because gopher-lua copies the text for each match.
+  for at = 1, #text, 500 do
+    count = count - select(2, string.gsub(string.sub(text, at, at + 499), '[\128-\191]', ''))
+  end
+  return count
+end
+
+-- Adds a signal in memory, unless names and values would exceed most characters. True if it was added.
 local function add_signal(job, name, value, most)
   local waits = waits_of(job)
   waits.length = waits.length or #waits.signals - 2 * #signal_names(waits.signals)
-  if waits.length + #name + #value > most then return false end
-  waits.length = waits.length + #name + #value
+  local added = #name + characters_in(value)
+  -- The stored signals count as bytes for as long as those fit.
+  if waits.length + added > most and not waits.is_exact then
+    waits.length = waits.length - #waits.signals + characters_in(waits.signals)
+    waits.is_exact = true
+  end
+  if waits.length + added > most then return false end
+  waits.length = waits.length + added
   job.added = (job.added or '') .. '\r' .. name .. ' ' .. value
   job.wakes = job.wakes or job.key == DELAYED and is_listed(waits.names, name)
   return true
