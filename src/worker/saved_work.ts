@@ -12,9 +12,9 @@ import type { Output } from "../streams/output.ts";
 import type { JobSize } from "./job_size.ts";
 import { type PendingSave, type SavedFields, SavedText } from "./saved_text.ts";
 
-/** The most characters that a job may save. */
+/** The most characters of a job's results, progress and notes. */
 const MOST_SAVED = 250_000;
-/** The most characters of the records of its steps. */
+/** The most characters of the names and records of its steps. */
 const MOST_RECORDS = 600_000;
 const MOST_NOTES = 20;
 const MOST_NOTE_LENGTH = 500;
@@ -22,6 +22,8 @@ const MOST_STACK_LENGTH = 2_000;
 /** Of earlier attempts, only the beginning of the message is kept. */
 const MOST_EARLIER_FAILURES = 10;
 const MOST_EARLIER_LENGTH = 200;
+
+const GO_ON = "go on in a new job: call job.enqueue, and return";
 
 type KeyedRecord = readonly [string, StepRecord];
 
@@ -63,7 +65,7 @@ export class SavedWork {
     this.#lastOrder = earlier.at(-1)?.[1].order ?? 0;
     this.#wereUnordered = fields.unordered ?? [];
     this.#lengths = {
-      results: [...results].reduce((sum, [key, result]) => sum + key.length + lengthOf(result), 0),
+      results: [...results.values()].reduce((sum: number, result) => sum + lengthOf(result), 0),
       records: earlier.reduce((sum, [key, record]) => sum + key.length + lengthOf(record), 0),
       progress: lengthOf(fields.progress),
       notes: lengthOf(fields.notes),
@@ -164,7 +166,7 @@ export class SavedWork {
     const what = `the ${result ? "result" : "error"} of step ${key}`;
     this.#size?.add(what, this.#text, [key, record, result && [key, JSON.parse(result.json)]], failed);
     this.#makeRoom(what, {
-      results: this.#lengths.results + (result ? key.length + result.json.length : 0),
+      results: this.#lengths.results + (result?.json.length ?? 0),
       records: this.#lengths.records + lengthOf(record) + (failed ? -lengthOf(failed) : key.length),
     });
     this.#lastOrder = record.order;
@@ -307,12 +309,12 @@ export class SavedWork {
     const saved = lengths.results + lengths.progress + lengths.notes;
     if (saved > MOST_SAVED) {
       throw new TooLargeError(
-        `Cannot save ${what} of job ${this.#jobId}: it would have ${saved} characters saved, and ${MOST_SAVED} are allowed. Store the data elsewhere and save a reference to it`,
+        `Cannot save ${what} of job ${this.#jobId}: after ${this.records.size} steps it would have ${saved} characters saved, and ${MOST_SAVED} are allowed. Store large data elsewhere and save a reference to it. If the steps are many, ${GO_ON}`,
       );
     }
     if (lengths.records > MOST_RECORDS) {
       throw new TooLargeError(
-        `Cannot save ${what} of job ${this.#jobId}: the names, errors and follow-ups of its steps would have ${lengths.records} characters, and ${MOST_RECORDS} are allowed. Split the work into several jobs`,
+        `Cannot save ${what} of job ${this.#jobId}: it has too many steps. The names, errors and follow-ups of its ${this.records.size} steps and waits would have ${lengths.records} characters, and ${MOST_RECORDS} are allowed. Before it gets there, ${GO_ON}`,
       );
     }
     this.#lengths = lengths;
