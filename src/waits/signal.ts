@@ -51,7 +51,7 @@ export async function sendSignal(
   if (result === "unknown") throw unknownReceiver(queue.name, id);
   if (result !== "full") return result;
   throw new TooLargeError(
-    `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}`,
+    `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}. If the signals are many, let the job go on in a new one`,
   );
 }
 
