@@ -118,7 +118,7 @@ export interface BrokerLimits {
   readonly maxBodyBytes: number;
   /**
    * The most bytes of a job's id, key, headers, body and saved text together. A handler that would save more
-   * gets a `TooLargeError`. Leave it out if the engine takes 10 MB beside the largest body.
+   * gets a `TooLargeError`. Leave it out if the engine has no such limit.
    *
    * Workers do not count a verdict's result, error and waits. If those do not fit, only that job may suffer.
    */

@@ -64,7 +64,7 @@ export interface SqlSource {
 export interface SqlDriver {
   /** The largest text or blob, in bytes. */
   readonly maxValueBytes: number;
-  /** The most bytes of the texts and blobs in a job's row, less room for an error. Absent if no job gets there. */
+  /** See `BrokerLimits.maxJobBytes`. It leaves room in the row for the job's error and numbers. */
   readonly maxJobBytes?: number;
   /** Runs one or more statements without parameters or results. */
   exec(sql: string): void;

@@ -1,9 +1,9 @@
 /**
- * Jobs that outgrow their row. Workers keep a job within `maxJobBytes`, but they do not count its result or its
- * errors, and earlier releases counted nothing.
+ * Jobs that outgrow their row. Workers keep a job within `maxJobBytes`, but they do not count its result or
+ * its errors, and earlier releases counted nothing.
  *
- * SQLite's refusal rolls back the whole request. So the job gets a smaller verdict in a transaction of its own,
- * and then the request runs again.
+ * SQLite's refusal rolls back the whole request. So the job gets a smaller verdict in a transaction of its
+ * own, and then the request runs again.
  *
  * @module
  */

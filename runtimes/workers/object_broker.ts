@@ -127,7 +127,7 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
       remote.memo = (await call("open", [])) as string | undefined;
     },
     claim: (request) => remote.claim(sendable(request)),
-    // During a deploy the object may run an earlier release, where a verdict's text always replaces the old one.
+    // During a deploy the object may run an earlier release, whose verdicts cannot append.
     settle: async (settle) => joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
     exchange: async ({ settle, claim, ...others }) => {
       const sent = { ...others, settle: splitAppends(settle).map(slim), claim: claim && sendable(claim) };

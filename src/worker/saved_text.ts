@@ -114,8 +114,8 @@ export class SavedText {
   }
 
   /**
-   * Returns the text for a verdict after which the job runs again. Each run reads all lines, so they may at most
-   * double the text.
+   * Returns the text for a verdict after which the job runs again. Each run reads all lines, so they may at
+   * most double the text.
    */
   lastSave(canAppend: boolean): Pick<Verdict, "saved" | "isAppended"> {
     const { saved, isAppended } = this.nextSave(canAppend && !this.hasRemoval).verdict;
