@@ -28,8 +28,8 @@ import type {
   SignalResult,
   StoredGroup,
 } from "../../src/broker.ts";
-import { joinResults, splitAppends } from "../kit/appends.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
+import { joinResults, splitAppends } from "../kit/appends.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
