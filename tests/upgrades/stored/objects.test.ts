@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Workerd } from "../../support/workerd.ts";
-import { ROOT, releasesOf, schedulesIn, unpack } from "./releases.ts";
+import { hasWorkflows, ROOT, releasesOf, schedulesIn, unpack } from "./releases.ts";
 
 /** Starts the version in `root`, with the objects in `folder`. */
 async function deploy(root: string, folder: string, output: (text: string) => void = () => {}) {
@@ -32,7 +32,7 @@ for (const [commit, cases] of releasesOf("objects")) {
   test(`objects: the jobs that ${commit} stored open and run`, async () => {
     using release = unpack(commit);
     const before = await deploy(release.root, release.root);
-    const stored = await before.json("/").finally(() => before.stop());
+    const stored = await before.json(hasWorkflows(commit) ? "/?workflows" : "/").finally(() => before.stop());
 
     let output = "";
     const today = await deploy(ROOT, release.root, (text) => {

@@ -32,7 +32,7 @@ export function workerOf(eddy: Version["eddy"], workers: typeof Workers, schedul
     const version = { eddy, schedules, broker, platform: { ...platform, limits } };
     if (env.VERSION === "today") return Response.json(await checkAll(version, await request.json()));
     await new CaseQueue(version, "inside").enqueue("the old job");
-    return Response.json(await storeAll(version));
+    return Response.json(await storeAll(version, new URL(request.url).searchParams.has("workflows")));
   }
 
   return { Queue: workers.queueObject<Env>({ definition }), handler: { fetch } };

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import type { Broker } from "../../../src/mod.ts";
-import { load, ROOT, releasesOf, type Store, unpack } from "./releases.ts";
+import { hasWorkflows, load, ROOT, releasesOf, type Store, unpack } from "./releases.ts";
 import { checkAll, storeAll } from "./scenario.ts";
 
 /** @param connect creates a broker from a version's `adapters/STORE/mod.ts`. */
@@ -23,7 +23,7 @@ export function testOnServer<Server extends { stop(): Promise<void> }, Adapter>(
         load(folder, connect(await import(`${folder}/adapters/${store}/mod.ts`), server));
 
       await using release = await open(root);
-      const stored = await storeAll(release);
+      const stored = await storeAll(release, hasWorkflows(commit));
       await release.broker.close();
 
       await using today = await open(ROOT);

@@ -1,7 +1,7 @@
 /**
  * The releases whose data has to open, and their code from git's history.
  *
- * To add a release, add a line here and run `npx bun tests/upgrades/stored/write_fixtures.ts`.
+ * To add a release, add a line here and run `npx bun tests/upgrades/stored/write_fixtures.ts COMMIT`.
  *
  * @module
  */
@@ -14,14 +14,24 @@ import type { Version } from "./case_queue.ts";
 
 export type Store = "sqlite" | "objects" | "redis" | "nats" | "postgres" | "rabbitmq";
 
-/** The stores of each release. The number of cases that apply is fixed, so none drops out unnoticed. */
+/**
+ * The stores of each release, and of three commits between the last two. The number of cases that apply is
+ * fixed, so none drops out unnoticed.
+ */
 const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "849d2178": { sqlite: 12, objects: 12, redis: 12, nats: 11 },
   e183adf3: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "778cd2f7": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   dfa0cc12: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "81e61edd": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
+  "2f20e1ae": { sqlite: 31, objects: 30, redis: 31, nats: 26, postgres: 31, rabbitmq: 6 },
 };
+
+/** True if the release also stores the cases of `workflow_cases.ts`. */
+export function hasWorkflows(commit: string): boolean {
+  const commits = Object.keys(RELEASES);
+  return commits.indexOf(commit) >= commits.indexOf("2f20e1ae");
+}
 
 export const ROOT: string = resolve(import.meta.dir, "../../..");
 

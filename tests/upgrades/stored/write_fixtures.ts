@@ -2,12 +2,12 @@
  * Lets each release store the cases in SQLite, and dumps the files into `fixtures/`. So `sqlite.test.ts`
  * needs no git history. Run it after adding a release, or changing a case's `store`.
  *
- * `npx bun tests/upgrades/stored/write_fixtures.ts`
+ * `npx bun tests/upgrades/stored/write_fixtures.ts [COMMIT]`
  *
  * @module
  */
 import { Database } from "bun:sqlite";
-import { load, releasesOf, unpack } from "./releases.ts";
+import { hasWorkflows, load, releasesOf, unpack } from "./releases.ts";
 import { storeAll } from "./scenario.ts";
 
 /** Returns the statements that create the database again. */
@@ -28,12 +28,13 @@ function dump(file: string): string[] {
 }
 
 for (const [commit] of releasesOf("sqlite")) {
+  if (commit !== (process.argv[2] ?? commit)) continue;
   using folder = unpack(commit);
   const file = `${folder.root}/jobs.db`;
   const { SqliteBroker } = await import(`${folder.root}/adapters/sqlite/mod.ts`);
   const { bunSqlite } = await import(`${folder.root}/adapters/sqlite/bun_driver.ts`);
   await using release = await load(folder.root, new SqliteBroker({ database: bunSqlite({ file }) }));
-  const stored = await storeAll(release);
+  const stored = await storeAll(release, hasWorkflows(commit));
   // Stored stack traces name this machine's folders.
   const statements = dump(file).map((sql) =>
     sql.replaceAll(`${folder.root}/`, "").replaceAll(`${process.cwd()}/`, ""),
