@@ -12,11 +12,6 @@ import { refuseMissingPackage } from "../missing_package.ts";
 /** How long a server may take to answer a close before the connection is cut, in milliseconds. */
 const CLOSE_TIMEOUT_MS = 3_000;
 
-interface WsOptions {
-  readonly closeTimeout: number;
-  readonly perMessageDeflate: boolean;
-}
-
 /**
  * Opens a WebSocket. Binary messages arrive as `ArrayBuffer`.
  *
@@ -30,16 +25,27 @@ interface WsOptions {
 export function openWebSocket(url: string): WebSocket {
   const Ws = loadWs();
   const socket =
-    Ws === undefined
-      ? new WebSocket(url)
-      : new Ws(url, { closeTimeout: CLOSE_TIMEOUT_MS, perMessageDeflate: false });
+    Ws === undefined ? new WebSocket(url) : withCloseTimeout(new Ws(url, { perMessageDeflate: false }));
   socket.binaryType = "arraybuffer";
   // Without a listener an error would end the process.
   socket.addEventListener("error", () => {});
   return socket;
 }
 
-type WsClass = new (url: string, options: WsOptions) => WebSocket;
+type WsSocket = WebSocket & { terminate(): void };
+type WsClass = new (url: string, options: { readonly perMessageDeflate: boolean }) => WsSocket;
+
+/** Older versions of `ws` have no option for this, and wait 30 seconds. */
+function withCloseTimeout(socket: WsSocket): WebSocket {
+  const close = socket.close.bind(socket);
+  socket.close = (code, reason) => {
+    close(code, reason);
+    if (socket.readyState !== socket.CLOSING) return;
+    const timer = setTimeout(() => socket.terminate(), CLOSE_TIMEOUT_MS);
+    socket.addEventListener("close", () => clearTimeout(timer));
+  };
+  return socket;
+}
 
 function loadWs(): WsClass | undefined {
   try {
