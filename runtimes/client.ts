@@ -56,6 +56,8 @@ export interface Client {
     id: string,
     options?: ResultOptions,
   ): Promise<JobResult<Result>>;
+  /** With this signature, a stand-in may return any value. */
+  result(queue: AnyQueue, id: string, options?: ResultOptions): Promise<unknown>;
   /** Cancels a job. Returns the state that it was in, or undefined if it was not found. */
   cancel(queue: AnyQueue, id: string): Promise<JobState | undefined>;
   /**
@@ -222,7 +224,8 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     async job(queue, id) {
       return (await call(pathOf(queue, id), { expects: "state" }).catch(absent)) as JobDetails | undefined;
     },
-    async result(queue, id, { timeout = 30_000, timeoutMs = timeoutOf(timeout), signal } = {}) {
+    async result(queue: AnyQueue, id: string, options: ResultOptions = {}) {
+      const { timeout = 30_000, timeoutMs = timeoutOf(timeout), signal } = options;
       const passedMs = startClock();
       for (;;) {
         const leftMs = Math.max(1, Math.ceil(timeoutMs - passedMs()));

@@ -249,9 +249,12 @@ export class Producer {
   result<Result>(
     queue: QueueName & Returning<Result>,
     id: string,
-    options: ResultOptions = {},
-  ): Promise<JobResult<Result>> {
-    return this.#jobs.result(queue, id, options) as Promise<JobResult<Result>>;
+    options?: ResultOptions,
+  ): Promise<JobResult<Result>>;
+  /** With this signature, a subclass or a stand-in may return any value. */
+  result(queue: QueueName, id: string, options?: ResultOptions): Promise<unknown>;
+  result(queue: QueueName, id: string, options: ResultOptions = {}): Promise<unknown> {
+    return this.#jobs.result(queue, id, options);
   }
 
   /**

@@ -18,7 +18,7 @@ const ROOT = join(import.meta.dirname, "../..");
 const REPORTS = join(import.meta.dirname, "reports");
 const UNRELEASED = "unreleased.txt";
 
-/** Released entries that now have another type. */
+/** Released entries that now have another type. Each needs a program in `tests/upgrades/programs`. */
 const SUPERSEDED: ReadonlySet<string> = new Set([
   // These take a `QueueRef`, and every `QueueDefinition` is one.
   "[eddy] Producer.enqueue(1): QueueDefinition",
@@ -30,10 +30,6 @@ const SUPERSEDED: ReadonlySet<string> = new Set([
   "[eddy] QueueDefinition.handleBatch(2): HandlerOptions",
   "[eddy/schedules] every(2)[]: string",
   "[eddy/http] IngestOptions.producer: Producer",
-  // It is `JobResult<Result>`, which is `unknown` unless the queue has a typed result.
-  "[eddy] Producer.result().then: unknown",
-  "[eddy/client] Client.result().then: unknown",
-  "[eddy/opentelemetry] TracingProducer.result().then: unknown",
   // It is `StepResult<T>`, which is `T` wherever that was true.
   "[eddy] Job.step().then: <T>",
   // See `docs/deprecated.md`.
