@@ -80,7 +80,12 @@ export class HttpClient implements RedisClient {
    * @throws {BrokerError}
    */
   async command(verb: string, ...command: [string, ...string[]]): Promise<unknown> {
-    return await this.#replyTo(verb, this.#redis.exec(command));
+    // Older versions of the library have no `exec`.
+    const reply = this.#request({ body: command }).then(({ result, error }) => {
+      if (error !== undefined) throw new Error(error);
+      return result;
+    });
+    return await this.#replyTo(verb, reply);
   }
 
   subscribe(options: WatchOptions): Promise<() => void> {
