@@ -25,7 +25,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(["849d2178", "e183adf3"])("%s", (commit) => {
+describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
   const isFirst = commit === "849d2178";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };
@@ -71,7 +71,8 @@ describe.each(["849d2178", "e183adf3"])("%s", (commit) => {
   });
 
   test("the README's demo", async () => {
-    expect(await sh(readme("npm run demo").replace("npm ci && ", ""))).toContain("no job is lost");
+    const [command] = /npm run demo.*/.exec(readme("npm run demo"))!;
+    expect(await sh(command)).toContain("no job is lost");
   });
 
   test("the README's own project", async () => {
@@ -93,6 +94,10 @@ describe.each(["849d2178", "e183adf3"])("%s", (commit) => {
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
       await Bun.write(join(own, "worker.ts"), readme("// worker.ts"));
       expect(await sh(readme("npm pack") + readme("npx eddy enqueue"), {}, own)).toContain("1 accepted");
+    }
+    if (commit === "2f20e1ae") {
+      await Bun.write(join(own, "app.ts"), readme("createJobs()"));
+      expect(await sh("node app.ts && npx eddy stats emails --json", {}, own)).toContain('"ready":2');
     }
   });
 
