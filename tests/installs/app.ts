@@ -5,7 +5,11 @@
  */
 import process from "node:process";
 import { trace } from "@opentelemetry/api";
-import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from "@opentelemetry/sdk-trace-base";
+import {
+  BasicTracerProvider,
+  InMemorySpanExporter,
+  SimpleSpanProcessor,
+} from "@opentelemetry/sdk-trace-base";
 import { Redis } from "@upstash/redis";
 import { type Broker, defineWorker, queue, startWorker } from "eddy";
 import { NatsBroker } from "eddy/adapters/nats";
@@ -51,7 +55,11 @@ app.route("/dashboard", dashboard);
 const server = await serveHttp({ host: "127.0.0.1", port: 0 }, (request) => app.fetch(request));
 
 async function post(token: string, body: unknown): Promise<number> {
-  const request = { method: "POST", headers: { authorization: `Bearer ${token}` }, body: JSON.stringify(body) };
+  const request = {
+    method: "POST",
+    headers: { authorization: `Bearer ${token}` },
+    body: JSON.stringify(body),
+  };
   return (await fetch(`${server.url}/eddy/v1/queues/${greetings.name}/jobs`, request)).status;
 }
 

@@ -34,7 +34,11 @@ export async function sh(command: string, cwd: string, variables = {}): Promise<
     npm_config_update_notifier: "false",
     ...variables,
   });
-  const { exitCode, stdout } = await $`bash -c ${`exec 2>&1; ${command}`}`.cwd(cwd).env(env).quiet().nothrow();
+  const { exitCode, stdout } = await $`bash -c ${`exec 2>&1; ${command}`}`
+    .cwd(cwd)
+    .env(env)
+    .quiet()
+    .nothrow();
   expect(exitCode, `${command}\n${stdout}`).toBe(0);
   return String(stdout).trim();
 }

@@ -16,40 +16,46 @@ const SUITES: Readonly<Record<string, string[]>> = {
   "@redis/client": [bun("conformance/redis_tcp.test.ts"), bun("adapters/redis_tcp.test.ts")],
   "nats.ws": [bun("conformance/nats.test.ts"), bun("adapters/nats_connection.test.ts")],
   "@cloudamqp/amqp-client": [bun("conformance/rabbitmq.test.ts"), bun("adapters/rabbitmq.test.ts")],
-  ws: [bun("adapters/nats_dialling.test.ts"), "deno test -A --no-check tests/runtimes/deno/inside/websocket.ts"],
+  ws: [
+    bun("adapters/nats_dialling.test.ts"),
+    "deno test -A --no-check tests/runtimes/deno/inside/websocket.ts",
+  ],
   "@opentelemetry/api": [bun("telemetry/")],
   hono: [bun("http/")],
 };
 
-describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))("set $index", ({ libraries, index }) => {
-  let folder: Awaited<ReturnType<typeof scratch>>;
-  afterAll(() => folder[Symbol.asyncDispose]());
+describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
+  "set $index",
+  ({ libraries, index }) => {
+    let folder: Awaited<ReturnType<typeof scratch>>;
+    afterAll(() => folder[Symbol.asyncDispose]());
 
-  // A copy of the checkout, with the old libraries in place of the usual ones.
-  beforeAll(async () => {
-    folder = await scratch();
-    await Bun.write(folder.file("package.json"), "{}");
-    await sh(`npm install ${libraries.join(" ")}`, folder.path);
-    const files = "git ls-files --cached --others --exclude-standard";
-    await sh(`${files} | tar c -T - dist dashboard/assets.ts | tar xC '${folder.path}'`, ROOT);
-    rmSync(folder.file("node_modules/.bin"), { recursive: true, force: true });
-    // Behind a link, the SDK would use the checkout's API.
-    const scope = "node_modules/@opentelemetry";
-    const filter = (path: string) => path !== `${ROOT}/${scope}/api`;
-    cpSync(`${ROOT}/${scope}`, folder.file(scope), { recursive: true, filter });
-    linkMissing(`${ROOT}/node_modules`, folder.file("node_modules"));
-    // The gateway plays the server, and needs a current client of Redis.
-    symlinkSync(`${ROOT}/node_modules`, folder.file("tools/gateway/node_modules"));
-  });
+    // A copy of the checkout, with the old libraries in place of the usual ones.
+    beforeAll(async () => {
+      folder = await scratch();
+      await Bun.write(folder.file("package.json"), "{}");
+      await sh(`npm install ${libraries.join(" ")}`, folder.path);
+      const files = "git ls-files --cached --others --exclude-standard";
+      await sh(`${files} | tar c -T - dist dashboard/assets.ts | tar xC '${folder.path}'`, ROOT);
+      rmSync(folder.file("node_modules/.bin"), { recursive: true, force: true });
+      // Behind a link, the SDK would use the checkout's API.
+      const scope = "node_modules/@opentelemetry";
+      const filter = (path: string) => path !== `${ROOT}/${scope}/api`;
+      cpSync(`${ROOT}/${scope}`, folder.file(scope), { recursive: true, filter });
+      linkMissing(`${ROOT}/node_modules`, folder.file("node_modules"));
+      // The gateway plays the server, and needs a current client of Redis.
+      symlinkSync(`${ROOT}/node_modules`, folder.file("tools/gateway/node_modules"));
+    });
 
-  for (const library of libraries.filter((one) => !OLDEST[index - 1]?.includes(one))) {
-    for (const command of SUITES[library.replace(/@[\d.]+$/, "")] ?? []) {
-      test(`${library}: ${command}`, async () => {
-        expect(await sh(command, folder.path)).toMatch(/\b[1-9]\d* pass/);
-      });
+    for (const library of libraries.filter((one) => !OLDEST[index - 1]?.includes(one))) {
+      for (const command of SUITES[library.replace(/@[\d.]+$/, "")] ?? []) {
+        test(`${library}: ${command}`, async () => {
+          expect(await sh(command, folder.path)).toMatch(/\b[1-9]\d* pass/);
+        });
+      }
     }
-  }
-});
+  },
+);
 
 function linkMissing(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
