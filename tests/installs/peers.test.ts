@@ -55,7 +55,7 @@ describe.each(OLDEST.map((libraries) => libraries.join(" ")))("beside %s", (libr
   beforeAll(async () => {
     mkdirSync(app);
     await Bun.write(`${app}/package.json`, '{ "type": "module" }');
-    cpSync(`${import.meta.dir}/app.ts`, `${app}/app.ts`);
+    cpSync(`${import.meta.dir}/app.ts.txt`, `${app}/app.ts`);
     cpSync(`${ROOT}/templates/node/worker.ts`, `${app}/worker.ts`);
     await sh(`npm install --save-exact ${libraries} ${OTHERS} ../eddy.tgz`, app);
   });

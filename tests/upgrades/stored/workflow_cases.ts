@@ -11,7 +11,7 @@ import type { StoredCase } from "./cases.ts";
 
 const ID = "job";
 const KEEP: HandlerOptions = { keepDone: { forMs: DAY_MS } };
-const NEEDS: StoredCase["needs"] = ["save", "signals"];
+const NEEDS = ["save", "signals"] as const;
 const TOMORROW = { maxAttempts: 2, backoff: () => DAY_MS };
 
 /** One version's runs of a job. */
