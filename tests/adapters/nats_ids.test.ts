@@ -6,6 +6,7 @@ import type { BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { tapped } from "../support/nats_tap.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
+import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
 
 const SHORT = { dedupeWindowMs: 100 };
@@ -30,7 +31,7 @@ async function passWindow(queue: BrokerQueue) {
   });
 }
 
-describe.each(["2.9", "2.10", "newest"] as const)("ids on nats-server %s", (version) => {
+describe.each(sized(["2.10"], ["2.9", "2.10", "newest"]))("ids on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   test("a waiting job keeps its id after the window, until it ends", async () => {

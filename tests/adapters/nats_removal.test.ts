@@ -9,6 +9,7 @@ import { natsForFile } from "../support/nats_fixture.ts";
 import { atEveryMoment } from "../support/nats_races.ts";
 import { kindsIn, sweep } from "../support/nats_state.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
+import { sized } from "../support/sized.ts";
 
 type Queue = Required<BrokerQueue>;
 
@@ -29,7 +30,7 @@ const MOVES = {
   "is redriven": [DEAD, "dead", (queue: Queue) => queue.runNow("child")],
 } as const;
 
-describe.each(["2.9", "newest"] as const)("on nats-server %s", (version) => {
+describe.each(sized(["newest"], ["2.9", "newest"]))("on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   describe.each(["the clear", "the move"])("with %s interrupted", (interrupted) => {

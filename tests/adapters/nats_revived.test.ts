@@ -7,6 +7,7 @@ import type { BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { type NatsFixture, natsForFile } from "../support/nats_fixture.ts";
 import { kindsIn, sweep } from "../support/nats_state.ts";
+import { sized } from "../support/sized.ts";
 
 const next = (queue: BrokerQueue) =>
   eventually(
@@ -33,7 +34,7 @@ async function editCursor({ operator }: NatsFixture, queue: string, changes: obj
   await operator.publish(subject, JSON.stringify({ ...JSON.parse(atob(message.data)), ...changes }));
 }
 
-describe.each(["2.10", "newest"] as const)("after a kill of nats-server %s", (version) => {
+describe.each(sized(["2.10"], ["2.10", "newest"]))("after a kill of nats-server %s", (version) => {
   const nats = natsForFile(undefined, { version });
 
   test("finished jobs and groups stay finished, and an open group keeps its counts", async () => {

@@ -4,6 +4,7 @@ import { ACK, DEAD, idsOf, job, put, RETRY, settle, take } from "../../conforman
 import type { BrokerQueue } from "../../src/broker.ts";
 import { atEveryMoment, interrupted } from "../support/nats_races.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
+import { sized } from "../support/sized.ts";
 
 type Queue = Required<BrokerQueue>;
 
@@ -13,7 +14,7 @@ const retry = async (queue: Queue) => settle(queue, await take(queue), RETRY);
 const kill = async (queue: Queue) => settle(queue, await take(queue), DEAD);
 const redrive = (queue: Queue) => queue.redrive({ limit: 1 });
 
-describe.each(["2.9", "newest"] as const)("a search on nats-server %s", (version) => {
+describe.each(sized(["2.9"], ["2.9", "newest"]))("a search on nats-server %s", (version) => {
   const nats = natsWorkers({ version });
 
   test("finds and signals a job that is retried before each of its requests", async () => {

@@ -2,6 +2,7 @@
 /** Runs each bench with a few jobs and checks its output. Nothing is timed. */
 import { describe, expect, test } from "bun:test";
 import { delimiter, resolve } from "node:path";
+import { sized } from "../support/sized.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const BIN = resolve(ROOT, "node_modules/.bin");
@@ -59,7 +60,7 @@ describe("benches", () => {
     expect(named.sort()).toEqual(Object.keys(FIGURES).sort());
   });
 
-  for (const [name, figures] of Object.entries(FIGURES)) {
+  for (const name of sized(["requests", "steps", "core"], Object.keys(FIGURES))) {
     test(
       name,
       async () => {
@@ -79,7 +80,7 @@ describe("benches", () => {
         }
         const cases = lines.map((line) => line.case);
         expect(new Set(cases).size).toBe(cases.length);
-        expect(cases.length).toBe(figures);
+        expect(cases.length).toBe(FIGURES[name] as number);
       },
       TIMEOUT_MS,
     );

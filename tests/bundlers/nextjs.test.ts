@@ -5,9 +5,10 @@ import { readdirSync } from "node:fs";
 import { scratch } from "../cli/process.ts";
 import { openPage, startBrowser } from "../support/browser.ts";
 import { startPostgres } from "../support/postgres_server.ts";
+import { sized } from "../support/sized.ts";
 import { ALL_FOUND, ALL_MISSING, OPTIONAL, Project, SLOW_MS, TRY_BROKERS } from "./project.ts";
 
-const BUNDLERS = ["turbopack", "webpack"];
+const BUNDLERS = sized(["turbopack"], ["turbopack", "webpack"]);
 const project = new Project();
 
 beforeAll(async () => {

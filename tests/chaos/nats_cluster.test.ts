@@ -1,5 +1,6 @@
 /** A short form of `npm run chaos -- --cluster newest`. */
 import { expect, test } from "bun:test";
+import { sized } from "../support/sized.ts";
 import { check } from "./cluster/ledger.ts";
 import { runClusterChaos } from "./cluster/run.ts";
 
@@ -26,7 +27,11 @@ test("the check finds each kind of fault", () => {
 });
 
 test("killed leaders and workers lose no job, repeat no saved step and miss no scheduled time", async () => {
-  const { problems, workerKills } = await runClusterChaos({ version: "newest", jobs: 2_000, leaderKills: 2 });
+  const { problems, workerKills } = await runClusterChaos({
+    version: "newest",
+    jobs: sized(300, 2_000),
+    leaderKills: 2,
+  });
   expect(problems).toEqual([]);
   expect(workerKills).toBeGreaterThan(1);
 }, 480_000);

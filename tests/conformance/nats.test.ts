@@ -2,11 +2,13 @@
 
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { startNats } from "../support/nats_server.ts";
+import { sized } from "../support/sized.ts";
 import { EXPECTED, natsHarness } from "./harnesses.ts";
 import { natsEngine } from "./nats_engine.ts";
 import { conformance } from "./run.ts";
 
-for (const version of ["2.9", "2.10", "newest"] as const) {
+// The tests inside Deno have 2.9.
+for (const version of sized(["2.10", "newest"], ["2.9", "2.10", "newest"])) {
   const indexesAll = version === "2.10";
   conformance(
     natsHarness(async () => {

@@ -1,4 +1,4 @@
-// needs: redis, registry, solo
+// needs: redis, registry
 /** Tests the packed package in projects with default settings, and in those of `eddy init`. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
@@ -35,7 +35,8 @@ beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "eddy-installed-"));
   projects = await mkdtemp(join(tmpdir(), "eddy-projects-"));
   redis = await startRedisOverHttp();
-  await succeeds(`npm pack --silent --pack-destination '${folder}'`, ROOT);
+  // npm would build `dist` anew, while other files use it. The tests of the README pack with npm.
+  await succeeds(`bun pm pack --ignore-scripts --destination '${folder}'`, ROOT);
   await writeFile(join(folder, "package.json"), "{}");
   await succeeds("npm install --silent ./eddy-*.tgz @upstash/redis @cloudflare/workers-types", folder);
   await mkdir(join(folder, "node_modules/@types"));

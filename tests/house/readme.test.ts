@@ -48,7 +48,8 @@ describe("commands", () => {
     expect([...(steps ?? [])]).toEqual(commands.filter(isInCi));
   });
 
-  for (const command of commands.filter((one) => !isInCi(one))) {
+  // That command runs this file.
+  for (const command of commands.filter((one) => !isInCi(one) && one !== "npm run test:release")) {
     test(command, async () => {
       const { code, output } = await run(["bash", "-c", command]);
       expect(output).not.toContain("rror:");

@@ -1,4 +1,4 @@
-// needs: registry
+// needs: registry, release
 /** The documentation's site: one command builds it, and all of its links lead somewhere. */
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync } from "node:fs";

@@ -1,4 +1,4 @@
-// needs: registry, history
+// needs: registry, history, release
 /** Runs each install command of docs/installing.md on a copy of the working tree, and uses the result. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";

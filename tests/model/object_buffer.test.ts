@@ -2,6 +2,7 @@ import { test } from "bun:test";
 import fc from "fast-check";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { reloadingDatabase } from "../runtimes/workers/object_storage.ts";
+import { sized } from "../support/sized.ts";
 import type { Engine } from "./engines.ts";
 import { compare, SCENARIOS, sequences } from "./model.ts";
 import { testAgainstModel } from "./run.ts";
@@ -30,6 +31,6 @@ test("random calls: jobs that begin in the buffer", async () => {
     fc.asyncProperty(sequences({ ...plain, job }, objectEngine()), async (steps) => {
       await compare(objectEngine(), steps, true);
     }),
-    { seed: Number(process.env.MODEL_SEED ?? 1), numRuns: Number(process.env.MODEL_RUNS ?? 100) },
+    { seed: Number(process.env.MODEL_SEED ?? 1), numRuns: Number(process.env.MODEL_RUNS ?? sized(25, 100)) },
   );
 }, 600_000);

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import fc from "fast-check";
+import { sized } from "../support/sized.ts";
 import type { Engine } from "./engines.ts";
 import { compare, SCENARIOS, sequences } from "./model.ts";
 import { REGRESSIONS } from "./regressions.ts";
@@ -14,7 +15,7 @@ const TIMEOUT_MS = 600_000;
 export function testAgainstModel(start: () => Promise<Engine>, runs: number): void {
   const options = {
     seed: Number(process.env.MODEL_SEED ?? 1),
-    numRuns: Number(process.env.MODEL_RUNS ?? runs),
+    numRuns: Number(process.env.MODEL_RUNS ?? sized(Math.ceil(runs / 4), runs)),
   };
   let engine: Engine;
   beforeAll(async () => {

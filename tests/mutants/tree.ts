@@ -29,6 +29,9 @@ const PARTS = [
   "tsconfig.json",
 ] as const;
 
+/** Some mutants die only in the long size of a test. */
+const ENV = { ...process.env, FORCE_COLOR: "0", TEST_RELEASE: "1" };
+
 /** The result of a test run. */
 export interface TestRun {
   /** The first test that failed. Undefined if all passed. */
@@ -73,7 +76,7 @@ export class Tree {
     const startedAt = performance.now();
     const child = Bun.spawn(
       [process.execPath, "test", "--timeout", "60000", ...tests.map((one) => `./${relative(".", one)}`)],
-      { cwd: this.#folder, stdout: "pipe", stderr: "pipe", env: { ...process.env, FORCE_COLOR: "0" } },
+      { cwd: this.#folder, stdout: "pipe", stderr: "pipe", env: ENV },
     );
     let timedOut = false;
     const timer = setTimeout(() => {

@@ -11,21 +11,27 @@ import { program } from "../programs/program.ts";
 import { NEEDS, needsOf } from "./needs.ts";
 import { printLeftOut, printResult, printSummary } from "./report.ts";
 import { type Result, runStep, type Step } from "./step.ts";
+import { loadOf, longestFirst, recordTimes, shardOf } from "./times.ts";
 
 const HELP = `Usage: npm test -- [PART_OF_A_PATH ...] [flags]
 
   --all        Also run the files that need more than Node and npm
   --rest       Run only those files
+  --release    Run all files in their long size, also those with the need "release"
   --need NAME  Run only the files with this need and no other broker: ${NEEDS.join(", ")}
-  --jobs N     Files that run at the same time. Default: one more than there are cores
+  --shard I/N  Run only part I of N. Each file is in exactly one part
+  --jobs N     Files that run at the same time. Default: enough to keep the cores busy
+  --record     Write how long the files took to tests/runner/times.json
   --list       Print the files and their needs, and run nothing`;
 
 const FLAGS = {
   all: { type: "boolean" },
   rest: { type: "boolean" },
   need: { type: "string" },
-  // Many tests wait for real time to pass.
-  jobs: { type: "string", default: String(availableParallelism() + 1) },
+  release: { type: "boolean", default: false },
+  shard: { type: "string", default: "1/1" },
+  jobs: { type: "string" },
+  record: { type: "boolean" },
   list: { type: "boolean" },
   help: { type: "boolean" },
 } as const;
@@ -47,41 +53,63 @@ function preparePrograms(steps: readonly Step[]): void {
   }
 }
 
-async function runSteps(steps: readonly Step[], jobs: number): Promise<Result[]> {
+/** Starts the steps in their order, each as soon as those that run leave room for it. */
+async function runSteps(
+  steps: readonly Step[],
+  fits: (together: readonly Step[]) => boolean,
+  isRelease: boolean,
+): Promise<Result[]> {
   const results: Result[] = [];
-  const waiting = steps.values();
-  const work = async (): Promise<void> => {
-    for (const step of waiting) {
-      const result = await runStep(step);
-      printResult(result);
-      results.push(result);
-    }
+  const running = new Map<Step, Promise<void>>();
+  const run = async (step: Step): Promise<void> => {
+    const result = await runStep(step, isRelease);
+    printResult(result);
+    results.push(result);
+    running.delete(step);
   };
-  await Promise.all(Array.from({ length: jobs }, work));
+  for (const step of steps) {
+    while (running.size > 0 && !fits([...running.keys(), step])) await Promise.race(running.values());
+    running.set(step, run(step));
+  }
+  await Promise.all(running.values());
   return results;
+}
+
+/** The load may exceed the cores by one, because even a file that computes waits at times. */
+function fitsCores(steps: readonly Step[]): boolean {
+  return steps.reduce((sum, step) => sum + loadOf(step), 0) <= availableParallelism() + 1;
 }
 
 async function main(): Promise<void> {
   const { values: flags, positionals: parts } = parseArgs({ options: FLAGS, allowPositionals: true });
   if (flags.help) return console.log(HELP);
-  if (!/^[1-9]\d*$/.test(flags.jobs)) throw new Error(`Invalid --jobs "${flags.jobs}": expected 1 or more`);
+  const { jobs, release } = flags;
+  if (jobs !== undefined && !/^[1-9]\d*$/.test(jobs))
+    throw new Error(`Invalid --jobs "${jobs}": expected 1 or more`);
 
   const files = globSync("tests/**/*.test.{ts,tsx}")
     .sort()
-    .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }));
+    .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }))
+    .filter(({ needs }) => release || !needs.includes("release"));
   const named = [...CHECKS, ...files].filter(
     ({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)),
   );
-  const steps = named.filter((step) => isChosen(step, flags));
-  if (steps.length === 0) throw new Error(`No test file matches.\n${HELP}`);
+  const chosen = named.filter((step) => isChosen(step, { ...flags, all: flags.all || release }));
+  if (chosen.length === 0) throw new Error(`No test file matches.\n${HELP}`);
+  const steps = shardOf(chosen, flags.shard);
   if (flags.list) return console.log(steps.map(({ name, needs }) => [name, ...needs].join(" ")).join("\n"));
 
   preparePrograms(steps);
-  const { solo = [], shared = [] } = Object.groupBy(steps, ({ needs }) =>
+  const { solo = [], shared = [] } = Object.groupBy(longestFirst(steps), ({ needs }) =>
     needs.includes("solo") ? "solo" : "shared",
   );
-  const results = [...(await runSteps(shared, Number(flags.jobs))), ...(await runSteps(solo, 1))];
-  const leftOut = named.filter((step) => !steps.includes(step));
+  const fits = jobs === undefined ? fitsCores : ({ length }: readonly Step[]) => length <= Number(jobs);
+  const results = [
+    ...(await runSteps(shared, fits, release)),
+    ...(await runSteps(solo, () => false, release)),
+  ];
+  if (flags.record) recordTimes(results);
+  const leftOut = named.filter((step) => !chosen.includes(step));
   if (leftOut.length > 0 && !flags.rest && flags.need === undefined) printLeftOut(leftOut);
   printSummary(results);
   if (results.some(({ failures }) => failures.length > 0)) process.exitCode = 1;

@@ -8,7 +8,7 @@ import { PACKAGES } from "../programs/packages.ts";
 const PROGRAM_NEEDS: readonly string[] = [...new Set(Object.values(PACKAGES).map(({ need }) => need))];
 
 /** CONTRIBUTING.md explains those that are not programs. */
-export const NEEDS: readonly string[] = [...PROGRAM_NEEDS, "history", "linux", "registry", "solo"];
+export const NEEDS: readonly string[] = [...PROGRAM_NEEDS, "history", "linux", "registry", "solo", "release"];
 
 /** Returns the needs in a file's `// needs:` line. Without that line, returns the servers in its path. */
 export function needsOf(path: string, text: string): string[] {

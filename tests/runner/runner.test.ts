@@ -42,6 +42,39 @@ test("an undeclared server, a file that throws and a file that exits early are f
   expect(code).toBe(1);
 });
 
+test("only a release runs the files that need one, and the long size of the others", async () => {
+  const files = {
+    a: `import { sized } from "${join(import.meta.dir, "../support/sized.ts")}";
+      test.each(sized([1], [1, 2, 3]))("%d", (n) => expect(n).toBeLessThan(4));`,
+    b: `// needs: release\n${PASSES}`,
+  };
+  expect((await run(files, "--all")).out).toEndWith("\n1 passed, 0 failed\n");
+  expect((await run(files, "--release")).out).toEndWith("\n4 passed, 0 failed\n");
+});
+
+test("each file is in exactly one shard, and a slow one gets a shard to itself", async () => {
+  // The runner knows that this one is slow.
+  const files = { a: PASSES, b: PASSES, c: PASSES, "chaos/chaos": PASSES, d: PASSES };
+  const lists = ["1/3", "2/3", "3/3"].map(
+    async (shard) => (await run(files, "--list", "--shard", shard)).out,
+  );
+  expect(await Promise.all(lists)).toEqual([
+    "tests/chaos/chaos.test.ts\n",
+    "tests/a.test.ts\ntests/c.test.ts\n",
+    "tests/b.test.ts\ntests/d.test.ts\n",
+  ]);
+  expect((await run(files, "--shard", "2/3")).out).toEndWith("\n2 passed, 0 failed\n");
+  expect(await run(files, "--shard", "6/6")).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("\n0 passed, 0 failed"),
+  });
+});
+
+test.each(["0/2", "3/2", "2", "1/2/3"])("--shard %s is an error", async (shard) => {
+  const { code, err } = await run({ a: PASSES }, "--shard", shard);
+  expect([code, err]).toEqual([2, expect.stringContaining(`Invalid --shard "${shard}"`)]);
+});
+
 test("a misspelled need is an error", async () => {
   const { code, err } = await run({ a: `// needs: reddis\n${PASSES}` });
   expect([code, err]).toEqual([2, expect.stringContaining('Unknown need "reddis" in tests/a.test.ts')]);

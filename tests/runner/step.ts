@@ -11,6 +11,7 @@ export const LOGS = "node_modules/.cache/test-logs";
 /** These only end what hangs, so they leave room for a busy machine. */
 const TEST_TIMEOUT_MS = 180_000;
 const STEP_TIMEOUT_MS = 20 * 60_000;
+const LONG_STEP_TIMEOUT_MS = 4 * 3_600_000;
 
 export interface Step {
   /** The path of a test file, or the name of a script in package.json. */
@@ -24,10 +25,13 @@ export interface Result {
   /** One line for each failure. */
   readonly failures: readonly string[];
   readonly seconds: number;
+  /** The processor time, with that of the processes which the step waited for. */
+  readonly cpuSeconds: number;
   readonly output: string;
 }
 
-export async function runStep({ name, needs }: Step): Promise<Result> {
+/** With `isRelease`, tests have their long size. */
+export async function runStep({ name, needs }: Step, isRelease: boolean): Promise<Result> {
   const isTestFile = /\.tsx?$/.test(name);
   const command = isTestFile
     ? [process.execPath, "test", `--timeout=${TEST_TIMEOUT_MS}`, `./${name}`]
@@ -38,9 +42,14 @@ export async function runStep({ name, needs }: Step): Promise<Result> {
   const file = openSync(log, "w");
   const startedAt = performance.now();
   const child = Bun.spawn(command, {
-    env: { ...process.env, FORCE_COLOR: undefined, TEST_NEEDS: needs.join(",") },
+    env: {
+      ...process.env,
+      FORCE_COLOR: undefined,
+      TEST_NEEDS: needs.join(","),
+      TEST_RELEASE: isRelease ? "1" : "",
+    },
     stdio: ["ignore", file, file],
-    timeout: STEP_TIMEOUT_MS,
+    timeout: isRelease ? LONG_STEP_TIMEOUT_MS : STEP_TIMEOUT_MS,
     killSignal: "SIGKILL",
   });
   const code = await child.exited;
@@ -52,5 +61,7 @@ export async function runStep({ name, needs }: Step): Promise<Result> {
   const failures = [...new Set(output.match(/(?<=^\(fail\) ).*/gm))];
   if (failures.length === 0 && code !== 0) failures.push(`ended with ${child.signalCode ?? `code ${code}`}`);
   if (failures.length === 0 && isTestFile && passed === 0) failures.push("ran no test");
-  return { name, passed, failures, output, seconds: (performance.now() - startedAt) / 1000 };
+  const seconds = (performance.now() - startedAt) / 1000;
+  const cpuSeconds = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6;
+  return { name, passed, failures, output, seconds, cpuSeconds };
 }

@@ -1,12 +1,15 @@
 import { expect, test } from "bun:test";
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import type { Verdict } from "../../src/broker.ts";
+import { sized } from "../support/sized.ts";
 import { playSeeds } from "./pool.ts";
 import { type Plant, playWaits } from "./waits/world.ts";
 
-test("300 worlds of waiting jobs keep every promise", async () => {
-  const { played, failed } = await playSeeds({ from: 1, count: 300, processes: 1, waits: true });
-  expect([played, failed]).toEqual([300, []]);
+const SEEDS = sized(80, 300);
+
+test(`${SEEDS} worlds of waiting jobs keep every promise`, async () => {
+  const { played, failed } = await playSeeds({ from: 1, count: SEEDS, processes: 1, waits: true });
+  expect([played, failed]).toEqual([SEEDS, []]);
 }, 300_000);
 
 type Retry = Extract<Verdict, { kind: "retry" }>;

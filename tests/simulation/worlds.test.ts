@@ -1,9 +1,10 @@
 /** Runs some worlds in this process. `npm run simulate` runs ten thousand. */
 import { expect, test } from "bun:test";
+import { sized } from "../support/sized.ts";
 import { generatePlan } from "./generate.ts";
 import { play } from "./world.ts";
 
-const SEEDS = 700;
+const SEEDS = sized(200, 700);
 const SEEDS_PER_TEST = 100;
 
 /**

@@ -2,7 +2,7 @@ import { serveClock } from "../../support/clock_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("postgres", async (stack) => {
+registerBroker("postgres", "deno", async (stack) => {
   const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
   const clock = stack.adopt(
     serveClock((ms) => postgres.passMs(ms)),

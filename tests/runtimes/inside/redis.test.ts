@@ -3,7 +3,7 @@ import { startRedisOverHttp } from "../../support/gateway.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("redis", async (stack) => {
+registerBroker("redis", "deno", async (stack) => {
   const redis = stack.adopt(await startRedisOverHttp(), (one) => one.stop());
   const clock = stack.adopt(
     serveClock((ms) => passRedisTime(redis.server, ms)),

@@ -17,6 +17,7 @@ import {
 } from "../../conformance/harnesses.ts";
 import { PLATFORM_EXPECTED, platformCases } from "../../conformance/platform_cases.ts";
 import { startPlatformServer } from "../../support/platform_server.ts";
+import { sized } from "../../support/sized.ts";
 import { DENO } from "../deno/process.ts";
 import { NODE } from "../node/process.ts";
 import { TapRun } from "./process.ts";
@@ -58,9 +59,10 @@ export function registerInside(runtime: Runtime): void {
   register(runtime, ".", [...casesOf("memory"), ...casesOf("sqlite"), ...platform], async () => ({}));
 }
 
-/** Registers the conformance cases of a broker with a server, on both runtimes. */
-export function registerBroker(broker: BrokerName, start: Start): void {
-  for (const runtime of ["deno", "node"] as const) register(runtime, `^${broker} > `, casesOf(broker), start);
+/** Registers the conformance cases of a broker with a server, on one runtime. A release has both. */
+export function registerBroker(broker: BrokerName, usual: Runtime, start: Start): void {
+  for (const runtime of sized([usual], ["deno", "node"]))
+    register(runtime, `^${broker} > `, casesOf(broker), start);
 }
 
 function casesOf(broker: BrokerName): string[] {

@@ -5,6 +5,7 @@ import { RunningCommand } from "../../cli/process.ts";
 import { DENO, ROOT } from "../../runtimes/deno/process.ts";
 import { NODE } from "../../runtimes/node/process.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { sized } from "../../support/sized.ts";
 import { SCENARIOS } from "../list.ts";
 import { MODES } from "../play.ts";
 import { echo, expectOutcome } from "../run.ts";
@@ -17,11 +18,16 @@ test("scenarios are left out only for capabilities that NATS lacks", () => {
 });
 
 describe.each([
-  ["bun", "2.10", [process.execPath]],
-  ["deno", "2.9", [DENO, "run", "--allow-net=127.0.0.1", "--allow-read", "--allow-env"]],
-  ["node", "newest", [NODE]],
-] as const)("on %s with NATS %s", (runtime, version, command) => {
-  describe.each([...MODES])("in %s", (mode) => {
+  ["bun", "2.10", "drains", [process.execPath]],
+  [
+    "deno",
+    "2.9",
+    "a long-lived worker",
+    [DENO, "run", "--allow-net=127.0.0.1", "--allow-read", "--allow-env"],
+  ],
+  ["node", "newest", "drains", [NODE]],
+] as const)("on %s with NATS %s", (runtime, version, shortMode, command) => {
+  describe.each(sized([shortMode], [...MODES]))("in %s", (mode) => {
     const stack = new AsyncDisposableStack();
     let port: string | undefined;
     beforeAll(async () => {
