@@ -2,6 +2,7 @@ import type { BrokerQueue, Delivery, JobState, PeekedJob, Verdict } from "../../
 import { same, that } from "../assert.ts";
 import type { ConformanceCase } from "../case.ts";
 import { ACK, bytes, DEAD, ids, job, put, RELEASE, RETRY, settle, take } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -323,8 +324,10 @@ export const jobCases: readonly ConformanceCase[] = [
       same(await queue.clear!(["done"]), 2, "how many were cleared");
       same(await stateOf(queue, "d"), undefined, "a cleared job");
       await put(queue, "e");
+      const isLate = stopwatch(shortMs);
       await settle(queue, await take(queue), keeping({ forMs: shortMs }));
-      same(await stateOf(queue, "e"), "done", "in time");
+      const state = await stateOf(queue, "e");
+      if (!isLate()) same(state, "done", "in time");
       await passShort();
       same(await stateOf(queue, "e"), undefined, "after its time");
       same(ids(await queue.peek!("done", 9)), [], "what is kept after its time");

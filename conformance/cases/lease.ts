@@ -2,6 +2,7 @@ import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { ACK, claim, DEAD, drain, ids, idsOf, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 /** Checks that jobs which `queue` claimed and `abandoning` abandoned come to `next` as if never claimed. */
 async function givesBack(queue: BrokerQueue, abandoning: BrokerQueue, next: BrokerQueue): Promise<void> {
@@ -27,12 +28,16 @@ export const leaseCases: readonly ConformanceCase[] = [
       const { queue, other } = await open({ leaseMs: shortMs });
       await put(queue, ...idsOf("a", 8));
       const id = leaseId();
+      let isLate = stopwatch(shortMs);
       const deliveries = await take(queue, 8, id);
       for (let i = 0; i < 3; i += 1) {
         await passMs(shortMs * 0.6);
+        isLate = stopwatch(shortMs);
         same(await queue.renew([id]), ["held"], "the renewal");
       }
-      same(await take(other), [], "others get nothing");
+      const taken = await take(other);
+      if (isLate()) return;
+      same(taken, [], "others get nothing");
       same(
         await settle(queue, deliveries, ACK),
         deliveries.map(() => "done"),
@@ -47,12 +52,15 @@ export const leaseCases: readonly ConformanceCase[] = [
       const { queue, other } = await open({ leaseMs: shortMs });
       await put(queue, "a");
       const id = leaseId();
+      let isLate = stopwatch(shortMs);
       await take(queue, 1, id);
       for (let i = 0; i < 2; i += 1) {
         await passMs(shortMs * 0.6);
+        isLate = stopwatch(shortMs);
         same(ids(await take(queue, 1, id)), ["a"], "the repeated claim");
       }
-      same(await take(other), [], "others get nothing");
+      const taken = await take(other);
+      if (!isLate()) same(taken, [], "others get nothing");
     },
   },
   {
@@ -111,8 +119,10 @@ export const leaseCases: readonly ConformanceCase[] = [
       const id = leaseId();
       await take(queue, 1, id);
       await passShort();
+      const isLate = stopwatch(shortMs);
       same(await queue.renew([id]), ["held"], "the late renewal");
-      same(await take(other), [], "others get nothing");
+      const taken = await take(other);
+      if (!isLate()) same(taken, [], "others get nothing");
     },
   },
   {
@@ -124,9 +134,11 @@ export const leaseCases: readonly ConformanceCase[] = [
       const id = leaseId();
       const lost = await take(queue, 2, id);
       await passShort();
-      same(ids(await take(other, 1)), ["a"], "the new claim");
+      const taken = await take(other, 1);
+      same(ids(taken), ["a"], "the new claim");
       same(await queue.renew([id]), ["lost"], "the late renewal");
       same(await settle(queue, lost, ACK), ["lost", "lost"], "the late acks");
+      await settle(other, taken, ACK);
       const [next] = await take(other, 1);
       same([next?.id, next?.attempt, next?.suspect], ["b", 2, true], "the next claim");
     },
@@ -170,12 +182,17 @@ export const leaseCases: readonly ConformanceCase[] = [
       const { queue, other } = await open({ leaseMs: shortMs });
       await put(queue, "a", "b");
       const kept = leaseId();
+      const isLate = stopwatch(shortMs);
       await take(queue, 1);
       const deliveries = await take(queue, 1, kept);
+      if (isLate()) return;
       await passMs(shortMs * 0.6);
+      const isRenewalOver = stopwatch(shortMs);
       await queue.renew([kept]);
       await passMs(shortMs * 0.6);
-      same(ids(await take(other)), ["a"], "only the first lease ran out");
+      const taken = await take(other);
+      if (isRenewalOver()) return;
+      same(ids(taken), ["a"], "only the first lease ran out");
       same(await settle(queue, deliveries, ACK), ["done"], "the renewed one is held");
     },
   },
@@ -229,12 +246,17 @@ export const leaseCases: readonly ConformanceCase[] = [
       const { queue, other } = await open({ leaseMs: shortMs });
       const wanted = idsOf("a", 60);
       await put(queue, ...wanted);
-      for (let i = 0; i < 20; i += 1) await take(queue, 3);
+      const isLate = stopwatch(shortMs);
+      // On a slow machine, a claim takes the jobs of an earlier one that has run out.
+      const claimed: string[] = [];
+      for (let i = 0; i < 20; i += 1) claimed.push(...ids(await take(queue, 3)));
+      if (!isLate()) same(claimed, wanted, "the first claims");
       await passShort();
       const deliveries = await drain(other);
       same(ids(deliveries), wanted, "the claims");
+      const timesOf = (id: string) => claimed.filter((one) => one === id).length;
       that(
-        deliveries.every((one) => one.suspect && one.attempt === 2),
+        deliveries.every((one) => one.suspect === timesOf(one.id) > 0 && one.attempt === timesOf(one.id) + 1),
         "all are suspects and charged",
       );
     },

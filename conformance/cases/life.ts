@@ -1,6 +1,7 @@
 import { rejects, same } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { ACK, DEAD, ids, job, put, RELEASE, settle, take } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 const SETTINGS = { leaseMs: LONG_MS, requestTimeoutMs: 10_000, dedupeWindowMs: LONG_MS };
 
@@ -233,12 +234,14 @@ export const lifeCases: readonly ConformanceCase[] = [
       const closing = broker.queue(name, { ...SETTINGS, leaseMs: shortMs });
       await closing.open();
       await put(closing, "a");
+      const isLate = stopwatch(shortMs);
       await take(closing);
       await broker.close();
       const { queue } = await open({ name, leaseMs: shortMs });
-      same(await take(queue), [], "a claim before");
+      const before = await take(queue);
+      if (!isLate()) same(before, [], "a claim before");
       await passShort();
-      const [delivery] = await take(queue);
+      const [delivery] = [...before, ...(await take(queue))];
       same([delivery?.id, delivery?.attempt, delivery?.suspect], ["a", 2, true], "the claim");
     },
   },

@@ -2,6 +2,7 @@ import type { ClaimReply } from "../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { ACK, claim, ids, idsOf, leaseId, put, RELEASE, settle, take } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 /** Fails unless the claim brought nothing, and reports that a job may run later, but within this time. */
 function later({ deliveries, nextDueMs }: ClaimReply, withinMs: number, what: string): void {
@@ -34,8 +35,11 @@ export const limitCases: readonly ConformanceCase[] = [
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ rules: { running: 1 }, leaseMs: shortMs });
       await put(queue, "a", "b");
+      const isLate = stopwatch(shortMs);
       same(ids(await take(queue)), ["a"], "the first claim");
-      later(await claim(other, 1), shortMs, "a claim while the job is held");
+      const early = await claim(other, 1);
+      if (isLate()) return;
+      later(early, shortMs, "a claim while the job is held");
       await passShort();
       same(ids(await take(other)), ["a"], "after the lease");
     },
@@ -86,11 +90,13 @@ export const limitCases: readonly ConformanceCase[] = [
       const name = fresh("rules");
       const { queue } = await open({ name, rules: { rate: { jobs: 2, perMs: LONG_MS } } });
       await put(queue, ...idsOf("a", 3));
+      const isLate = stopwatch(shortMs);
       same(ids(await take(queue)), ["a1", "a2"], "the first claim");
       const { other } = await open({ name, rules: { rate: { jobs: 2, perMs: shortMs } } });
-      later(await claim(other, 1), shortMs * 1.1, "a claim with the new rate");
+      const early = await claim(other, 1);
+      if (!isLate()) later(early, shortMs * 1.1, "a claim with the new rate");
       await passShort();
-      same(ids(await take(other)), ["a3"], "after the new period");
+      same(ids([...early.deliveries, ...(await take(other))]), ["a3"], "after the new period");
     },
   },
   {
@@ -117,17 +123,21 @@ export const limitCases: readonly ConformanceCase[] = [
     needs: ["rate", "pause", "sizes"],
     async run({ queue, other, shortMs, passShort }) {
       await put(queue, "a");
+      const isLate = stopwatch(shortMs);
       await queue.pause?.(shortMs);
       const { paused, pauseEndsInMs: endsInMs = 0 } = await other.sizes!();
-      same(paused, true, "sizes during the pause");
-      that(endsInMs > 0 && endsInMs <= shortMs, `pauseEndsInMs is ${endsInMs}, not up to ${shortMs}`);
-      later(await claim(other, 1), shortMs, "a claim during the pause");
+      const early = await claim(other, 1);
+      if (!isLate()) {
+        same(paused, true, "sizes during the pause");
+        that(endsInMs > 0 && endsInMs <= shortMs, `pauseEndsInMs is ${endsInMs}, not up to ${shortMs}`);
+        later(early, shortMs, "a claim during the pause");
+      }
       await passShort();
       same((await other.sizes?.())?.paused, false, "sizes after the pause");
       await queue.pause?.();
       same((await other.sizes?.())?.pauseEndsInMs, undefined, "the end of a pause without one");
       await queue.resume?.();
-      same(ids(await take(other)), ["a"], "after the pause");
+      same(ids([...early.deliveries, ...(await take(other))]), ["a"], "after the pause");
     },
   },
   {

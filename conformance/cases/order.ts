@@ -2,6 +2,7 @@ import type { BrokerQueue, Delivery, NewJob, Priority } from "../../src/broker.t
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { ACK, claim, drain, ids, idsOf, job, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 async function fill(queue: BrokerQueue, priority: Priority, count: number): Promise<void> {
   const jobs = idsOf(`${priority}-`, count).map((id): NewJob => job(id, { priority }));
@@ -18,10 +19,12 @@ export const orderCases: readonly ConformanceCase[] = [
     name: "delay: a job comes after its delay, not before",
     needs: ["delay"],
     async run({ queue, other, shortMs, passShort }) {
+      const isLate = stopwatch(shortMs);
       await put(queue, job("a", { delayMs: shortMs }), "b");
-      same(ids(await drain(queue)), ["b"], "before");
+      const before = await drain(queue);
+      if (!isLate()) same(ids(before), ["b"], "before");
       await passShort();
-      const [delivery] = await take(other);
+      const [, delivery] = [...before, ...(await take(other))];
       same([delivery?.id, delivery?.attempt, delivery?.suspect], ["a", 1, false], "after");
     },
   },

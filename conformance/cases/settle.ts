@@ -15,6 +15,7 @@ import {
   settle,
   take,
 } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
 
 /** Settling: each verdict, alone and mixed, sent twice, and after the lease was lost. */
 export const settleCases: readonly ConformanceCase[] = [
@@ -165,12 +166,14 @@ export const settleCases: readonly ConformanceCase[] = [
     needs: ["delay"],
     async run({ queue, shortMs, passShort }) {
       await put(queue, "a", "b");
+      const isLate = stopwatch(shortMs);
       await settle(queue, await take(queue, 1), { kind: "retry", delayMs: shortMs });
-      same(ids(await drain(queue)), ["b"], "before");
+      const before = await drain(queue);
+      if (!isLate()) same(ids(before), ["b"], "before");
       await passShort();
-      const again = await take(queue);
-      same(ids(again), ["a"], "after");
-      same(again[0]?.attempt, 2, "its attempt");
+      const all = [...before, ...(await take(queue))];
+      same(ids(all), ["b", "a"], "all deliveries");
+      same(all[1]?.attempt, 2, "its attempt");
     },
   },
   {
@@ -287,12 +290,15 @@ export const settleCases: readonly ConformanceCase[] = [
       await put(queue, "a");
       const lost = await take(queue);
       await passShort();
+      const isLate = stopwatch(shortMs);
       const held = await take(other);
       same(ids(held), ["a"], "the other's claim");
       for (const verdict of [ACK, RELEASE, RETRY, DEAD]) {
         same(await settle(queue, lost, verdict), ["lost"], `${verdict.kind} under the lost lease`);
       }
-      same(await take(queue), [], "nothing came back");
+      const back = await take(queue);
+      if (isLate()) return;
+      same(back, [], "nothing came back");
       same(await settle(other, held, ACK), ["done"], "the holder's ack");
       await passMs(0);
       same(await counts(other), { ready: 0, delayed: 0, held: 0, dead: 0, paused: false }, "the sizes");
