@@ -1,14 +1,13 @@
-// needs: browser, postgres, registry
+// needs: browser, postgres, registry, release
 /** Builds the app of the Next.js guide for production, and uses its standalone output. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { scratch } from "../cli/process.ts";
 import { openPage, startBrowser } from "../support/browser.ts";
 import { startPostgres } from "../support/postgres_server.ts";
-import { sized } from "../support/sized.ts";
 import { ALL_FOUND, ALL_MISSING, OPTIONAL, Project, SLOW_MS, TRY_BROKERS } from "./project.ts";
 
-const BUNDLERS = sized(["turbopack"], ["turbopack", "webpack"]);
+const BUNDLERS = ["turbopack", "webpack"];
 const project = new Project();
 
 beforeAll(async () => {

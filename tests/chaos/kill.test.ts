@@ -13,6 +13,7 @@ import { DENO } from "../runtimes/deno/process.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { ids, type Line, readLedger, untilLedger } from "../support/ledger.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
+import { sized } from "../support/sized.ts";
 import type { VictimBody, VictimSettings } from "../support/victim.ts";
 
 const VICTIM = [process.execPath, join(import.meta.dir, "../support/victim_main.ts")];
@@ -141,9 +142,9 @@ const LEASE_MS = 1_000;
 
 for (const engine of ENGINES) {
   describe(engine.name, () => {
-    test("after ten kills during a batch all jobs finish, and only those held at a kill run twice", async () => {
+    test("after kills during a batch all jobs finish, and only those held at a kill run twice", async () => {
       const JOBS = 400;
-      const KILLS = 10;
+      const KILLS = sized(4, 10);
       const victims = new Victims(engine, "kills", {
         options: { leaseMs: LEASE_MS, prefetch: 16, maxAttempts: 20, concurrency: 2 },
         jobMs: 2,

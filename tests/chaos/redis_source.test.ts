@@ -8,9 +8,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { Fleet } from "../support/worker_fleet.ts";
+import { sized } from "../support/sized.ts";
 
-const ELEMENTS = 10_000;
-const ROUNDS = 20;
+const ROUNDS = sized(8, 20);
+const ELEMENTS = 500 * ROUNDS;
 const LIST = "utopia-queue.queue.emails";
 
 let directory: string;
@@ -24,7 +25,7 @@ afterAll(async () => {
   await rm(directory, { recursive: true });
 });
 
-test("of 10,000 elements of another producer none is lost, though ten workers are killed", async () => {
+test(`of ${ELEMENTS} elements of another producer none is lost, though workers are killed`, async () => {
   const place = {
     broker: `${redis.gateway.url}?source=emails:${LIST}&format=utopia`,
     env: { EDDY_BROKER_TOKEN: "test-token" },

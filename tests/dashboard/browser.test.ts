@@ -4,6 +4,7 @@ import type { Browser, Page } from "puppeteer-core";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { accessibilityFaults, openPage, type PageOptions, startBrowser } from "../support/browser.ts";
+import { sized } from "../support/sized.ts";
 import { type Served, serve } from "./served.ts";
 import { READ_TOKEN, TOKEN } from "./tokens.ts";
 
@@ -319,12 +320,16 @@ describe("axe finds nothing", () => {
     "a wrong address": "#/nothing",
   };
   for (const theme of ["light", "dark"] as const) {
-    test.each(Object.entries(PAGES))(`on the page of %s, ${theme}`, async (_, hash) => {
-      const { page, faults } = await signedIn(hash, TOKEN, { theme });
-      await page.waitForNetworkIdle({ idleTime: 100 });
-      expect(await accessibilityFaults(page)).toEqual([]);
-      expect(faults).toEqual([]);
-    });
+    const pages = Object.entries(PAGES);
+    test.each(theme === "light" ? pages : sized(pages.slice(0, 2), pages))(
+      `on the page of %s, ${theme}`,
+      async (_, hash) => {
+        const { page, faults } = await signedIn(hash, TOKEN, { theme });
+        await page.waitForNetworkIdle({ idleTime: 100 });
+        expect(await accessibilityFaults(page)).toEqual([]);
+        expect(faults).toEqual([]);
+      },
+    );
     test(`in a question and on the sign-in page, ${theme}`, async () => {
       const { page } = await openPage(browser, served.url, { theme });
       await page.waitForSelector("input[name=token]");

@@ -8,6 +8,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { pageAt } from "../support/pages.ts";
+import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 
 /** How each project is type-checked and tested. */
@@ -157,7 +158,7 @@ export default createWorkersHandler<Bindings>({
     },
   ];
 
-  describe.each(TYPES)("and $name", ({ options, namespace }) => {
+  describe.each(sized(TYPES.slice(-1), TYPES))("and $name", ({ options, namespace }) => {
     let project: string;
 
     test("compiles", async () => {

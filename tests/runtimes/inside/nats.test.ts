@@ -1,8 +1,12 @@
 import { startNats } from "../../support/nats_server.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("nats", "deno", async (stack) => {
-  // The oldest supported version. Most other tests have a newer one.
-  const nats = stack.adopt(await startNats({ version: "2.9" }), (one) => one.stop());
-  return { EDDY_TEST_NATS: nats.url };
-});
+registerBroker(
+  "nats",
+  async (stack) => {
+    // The oldest supported version. Most other tests have a newer one.
+    const nats = stack.adopt(await startNats({ version: "2.9" }), (one) => one.stop());
+    return { EDDY_TEST_NATS: nats.url };
+  },
+  "deno",
+);

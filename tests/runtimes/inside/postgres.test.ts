@@ -1,8 +1,9 @@
+// needs: postgres, release
 import { serveClock } from "../../support/clock_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("postgres", "deno", async (stack) => {
+registerBroker("postgres", async (stack) => {
   const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
   const clock = stack.adopt(
     serveClock((ms) => postgres.passMs(ms)),

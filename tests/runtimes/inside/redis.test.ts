@@ -1,9 +1,10 @@
+// needs: redis, release
 import { serveClock } from "../../support/clock_server.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("redis", "deno", async (stack) => {
+registerBroker("redis", async (stack) => {
   const redis = stack.adopt(await startRedisOverHttp(), (one) => one.stop());
   const clock = stack.adopt(
     serveClock((ms) => passRedisTime(redis.server, ms)),

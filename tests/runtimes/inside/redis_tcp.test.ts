@@ -3,7 +3,7 @@ import { passRedisTime } from "../../support/redis_clock.ts";
 import { startRedis } from "../../support/redis_server.ts";
 import { registerBroker } from "./register.ts";
 
-registerBroker("redis", "node", async (stack) => {
+registerBroker("redis", async (stack) => {
   const server = stack.adopt(await startRedis(), (one) => one.stop());
   const clock = serveClock((ms) => passRedisTime(server, ms));
   stack.defer(() => clock.stop(true));

@@ -60,7 +60,7 @@ export function registerInside(runtime: Runtime): void {
 }
 
 /** Registers the conformance cases of a broker with a server, on one runtime. A release has both. */
-export function registerBroker(broker: BrokerName, usual: Runtime, start: Start): void {
+export function registerBroker(broker: BrokerName, start: Start, usual: Runtime = "node"): void {
   for (const runtime of sized([usual], ["deno", "node"]))
     register(runtime, `^${broker} > `, casesOf(broker), start);
 }
