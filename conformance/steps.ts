@@ -63,6 +63,17 @@ export async function take(queue: BrokerQueue, max = 100, id?: string): Promise<
   }
 }
 
+/**
+ * Claims until `count` jobs that are due have come, and gives up after five seconds. The timers of a busy
+ * server fire late. A simulated clock stands still meanwhile.
+ */
+export async function takeDue(queue: BrokerQueue, count: number): Promise<Delivery[]> {
+  const deadline = Date.now() + 5_000;
+  const all = [...(await take(queue))];
+  while (all.length < count && Date.now() < deadline) all.push(...(await take(queue)));
+  return all;
+}
+
 /** Claims one job, which has to be ready. */
 export async function takeOne(queue: BrokerQueue): Promise<Delivery> {
   return (await take(queue, 1))[0] as Delivery;

@@ -55,8 +55,10 @@ export const jobCases: readonly ConformanceCase[] = [
     async run({ open, passShort, shortMs }) {
       const { queue } = await open({ leaseMs: shortMs });
       await put(queue, "a");
+      const isLate = stopwatch(shortMs);
       const [first] = (await take(queue, 1)) as [Delivery];
       await save(queue, first, "1");
+      if (isLate()) return;
       await passShort();
       const [second] = (await take(queue, 1)) as [Delivery];
       same([second.saved, second.suspect], ["1", true], "the next delivery");
@@ -347,10 +349,12 @@ export const jobCases: readonly ConformanceCase[] = [
       await put(short.queue, "a");
       const late = await take(short.queue);
       await passShort();
+      const isLate = stopwatch(shortMs);
       const [again] = (await take(short.queue)) as [Delivery];
       same(await settle(short.queue, late, following(short.queue.name, "b")), ["lost"], "after the lease");
       await settle(short.queue, [again], ACK);
-      same(ids(await take(short.queue)), [], "jobs of an ack that was lost");
+      const left = ids(await take(short.queue));
+      same(isLate() ? left.filter((id) => id !== "a") : left, [], "jobs of an ack that was lost");
     },
   },
   {

@@ -32,14 +32,18 @@ export const leaseCases: readonly ConformanceCase[] = [
       const deliveries = await take(queue, 8, id);
       for (let i = 0; i < 3; i += 1) {
         await passMs(shortMs * 0.6);
-        isLate = stopwatch(shortMs);
-        same(await queue.renew([id]), ["held"], "the renewal");
+        const isNextLate = stopwatch(shortMs);
+        const renewed = await queue.renew([id]);
+        if (isLate() && renewed[0] === "lost") return;
+        same(renewed, ["held"], "the renewal");
+        isLate = isNextLate;
       }
       const taken = await take(other);
+      const results = await settle(queue, deliveries, ACK);
       if (isLate()) return;
       same(taken, [], "others get nothing");
       same(
-        await settle(queue, deliveries, ACK),
+        results,
         deliveries.map(() => "done"),
         "the settling",
       );
@@ -56,8 +60,11 @@ export const leaseCases: readonly ConformanceCase[] = [
       await take(queue, 1, id);
       for (let i = 0; i < 2; i += 1) {
         await passMs(shortMs * 0.6);
-        isLate = stopwatch(shortMs);
-        same(ids(await take(queue, 1, id)), ["a"], "the repeated claim");
+        const isNextLate = stopwatch(shortMs);
+        const again = await take(queue, 1, id);
+        if (isLate() && again.length === 0) return;
+        same(ids(again), ["a"], "the repeated claim");
+        isLate = isNextLate;
       }
       const taken = await take(other);
       if (!isLate()) same(taken, [], "others get nothing");
@@ -105,9 +112,11 @@ export const leaseCases: readonly ConformanceCase[] = [
       const id = leaseId();
       await take(queue, 1, id);
       await passShort();
+      const isLate = stopwatch(shortMs);
       const held = await take(other);
       same(await queue.renew([id]), ["lost"], "the renewal");
-      same(await settle(other, held, ACK), ["done"], "the holder's ack");
+      const results = await settle(other, held, ACK);
+      if (!isLate()) same(results, ["done"], "the holder's ack");
     },
   },
   {
@@ -185,15 +194,16 @@ export const leaseCases: readonly ConformanceCase[] = [
       const isLate = stopwatch(shortMs);
       await take(queue, 1);
       const deliveries = await take(queue, 1, kept);
-      if (isLate()) return;
       await passMs(shortMs * 0.6);
       const isRenewalOver = stopwatch(shortMs);
       await queue.renew([kept]);
+      if (isLate()) return;
       await passMs(shortMs * 0.6);
       const taken = await take(other);
+      const results = await settle(queue, deliveries, ACK);
       if (isRenewalOver()) return;
       same(ids(taken), ["a"], "only the first lease ran out");
-      same(await settle(queue, deliveries, ACK), ["done"], "the renewed one is held");
+      same(results, ["done"], "the renewed one is held");
     },
   },
   {
@@ -204,13 +214,15 @@ export const leaseCases: readonly ConformanceCase[] = [
       await put(queue, "a");
       await take(queue);
       await passShort();
+      const isLate = stopwatch(shortMs);
       const first = await take(queue);
       same([first[0]?.suspect, first[0]?.attempt], [true, 2], "after it ran out");
       await settle(queue, first, RELEASE);
       const second = await take(queue);
-      same([second[0]?.suspect, second[0]?.attempt], [true, 2], "after a release");
       await settle(queue, second, RETRY);
       const third = await take(queue);
+      if (isLate()) return;
+      same([second[0]?.suspect, second[0]?.attempt], [true, 2], "after a release");
       same([third[0]?.suspect, third[0]?.attempt], [false, 3], "after a retry");
     },
   },

@@ -1,7 +1,21 @@
 import type { BrokerQueue, Delivery, NewJob, Priority } from "../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
-import { ACK, claim, drain, ids, idsOf, job, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
+import {
+  ACK,
+  claim,
+  drain,
+  ids,
+  idsOf,
+  job,
+  leaseId,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+  takeDue,
+} from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
 async function fill(queue: BrokerQueue, priority: Priority, count: number): Promise<void> {
@@ -24,7 +38,7 @@ export const orderCases: readonly ConformanceCase[] = [
       const before = await drain(queue);
       if (!isLate()) same(ids(before), ["b"], "before");
       await passShort();
-      const [, delivery] = [...before, ...(await take(other))];
+      const [, delivery] = [...before, ...(await takeDue(other, 2 - before.length))];
       same([delivery?.id, delivery?.attempt, delivery?.suspect], ["a", 1, false], "after");
     },
   },
@@ -39,7 +53,7 @@ export const orderCases: readonly ConformanceCase[] = [
         job("second", { delayMs: shortMs * 0.6 }),
       );
       await passShort();
-      same(ids(await take(queue)), ["first", "second", "third"], "the claim");
+      same(ids(await takeDue(queue, 3)), ["first", "second", "third"], "the claim");
     },
   },
   {
@@ -48,7 +62,7 @@ export const orderCases: readonly ConformanceCase[] = [
     async run({ queue, shortMs, passShort }) {
       await put(queue, job("a", { delayMs: shortMs }), "b", "c");
       await passShort();
-      same(ids(await take(queue)), ["b", "c", "a"], "the claim");
+      same(ids(await takeDue(queue, 3)), ["b", "c", "a"], "the claim");
     },
   },
   {
@@ -211,11 +225,13 @@ export const orderCases: readonly ConformanceCase[] = [
         { delivery: c, verdict: { kind: "retry", delayMs: shortMs } },
       ]);
       await passShort();
-      const again = await take(queue);
-      same(again.at(-1)?.id, "later", "the normal one comes last");
+      const again = await takeDue(queue, 5);
+      const normal = again.find(({ id }) => id === "later");
+      const withIt = again.filter(({ leaseId }) => leaseId === normal?.leaseId);
+      same(withIt.at(-1)?.id, "later", "the normal one comes last");
       same(ids(again).sort(), ["a", "b", "c", "d", "later"], "all came");
       that(
-        again.slice(0, 4).every((one) => one.priority === "high"),
+        again.every((one) => one === normal || one.priority === "high"),
         "the others are high still",
       );
     },

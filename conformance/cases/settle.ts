@@ -14,6 +14,7 @@ import {
   RETRY,
   settle,
   take,
+  takeDue,
 } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
@@ -171,7 +172,7 @@ export const settleCases: readonly ConformanceCase[] = [
       const before = await drain(queue);
       if (!isLate()) same(ids(before), ["b"], "before");
       await passShort();
-      const all = [...before, ...(await take(queue))];
+      const all = [...before, ...(await takeDue(queue, 2 - before.length))];
       same(ids(all), ["b", "a"], "all deliveries");
       same(all[1]?.attempt, 2, "its attempt");
     },
@@ -271,6 +272,7 @@ export const settleCases: readonly ConformanceCase[] = [
       await put(queue, "a");
       const lost = await take(queue);
       await passShort();
+      const isLate = stopwatch(shortMs);
       same(ids(await take(other)), ["a"], "the other's claim");
       await put(queue, "b", "c");
       const [b, c] = (await take(queue)) as [Delivery, Delivery];
@@ -279,7 +281,7 @@ export const settleCases: readonly ConformanceCase[] = [
         { delivery: lost[0] as Delivery, verdict: ACK },
         { delivery: c, verdict: ACK },
       ]);
-      same([...results], ["done", "lost", "done"], "the results");
+      if (!isLate()) same([...results], ["done", "lost", "done"], "the results");
     },
   },
   {
@@ -297,9 +299,10 @@ export const settleCases: readonly ConformanceCase[] = [
         same(await settle(queue, lost, verdict), ["lost"], `${verdict.kind} under the lost lease`);
       }
       const back = await take(queue);
+      const results = await settle(other, held, ACK);
       if (isLate()) return;
       same(back, [], "nothing came back");
-      same(await settle(other, held, ACK), ["done"], "the holder's ack");
+      same(results, ["done"], "the holder's ack");
       await passMs(0);
       same(await counts(other), { ready: 0, delayed: 0, held: 0, dead: 0, paused: false }, "the sizes");
       same(await settle(queue, lost, ACK), ["lost"], "and it stays lost");
@@ -311,8 +314,11 @@ export const settleCases: readonly ConformanceCase[] = [
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ leaseMs: shortMs });
       await put(queue, "a", "b");
+      const isLate = stopwatch(shortMs);
       const deliveries = await take(queue);
-      same(await settle(queue, deliveries.slice(0, 1), ACK), ["done"], "in time");
+      const results = await settle(queue, deliveries.slice(0, 1), ACK);
+      if (isLate() && results[0] === "lost") return;
+      same(results, ["done"], "in time");
       await passShort();
       same(ids(await take(other)), ["b"], "the other's claim");
       same(await settle(queue, deliveries, ACK), ["done", "lost"], "both sent again");

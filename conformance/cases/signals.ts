@@ -8,7 +8,7 @@ import { same } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { counted, finish, group, outcomeOf } from "../group_steps.ts";
 import { signalsOf, stateOf, waitFor } from "../signal_steps.ts";
-import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
+import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take, takeDue } from "../steps.ts";
 
 export const signalCases: readonly ConformanceCase[] = [
   {
@@ -94,7 +94,7 @@ export const signalCases: readonly ConformanceCase[] = [
       await put(queue, "a");
       await settle(queue, await take(queue), { ...waitFor(["x"]), delayMs: shortMs });
       await passShort();
-      await settle(queue, [await takeOne(queue)], { kind: "retry", delayMs: LONG_MS });
+      await settle(queue, await takeDue(queue, 1), { kind: "retry", delayMs: LONG_MS });
       await queue.signal!("a", "x", "1");
       same(await stateOf(queue, "a"), "delayed", "the job in its backoff");
     },
