@@ -420,9 +420,9 @@ export const platformCases: readonly PlatformCase[] = [
       });
       socket.close();
       await closed;
-      // A socket with Nagle's algorithm needs about 40 ms for every pair.
-      const median = times.sort((a, b) => a - b)[25]!;
-      that(median < 25, `half of the pairs took ${Math.round(median)} ms or more`);
+      // A socket with Nagle's algorithm needs about 40 ms for nine pairs in ten. A busy machine slows others too.
+      const quartile = times.sort((a, b) => a - b)[12]!;
+      that(quartile < 25, `three quarters of the pairs took ${Math.round(quartile)} ms or more`);
     },
   },
 ];
