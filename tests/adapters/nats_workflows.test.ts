@@ -4,6 +4,7 @@ import { type ChildFailedError, defineWorker, jobFor, Producer, queue, startWork
 import { tapped } from "../support/nats_tap.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
 import { until } from "../support/until.ts";
+import { sized } from "../support/sized.ts";
 
 const nats = natsWorkers({ maxPayload: 1_048_576 });
 const KEEP = { keepDone: { forMs: 600_000 } };
@@ -39,20 +40,21 @@ async function edit(stream: string, changes: object) {
 }
 
 describe("children", () => {
-  test("1,000 on several workers answer their parent", async () => {
+  const CHILDREN = sized(300, 1_000);
+  test(`${CHILDREN} on several workers answer their parent`, async () => {
     let runs = 0;
     const child = fresh().handle(({ body }) => {
       runs += 1;
       return body;
     });
     const parent = fresh().handle(
-      (job) => Promise.all(range(1_000).map((n) => job.invoke(`c${n}`, child, n))),
+      (job) => Promise.all(range(CHILDREN).map((n) => job.invoke(`c${n}`, child, n))),
       KEEP,
     );
     const producer = await start([parent, child], 4);
     const { id } = await producer.enqueue(parent, 0);
-    expect(await producer.result(parent, id, PATIENT)).toEqual(range(1_000));
-    expect(runs).toBe(1_000);
+    expect(await producer.result(parent, id, PATIENT)).toEqual(range(CHILDREN));
+    expect(runs).toBe(CHILDREN);
   });
 
   test("a parent learns of those that die or are cancelled", async () => {
@@ -112,7 +114,8 @@ describe("children", () => {
 });
 
 describe("groups", () => {
-  test("3,000 members with retries on several workers end it once", async () => {
+  const MEMBERS = sized(1_100, 3_000);
+  test(`${MEMBERS} members with retries on several workers end it once`, async () => {
     let done = 0;
     const seen: unknown[] = [];
     const member = fresh().handle((job) => {
@@ -121,11 +124,11 @@ describe("groups", () => {
     });
     const last = fresh().handle((job) => seen.push([done, job.group?.done]));
     const producer = await start([member, last], 4);
-    await producer.enqueueMany(member, bodies(3_000), { whenDone: jobFor(last, 0) });
+    await producer.enqueueMany(member, bodies(MEMBERS), { whenDone: jobFor(last, 0) });
     await until("the group has ended", () => seen.length > 0);
     await untilSizes(member);
     await untilSizes(last);
-    expect(seen).toEqual([[3_000, 3_000]]);
+    expect(seen).toEqual([[MEMBERS, MEMBERS]]);
   });
 
   test("members that are cancelled twice while they end count once", async () => {

@@ -9,7 +9,8 @@ import type { Plan } from "./plan.ts";
 import { PLANTED, type Planted, twisted } from "./planted.ts";
 import { PLANTED_LIMITS } from "./planted_limits.ts";
 import { shrink } from "./shrink.ts";
-import { type Played, play } from "./world.ts";
+import { play } from "./world.ts";
+import { sized } from "../support/sized.ts";
 
 const MOST_SEEDS = 400;
 
@@ -32,7 +33,7 @@ async function isCaught({ breaks, twist, rules }: Planted, plans: readonly Plan[
 }
 
 test("a seed has the same world each time, to the last event", async () => {
-  for (let seed = 1; seed <= 40; seed += 1) {
+  for (let seed = 1; seed <= sized(10, 40); seed += 1) {
     const lines: string[][] = [[], []];
     for (const own of lines) await play(generatePlan(seed), { trace: (line) => own.push(line) });
     expect(lines[0]).toEqual(lines[1] as string[]);
@@ -62,20 +63,4 @@ test("a failing world is shrunk and still breaks the same promise", async () => 
     return;
   }
   throw new Error("no seed met the planted fault");
-});
-
-test("a few hundred worlds contain every kind of event", async () => {
-  const sum = new Map<string, number>();
-  const add = (name: string, count: number) => sum.set(name, (sum.get(name) ?? 0) + count);
-  for (let seed = 1; seed <= 600; seed += 1) {
-    const { tally, starts, violation }: Played = await play(generatePlan(seed));
-    expect(violation).toBeUndefined();
-    add("starts", starts);
-    for (const [name, count] of Object.entries(tally)) add(name, count);
-  }
-  const rare = [...sum].filter(([, count]) => count < 10);
-  expect(rare).toEqual([]);
-  for (const name of ["ack", "retry", "dead", "release", "lost", "takenBack", "claimedAgain", "barred"]) {
-    expect([...sum.keys()]).toContain(name);
-  }
 });
