@@ -365,6 +365,7 @@ export const claimCases: readonly ConformanceCase[] = [
     needs: ["fenced"],
     async run({ queue, other, passMs }) {
       await put(queue, "a");
+      const isLate = stopwatch(LONG_MS / 2);
       await take(queue);
       await passMs(20);
       const id = leaseId();
@@ -373,7 +374,7 @@ export const claimCases: readonly ConformanceCase[] = [
         const { deliveries, nextDueMs } = await claim(other, 4, id);
         same(deliveries, [], "nothing is there");
         that(
-          nextDueMs !== undefined && nextDueMs > LONG_MS / 2 && nextDueMs <= LONG_MS - 15,
+          nextDueMs !== undefined && (isLate() || nextDueMs > LONG_MS / 2) && nextDueMs <= LONG_MS - 15,
           `nextDueMs is ${nextDueMs} of copy ${copy}`,
         );
       }

@@ -81,12 +81,13 @@ export const orderCases: readonly ConformanceCase[] = [
     name: "delay: a claim that finds too few jobs returns when the next is due",
     needs: ["delay"],
     async run({ queue }) {
+      const isLate = stopwatch(LONG_MS / 2);
       await put(queue, job("a", { delayMs: 2 * LONG_MS }), job("b", { delayMs: LONG_MS }), "c");
       const { deliveries, nextDueMs } = await claim(queue, 4);
       same(ids(deliveries), ["c"], "what is there");
       // An adapter may have to estimate its server's clock.
       that(
-        nextDueMs !== undefined && nextDueMs > LONG_MS / 2 && nextDueMs <= LONG_MS + 500,
+        nextDueMs !== undefined && (isLate() || nextDueMs > LONG_MS / 2) && nextDueMs <= LONG_MS + 500,
         `nextDueMs is ${nextDueMs}`,
       );
     },

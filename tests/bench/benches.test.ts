@@ -2,7 +2,6 @@
 /** Runs each bench with a few jobs and checks its output. Nothing is timed. */
 import { describe, expect, test } from "bun:test";
 import { delimiter, resolve } from "node:path";
-import { sized } from "../support/sized.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const BIN = resolve(ROOT, "node_modules/.bin");
@@ -60,7 +59,7 @@ describe("benches", () => {
     expect(named.sort()).toEqual(Object.keys(FIGURES).sort());
   });
 
-  for (const name of sized(["requests", "steps", "core"], Object.keys(FIGURES))) {
+  for (const [name, figures] of Object.entries(FIGURES)) {
     test(
       name,
       async () => {
@@ -80,7 +79,7 @@ describe("benches", () => {
         }
         const cases = lines.map((line) => line.case);
         expect(new Set(cases).size).toBe(cases.length);
-        expect(cases.length).toBe(FIGURES[name] as number);
+        expect(cases.length).toBe(figures);
       },
       TIMEOUT_MS,
     );
