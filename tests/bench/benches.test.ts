@@ -1,4 +1,4 @@
-// needs: redis, nats, postgres, registry
+// needs: redis, nats, postgres, registry, release
 /** Runs each bench with a few jobs and checks its output. Nothing is timed. */
 import { describe, expect, test } from "bun:test";
 import { delimiter, resolve } from "node:path";

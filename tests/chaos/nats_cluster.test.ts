@@ -29,7 +29,7 @@ test("the check finds each kind of fault", () => {
 test("killed leaders and workers lose no job, repeat no saved step and miss no scheduled time", async () => {
   const { problems, workerKills } = await runClusterChaos({
     version: "newest",
-    jobs: sized(300, 2_000),
+    jobs: sized(600, 2_000),
     leaderKills: 2,
   });
   expect(problems).toEqual([]);

@@ -7,10 +7,11 @@ import { join } from "node:path";
 import { Dice } from "../simulation/dice.ts";
 import { Workerd } from "../support/workerd.ts";
 import { killWorkerd } from "../support/workerd_process.ts";
+import { sized } from "../support/sized.ts";
 
 const TOKEN = "test-token";
 const HEADERS = { authorization: `Bearer ${TOKEN}` };
-const KILLS = 6;
+const KILLS = sized(3, 6);
 const JOBS_A_KILL = 60;
 
 /** The handlers' notes, in order. */

@@ -7,8 +7,8 @@ import { EXPECTED, natsHarness } from "./harnesses.ts";
 import { natsEngine } from "./nats_engine.ts";
 import { conformance } from "./run.ts";
 
-// The tests inside Deno have 2.9.
-for (const version of sized(["2.10", "newest"], ["2.9", "2.10", "newest"])) {
+// Without the index, 2.9 also runs inside Deno, and 2.10 in workerd.
+for (const version of sized(["2.10"], ["2.9", "2.10", "newest"])) {
   const indexesAll = version === "2.10";
   conformance(
     natsHarness(async () => {

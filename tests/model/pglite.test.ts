@@ -1,3 +1,4 @@
+// needs: release
 import { PGlite } from "@electric-sql/pglite";
 import { postgresEngine } from "./engines.ts";
 import { testAgainstModel } from "./run.ts";

@@ -4,9 +4,11 @@
  * @module
  */
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 
 export const LOGS = "node_modules/.cache/test-logs";
+/** Without it, each Node process strips the types of the source again. */
+const NODE_COMPILE_CACHE = resolve("node_modules/.cache/node");
 
 /** These only end what hangs, so they leave room for a busy machine. */
 const TEST_TIMEOUT_MS = 180_000;
@@ -45,6 +47,7 @@ export async function runStep({ name, needs }: Step, isRelease: boolean): Promis
     env: {
       ...process.env,
       FORCE_COLOR: undefined,
+      NODE_COMPILE_CACHE,
       TEST_NEEDS: needs.join(","),
       TEST_RELEASE: isRelease ? "1" : "",
     },

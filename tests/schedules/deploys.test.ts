@@ -10,6 +10,7 @@ import { SimulatedPlatform, seededRandom } from "../../runtimes/simulated.ts";
 import { BrokerError, defineWorker, drain, type Job, queue, startWorker } from "../../src/mod.ts";
 import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
 import { wrapBroker } from "./station.ts";
+import { sized } from "../support/sized.ts";
 
 const MINUTE = 60_000;
 /**
@@ -132,7 +133,7 @@ async function play(seed: number, isDisturbed: boolean) {
   return { seed, list, jobs: [...jobs.values()].filter((job) => (job.split("@")[1] as string) < end).sort() };
 }
 
-const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? 20) }, (_, n) => n + 1);
+const SEEDS = Array.from({ length: Number(process.env.SEEDS ?? sized(5, 20)) }, (_, n) => n + 1);
 
 test.each(SEEDS)("disturbed deploys enqueue the jobs of undisturbed ones, seed %i", async (seed) => {
   const undisturbed = await play(seed, false);

@@ -5,10 +5,11 @@ import { drain, type Job } from "../../src/mod.ts";
 import { define } from "../support/draining.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 import { generate } from "./programs.ts";
+import { sized } from "../support/sized.ts";
 
 noStrayRejections();
 
-const SEEDS = Number(process.env.SEEDS ?? 40);
+const SEEDS = Number(process.env.SEEDS ?? sized(15, 40));
 const never = () => new Promise<void>(() => {});
 type Interruption = "error" | "crash" | "stop" | "drains";
 

@@ -10,6 +10,7 @@ import type { StandardSchema } from "../../src/mod.ts";
 import { define, drained, type Handle } from "../support/draining.ts";
 import { heeds } from "../support/handling.ts";
 import { noStrayRejections, World } from "../support/world.ts";
+import { sized } from "../support/sized.ts";
 
 noStrayRejections();
 
@@ -141,7 +142,7 @@ describe("the end of a drain's time", () => {
           expect([held, ready + delayed]).toEqual([0, 200 - report.acked]);
         },
       ),
-      { numRuns: 300 },
+      { numRuns: sized(100, 300) },
     );
   });
 });

@@ -4,6 +4,7 @@ import { drain } from "../../src/drain/drain.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { define, drained, type Handle } from "../support/draining.ts";
 import { noStrayRejections, World } from "../support/world.ts";
+import { sized } from "../support/sized.ts";
 
 noStrayRejections();
 
@@ -150,7 +151,7 @@ describe("any drain", () => {
           if (report.stopped === "empty") expect(ready).toBe(0);
         },
       ),
-      { numRuns: 150 },
+      { numRuns: sized(50, 150) },
     );
   });
 });

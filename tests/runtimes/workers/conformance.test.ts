@@ -1,6 +1,9 @@
 import { Workerd } from "../../support/workerd.ts";
 import { CELL_WORKER, registerCell } from "./register_cell.ts";
+import { sized } from "../../support/sized.ts";
 
-for (const name of ["memory", "object's sqlite", "durable object"] as const) {
+const IN_OBJECTS = ["object's sqlite", "durable object"] as const;
+
+for (const name of sized(IN_OBJECTS, ["memory", ...IN_OBJECTS])) {
   registerCell(name, () => Workerd.start(CELL_WORKER));
 }

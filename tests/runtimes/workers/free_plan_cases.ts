@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 import type { Calls } from "./free_plan_worker.ts";
+import { sized } from "../../support/sized.ts";
 
 /** Returns jobs with 1 to 3 calls. */
 const jobs = (length: number, by: NonNullable<Calls["by"]> = "fetch") =>
@@ -10,11 +11,12 @@ const jobs = (length: number, by: NonNullable<Calls["by"]> = "fetch") =>
 export function freePlanCases(store: () => TemplateOptions) {
   const start = (options: TemplateOptions = {}) => startTemplate({ ...store(), ...options });
 
-  test("1,000 jobs with 1 to 3 plain fetch calls are all done, and no call is repeated or refused", async () => {
+  test("jobs with 1 to 3 plain fetch calls are all done, and no call is repeated or refused", async () => {
+    const [count, calls] = sized([250, 499], [1_000, 1_999]);
     await using app = await start();
-    await app.enqueue(jobs(1_000));
+    await app.enqueue(jobs(count));
     expect(await app.finish()).toBe(0);
-    expect([new Set(app.calls).size, app.calls.length]).toEqual([1_999, 1_999]);
+    expect([new Set(app.calls).size, app.calls.length]).toEqual([calls, calls]);
     expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
   }, 180_000);
 
