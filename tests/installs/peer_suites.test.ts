@@ -1,5 +1,5 @@
-// needs: registry, postgres, redis, nats, rabbitmq
-// release: takes several minutes. peers.test.ts is its short form.
+// needs: registry, postgres, redis, nats, rabbitmq, release
+// peers.test.ts is its short form.
 /** Runs Eddy's own tests of each library on its oldest allowed versions. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
