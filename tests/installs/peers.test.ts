@@ -63,7 +63,8 @@ describe.each(OLDEST.map((libraries) => libraries.join(" ")))("beside %s", (libr
   test("Eddy uses the app's copies", async () => {
     for (const library of libraries.split(" ")) {
       const [name, version] = library.split(/(?!^)@/);
-      expect((await Bun.file(`${app}/node_modules/${name}/package.json`).json()).version).toBe(version);
+      const installed = await Bun.file(`${app}/node_modules/${name}/package.json`).json();
+      expect(installed.version.replace(/^v/, "")).toBe(version);
       expect(existsSync(`${app}/node_modules/eddy/node_modules/${name}`), name).toBe(false);
     }
   });
