@@ -3,8 +3,8 @@ import { describe, expect, test } from "bun:test";
 import { type ChildFailedError, defineWorker, jobFor, Producer, queue, startWorker } from "../../src/mod.ts";
 import { tapped } from "../support/nats_tap.ts";
 import { natsWorkers } from "../support/nats_workers.ts";
-import { until } from "../support/until.ts";
 import { sized } from "../support/sized.ts";
+import { until } from "../support/until.ts";
 
 const nats = natsWorkers({ maxPayload: 1_048_576 });
 const KEEP = { keepDone: { forMs: 600_000 } };

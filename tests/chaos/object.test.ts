@@ -5,9 +5,9 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { Dice } from "../simulation/dice.ts";
+import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 import { killWorkerd } from "../support/workerd_process.ts";
-import { sized } from "../support/sized.ts";
 
 const TOKEN = "test-token";
 const HEADERS = { authorization: `Bearer ${TOKEN}` };

@@ -7,8 +7,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
-import { Fleet } from "../support/worker_fleet.ts";
 import { sized } from "../support/sized.ts";
+import { Fleet } from "../support/worker_fleet.ts";
 
 const ROUNDS = sized(8, 20);
 const ELEMENTS = 500 * ROUNDS;

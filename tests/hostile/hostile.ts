@@ -8,7 +8,6 @@
  */
 import { expect } from "bun:test";
 import fc from "fast-check";
-import { sized } from "../support/sized.ts";
 
 const SEED = Number(process.env.HOSTILE_SEED ?? 20_261_130);
 const TIMES = Number(process.env.HOSTILE_RUNS ?? 1);
@@ -21,7 +20,7 @@ export const TOKEN = "canary-token-c09f";
 
 /** The settings for each property. */
 export function tried(numRuns: number): { readonly seed: number; readonly numRuns: number } {
-  return { seed: SEED, numRuns: sized(Math.min(numRuns, 500), numRuns) * TIMES };
+  return { seed: SEED, numRuns: numRuns * TIMES };
 }
 
 /** Checks that a text contains none of the secret words. */

@@ -9,8 +9,8 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { SimulatedPlatform, seededRandom } from "../../runtimes/simulated.ts";
 import { BrokerError, defineWorker, drain, type Job, queue, startWorker } from "../../src/mod.ts";
 import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
-import { wrapBroker } from "./station.ts";
 import { sized } from "../support/sized.ts";
+import { wrapBroker } from "./station.ts";
 
 const MINUTE = 60_000;
 /**

@@ -3,6 +3,7 @@
  * worlds.
  */
 import { describe, expect, test } from "bun:test";
+import { sized } from "../support/sized.ts";
 import { generatePlan } from "./generate.ts";
 import { hasLimits } from "./generate_limits.ts";
 import type { Plan } from "./plan.ts";
@@ -10,7 +11,6 @@ import { PLANTED, type Planted, twisted } from "./planted.ts";
 import { PLANTED_LIMITS } from "./planted_limits.ts";
 import { shrink } from "./shrink.ts";
 import { play } from "./world.ts";
-import { sized } from "../support/sized.ts";
 
 const MOST_SEEDS = 400;
 

@@ -3,9 +3,9 @@ import { expect, test } from "bun:test";
 import { seededRandom } from "../../runtimes/simulated.ts";
 import { drain, type Job } from "../../src/mod.ts";
 import { define } from "../support/draining.ts";
+import { sized } from "../support/sized.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 import { generate } from "./programs.ts";
-import { sized } from "../support/sized.ts";
 
 noStrayRejections();
 

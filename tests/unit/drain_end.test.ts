@@ -9,8 +9,8 @@ import { drain } from "../../src/drain/drain.ts";
 import type { StandardSchema } from "../../src/mod.ts";
 import { define, drained, type Handle } from "../support/draining.ts";
 import { heeds } from "../support/handling.ts";
-import { noStrayRejections, World } from "../support/world.ts";
 import { sized } from "../support/sized.ts";
+import { noStrayRejections, World } from "../support/world.ts";
 
 noStrayRejections();
 

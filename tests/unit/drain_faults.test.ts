@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { drain } from "../../src/drain/drain.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { define, drained, type Handle } from "../support/draining.ts";
-import { noStrayRejections, World } from "../support/world.ts";
 import { sized } from "../support/sized.ts";
+import { noStrayRejections, World } from "../support/world.ts";
 
 noStrayRejections();
 

@@ -1,6 +1,6 @@
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { CELL_WORKER, registerCell } from "./register_cell.ts";
-import { sized } from "../../support/sized.ts";
 
 const IN_OBJECTS = ["object's sqlite", "durable object"] as const;
 

@@ -1,8 +1,8 @@
 /** The cases that both templates for Workers pass on the free plan. */
 import { expect, test } from "bun:test";
+import { sized } from "../../support/sized.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 import type { Calls } from "./free_plan_worker.ts";
-import { sized } from "../../support/sized.ts";
 
 /** Returns jobs with 1 to 3 calls. */
 const jobs = (length: number, by: NonNullable<Calls["by"]> = "fetch") =>

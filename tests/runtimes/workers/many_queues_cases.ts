@@ -1,8 +1,8 @@
 /** Tests the routes that need more requests than an invocation has on the free plan. */
 import { expect, test } from "bun:test";
 import { queueReports } from "../../../cli/store/api_store.ts";
-import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 import { sized } from "../../support/sized.ts";
+import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 
 const headers = { authorization: "Bearer test" };
 const queuesIn = (metrics: string) => metrics.match(/(?<=^eddy_queue_paused\{queue=")\w+/gm) ?? [];
