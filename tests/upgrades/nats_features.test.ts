@@ -6,7 +6,7 @@ import { defineWorker, jobFor, Producer, queue, startWorker } from "../../src/mo
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { eventually } from "../support/eventually.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
-import { load, ROOT, releasesOf, unpack } from "./stored/releases.ts";
+import { load, ROOT, sampleOf, unpack } from "./stored/releases.ts";
 
 const log = () => {};
 
@@ -16,7 +16,7 @@ async function open(root: string, url: string) {
   return { ...version, deps: { broker: version.broker, platform: version.platform } };
 }
 
-describe.each(releasesOf("nats").map(([commit]) => commit))("%s", (commit) => {
+describe.each(sampleOf("nats").map(([commit]) => commit))("%s", (commit) => {
   let folder: ReturnType<typeof unpack>;
   beforeAll(() => {
     folder = unpack(commit);

@@ -10,6 +10,7 @@ import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { startPostgres } from "../support/postgres_server.ts";
+import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 
 setDefaultTimeout(180_000);
@@ -25,7 +26,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
+describe.each(sized(["2f20e1ae"], ["849d2178", "e183adf3", "2f20e1ae"]))("%s", (commit) => {
   const isFirst = commit === "849d2178";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Workerd } from "../../support/workerd.ts";
-import { hasWorkflows, ROOT, releasesOf, schedulesIn, unpack } from "./releases.ts";
+import { hasWorkflows, ROOT, sampleOf, schedulesIn, unpack } from "./releases.ts";
 
 /** Starts the version in `root`, with the objects in `folder`. */
 async function deploy(root: string, folder: string, output: (text: string) => void = () => {}) {
@@ -28,7 +28,7 @@ async function deploy(root: string, folder: string, output: (text: string) => vo
   });
 }
 
-for (const [commit, cases] of releasesOf("objects")) {
+for (const [commit, cases] of sampleOf("objects")) {
   test(`objects: the jobs that ${commit} stored open and run`, async () => {
     using release = unpack(commit);
     const before = await deploy(release.root, release.root);

@@ -5,7 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import type { Broker } from "../../../src/mod.ts";
-import { hasWorkflows, load, ROOT, releasesOf, type Store, unpack } from "./releases.ts";
+import { hasWorkflows, load, ROOT, type Store, sampleOf, unpack } from "./releases.ts";
 import { checkAll, storeAll } from "./scenario.ts";
 
 /** @param connect creates a broker from a version's `adapters/STORE/mod.ts`. */
@@ -14,7 +14,7 @@ export function testOnServer<Server extends { stop(): Promise<void> }, Adapter>(
   start: () => Promise<Server>,
   connect: (adapter: Adapter, server: Server) => Broker,
 ): void {
-  for (const [commit, cases] of releasesOf(store)) {
+  for (const [commit, cases] of sampleOf(store)) {
     test(`${store}: the jobs that ${commit} stored open and run`, async () => {
       await using stack = new AsyncDisposableStack();
       const { root } = stack.use(unpack(commit));

@@ -10,6 +10,7 @@ import { existsSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { Broker } from "../../../src/mod.ts";
+import { sized } from "../../support/sized.ts";
 import type { Version } from "./case_queue.ts";
 
 export type Store = "sqlite" | "objects" | "redis" | "nats" | "postgres" | "rabbitmq";
@@ -40,6 +41,13 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
   return Object.entries(RELEASES).flatMap(([commit, { [store]: cases }]) =>
     cases === undefined ? [] : [[commit, cases]],
   );
+}
+
+/** Returns those of the three releases, and in the long size also those of the commits between them. */
+export function sampleOf(store: Store): [commit: string, cases: number][] {
+  const all = releasesOf(store);
+  const released = all.filter(([commit]) => ["849d2178", "e183adf3", "2f20e1ae"].includes(commit));
+  return sized(released, all);
 }
 
 /** Unpacks a release into a temporary folder. It uses today's `node_modules`. */
