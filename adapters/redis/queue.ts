@@ -142,7 +142,7 @@ export class RedisQueue implements BrokerQueue {
     if (typeof denied === "string" && denied !== "")
       throw missingRights(denied, this.#client.login).during("open", this.#client.origin);
     this.#permissions.pass();
-    const info = await orPlainInfo(this.#client, "open", [stats, memory, persistence].join(""));
+    const info = await orPlainInfo(this.#client, "open", [stats, memory, persistence].join("\n").trim());
     let signs = readEvictionInfo(info);
     if (signs.policy === undefined) signs = { ...signs, policy: await this.#askPolicy() };
     if (!this.#isOpen) this.#evictedBefore = signs.evicted ?? 0;
@@ -416,7 +416,7 @@ export class RedisQueue implements BrokerQueue {
       throw this.#unexpectedReply(verb);
     }
     if (claim !== undefined && verify)
-      await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}${memory}`), claim);
+      await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}\n${memory}`.trim()), claim);
     return {
       settled,
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
