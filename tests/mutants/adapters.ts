@@ -121,8 +121,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "memory-newest-save",
     loses: "a late copy of an older save does not replace a newer one",
     file: "adapters/memory/store.ts",
-    search: "if (job.saved === undefined || verdict.saved > job.saved) job.saved = verdict.saved;",
-    replace: "job.saved = verdict.saved;",
+    search: 'verdict.kind !== "save" || job.saved === undefined || saved > job.saved',
+    replace: "true",
     tests: MEMORY,
   },
   {
