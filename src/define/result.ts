@@ -15,12 +15,17 @@ const MOST_RESULT_LENGTH = 250_000;
 const LOST = "eddy:lost";
 
 /** Classes that JSON writes as `{}`, whatever they hold. */
-const OPAQUE = /^\[object (Map|Set|RegExp|Promise|Response|ReadableStream)\]$/;
+const OPAQUE = /^\[object (Map|Set|RegExp|Promise|ArrayBuffer|Blob|File|Response|ReadableStream)\]$/;
 
 /** Returns a handler's result as JSON. If it cannot be kept, logs and returns the reason instead. */
 export function writeResult(job: Pick<Job, "log">, value: unknown): string | undefined {
   const { json, why: fault } = keepableJson(value);
   const length = json?.length ?? 0;
+  const { bytes, other = bytes } = lossesOf(value, json ?? "");
+  if (other !== undefined)
+    job.log.warn(
+      `The handler's result has an instance of ${other}, which becomes a plain object. Return plain data`,
+    );
   if (fault === undefined && length <= MOST_RESULT_LENGTH) return json;
   const why = fault
     ? `${fault}. Return plain data`
@@ -39,8 +44,10 @@ export function lostResult(reason: string): string {
 export function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
   try {
     const json = JSON.stringify(value);
-    const opaque = json && (lossesOf(value, json).bytes ?? (json.includes("{}") && opaqueClassIn(value)));
-    return opaque ? { why: `cannot be written as JSON: it has an instance of ${opaque}` } : { json };
+    const opaque = json?.includes("{}") ? opaqueClassIn(value) : undefined;
+    return opaque === undefined
+      ? { json }
+      : { why: `cannot be written as JSON: it has an instance of ${opaque}` };
   } catch (error) {
     return { why: `cannot be written as JSON: ${whyNotJson(error)}` };
   }

@@ -43,7 +43,10 @@ export interface StepRecord {
   /** The ids that were generated for its caller's follow-ups since the step before. */
   readonly ids?: readonly string[] | undefined;
   readonly error?: SavedError | undefined;
-  /** The step that was called after the error was caught. Without it, a failed step runs again. */
+  /**
+   * The step that was called after the error was caught. Without it, a failed step runs again. After a step's
+   * last attempt it is the step's own key at first, so that an interruption gives it no further attempt.
+   */
   readonly next?: string | undefined;
   /** True if the failed step never runs again, because its caller went on and then failed for good. */
   readonly isSealed?: true | undefined;

@@ -4,6 +4,7 @@
  * @module
  */
 import { type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
+import { lossesOf } from "../define/json_losses.ts";
 import { keepableJson } from "../define/result.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
@@ -42,6 +43,9 @@ export async function sendSignal(
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
   const { json, why = "cannot be written as JSON" } = keepableJson(value);
   if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
+  const { bytes } = lossesOf(value, json);
+  if (bytes !== undefined)
+    throw new InvalidOptionError(`${what}: its value has an instance of ${bytes}. Send bytes as base64`);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(

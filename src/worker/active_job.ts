@@ -185,7 +185,7 @@ export class ActiveJob implements Job<unknown> {
 
   #decide(decision: Outcome): void {
     this.#decision = decision;
-    if (this.abortReason !== undefined) this.aborting.hasDecision = true;
+    if (this.abortReason !== undefined) this.aborting.hasRetry = decision.kind === "retry";
   }
 
   async pauseQueue({ forMs }: { readonly forMs: number }): Promise<void> {
@@ -329,7 +329,7 @@ export class ActiveJob implements Job<unknown> {
     if (this.#calls?.isLeftBehind()) return never();
     if (this.#hasEnded) throw this.#endedBefore("job.enqueue");
     this.#allFollowUps.add(enqueuer, planned.followUps);
-    if (this.#calls === undefined && name === this.queue) this.#abort?.noteFollowUp();
+    if (this.#calls === undefined && name === this.queue) this.#abort?.noteFollowUps(planned.followUps);
     return planned.ids;
   }
 
@@ -423,13 +423,14 @@ export class ActiveJob implements Job<unknown> {
 
   /** Warns of saved steps and waits that the handler has passed without calling them. */
   reportSkipped(): void {
-    if (this.#delivery.saved !== undefined) reportSkipped(this.work, this.steps?.calledKeys, this.log);
+    if (this.#delivery.saved !== undefined) reportSkipped(this.work, this.steps, this.log);
   }
 
   /** Call when its handler has ended or is no longer waited for. It takes no more work after that. */
   end(): void {
     this.#hasEnded = true;
     this.steps?.stop(this.#endedBefore("job.step"));
+    this.#abort?.end();
   }
 
   get #isTooLate(): boolean {

@@ -54,7 +54,10 @@ export class Enqueuer {
     const ended = new Promise<Failed>((resolve) =>
       promise.onEnd(
         () => resolve(undefined),
-        (error) => resolve({ error }),
+        (error) => {
+          promise.ignoreError();
+          resolve({ error });
+        },
       ),
     );
     this.#calls.push({ promise, ended });
@@ -66,7 +69,7 @@ export class Enqueuer {
     let unseen: Failed;
     for (const { promise, ended } of this.#calls) {
       const failed = await ended;
-      if (!promise.isAwaited) unseen ??= failed;
+      if (!promise.isErrorSeen) unseen ??= failed;
     }
     return unseen;
   }

@@ -285,7 +285,7 @@ export class HandlerRunner {
     else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);
       if (error !== undefined) event.error = error;
-      const asked = verdict.kind === "retry" && outcome?.kind === "retry";
+      const asked = verdict.kind === "retry" && outcome?.kind === "retry" && !outcome.isFailure;
       if (asked) event.asked = true;
       if (!asked || outcome.reason !== undefined) event.reason = verdict.error as string;
     }

@@ -30,8 +30,8 @@ export function outcomeAfterAbort(run: Run, job: ActiveJob, ended: Outcome): Out
   }
   // Such a retry has the same effect, and keeps its delay.
   if (decision?.kind === "retry" && (decision.isFree || isTimeout)) return decision;
-  // A batch handler that answered the abort by marking some jobs has done the others.
+  // A batch handler that answered the abort by retrying some jobs has done the others.
   const isDone = ended.kind === "returned" && decision === undefined && job.steps === undefined;
-  if (isDone && run.jobs.some(({ aborting }) => aborting.hasDecision)) return undefined;
+  if (isDone && run.jobs.some(({ aborting }) => aborting.hasRetry)) return undefined;
   return isTimeout ? { kind: "threw", error: reason } : { kind: "interrupted" };
 }

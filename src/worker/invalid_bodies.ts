@@ -18,9 +18,7 @@ export function outcomeOfInvalid(job: ActiveJob, { code, reason }: BodyFault, no
   const ageMs = now - job.enqueuedAt;
   const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
   if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
-  job.log.warn("The body fits its producer's schema, but not this worker's. The job waits for a deploy", {
-    error: reason,
-  });
   const delayMs = Math.ceil(Math.min(MOST_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2)));
-  return { kind: "retry", delayMs, reason, isFree: true };
+  const waits = `${reason}. It fits its producer's schema, so the job waits for a newer worker`;
+  return { kind: "retry", delayMs, reason: waits, isFree: true, isFailure: true };
 }

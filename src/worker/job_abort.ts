@@ -3,27 +3,30 @@
  *
  * @module
  */
+import type { FollowUp } from "../broker.ts";
+import type { Log } from "../define/log.ts";
 import { OutOfBudgetError } from "./job_budget.ts";
+import type { Scope } from "./steps/scope.ts";
 import type { Steps } from "./steps/steps.ts";
 
 interface AbortedJob {
   readonly steps: Steps | undefined;
+  readonly log: Log;
   readonly refusal: OutOfBudgetError | undefined;
 }
 
 export class JobAbort {
   /** Set once the signal is aborted. */
   reason: Error | undefined;
-  /** True if the handler called `retry` or `deadLetter` after the abort. */
-  hasDecision = false;
-  /** True if the handler answered the end of a drain's budget by enqueuing the rest to its own queue. */
+  /** True if the handler called `job.retry` after the abort. */
+  hasRetry = false;
+  /** True if the handler answered the abort by enqueuing the rest to its own queue. */
   hasContinuation = false;
   readonly #job: AbortedJob;
-  #controller: AbortController | undefined;
+  /** One signal for each step that has taken one. The key is undefined for code outside of steps. */
+  readonly #controllers = new Map<Scope | undefined, AbortController>();
   /** Set if `job.fetch` was used. */
   #fetchController: AbortController | undefined;
-  /** True if the handler has taken the signal outside of steps. */
-  #isShared = false;
   /** True if the abort has made a request, a step or a wait fail. */
   #hasFailedCall = false;
 
@@ -33,10 +36,17 @@ export class JobAbort {
 
   /** Returns the signal. The calling step, or else the whole handler, can now see an abort unnoticed. */
   takeSignal(): AbortSignal {
-    if (this.#job.steps?.takeSignal() !== true) this.#isShared = true;
-    this.#controller ??= new AbortController();
-    if (this.reason !== undefined) this.#controller.abort(this.reason);
-    return this.#controller.signal;
+    const step = this.#job.steps?.runningStep;
+    if (step !== undefined) step.hasSignal = true;
+    const controller = this.#controllers.get(step) ?? new AbortController();
+    this.#controllers.set(step, controller);
+    if (this.reason !== undefined) controller.abort(this.reason);
+    return controller.signal;
+  }
+
+  /** True if the handler has taken the signal outside of steps. */
+  get #isShared(): boolean {
+    return this.#controllers.has(undefined);
   }
 
   /** The signal for `job.fetch`. */
@@ -52,11 +62,17 @@ export class JobAbort {
       this.reason = reason;
       this.#hasFailedCall = (steps?.openWork ?? 0) > 0;
       steps?.abort(reason, this.#isShared);
-      this.#controller?.abort(reason);
+      for (const [step, controller] of this.#controllers)
+        if (step === undefined || steps?.isRunning(step)) controller.abort(reason);
     }
     // Requests in flight have been counted. Aborting them would only make their steps run again.
     const lacksRequests = reason instanceof OutOfBudgetError && reason.resource === "requests";
     if (!lacksRequests || steps === undefined) this.#fetchController?.abort(reason);
+  }
+
+  /** Call when the run is over. Until now, other code must not see the abort through a finished step's signal. */
+  end(): void {
+    if (this.reason !== undefined) for (const one of this.#controllers.values()) one.abort(this.reason);
   }
 
   /** Call for a request, step or wait that fails if the signal is aborted. */
@@ -64,11 +80,18 @@ export class JobAbort {
     this.#hasFailedCall ||= this.reason !== undefined;
   }
 
-  /** Call when a handler without steps has enqueued a job to its own queue. */
-  noteFollowUp(): void {
-    // Callers of `job.fetch` can expect a refusal, while those of `fetch` cannot.
-    const knowsOfEnd = this.#job.refusal ? this.#fetchController !== undefined : this.#isShared;
-    this.hasContinuation ||= this.reason instanceof OutOfBudgetError && knowsOfEnd;
+  /** Call when a handler without steps has enqueued jobs to its own queue. */
+  noteFollowUps(followUps: readonly FollowUp[]): void {
+    if (this.reason === undefined || this.hasContinuation) return;
+    if (this.#job.refusal !== undefined) {
+      // Callers of `job.fetch` can expect a refusal, while those of `fetch` cannot.
+      this.hasContinuation = this.#fetchController !== undefined;
+    } else if (this.#isShared && followUps.some(({ job }) => job.delayMs === 0)) {
+      this.hasContinuation = true;
+      this.#job.log.warn(
+        "The interrupted handler enqueued a job to its own queue. That job has to do the rest",
+      );
+    }
   }
 
   /** True if the signal was aborted, and the handler may have caught that. */

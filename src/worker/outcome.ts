@@ -18,6 +18,8 @@ export type Outcome =
       readonly delayMs: number | undefined;
       readonly reason: string | undefined;
       readonly isFree?: boolean;
+      /** True if Eddy has decided this after a failure, and not the handler. */
+      readonly isFailure?: boolean;
     }
   /** The handler called `job.deadLetter`, or the body is invalid. */
   | { readonly kind: "dead"; readonly reason: string }

@@ -111,12 +111,28 @@ export function withWork(
     const at = platform.wallNow();
     job.work.setFailure({ message: verdict.error ?? "", stack: stackOf(error), attempt, at });
   }
+  if (verdict.kind === "dead" && (job.steps !== undefined || job.delivery.saved !== undefined))
+    reportUnsent(job);
   if (verdict.kind === "dead" && EXPIRES_HEADER in job.headers) job.work.setDead();
   // A redrive starts the broker's count again.
   job.work.setFreeAttempts(verdict.kind === "dead" ? 0 : job.freeAttempts);
   if (outcome.kind === "waiting") return { ...verdict, ...job.lastSave() };
   const saved = job.unsaved;
   return saved === undefined ? verdict : { ...verdict, saved };
+}
+
+/** Warns of the follow-ups that a dead letter's finished steps have enqueued. One may be meant as an undo. */
+function reportUnsent({ work, log }: ActiveJob): void {
+  const keys = [...work.records].flatMap(([key, { followUps, error }]) =>
+    followUps?.length && !error ? key : [],
+  );
+  if (keys.length === 0) return;
+  log.warn(
+    "A dead letter enqueues nothing, so the follow-ups of its steps do not run. For an undo, use job.invoke",
+    {
+      steps: keys.slice(-10).join(", "),
+    },
+  );
 }
 
 /** Adds the message that tells a child's parent how it ended. */

@@ -4,7 +4,7 @@ import { createClient } from "../../runtimes/client.ts";
 import { testWorker } from "../../runtimes/testing.ts";
 import { defineWorker, InvalidBodyError, Producer, queue } from "../../src/mod.ts";
 import { noStrayRejections, World } from "../support/world.ts";
-import { flow, parents } from "../waits/flow.ts";
+import { flow } from "../waits/flow.ts";
 import { failOnce } from "./run.ts";
 
 noStrayRejections();
@@ -111,9 +111,11 @@ describe("a JSON body", () => {
   });
 });
 
-test("signals and results do not turn bytes into objects", async () => {
-  const { after, signal, producer } = await flow("worker", () => ({ file: all.subarray(0, 2) }));
+test("a signal with bytes is refused, and a result with bytes gets a warning", async () => {
+  const { after, signal, logs } = await flow("worker", () => ({ file: all.subarray(0, 2) }));
   await expect(signal("file", all.subarray(0, 2))).rejects.toThrow("instance of Uint8Array");
-  await after();
-  await expect(producer.result(parents, "p")).rejects.toThrow("instance of Uint8Array");
+  expect([(await after())?.state, logs]).toEqual([
+    "done",
+    [expect.stringContaining("instance of Uint8Array")],
+  ]);
 });

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import { defineWorker, type Job, jobFor, Producer, queue } from "../../src/mod.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 import { children, flow, HOSTS } from "../waits/flow.ts";
-import { fail } from "./run.ts";
+import { fail, failOnce } from "./run.ts";
 
 noStrayRejections();
 
@@ -30,6 +30,16 @@ describe.each([...HOSTS])("in a %s", (host) => {
     await after("1d");
     expect((await after("1d"))?.state).toBe("done");
     expect(warnings).toMatchObject([{ steps: expect.stringContaining(name) }]);
+  });
+
+  test("so does a renamed step within a step that had failed", async () => {
+    const { after, warnings } = await flow(
+      host,
+      (job) => job.step("outer", () => job.step(`charge ${job.attempt}`, one).then(() => failOnce(job))),
+      { maxAttempts: 2 },
+    );
+    await after();
+    expect(warnings.at(-1)).toMatchObject({ steps: "outer > charge 1" });
   });
 
   test("new code without any step gets the warning too", async () => {
@@ -83,6 +93,8 @@ describe("a body that only the newer schema takes", () => {
     const jobs = Array.from({ length: 20 }, () => ({ body: "sms" as const, headers: { a: "b" } }));
     await producer.enqueueMany(newer, jobs, { whenDone: jobFor(newer, "sms", { headers: { a: "b" } }) });
     await world.platform.pass(120_000);
+    const [first] = world.told("finished");
+    expect([first?.asked, first?.reason]).toEqual([undefined, expect.stringContaining("newer worker")]);
     const seen: unknown[] = [];
     const next = await start(newer, ({ body, attempt, headers }) => seen.push([body, attempt, headers]));
     await world.untilEmpty("work", 3_000_000);

@@ -106,6 +106,34 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect([(await after())?.state, seen]).toEqual(["done", ["optional", "mail", "charge"]]);
   });
 
+  test("a redrive runs a step again whose PermanentError only a wait has outlived", async () => {
+    let isDown = true;
+    const { after, producer } = await flow(host, async (job) => {
+      const charge = job.step("charge", () => isDown && fail(new PermanentError("down")));
+      await Promise.allSettled([charge, job.sleep("nap", "5s")]);
+      await charge;
+    });
+    expect((await after())?.state).toBe("dead");
+    isDown = false;
+    await producer.runNow(parents, "p");
+    expect((await after())?.state).toBe("done");
+  });
+
+  test("a dead letter warns of the follow-ups that its steps have enqueued", async () => {
+    const { after, warnings } = await flow(host, async (job) => {
+      await job.step("refund", () => job.enqueue(children, 1));
+      throw new PermanentError("rolled back");
+    });
+    expect([(await after())?.state, warnings]).toMatchObject(["dead", [{ steps: "refund" }]]);
+  });
+
+  test("a step with its own attempts that ends just after the timeout costs the job none", async () => {
+    const { after } = await flow(host, (job, { io }) => job.step("slow", () => io(200), { maxAttempts: 1 }), {
+      timeoutMs: 100,
+    });
+    expect((await after())?.state).toBe("done");
+  });
+
   const hangs: [string, (job: Job) => Promise<void>][] = [
     ["ignores", () => new Promise(() => {})],
     ["heeds", ({ signal }) => new Promise((_, reject) => signal.addEventListener("abort", reject))],

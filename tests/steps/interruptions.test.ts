@@ -164,6 +164,53 @@ describe("after a stop", () => {
     expect(sent).toEqual(["charge"]);
   });
 
+  test("a finished step's signal is aborted only when the run is over", async () => {
+    const sent: string[] = [];
+    const signals: AbortSignal[] = [];
+    await stopped(async (job, world) => {
+      let signal: AbortSignal | undefined;
+      const send = (mail: string) => {
+        signal ??= signals[signals.push(job.signal) - 1];
+        return service(world, sent).send(mail, signal).catch(bounced);
+      };
+      for (const mail of MAILS) await job.step(mail, () => send(mail));
+    });
+    expect([sent, signals.map(({ aborted }) => aborted)]).toEqual([MAILS, [true, false]]);
+  });
+
+  test.each([
+    ["used its attempts", new Error("declined"), { maxAttempts: 1 }],
+    ["threw a PermanentError", new PermanentError("declined"), undefined],
+  ])("a step that %s beside an interrupted one does not run again", async (_, error, options) => {
+    let payments = 0;
+    const verdicts = await stopped((job, world) =>
+      Promise.allSettled([
+        job.step("pay", () => ++payments && Promise.reject(error), options),
+        job.step("slow", () => world.platform.sleep(100)),
+      ]),
+    );
+    expect([verdicts, payments]).toEqual([["release", "ack"], 1]);
+  });
+
+  test.each([
+    ["hands over the rest of its work", 0, ["a", "b", "c", "d"]],
+    ["is interrupted all the same if that has a delay", 1_000, ["a", "b", "a", "b", "c", "d"]],
+  ])("a handler that enqueues to its own queue %s", async (_, delayMs, expected) => {
+    const sent: string[] = [];
+    await stopped(async (job, world) => {
+      const left = [...((job.body as string[] | null) ?? MAILS)];
+      try {
+        while (left.length > 0) {
+          await service(world, sent).send(left[0] as string, job.signal);
+          left.shift();
+        }
+      } catch {
+        await job.enqueue(queue("work"), left, { delayMs });
+      }
+    });
+    expect(sent).toEqual(expected);
+  });
+
   test("a loop that catches its errors and pauses for too long loses no attempt", async () => {
     const sent: string[] = [];
     const verdicts = await stopped(async (job, world) => {
@@ -177,6 +224,11 @@ describe("after a stop", () => {
 
   test.each([
     ["all of them", () => {}, ["a", "b", "a", "b", "c", "d"]],
+    [
+      "all of them after job.deadLetter",
+      (job: Job) => job.id === "c" && job.deadLetter("no"),
+      ["a", "b", ...MAILS],
+    ],
     ["those that it marked", (job: Job) => job.retry(), MAILS],
   ])("a batch that catches the abort repeats %s", async (_, react, expected) => {
     const world = new World();

@@ -25,6 +25,7 @@ describe.each(places)("in %s", (_, place) => {
 
   test.each([
     ["enqueue", (job: Job) => void job.enqueue(mails, wrong)],
+    ["enqueue with a then", (job: Job) => void job.enqueue(mails, wrong).then(String).finally(String)],
     ["enqueueMany", (job: Job) => void job.enqueueMany(mails, [{ body: wrong }])],
   ])("the error of %s fails the job, not the process", async (_, call) => {
     const { dead } = await run(async (job) => place(job, () => call(job)));

@@ -65,7 +65,9 @@ export class Failures {
     if (this.#latest.length > 0) this.#fallback = { key, stepsBefore: this.#steps.length };
     if (!isWait) this.#steps.push(key);
     this.#callsBySite.set(site, (this.#callsBySite.get(site) ?? 0) + 1);
-    const caught = this.#latest.splice(0).filter((one) => !one.isReplayed && !this.#recordOf(one).mustFail);
+    const caught = this.#latest
+      .splice(0)
+      .filter((one) => (!one.isReplayed || one.wasOutlived) && !this.#recordOf(one).mustFail);
     for (const failure of caught) this.#change(failure, { next: key });
     return caught.length > 0;
   }
@@ -73,6 +75,12 @@ export class Failures {
   /** True if the error comes from a step. */
   explain(thrown: unknown): boolean {
     return this.#all.some(({ error }) => isCausedBy(thrown, error));
+  }
+
+  /** Call when the code has ended by itself. Steps whose failure no other step followed may run again. */
+  releaseUnhandled(): void {
+    for (const failure of this.#latest)
+      if (this.#recordOf(failure).next === failure.key) this.#change(failure, { next: undefined });
   }
 
   /**
@@ -123,7 +131,8 @@ export class Failures {
   }
 
   #mayReopen(failure: Failure): boolean {
-    return !isPermanent(failure.error) && !this.#recordOf(failure).isSealed;
+    const hasNoFallback = failure.wasOutlived && this.#latest.includes(failure);
+    return (hasNoFallback || !isPermanent(failure.error)) && !this.#recordOf(failure).isSealed;
   }
 
   #mayRetry(failure: Failure): boolean {
@@ -146,7 +155,8 @@ export class Failures {
 
   #reopen(failure: Failure): void {
     const { next } = this.#recordOf(failure);
-    if (next !== undefined) this.#change(failure, { next: undefined, formerNext: next });
+    if (next !== undefined && next !== failure.key)
+      this.#change(failure, { next: undefined, formerNext: next });
   }
 
   #recordOf({ key }: Failure): StepRecord {

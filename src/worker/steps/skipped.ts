@@ -6,16 +6,19 @@
 import type { Log } from "../../define/log.ts";
 import { isFinal } from "../../define/saved.ts";
 import type { SavedWork } from "../saved_work.ts";
+import type { Steps } from "./steps.ts";
 
 const SKIPPED =
-  "The handler no longer calls a saved step or wait. If its name has changed, it runs again. Keep names the same in every run and deploy";
+  "The handler no longer calls a saved step or wait. If it has a new name, it runs again. If it was a fallback or an undo, check its effects";
 const MOST_NAMES = 10;
 
 /** Call when the handler has returned or begun to wait. Names each step only once in a job's life. */
-export function reportSkipped(work: SavedWork, called: ReadonlySet<string> | undefined, log: Log): void {
+export function reportSkipped(work: SavedWork, run: Steps | undefined, log: Log): void {
   const isNew = (key: string, { wasSkipped }: { readonly wasSkipped?: true | undefined }): boolean =>
-    !wasSkipped && !called?.has(key);
-  const steps = work.earlierSteps(undefined).filter(([key, record]) => isFinal(record) && isNew(key, record));
+    !wasSkipped && !run?.calledKeys.has(key);
+  const steps = [undefined, ...(run?.finishedKeys ?? [])]
+    .flatMap((outer) => work.earlierSteps(outer))
+    .filter(([key, record]) => isFinal(record) && isNew(key, record));
   const waits = Object.entries(work.waiting.waits ?? {}).filter(([key, wait]) => isNew(key, wait));
   const keys = [...steps, ...waits].map(([key]) => key);
   if (keys.length === 0) return;

@@ -26,6 +26,8 @@ export class StepPromise<T> extends Promise<T> {
   #isOwnCall = false;
   /** True if it follows a `then` that handles a result, and not only calls of `catch`. */
   #followsThen = false;
+  /** True if the `then` that returned it has a handler for errors. */
+  #catches = false;
   readonly #reactions: Reaction[] = [];
   /** The promises that the handler's calls of `then` and `catch` have returned. */
   readonly #derived: StepPromise<unknown>[] = [];
@@ -79,6 +81,20 @@ export class StepPromise<T> extends Promise<T> {
     );
   }
 
+  /** True if its error reaches an `await`, a combinator or a `catch`. */
+  get isErrorSeen(): boolean {
+    return (
+      this.#awaits + this.#reactions.length > 0 ||
+      this.#derived.some((one) => one.#catches || one.isErrorSeen)
+    );
+  }
+
+  /** Call when it is rejected. Its error then counts as handled along the calls of `then` that pass it on. */
+  ignoreError(): void {
+    void this.#then(undefined, () => {});
+    for (const one of this.#derived) if (!one.#catches) one.ignoreError();
+  }
+
   /** True if it only feeds a `Promise.all` that needs the other promise too. No code then runs after it. */
   isJoinedWith(other: StepPromise<unknown>): boolean {
     const [only, ...more] = this.#reactions;
@@ -121,6 +137,7 @@ export class StepPromise<T> extends Promise<T> {
     const next = new StepPromise<A | B>((resolve) => resolve(this.#then(fulfilled, rejected)));
     next.onAwait = this.onAwait;
     next.#followsThen = this.#followsThen || Boolean(fulfilled);
+    next.#catches = Boolean(rejected);
     this.#derived.push(next);
     this.#noteUse(0);
     return next;
@@ -129,10 +146,12 @@ export class StepPromise<T> extends Promise<T> {
   /** The inherited method passes built-in functions to `then`, and would look like an undecided race. */
   override finally(callback?: (() => void) | null): Promise<T> {
     const run = async (): Promise<void> => (typeof callback === "function" ? callback() : undefined);
-    return this.then(
+    const next = this.then(
       (value) => run().then(() => value),
       (error) => run().then(() => Promise.reject(error)),
-    );
+    ) as StepPromise<T>;
+    next.#catches = false;
+    return next;
   }
 }
 

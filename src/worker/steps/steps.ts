@@ -64,6 +64,8 @@ export class Steps {
   openWork = 0;
   /** The keys of the steps whose function ran when the job's signal was aborted. */
   abortedKeys: readonly string[] = [];
+  /** The keys of the steps whose function has returned in this run. */
+  readonly finishedKeys: string[] = [];
 
   constructor(deps: StepsDeps) {
     this.#deps = deps;
@@ -260,8 +262,11 @@ export class Steps {
       outer.races.returned(key);
       return this.#run(outer, key, call, namesakes);
     }
+    if ("value" in ended) this.finishedKeys.push(key);
+    const isLast = "error" in ended && (call.triesAgain !== undefined || isPermanent(ended.error));
     await this.#record(outer, key, ended, {
       after,
+      next: isLast ? key : undefined,
       followUps: scope.enqueuer.toSaved(),
       namesakes: together === 1 ? undefined : together,
     });
@@ -282,7 +287,7 @@ export class Steps {
       return { value };
     } catch (error) {
       await this.#close(scope, { error });
-      if (isPermanent(error)) this.#seal(scope, error);
+      this.#ended(scope, isPermanent(error) ? { error } : undefined);
       await scope.enqueuer.finish();
       return { error };
     } finally {
@@ -328,8 +333,11 @@ export class Steps {
       this.#restart ??= new Error(NEEDS_REAL_ERROR);
   }
 
-  #seal({ failures }: Scope, error: unknown): void {
-    if (this.#stopped === undefined) failures.seal(error);
+  /** Call when a scope's code and its steps have ended. `final` is set if that code has failed for good. */
+  #ended({ failures }: Scope, final: { readonly error: unknown } | undefined): void {
+    if (this.#stopped !== undefined) return;
+    failures.releaseUnhandled();
+    if (final !== undefined) failures.seal(final.error);
   }
 
   /** Makes the job a dead letter, whatever the handler does. Returns the first such error. */
@@ -356,10 +364,12 @@ export class Steps {
     else this.#scope.isSpoiled = true;
   }
 
-  /** Call when code takes the job's signal. Returns false if that code is not known to be a step. */
-  takeSignal(): boolean {
-    const scope = this.#scope;
-    if (this.#running.has(scope)) scope.hasSignal = true;
+  /** The step whose function is the calling code, if that is known. */
+  get runningStep(): Scope | undefined {
+    return this.isRunning(this.#scope) ? this.#scope : undefined;
+  }
+
+  isRunning(scope: Scope): boolean {
     return this.#running.has(scope);
   }
 
@@ -382,8 +392,9 @@ export class Steps {
   async finish(ended: Outcome, decision: Outcome | undefined): Promise<void> {
     this.#onClosed?.();
     await (ended.kind === "threw" ? this.#close(this.#handler, ended) : this.#returned(decision));
-    if (decision?.kind === "dead") this.#seal(this.#handler, new PermanentError(decision.reason));
-    else if (ended.kind === "threw" && isPermanent(ended.error)) this.#seal(this.#handler, ended.error);
+    const thrown = ended.kind === "threw" && isPermanent(ended.error) ? ended : undefined;
+    const final = decision?.kind === "dead" ? { error: new PermanentError(decision.reason) } : thrown;
+    this.#ended(this.#handler, final);
   }
 
   async #returned(decision: Outcome | undefined): Promise<void> {

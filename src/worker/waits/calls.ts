@@ -196,8 +196,8 @@ export class WaitCalls {
   /** Counts a timeout as an attempt of the steps that it interrupted. Returns false if none has its own. */
   chargeTimeout(error: JobTimeoutError): boolean {
     const { steps, open, work } = this.#deps;
-    const keys = steps.abortedKeys.filter((key) => this.#retryable.has(key) && !work.hasResult(key));
-    for (const key of keys) {
+    const keys = steps.abortedKeys.filter((key) => this.#retryable.has(key));
+    for (const key of keys.filter((one) => !work.hasResult(one))) {
       const { name, triesAgain } = this.#retryable.get(key) as RetryableStep;
       const failed = (open.all.get(key)?.failed ?? 0) + 1;
       if (!triesAgain(key, error))

@@ -127,7 +127,7 @@ export class Waits {
     if (!(abortReason instanceof JobTimeoutError && this.#calls.chargeTimeout(abortReason))) return undefined;
     // The next run waits for the step's backoff, or throws its error.
     if (ended.kind === "ignored") return { ...ended, isFree: true };
-    return { kind: "retry", delayMs: 0, reason: describeThrown(abortReason), isFree: true };
+    return { kind: "retry", delayMs: 0, reason: describeThrown(abortReason), isFree: true, isFailure: true };
   }
 
   /** Returns the outcome that replaces the handler's own, if there is one. */
