@@ -74,7 +74,7 @@ test("a search without an index takes several requests, and finds a job that mov
   await distant.close();
 });
 
-test("a waiting job comes before a finished one with the same id", async () => {
+test("a newer job replaces a finished one with the same id", async () => {
   const queue = await redis.fresh();
   const again = job("daily", { dedupe: true });
   const free = redis.connect().queue(queue.name, { ...LONG, dedupeWindowMs: 0 });
@@ -82,7 +82,7 @@ test("a waiting job comes before a finished one with the same id", async () => {
     await put(free, again);
     expect((await queue.find!("daily"))?.state).toBe("ready");
     await settle(queue, await take(queue), verdict);
-    expect((await queue.find!("daily"))?.state).toBe("done");
+    expect((await queue.find!("daily"))?.state).toBe(verdict === ACK ? undefined : "done");
   }
 });
 

@@ -104,8 +104,9 @@ export class Lookup {
     if (found !== undefined) return found;
     // The job may have ended during the scan.
     const done = isOnlyJob ? kept : await this.#results.find(api, id);
-    // An old result may be that of an earlier job with this id.
-    if (isCertain || index || (done ? await this.#isRecent(api, done.job) : uids.length > 0))
+    // An old result, or a job that is done without one, may be an earlier job with this id.
+    const isKnown = entries.some(({ value }) => isTracked(value) && value.state !== "done");
+    if (isCertain || index || (done ? await this.#isRecent(api, done.job) : isKnown))
       return done && states.includes("done") ? { kind: "done", state: "done", job: done.job } : undefined;
     const why = `queue ${this.#queue.name} has over ${MOST_SCANNED} jobs or dead letters, which is too many to search`;
     throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
