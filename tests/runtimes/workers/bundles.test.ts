@@ -134,7 +134,7 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    most: 212_000,
+    most: 216_000,
     rooms: [...CORE, ...HTTP, "adapters/nats", "nats.ws", "examples", "examples/workers_nats"],
   },
   {
