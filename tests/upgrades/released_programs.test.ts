@@ -149,14 +149,25 @@ describe.each(sized(["2f20e1ae"], ["849d2178", "e183adf3", "2f20e1ae"]))("%s", (
     await stop(service);
   });
 
-  test.each([
-    ["bun", "bun -e"],
-    ["deno", "deno eval"],
-  ])("the cron drain on %s", async (runtime, evaluate) => {
-    const tick = `import { tick } from "./examples/${runtime}_cron.ts"; console.log(JSON.stringify(await tick()))`;
-    const env = { EDDY_BROKER: `sqlite:${runtime}.sqlite` };
-    expect(await sh(`bun run enqueue emails '${MAIL}'; ${evaluate} '${tick}'`, env)).toContain('"acked":1,');
-  });
+  // Since 2f20e1ae, Deno's example is an app for Deno Deploy. It exports nothing.
+  const isApp = commit === "2f20e1ae";
+  if (isApp)
+    test("the cron app on deno", async () => {
+      await using app = start("deno task example:cron", { DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0" });
+      await app.outputs(/Draining by the schedule/);
+      await stop(app);
+    });
+
+  test.each([["bun", "bun -e"], ...(isApp ? [] : [["deno", "deno eval"]])])(
+    "the cron drain on %s",
+    async (runtime, evaluate) => {
+      const tick = `import { tick } from "./examples/${runtime}_cron.ts"; console.log(JSON.stringify(await tick()))`;
+      const env = { EDDY_BROKER: `sqlite:${runtime}.sqlite` };
+      expect(await sh(`bun run enqueue emails '${MAIL}'; ${evaluate} '${tick}'`, env)).toContain(
+        '"acked":1,',
+      );
+    },
+  );
 
   test("the webhooks", async () => {
     await using sink = startSink("secret");
