@@ -1,3 +1,4 @@
+// needs: postgres, release
 /** Requests read about as many pages in a large queue as in a small one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type postgres from "postgres";

@@ -11,6 +11,7 @@ import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../.
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
+import { sized } from "../support/sized.ts";
 import { type Refusal, upstashForFile } from "../support/upstash_model.ts";
 
 const redis = redisForFile();
@@ -304,8 +305,13 @@ async function play(features: Features, name: string, refusal?: Refusal, crashes
   return { writes, ran, takenIds: await command("KEYS", "*:id:*") };
 }
 
-describe.each(Object.entries(FEATURES))("with %s, no refused write harms", (_, features) => {
-  test.each(Object.keys(SCENARIOS))(
+const FEATURE_NAMES = Object.keys(FEATURES);
+
+describe.each(Object.entries(FEATURES))("with %s, no refused write harms", (feature, features) => {
+  const all = Object.keys(SCENARIOS);
+  // The short form plays each scenario once, with the features in turn.
+  const share = all.filter((_, at) => FEATURE_NAMES[at % FEATURE_NAMES.length] === feature);
+  test.each(sized(share, all))(
     "%s",
     async (name) => {
       const expected = await play(features, name);

@@ -1,4 +1,4 @@
-// needs: redis
+// needs: redis, release
 /** Pins what the templates are billed for: each count meets its bar, and the page on costs states it. */
 import { expect, test } from "bun:test";
 import type { Figure } from "../../bench/cost/figure.ts";

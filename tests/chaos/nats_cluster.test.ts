@@ -1,3 +1,4 @@
+// needs: nats, release
 /** A short form of `npm run chaos -- --cluster newest`. */
 import { expect, test } from "bun:test";
 import { sized } from "../support/sized.ts";

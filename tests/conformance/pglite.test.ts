@@ -1,3 +1,4 @@
+// needs: release
 /** The Postgres adapter on PGlite, which needs no server. */
 import { PGlite } from "@electric-sql/pglite";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";

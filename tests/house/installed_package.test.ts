@@ -224,7 +224,10 @@ void jobs.enqueue(greetings, { name: ${name} }).then(() => jobs.run()).then(cons
   );
 });
 
-for (const [template, commands] of Object.entries(COMMANDS)) {
+const TEMPLATES = Object.entries(COMMANDS);
+const SAMPLE = TEMPLATES.filter(([template]) => template === "node" || template === "workers");
+
+for (const [template, commands] of sized(SAMPLE, TEMPLATES)) {
   test(template, async () => {
     const init = `'${folder}/node_modules/.bin/eddy' init ${template} --template ${template}`;
     const output = await succeeds(init, projects);

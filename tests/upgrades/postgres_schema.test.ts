@@ -11,6 +11,7 @@ import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
+import { sized } from "../support/sized.ts";
 import { ROOT, releasesOf, unpack } from "./stored/releases.ts";
 
 const SETTINGS = { leaseMs: 60_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
@@ -66,7 +67,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-describe.each(COMMITS)("the schema of %s", (commit) => {
+describe.each(sized(["2f20e1ae"], COMMITS))("the schema of %s", (commit) => {
   let OldBroker: typeof PostgresBroker;
   const openOld = () => opened(new OldBroker({ client: sql }));
 

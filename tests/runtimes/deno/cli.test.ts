@@ -1,4 +1,4 @@
-// needs: redis, nats
+// needs: redis, nats, release
 /**
  * Runs the commands with `deno task` and the permissions in deno.json. Their code is the same as on Bun, and
  * is tested in tests/cli.
