@@ -48,7 +48,7 @@ function hostLimits(): Partial<PlatformLimits> {
   return hostVariable("VERCEL_REGION") ? { wallMs: DRAIN_MS } : {};
 }
 
-/** Returns the host's name for this deployment, such as `production` or `preview`. Undefined on other machines. */
+/** Returns the host's name for this deployment, such as `preview`. Undefined on other machines. */
 export function deploymentName(): string | undefined {
   const name =
     hostVariable("VERCEL_TARGET_ENV") ??

@@ -23,7 +23,7 @@ export interface RetryOptions {
   readonly free?: boolean;
 }
 
-/** Is `unknown` for a known type. While `T` depends on a type parameter, it stays unresolved and nothing fits. */
+/** Is `unknown` for a known type. While `T` depends on a type parameter, no value fits it. */
 type UnlessGeneric<T> = T extends never ? T : unknown;
 
 /** One delivery of a job, as its handler receives it. */

@@ -70,7 +70,7 @@ export class JobAbort {
     if (!lacksRequests || steps === undefined) this.#fetchController?.abort(reason);
   }
 
-  /** Call when the run is over. Until now, other code must not see the abort through a finished step's signal. */
+  /** Call when the run is over. Aborts the signals of finished steps, which later steps may have used. */
   end(): void {
     if (this.reason !== undefined) for (const one of this.#controllers.values()) one.abort(this.reason);
   }
