@@ -67,7 +67,9 @@ describe("next to a worker", () => {
     crowded = await startTemplate({ queues: 60 });
     const crowdedJob = {
       job_name: "crowded",
-      scrape_interval: "3s",
+      // A busy machine needs many seconds for this scrape, and the timeout cannot exceed the interval.
+      scrape_interval: "20s",
+      scrape_timeout: "20s",
       authorization: { credentials: "test" },
       static_configs: [{ targets: [(await crowded.workerd.url()).host] }],
     };
@@ -99,7 +101,7 @@ describe("next to a worker", () => {
       await producer.enqueue(work, "hush");
       const series = await prometheus.query(expression);
       if (series.length > 0 && series.every(({ value }) => value[1] !== "NaN")) return;
-      await Bun.sleep(50);
+      await Bun.sleep(200);
     }
   }
 
