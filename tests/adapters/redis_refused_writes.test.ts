@@ -305,31 +305,33 @@ async function play(features: Features, name: string, refusal?: Refusal, crashes
   return { writes, ran, takenIds: await command("KEYS", "*:id:*") };
 }
 
-const FEATURE_NAMES = Object.keys(FEATURES);
+const ALL_FEATURES = Object.entries(FEATURES);
 
-describe.each(Object.entries(FEATURES))("with %s, no refused write harms", (feature, features) => {
-  const all = Object.keys(SCENARIOS);
-  // The short form plays each scenario once, with the features in turn.
-  const share = all.filter((_, at) => FEATURE_NAMES[at % FEATURE_NAMES.length] === feature);
-  test.each(sized(share, all))(
-    "%s",
-    async (name) => {
-      const expected = await play(features, name);
-      expect(expected.writes).toBeGreaterThan(0);
-      for (let nth = 1; nth <= expected.writes; nth++) {
-        // After a single refusal, no job runs twice either.
-        const once = await play(features, name, { kind: "once", nth });
-        expect([nth, once.ran, once.takenIds]).toEqual([nth, expected.ran, []]);
+describe.each(sized(ALL_FEATURES.slice(0, 1), ALL_FEATURES))(
+  "with %s, no refused write harms",
+  (_, features) => {
+    const all = Object.keys(SCENARIOS);
+    const share = all.filter((_, at) => at % 4 === 0);
+    test.each(sized(share, all))(
+      "%s",
+      async (name) => {
+        const expected = await play(features, name);
+        expect(expected.writes).toBeGreaterThan(0);
+        for (let nth = 1; nth <= expected.writes; nth++) {
+          // After a single refusal, no job runs twice either.
+          const once = await play(features, name, { kind: "once", nth });
+          expect([nth, once.ran, once.takenIds]).toEqual([nth, expected.ran, []]);
 
-        for (const kind of ["full", "command"] as const) {
-          // A failed request that brings jobs or signals has to be sent again. All others may be forgotten.
-          const crashes = kind === "command" && !/^(enqueue|move|signal|answer)/.test(name);
-          const { ran, takenIds } = await play(features, name, { kind, nth }, crashes);
-          const lost = expected.ran.filter((body) => !ran.includes(body));
-          expect({ kind, nth, lost, takenIds }).toEqual({ kind, nth, lost: [], takenIds: [] });
+          for (const kind of ["full", "command"] as const) {
+            // A failed request that brings jobs or signals has to be sent again. All others may be forgotten.
+            const crashes = kind === "command" && !/^(enqueue|move|signal|answer)/.test(name);
+            const { ran, takenIds } = await play(features, name, { kind, nth }, crashes);
+            const lost = expected.ran.filter((body) => !ran.includes(body));
+            expect({ kind, nth, lost, takenIds }).toEqual({ kind, nth, lost: [], takenIds: [] });
+          }
         }
-      }
-    },
-    300_000,
-  );
-});
+      },
+      300_000,
+    );
+  },
+);

@@ -1,4 +1,4 @@
-// needs: postgres, redis, registry
+// needs: postgres, redis, registry, release
 /** Runs guides for Hono, Deno Deploy and Supabase from the packed file, also with Vite and wrangler. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { scratch } from "../cli/process.ts";

@@ -1,4 +1,4 @@
-// needs: redis, postgres
+// needs: redis, postgres, release
 /** A short run of `npm run chaos -- --families`, on all of its stores at once. */
 import { expect, test } from "bun:test";
 import { FAMILY_ADAPTERS, runFamilies } from "./families/run.ts";

@@ -1,3 +1,4 @@
+// needs: rabbitmq, release
 /**
  * Kills workers and the server in the middle of batches on RabbitMQ. Every accepted job finishes, and a job
  * that kills its workers becomes the only dead letter.

@@ -1,4 +1,4 @@
-// needs: redis, registry
+// needs: redis, registry, release
 /** Tests the packed package in projects with default settings, and in those of `eddy init`. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
@@ -224,10 +224,7 @@ void jobs.enqueue(greetings, { name: ${name} }).then(() => jobs.run()).then(cons
   );
 });
 
-const TEMPLATES = Object.entries(COMMANDS);
-const SAMPLE = TEMPLATES.filter(([template]) => template === "node" || template === "workers");
-
-for (const [template, commands] of sized(SAMPLE, TEMPLATES)) {
+for (const [template, commands] of Object.entries(COMMANDS)) {
   test(template, async () => {
     const init = `'${folder}/node_modules/.bin/eddy' init ${template} --template ${template}`;
     const output = await succeeds(init, projects);

@@ -3,11 +3,12 @@ import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../runtimes/simulated.ts";
 import { defineWorker, drain, type HandlerOptions, type Job, PermanentError, queue } from "../../src/mod.ts";
 import { define } from "../support/draining.ts";
+import { sized } from "../support/sized.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 
 noStrayRejections();
 
-const SEEDS = Number(process.env.SEEDS ?? 28);
+const SEEDS = Number(process.env.SEEDS ?? sized(14, 140));
 const MAILS = ["a", "b", "c", "d"];
 const bounces = queue<string>("bounces");
 

@@ -1,4 +1,4 @@
-// needs: history, registry, redis, nats, postgres
+// needs: history, registry, redis, nats, postgres, release
 /** Runs the examples, Deno tasks and README of each release, unchanged, on today's source. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
@@ -10,7 +10,6 @@ import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { startPostgres } from "../support/postgres_server.ts";
-import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
 
 setDefaultTimeout(180_000);
@@ -26,7 +25,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(sized(["2f20e1ae"], ["849d2178", "e183adf3", "2f20e1ae"]))("%s", (commit) => {
+describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
   const isFirst = commit === "849d2178";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };

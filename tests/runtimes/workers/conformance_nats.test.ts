@@ -1,3 +1,4 @@
+// needs: nats, release
 import { startNats } from "../../support/nats_server.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { CELL_WORKER, registerCell } from "./register_cell.ts";

@@ -1,3 +1,4 @@
+// needs: postgres, release
 import { resolve } from "node:path";
 import { serveClock } from "../../support/clock_server.ts";
 import { startPostgres } from "../../support/postgres_server.ts";

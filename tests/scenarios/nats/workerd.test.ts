@@ -1,3 +1,4 @@
+// needs: nats, release
 /** Runs the scenarios on NATS in workerd, with the free plan's rules. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { startNats } from "../../support/nats_server.ts";
