@@ -464,7 +464,7 @@ export interface ExchangeReply extends HistoryReply {
   readonly renewed: readonly RenewResult[];
   /** Present if the request had a claim. */
   readonly claimed?: ClaimReply | undefined;
-  /** What the engine could not keep of single jobs, such as a result. The worker logs these messages. */
+  /** Messages about data that the engine could not keep, such as a job's result. The worker logs them. */
   readonly warnings?: readonly { readonly jobId: string; readonly message: string }[] | undefined;
 }
 

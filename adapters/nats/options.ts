@@ -73,7 +73,7 @@ export interface NatsBrokerOptions extends LoginOptions {
    * @deprecated Set the consumer's `max_deliver` to -1.
    */
   readonly leastMaxDeliver?: number | undefined;
-  /** Called with each warning once, for example if the cluster's version can lose jobs. Default: `console.warn`. */
+  /** Called with each warning once, for example about an old cluster. Default: `console.warn`. */
   readonly onWarning?: ((text: string) => void) | undefined;
   /** Opens a WebSocket. Default: the runtime's own. You can pass a Platform's `openWebSocket`. */
   readonly openWebSocket?: ((url: string) => WebSocket) | undefined;
