@@ -47,6 +47,7 @@ export class MemoryBroker implements Broker {
     ...ALL_BUT_WAITS,
     "append",
     "verdictAppend",
+    "commit",
     "groups",
     "history",
     "signals",

@@ -35,6 +35,7 @@ export type CaseNeed = Capability | (typeof METHODS)[number] | "queues" | "simul
 const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "append",
   "verdictAppend",
+  "commit",
   "groups",
   "history",
   "rate",
@@ -124,6 +125,7 @@ const METHOD_OF = [
   ["exchange", "exchange"],
   ["abandon", "abandon"],
   ["sizes", "sizes"],
+  ["commit", "forget"],
   ["groups", "groups"],
   ["history", "overview"],
   ["signals", "signal"],

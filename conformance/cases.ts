@@ -12,6 +12,7 @@ import { cancelCases } from "./cases/cancel.ts";
 import { changedRateCases } from "./cases/changed_rates.ts";
 import { childCases } from "./cases/children.ts";
 import { claimCases } from "./cases/claim.ts";
+import { commitCases } from "./cases/commit.ts";
 import { enqueueCases } from "./cases/enqueue.ts";
 import { exchangeCases } from "./cases/exchange.ts";
 import { groupCases } from "./cases/groups.ts";
@@ -52,6 +53,7 @@ export const cases: readonly ConformanceCase[] = [
   ...groupCases,
   ...signalCases,
   ...childCases,
+  ...commitCases,
   ...lifeCases,
   ...movingCases,
 ];

@@ -20,11 +20,12 @@
  */
 
 import type { Diagnostics } from "./diagnostics.ts";
+import type { Commit } from "./port/commit.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
 import type { QueueRules } from "./port/rules.ts";
-import type { JobMessage, Signal, SignalMethods, Wait } from "./port/signals.ts";
+import type { Signal, SignalMethods, Wait } from "./port/signals.ts";
 import type { SurveyMethods } from "./port/survey.ts";
 
 /**
@@ -69,6 +70,8 @@ export type Priority = "high" | "normal" | "low";
  * - `otherQueues`: and to other queues of the broker.
  * - `groups`: the queue stores groups of jobs. See `port/groups.ts`.
  * - `signals`: jobs can wait for signals and for other jobs. See `port/signals.ts`.
+ * - `commit`: any verdict or save can write records, add jobs and send messages. See `port/commit.ts`. An
+ *   adapter with it also has records, `save`, `keepDone`, `otherQueues` and `signals`.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `rate`: like `limits`, but without `running`. An adapter with `limits` need not list it.
@@ -97,6 +100,7 @@ export type Capability =
   | "otherQueues"
   | "groups"
   | "signals"
+  | "commit"
   | "unique"
   | "limits"
   | "rate"
@@ -327,57 +331,45 @@ export interface ClaimReply {
  */
 export type Verdict =
   /** The job is finished. The engine deletes it. */
-  | {
+  | (Ending & {
       readonly kind: "ack";
-      readonly saved?: string | undefined;
-      readonly isAppended?: boolean | undefined;
       /** Keeps the finished job. Needs `keepDone`. */
       readonly keep?: KeepDone | undefined;
-      /**
-       * Jobs that exist if and only if this ack takes effect. An engine may add them after the other verdicts
-       * of the request. Needs `followUps`.
-       */
-      readonly enqueue?: readonly FollowUp[] | undefined;
       /** Set if and only if the job is a member of a group. Needs `groups`. */
       readonly member?: MemberAck | undefined;
-      /** Needs `signals`. */
-      readonly messages?: readonly JobMessage[] | undefined;
-    }
+    })
   /** The job runs again after `delayMs`, behind the jobs that are ready then. It is no longer suspect. */
-  | {
+  | (Changes & {
       readonly kind: "retry";
       readonly delayMs: number;
       readonly error?: string;
-      readonly saved?: string | undefined;
-      readonly isAppended?: boolean | undefined;
       /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
       readonly isFree?: boolean | undefined;
       /** Needs `signals`. */
       readonly wait?: Wait | undefined;
-      /** Like the jobs of an ack. Only with `wait`. */
-      readonly enqueue?: readonly FollowUp[] | undefined;
-      /** Needs `signals`. */
-      readonly messages?: readonly JobMessage[] | undefined;
-    }
+    })
   /**
    * The job becomes a dead letter, with the reason. `attempts` replaces its number of attempts, for a job
    * that was claimed but did not run.
    */
-  | {
-      readonly kind: "dead";
-      readonly error: string;
-      readonly attempts?: number;
-      readonly saved?: string | undefined;
-      readonly isAppended?: boolean | undefined;
-      /** Needs `signals`. */
-      readonly messages?: readonly JobMessage[] | undefined;
-    }
+  | (Ending & { readonly kind: "dead"; readonly error: string; readonly attempts?: number })
   /** The job did not finish. It returns to its old place, and the delivery does not count as an attempt. */
-  | {
-      readonly kind: "release";
-      readonly saved?: string | undefined;
-      readonly isAppended?: boolean | undefined;
-    };
+  | (Changes & { readonly kind: "release" });
+
+/** The fields that every verdict can have. */
+interface Changes extends Commit<FollowUp> {
+  readonly saved?: string | undefined;
+  readonly isAppended?: boolean | undefined;
+}
+
+/** The fields of a verdict that ends its job. */
+interface Ending extends Changes {
+  /**
+   * Keeps the job's id taken for at least this long from now, in milliseconds. Only counts for a job with
+   * `dedupe` and without `unique`. Needs `commit`.
+   */
+  readonly keepIdMs?: number | undefined;
+}
 
 /**
  * The job goes on under its lease, and the engine saves a text with it. Later deliveries and lookups return
@@ -386,7 +378,7 @@ export type Verdict =
  * Each text of a job sorts after the older ones. A late copy of an older save must not replace a newer text,
  * so the engine keeps the greater one. Comparing bytes is enough.
  */
-export interface Save {
+export interface Save extends Commit<FollowUp> {
   readonly kind: "save";
   readonly saved: string;
   /**
@@ -416,7 +408,7 @@ export interface KeepDone {
   readonly result?: string | undefined;
 }
 
-/** A job that an ack adds. */
+/** A job that a verdict or a save adds. */
 export interface FollowUp {
   readonly queue: string;
   readonly job: NewJob;
@@ -653,7 +645,8 @@ interface ConsumingMethods {
    * sleeping worker has to learn the new due time. Extra calls do no harm. Resolves when no news can be
    * missed any more. Calls `onEnd` once if the subscription breaks later. Needs the capability `wake`.
    *
-   * Calls `onCancel` soon after a held job was cancelled. It may be called for jobs of other workers.
+   * Calls `onCancel` soon after a held job was cancelled. With `commit`, it also does so after a held job got a
+   * signal or an answer. It may be called for jobs of other workers.
    */
   watch?(
     onWake: () => void,
@@ -715,6 +708,12 @@ interface ManagingMethods extends GroupMethods, SignalMethods {
   cancel?(id: string): Promise<JobState | undefined>;
 
   /**
+   * Deletes the job with this id that is kept as done. Returns false if there is none. Otherwise the id is free
+   * at once, unless a job that has not ended holds it. Needs `commit`.
+   */
+  forget?(id: string): Promise<boolean>;
+
+  /**
    * Makes a delayed job or a dead letter ready now, the latter with no attempts. Returns the state that the
    * job was in. Other jobs stay as they are.
    */
@@ -758,6 +757,7 @@ interface MovingMethods {
 export interface BrokerQueue extends RequiredMethods, OptionalMethods {}
 
 export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME } from "./names.ts";
+export * from "./port/commit.ts";
 export * from "./port/groups.ts";
 export * from "./port/history.ts";
 export * from "./port/records.ts";

@@ -132,6 +132,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     peek: (state, limit, options) => queue.peek(state, limit, peekOptions(options)),
     find: (id, states) => queue.find(checkedId("find", id), states),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
+    forget: (id) => queue.forget(checkedId("forget", id)),
     runNow: (id) => queue.runNow(checkedId("runNow", id)),
     signal: (id, name, value) => queue.signal(checkedId("signal", id), checkedId("signal", name), value),
     writeRecords: (writes, jobs) => {
@@ -150,12 +151,13 @@ function cleaned(settlements: readonly Settlement[]): readonly Settlement[] {
 }
 
 function isPlain(verdict: Settlement["verdict"]): boolean {
-  return verdict.kind === "ack" ? verdict.enqueue === undefined : verdict.kind === "release";
+  return (verdict.kind === "ack" || verdict.kind === "release") && !verdict.enqueue && !verdict.writes;
 }
 
 function cleanVerdict<V extends Settlement["verdict"]>(verdict: V): V {
   if (verdict.kind === "retry") checkRetryDelay(verdict.delayMs);
-  if ("enqueue" in verdict) for (const { queue, job } of verdict.enqueue ?? []) checkFollowUp(queue, job);
+  for (const { queue, job } of verdict.enqueue ?? []) checkFollowUp(queue, job);
+  if (verdict.writes !== undefined) checkRecordWrites(verdict.writes);
   if (!("error" in verdict) || verdict.error === undefined) return verdict;
   return { ...verdict, error: verdict.error.slice(0, MAX_ERROR_LENGTH).toWellFormed() };
 }

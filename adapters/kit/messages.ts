@@ -4,6 +4,7 @@
  * @module
  */
 import {
+  ANY_SIGNAL,
   GONE,
   type JobMessage,
   type JobRef,
@@ -67,7 +68,18 @@ export function fittedAnswer(signals: readonly Signal[], answer: Signal): Signal
 
 /** True if a signal that ends this wait arrived while the job was held. */
 export function isOverAlready({ names, seen }: Wait, signals: readonly Signal[]): boolean {
-  return signals.slice(seen).some(([name]) => names.includes(name));
+  return signals.slice(seen).some(([name]) => isAwaited(names, name));
+}
+
+/** True if a signal of this name ends a wait with these names. */
+export function isAwaited(names: readonly string[], name: string): boolean {
+  return names.includes(name) || names.includes(ANY_SIGNAL);
+}
+
+/** Returns the signals that a job has after this wait. */
+export function signalsAfter({ forgets, seen }: Wait, signals: readonly Signal[]): readonly Signal[] {
+  const names = new Set(forgets);
+  return signals.filter(([name], index) => index >= seen || !names.has(name));
 }
 
 function lengthOf(signals: readonly Signal[]): number {

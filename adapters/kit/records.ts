@@ -33,7 +33,7 @@ export function summaryOf(version: string | undefined, dueInMs: number): RecordS
 }
 
 /** @throws {RangeError} if the writes break the contract. */
-export function checkRecordWrites(writes: readonly RecordWrite[]): void {
+export function checkRecordWrites(writes: readonly Omit<RecordWrite, "ifVersion">[]): void {
   const names = new Set(writes.map(({ name }) => name));
   if (names.size < writes.length || names.size > MOST_RECORDS)
     throw new RangeError(`Cannot write records: give at most ${MOST_RECORDS}, with different names`);

@@ -32,6 +32,7 @@ export const PURPOSE_OF = {
   redrive: "managing",
   find: "managing",
   cancel: "managing",
+  forget: "managing",
   runNow: "managing",
   signal: "managing",
   groups: "managing",

@@ -38,18 +38,23 @@ export class HeldIds {
   }
 
   /** Call when a job is acked or becomes a dead letter: the window of its id begins. */
-  end({ id, dedupeMs, unique }: IdHolder, now: number): void {
+  end({ id, dedupeMs, unique }: IdHolder, now: number, leastMs = 0): void {
     if (dedupeMs === undefined || unique !== undefined) return;
     this.#count(id, unique, -1);
-    this.#windows.keepFor(dedupeMs);
-    this.#windows.set(id, now + dedupeMs, now);
+    const ms = Math.max(dedupeMs, leastMs);
+    this.#windows.keepFor(ms);
+    this.#windows.set(id, now + ms, now);
+  }
+
+  endWindow(id: string, now: number): void {
+    this.#windows.set(id, 0, now);
   }
 
   /** Call when a job is cleared: unless another job holds its id, the id is free at once. */
   free({ id, dedupeMs, unique }: IdHolder, isDead: boolean, now: number): void {
     if (dedupeMs === undefined) return;
     if (!isDead) this.#count(id, unique, -1);
-    this.#windows.set(id, 0, now);
+    this.endWindow(id, now);
   }
 
   #count(id: string, unique: IdHolder["unique"], change: 1 | -1): void {

@@ -23,7 +23,7 @@ export interface Job extends Placed, IdHolder, Keyed {
   diedAt: number;
   /** The text that was last saved with it. */
   saved: string | undefined;
-  signals?: readonly Signal[];
+  signals?: readonly Signal[] | undefined;
   /** Its last wait, as far as that still applies. */
   wait?: Wait;
 }

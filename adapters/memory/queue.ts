@@ -152,6 +152,10 @@ export class MemoryQueue implements BrokerQueue {
     return this.#changePending(id, "cancel") ?? this.#store.cancel(id, this.#connection.at().now);
   }
 
+  async forget(id: string): Promise<boolean> {
+    return this.#store.forget(id, this.#connection.at().now);
+  }
+
   async runNow(id: string): Promise<JobState | undefined> {
     return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
   }

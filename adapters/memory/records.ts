@@ -37,12 +37,16 @@ export class Records {
   write(writes: readonly RecordWrite[], now: number): boolean {
     if (writes.some(({ name, ifVersion }) => this.#entries.get(name)?.record.version !== ifVersion))
       return false;
+    this.put(writes, now);
+    return true;
+  }
+
+  put(writes: readonly Omit<RecordWrite, "ifVersion">[], now: number): void {
     for (const { name, version, value, dueInMs = Infinity } of writes) {
+      if (Math.min(dueInMs, this.#entries.get(name)?.dueAt ?? Infinity) !== Infinity) this.#dueAt = undefined;
       if (value === undefined) this.#entries.delete(name);
       else this.#entries.set(name, { record: { name, version, value }, dueAt: now + dueInMs });
     }
-    this.#dueAt = undefined;
-    return true;
   }
 
   /** When the first record is due. */

@@ -10,11 +10,13 @@ import {
 import {
   deliver,
   fittedAnswer,
+  isAwaited,
   isOverAlready,
   type MessageTarget,
   messagesOfDeleted,
   resultOfSignal,
   type SentMessage,
+  signalsAfter,
 } from "../kit/messages.ts";
 import { Remembered } from "../kit/remembered.ts";
 import { type Job, stateOf } from "./job.ts";
@@ -31,6 +33,8 @@ export interface SignalsDeps {
   cancel(id: string): void;
   /** Makes a delayed job or a dead letter ready. */
   makeReady(job: Job): void;
+  /** Notifies the worker of a held job. */
+  notify(id: string): void;
 }
 
 /** The signals of one queue's jobs, and the messages that these jobs send. */
@@ -70,14 +74,21 @@ export class MemorySignals {
 
   #add(job: Job, signal: Signal): void {
     job.signals = [...(job.signals ?? []), signal];
-    if (job.place === "delayed" && job.wait?.names.includes(signal[0])) this.#deps.makeReady(job);
+    if (job.place === "delayed" && isAwaited(job.wait?.names ?? [], signal[0])) this.#deps.makeReady(job);
+    else if (stateOf(job, this.#deps.now()) === "held") this.#deps.notify(job.id);
   }
 
   /** Call for each retry. Returns true if the job must be ready at once. */
   retried(job: Job, wait: Wait | undefined): boolean {
-    if (wait !== undefined) job.wait = wait;
-    else if (job.wait !== undefined) job.wait = { ...job.wait, names: [] };
-    return wait !== undefined && isOverAlready(wait, job.signals ?? []);
+    if (wait === undefined) {
+      if (job.wait !== undefined) job.wait = { ...job.wait, names: [] };
+      return false;
+    }
+    const { signals = [] } = job;
+    job.wait = wait.keepsChildren ? { ...wait, children: job.wait?.children ?? [] } : wait;
+    const left = signalsAfter(wait, signals);
+    job.signals = left.length === 0 ? undefined : left;
+    return isOverAlready(wait, signals);
   }
 
   acked({ id, signals }: Job): void {

@@ -110,6 +110,7 @@ export class QueueStore {
       isKept: (id) => this.#done.get(id, at().now) !== undefined,
       cancel: (id) => this.cancel(id, at().now),
       makeReady: (job) => this.#makeReady(job, at().now),
+      notify: (id) => this.#notify(id),
     });
   }
 
@@ -291,12 +292,23 @@ export class QueueStore {
       this.#ids.free(job, state === "dead" || job.unique !== undefined, now);
       if (job.place instanceof Lease) {
         this.#leases.cancel(job.place, job);
-        for (const listener of this.#cancelListeners) queueMicrotask(() => listener(id));
+        this.#notify(id);
       } else this.#dead.delete(job);
     }
     this.groups.count(job, state === "dead" ? "discarded" : "cancelled");
     this.signals.deleted(job);
     return state;
+  }
+
+  #notify(id: string): void {
+    for (const listener of this.#cancelListeners) queueMicrotask(() => listener(id));
+  }
+
+  forget(id: string, now: number): boolean {
+    if (this.#done.get(id, now) === undefined) return false;
+    this.#forgetDone(id);
+    this.#ids.endWindow(id, now);
+    return true;
   }
 
   runNow(id: string, now: number): JobState | undefined {
@@ -590,16 +602,16 @@ export class QueueStore {
       if (verdict.isAppended) job.saved = (job.saved ?? "") + saved;
       else if (verdict.kind !== "save" || job.saved === undefined || saved > job.saved) job.saved = saved;
     }
-    if (verdict.kind === "save") return "done";
-    this.#leases.settle(lease, slot, now);
+    if (verdict.writes !== undefined) this.records.put(verdict.writes, now);
+    if (verdict.kind !== "save") this.#leases.settle(lease, slot, now);
     // Idle workers may claim again.
-    if (this.#rules.running !== undefined) this.#news();
+    if (verdict.kind !== "save" && this.#rules.running !== undefined) this.#news();
     switch (verdict.kind) {
       case "ack": {
-        const { keep, enqueue = NO_FOLLOW_UPS } = verdict;
+        const { keep } = verdict;
         this.#index.delete(job);
         this.signals.acked(job);
-        this.#ids.end(job, now);
+        this.#ids.end(job, now, verdict.keepIdMs);
         this.#endTurn(job, true, now);
         if ((keep ?? job.signals) && job.unique && this.#ids.isTaken(job.id, now)) this.#forgetDone(job.id);
         else if (keep !== undefined) {
@@ -607,13 +619,11 @@ export class QueueStore {
           const done = { ...this.#peeked(job, "done", at), ...(result === undefined ? {} : { result }) };
           this.#done.add(done, keep, now);
         }
-        for (const followUp of enqueue) this.#queue(followUp.queue).#follow(followUp, at);
-        if (verdict.member !== undefined) this.groups.count(job, verdict.member);
         break;
       }
       case "release":
         this.#release(job);
-        return "done";
+        break;
       case "retry":
         job.suspect = false;
         if (verdict.isFree) job.attempts -= 1;
@@ -625,19 +635,21 @@ export class QueueStore {
         if (!this.signals.retried(job, verdict.wait) && verdict.delayMs > 0)
           this.#delay(job, "delayed", now + verdict.delayMs);
         else this.#append(job, now);
-        for (const child of verdict.enqueue ?? NO_FOLLOW_UPS) this.#queue(child.queue).#follow(child, at);
         break;
       case "dead":
         job.error = verdict.error;
         job.attempts = verdict.attempts ?? job.attempts;
         job.diedAt = now;
-        this.#ids.end(job, now);
+        this.#ids.end(job, now, verdict.keepIdMs);
         this.#endTurn(job, true, now);
         job.place = "dead";
         this.#dead.push(job);
         this.groups.count(job, "dead");
         break;
     }
+    for (const followUp of verdict.enqueue ?? NO_FOLLOW_UPS)
+      this.#queue(followUp.queue).#follow(followUp, at);
+    if (verdict.kind === "ack" && verdict.member !== undefined) this.groups.count(job, verdict.member);
     if (verdict.messages !== undefined) this.signals.send(job.id, verdict.messages);
     return "done";
   }

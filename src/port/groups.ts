@@ -46,9 +46,9 @@ export interface Membership extends GroupRef {
 
 /**
  * How an acked member counts. A number says how many of the ack's jobs take its place: pending jobs of inner
- * groups. The size grows by that number minus 1.
+ * groups. The size grows by that number minus 1. `cancelled` needs `commit`.
  */
-export type MemberAck = "done" | "expired" | number;
+export type MemberAck = "done" | "expired" | "cancelled" | number;
 
 /**
  * - `dead`, `revived`: the member became a dead letter, or was redriven.
@@ -57,7 +57,7 @@ export type MemberAck = "done" | "expired" | number;
  *
  * A member that is not added, because its id is taken, is `done`.
  */
-export type MemberEvent = MemberAck | "dead" | "revived" | "cancelled" | "discarded";
+export type MemberEvent = MemberAck | "dead" | "revived" | "discarded";
 
 export interface GroupPolicy {
   readonly onDead: "wait" | "continue" | "cancel";

@@ -1,7 +1,7 @@
 /**
  * Jobs that wait for signals and for other jobs. Needs the capability `signals`.
  *
- * Each job has a list of signals, which only grows. It stays with the job in every state, also with a dead
+ * Each job has a list of signals, from which only a wait can remove some. It stays with the job in every state, also with a dead
  * letter, and is deleted when the job is acked or deleted. A later job with the same id starts with none.
  * A waiting job is a delayed job that some signals make ready early.
  *
@@ -13,6 +13,9 @@
 
 /** The header of a job that another one waits for: that parent's `QUEUE|ID`. */
 export const PARENT_HEADER = "eddy-parent";
+
+/** Among the names of a wait, this one stands for every name. Needs `commit`. */
+export const ANY_SIGNAL = "~any~";
 
 /** The answer for a child that cannot give one. */
 export const GONE = "gone";
@@ -40,6 +43,13 @@ export interface Wait {
   readonly seen: number;
   /** The jobs to cancel with this one. They stay in force until another wait replaces them. */
   readonly children: readonly JobRef[];
+  /** True to ignore `children`, so that those of the last wait stay in force. Needs `commit`. */
+  readonly keepsChildren?: boolean | undefined;
+  /**
+   * Removes the signals with these names from among the first `seen`. Their names are then free, and so is their
+   * room. This comes before the verdict's messages. Needs `commit`.
+   */
+  readonly forgets?: readonly string[] | undefined;
 }
 
 /**

@@ -15,7 +15,7 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 298,
+  memory: 310,
   sqlite: 312,
   redis: 312,
   postgres: 312,

@@ -102,10 +102,10 @@ describe("imports", () => {
     expect(sources.flatMap((source) => source.imports).length).toBeGreaterThan(200);
   });
 
-  test("of src are src itself, hono and valibot", () => {
+  test("of src are src itself, hono, valibot and devalue", () => {
     const allowed = ({ path }: Source, to: string) =>
       to.startsWith("src/") ||
-      /^(hono|valibot)(\/|$)/.test(to) ||
+      /^(hono|valibot|devalue)(\/|$)/.test(to) ||
       (to === "croner" && path === "src/schedules/times.ts");
     expect(wrongImports(allowed, "src")).toEqual([]);
   });

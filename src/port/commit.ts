@@ -1,0 +1,35 @@
+/**
+ * The changes that any verdict or save can carry. Needs the capability `commit`, which also covers the fields
+ * and methods that name it elsewhere in the port.
+ *
+ * @module
+ */
+import type { RecordWrite } from "./records.ts";
+import type { JobMessage } from "./signals.ts";
+
+/** The most characters of a record that a commit writes. */
+export const MOST_RECORD_LENGTH = 200_000;
+
+/**
+ * Takes effect if and only if its verdict or save does. So a commit has no effect after the job's lease is
+ * lost, or after the job was cancelled.
+ *
+ * A verdict commits once. A repeated save may commit again, so its jobs need `dedupe`.
+ *
+ * An engine without `atomic` writes the records first. A commit that is lost may then leave new records
+ * behind, but it never replaces or deletes one.
+ */
+export interface Commit<FollowUp> {
+  /**
+   * Up to `MOST_RECORDS` records of the job's queue, with different names. They are written whatever their
+   * version is. Each costs the same however many records the queue has. Watches need not be woken.
+   */
+  readonly writes?: readonly Omit<RecordWrite, "ifVersion">[] | undefined;
+  /**
+   * Jobs to add. An engine may add them after the other verdicts of the request. An ack needs only `followUps`
+   * for them, and a retry with `wait` only `signals`.
+   */
+  readonly enqueue?: readonly FollowUp[] | undefined;
+  /** Wake, answer or cancel other jobs. An ack, a retry and a dead letter need only `signals` for them. */
+  readonly messages?: readonly JobMessage[] | undefined;
+}
