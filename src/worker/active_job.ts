@@ -16,6 +16,11 @@ import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_opt
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { shownHeaders, tiesOf } from "../groups/headers.ts";
+import { JobCalls } from "../job_steps/job_calls.ts";
+import { never } from "../job_steps/steps/call.ts";
+import { reportSkipped } from "../job_steps/steps/skipped.ts";
+import type { Steps } from "../job_steps/steps/steps.ts";
+import type { Waits } from "../job_steps/waits/waits.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
@@ -26,16 +31,11 @@ import { assertKnownFields, invalid } from "../util/validate.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
 import { JobAbort } from "./job_abort.ts";
 import { JobSpending, type OutOfBudgetError } from "./job_budget.ts";
-import { JobCalls } from "./job_calls.ts";
 import type { JobContext } from "./job_context.ts";
 import { JobSize } from "./job_size.ts";
 import type { Outcome } from "./outcome.ts";
 import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
-import { never } from "./steps/call.ts";
-import { reportSkipped } from "./steps/skipped.ts";
-import type { Steps } from "./steps/steps.ts";
-import type { Waits } from "./waits/waits.ts";
 import { watchBody } from "./watch_body.ts";
 
 const RETRY_FIELDS: ReadonlySet<string> = new Set<keyof RetryOptions>(["delayMs", "reason", "free"]);

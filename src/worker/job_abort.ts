@@ -5,9 +5,9 @@
  */
 import type { FollowUp } from "../broker.ts";
 import type { Log } from "../define/log.ts";
+import type { Scope } from "../job_steps/steps/scope.ts";
+import type { Steps } from "../job_steps/steps/steps.ts";
 import { OutOfBudgetError } from "./job_budget.ts";
-import type { Scope } from "./steps/scope.ts";
-import type { Steps } from "./steps/steps.ts";
 
 interface AbortedJob {
   readonly steps: Steps | undefined;

@@ -11,6 +11,7 @@ import { attemptOf, fromSavedFollowUp } from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
+import { withMessages } from "../job_steps/waits/waits.ts";
 import type { Platform } from "../platform.ts";
 import { failureMessage, parentOf, resultMessage } from "../waits/answers.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -18,7 +19,6 @@ import { retryDelay } from "./backoff.ts";
 import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { QueueState } from "./state.ts";
-import { withMessages } from "./waits/waits.ts";
 
 export interface VerdictContext {
   readonly attempt: number;

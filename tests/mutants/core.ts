@@ -599,7 +599,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-step-returns-when-stored",
     loses: "a step that returned never runs again",
-    file: "src/worker/steps/steps.ts",
+    file: "src/job_steps/steps/steps.ts",
     search: "await work.untilStored(store);",
     replace: "store();",
     tests: [SINGLE_JOBS],
@@ -615,7 +615,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-step-after-a-block",
     loses: "no step starts that another worker may have run",
-    file: "src/worker/steps/steps.ts",
+    file: "src/job_steps/steps/steps.ts",
     search: " || mayBeLost()",
     replace: "",
     tests: [SINGLE_JOBS],

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import { restoreError } from "../../src/job_steps/steps/saved_errors.ts";
 import { type Job, PermanentError } from "../../src/mod.ts";
-import { restoreError } from "../../src/worker/steps/saved_errors.ts";
 import { fail } from "../steps/run.ts";
 import { noStrayRejections } from "../support/world.ts";
 import { children, flow } from "./flow.ts";

@@ -12,9 +12,9 @@ import { withHeader } from "../../groups/headers.ts";
 import { hashOf } from "../../util/hash.ts";
 import { invalid } from "../../util/validate.ts";
 import { isResult, readAnswer } from "../../waits/answers.ts";
-import type { FollowUps } from "../follow_ups.ts";
-import type { JobContext } from "../job_context.ts";
-import type { SavedWork } from "../saved_work.ts";
+import type { FollowUps } from "../../worker/follow_ups.ts";
+import type { JobContext } from "../../worker/job_context.ts";
+import type { SavedWork } from "../../worker/saved_work.ts";
 import type { OpenWaits } from "./open_waits.ts";
 
 export interface ChildrenDeps {

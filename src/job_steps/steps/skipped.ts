@@ -5,7 +5,7 @@
  */
 import type { Log } from "../../define/log.ts";
 import { isFinal } from "../../define/saved.ts";
-import type { SavedWork } from "../saved_work.ts";
+import type { SavedWork } from "../../worker/saved_work.ts";
 import type { Steps } from "./steps.ts";
 
 const SKIPPED =

@@ -9,7 +9,7 @@ import { mustSupport } from "../../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../errors.ts";
 import { withoutTies } from "../../groups/headers.ts";
 import { asError } from "../../util/async.ts";
-import type { Outcome } from "../outcome.ts";
+import type { Outcome } from "../../worker/outcome.ts";
 import { never } from "../steps/call.ts";
 import type { StepPromise } from "../steps/step_promise.ts";
 import { type CallsDeps, WaitCalls } from "./calls.ts";

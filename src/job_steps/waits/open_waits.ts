@@ -9,7 +9,7 @@ import type { SavedChild, SavedWait, Suspension } from "../../define/saved_waits
 import { storedId } from "../../names.ts";
 import { isResult, readAnswer } from "../../waits/answers.ts";
 import { signalValue } from "../../waits/signal.ts";
-import type { SavedWork } from "../saved_work.ts";
+import type { SavedWork } from "../../worker/saved_work.ts";
 import type { WaitEnd } from "../steps/call.ts";
 
 /** A parent asks this often whether its children still exist, in milliseconds. */

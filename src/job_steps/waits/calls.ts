@@ -18,8 +18,8 @@ import {
 import type { Duration } from "../../util/duration.ts";
 import { errorOfChild } from "../../waits/answers.ts";
 import { storedName } from "../../waits/signal.ts";
-import { retryDelay } from "../backoff.ts";
-import { isPermanent } from "../permanent_errors.ts";
+import { retryDelay } from "../../worker/backoff.ts";
+import { isPermanent } from "../../worker/permanent_errors.ts";
 import type { StepCall, WaitEnd } from "../steps/call.ts";
 import { isCausedBy } from "../steps/causes.ts";
 import type { StepPromise } from "../steps/step_promise.ts";

@@ -5,9 +5,9 @@
  */
 import type { Delivery } from "../broker.ts";
 import type { Log } from "../define/log.ts";
-import type { JobAbort } from "./job_abort.ts";
-import { type JobSpending, OutOfBudgetError } from "./job_budget.ts";
-import type { SavedWork } from "./saved_work.ts";
+import type { JobAbort } from "../worker/job_abort.ts";
+import { type JobSpending, OutOfBudgetError } from "../worker/job_budget.ts";
+import type { SavedWork } from "../worker/saved_work.ts";
 import { never } from "./steps/call.ts";
 import { StepPromise } from "./steps/step_promise.ts";
 import type { StepsDeps } from "./steps/steps.ts";
