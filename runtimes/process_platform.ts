@@ -5,6 +5,7 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import process from "node:process";
+import { setImmediate } from "node:timers";
 import type { Platform, PlatformLimits } from "../src/platform.ts";
 import { consoleLog } from "./console_log.ts";
 import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
@@ -44,6 +45,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
     now: () => performance.now(),
     wallNow: () => Date.now(),
     setTimer,
+    defer: (fn) => setImmediate(fn),
     random: () => Math.random(),
     randomId: () => crypto.randomUUID(),
     fetch: (input, init) => fetch(input, init),

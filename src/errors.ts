@@ -23,6 +23,8 @@ const CODES = [
   "queue-absent",
   "result-lost",
   "result-timeout",
+  "run-refused",
+  "step-failed",
   "too-large",
   "unknown-job",
   "worker-stopped",
@@ -153,9 +155,48 @@ export class JobCancelledError extends Error {
   }
 }
 
+/** The plain fields of an error, as they are stored. Fields that may hold credentials are left out. */
+export interface PlainError {
+  readonly name: string;
+  readonly message: string;
+  readonly [field: string]: unknown;
+}
+
+/** A step of a run has failed, and does not run again. */
+export class StepError extends Error {
+  override name = "StepError";
+  readonly code = "step-failed";
+  /** The step's name. */
+  readonly step: string;
+  /** The fields of the last error that the step threw, such as `code` or `status`. */
+  override readonly cause: PlainError;
+
+  constructor(step: string, cause: PlainError) {
+    super(`Step "${step}" failed: ${cause.message}`);
+    this.step = step;
+    this.cause = cause;
+  }
+}
+
+/** A run cannot be paused, resumed or restarted in its state. Nothing was changed. */
+export class RunRefusedError extends Error {
+  override name = "RunRefusedError";
+  readonly code = "run-refused";
+  readonly jobId: string;
+
+  constructor(jobId: string, verb: string, why: string) {
+    super(`Cannot ${verb} run ${jobId}: ${why}`);
+    this.jobId = jobId;
+  }
+}
+
 /** Why an attempt failed. */
 export interface JobFailure {
   readonly message: string;
+  /** The fields of the error. Unset for most plain jobs. */
+  readonly error?: PlainError | undefined;
+  /** The step or child whose failure has ended a run. */
+  readonly step?: string | undefined;
   readonly stack?: string | undefined;
   readonly attempt: number;
   /** Unix milliseconds. */
@@ -171,7 +212,10 @@ export class JobFailedError extends Error {
   readonly failure: JobFailure | undefined;
 
   constructor(jobId: string, failure: JobFailure | undefined) {
-    super(`Job ${jobId} failed: ${failure?.message ?? "the reason is unknown"}`);
+    super(
+      `Job ${jobId} failed: ${failure?.message ?? "the reason is unknown"}`,
+      failure?.error && { cause: failure.error },
+    );
     this.jobId = jobId;
     this.failure = failure;
   }

@@ -56,6 +56,7 @@ export {
   type QueueName,
   type QueueRef,
 } from "./define/enqueue_options.ts";
+export type { FailedJob } from "./define/failed_job.ts";
 export type { HandlerOptionsInput } from "./define/handler_durations.ts";
 export type { Job, RetryOptions } from "./define/job.ts";
 export type { Log, LogLevel, LogSink } from "./define/log.ts";
@@ -79,11 +80,13 @@ export {
   type QueueOptions,
   queue,
 } from "./define/queue.ts";
-export type { JobResult, Returning } from "./define/result_type.ts";
+export type { Exact, JobResult, Returning } from "./define/result_type.ts";
+export type { RaceWinner, Run, RunStepOptions, Step } from "./define/run.ts";
 export type { JobNote } from "./define/saved.ts";
 export type { StepResult } from "./define/step_result.ts";
 export type { InvokeOptions, StepOptions, WaitOptions } from "./define/wait_options.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
+export type { Workflow, WorkflowOptions } from "./define/workflow.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
 export { type BudgetOptions, type DrainDeps, type DrainEnd, type DrainReport, drain } from "./drain/drain.ts";
 export { Producer, type ProducerDeps } from "./enqueue/producer.ts";
@@ -105,9 +108,12 @@ export {
   LeaseLostError,
   NotSupportedError,
   PermanentError,
+  type PlainError,
   QueueAbsentError,
   ResultLostError,
   ResultTimeoutError,
+  RunRefusedError,
+  StepError,
   TooLargeError,
   UnknownJobError,
   WorkerStoppedError,
@@ -126,3 +132,6 @@ export type { Signalled } from "./waits/signal.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
+export type { SavedJournal } from "./workflow/check.ts";
+export type { RestartOptions } from "./workflow/control.ts";
+export type { CallDetails, RunDetails, RunStatus } from "./workflow/details.ts";

@@ -12,6 +12,7 @@ import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
+import type { QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
 import type { LogSink } from "./log.ts";
 import type { WorkerSchedules } from "./schedule.ts";
@@ -80,6 +81,11 @@ export interface HandlerOptions {
    * read them. By default a job is deleted when it is done.
    */
   readonly keepDone?: KeepDoneOptions;
+  /**
+   * A queue that gets one job for each dead letter of this one, and for each run that is cancelled. Its body is a
+   * `FailedJob`.
+   */
+  readonly onFailure?: QueueRef;
   /**
    * Whether the next claim may be sent while jobs of the last one still run. This hides the network's
    * latency. Default true.
@@ -177,6 +183,12 @@ const HANDLER = options({
   pollMs: v.optional(options({ min: v.optional(milliseconds(1), 50), max: v.optional(milliseconds(1)) }), {}),
   safetyPollMs: v.optional(milliseconds(1), 40_000),
   keepDone: v.optional(KEEP_DONE),
+  onFailure: v.optional(
+    v.custom<QueueRef>(
+      (queue) => (queue as QueueRef | null)?.codec === "json",
+      'what queue("NAME") returns, with JSON bodies',
+    ),
+  ),
   claimAhead: v.optional(flag, true),
   renew: v.optional(flag, true),
 });
@@ -205,6 +217,7 @@ export interface ResolvedOptions {
   readonly pollMaxMs: number;
   readonly safetyPollMs: number;
   readonly keepDone: Required<KeepDoneOptions> | undefined;
+  readonly onFailure?: QueueRef | undefined;
   readonly claimAhead: boolean;
   readonly renew: boolean;
   readonly batchSize: number;
@@ -244,6 +257,8 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     const why = "with prefetch 1, a batch holds one job only. Set batchSize to 1";
     throw invalid("batchSize", batchSize, purpose, why);
   }
+  if (given.onFailure?.name === name)
+    throw invalid("onFailure", name, purpose, "its jobs could fail without end. Use another queue");
   const requestTimeoutMs = given.requestTimeoutMs ?? Math.max(10, Math.min(5_000, Math.floor(leaseMs / 5)));
   const pollMaxMs = pollMs.max ?? Math.max(5_000, pollMs.min);
   if (pollMaxMs < pollMs.min) {
@@ -262,6 +277,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
     pollMaxMs,
     safetyPollMs: given.safetyPollMs,
     keepDone: given.keepDone,
+    ...(given.onFailure && { onFailure: given.onFailure }),
     claimAhead: given.claimAhead && !oneByOne && !isLimited,
     renew,
     batchSize,
@@ -277,10 +293,17 @@ const STEP = options({
   ),
 });
 
-type Attempts = Pick<ResolvedOptions, "maxAttempts" | "retryDelayMs">;
+interface Attempts<Default> {
+  readonly maxAttempts: number;
+  readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | Default;
+}
 
 /** Checks a step's options. Those that it leaves out are its queue's. */
-export function resolveStepOptions(given: unknown, ofQueue: Attempts, purpose: string): Attempts {
+export function resolveStepOptions<Default = never>(
+  given: unknown,
+  ofQueue: Attempts<Default>,
+  purpose: string,
+): Attempts<Default> {
   const timed = inMilliseconds(given, { backoff: BACKOFF_DURATIONS }, purpose);
   const { maxAttempts = ofQueue.maxAttempts, backoff } = validate(STEP, timed, purpose);
   const own = typeof backoff === "object" ? resolveBackoff(backoff, purpose) : backoff;
@@ -334,6 +357,10 @@ export function assertBrokerCan(
   const broker = `the ${brokerName} broker`;
   if (options.keepDone !== undefined && !capabilities.has("keepDone")) {
     throw invalid("keepDone", options.keepDone, purpose, `${broker} cannot keep finished jobs. Leave it out`);
+  }
+  if (options.onFailure !== undefined && !capabilities.has("commit")) {
+    const why = `${broker} cannot enqueue a job together with a dead letter. Leave it out`;
+    throw invalid("onFailure", options.onFailure.name, purpose, why);
   }
   const { rules = {} } = options.settings;
   const needsLimits = rules.running !== undefined || rules.rate !== undefined;

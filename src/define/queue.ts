@@ -22,7 +22,9 @@ import type { QueueRef } from "./enqueue_options.ts";
 import { HANDLER_DURATIONS, type HandlerOptionsInput } from "./handler_durations.ts";
 import type { Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
-import type { HandlerReturn, Returning, SomeResult } from "./result_type.ts";
+import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.ts";
+import type { Run } from "./run.ts";
+import { type RunsWorkflows, resolveWorkflow, type Workflow, type WorkflowOptions } from "./workflow.ts";
 
 /**
  * Runs one job. If it returns, the job is done. If it throws, the job is retried, unless it throws a
@@ -74,6 +76,22 @@ export interface QueueDefinition<Body = unknown, Input = Body, Result = unknown>
     handler: ((job: Job<Body>) => Returned) & SomeResult<Result, Returned>,
     options?: HandlerOptionsInput,
   ): HandledQueue<Input, unknown extends Result ? Awaited<Returned> : Result>;
+  /**
+   * Gives the queue a workflow: a function whose steps and waits outlast crashes and deploys. Each job of the
+   * queue is a run of it.
+   *
+   * @example
+   * ```ts
+   * const orders = queue<{ id: string }>("orders").workflow(async (run) => {
+   *   await run.step("charge", ({ idempotencyKey }) => charge(run.body.id, idempotencyKey));
+   *   await run.sleep("a day", "1 day");
+   * });
+   * ```
+   */
+  workflow<Returned extends Result>(
+    fn: (run: Run<Body, Input>) => Returned | PromiseLike<Returned>,
+    options?: WorkflowOptions,
+  ): HandledQueue<Input, Exact<unknown extends Result ? Returned : Result>>;
   /** Gives the queue a handler that runs several jobs at a time in each slot. */
   handleBatch(handler: BatchHandler<Body>, options?: HandlerOptionsInput & BatchOptions): HandledQueue<Input>;
 }
@@ -107,6 +125,8 @@ export interface QueueHandler {
     | { readonly kind: "single"; readonly handler: Handler<unknown> }
     | { readonly kind: "batch"; readonly handler: BatchHandler<unknown>; readonly batchSize: number };
   readonly options: HandlerOptions;
+  /** Set if the handler carries out a workflow. */
+  readonly workflow?: Workflow | undefined;
 }
 
 /** A queue with its handler. It also stands for the queue, to enqueue jobs and to read their results. */
@@ -173,9 +193,14 @@ export function queue<Body = unknown, Input = Body>(
     purpose,
   );
   const ref: QueueRef<Input> = { name, codec, schema: options.body, dedupeWindowMs };
-  const handled = <Result>(callback: QueueHandler["callback"], options: HandlerOptionsInput) =>
+  const handled = <Result>(
+    callback: QueueHandler["callback"],
+    options: HandlerOptionsInput,
+    workflow?: Workflow,
+  ) =>
     queueHandler({
       ...ref,
+      ...(workflow && { workflow }),
       queue: definition as QueueDefinition,
       callback,
       options: inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions,
@@ -187,6 +212,11 @@ export function queue<Body = unknown, Input = Body>(
     handle(handler, handlerOptions = {}) {
       validateValue("handler", callable(), handler, purpose);
       return handled({ kind: "single", handler: handler as unknown as Handler<unknown> }, handlerOptions);
+    },
+    workflow(fn, given = {}) {
+      const { workflow, options } = resolveWorkflow(definition, fn, given);
+      const handler = (job: Job) => (job as Job & RunsWorkflows).runWorkflow(workflow);
+      return handled({ kind: "single", handler }, options, workflow);
     },
     handleBatch(given, batchOptions = {}) {
       const options = inMilliseconds(batchOptions, { wait: "waitMs" }, purpose);

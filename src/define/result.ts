@@ -7,9 +7,10 @@
 import type { Job } from "./job.ts";
 import { whyNotJson } from "./json.ts";
 import { lossesOf } from "./json_losses.ts";
+import { decodeValue } from "./values.ts";
 
 /** The longest result that is kept, in characters of JSON. */
-const MOST_RESULT_LENGTH = 250_000;
+export const MOST_RESULT_LENGTH = 250_000;
 
 /** A result that cannot be kept is stored as an object with only this field, which holds the reason. */
 const LOST = "eddy:lost";
@@ -55,8 +56,9 @@ export function keepableJson(value: unknown): { readonly json?: string | undefin
 
 /** Returns a stored result, or why it was not kept. */
 export function readResult(json: string): { readonly result?: unknown; readonly resultLost?: string } {
-  const result = JSON.parse(json);
-  return typeof result?.[LOST] === "string" ? { resultLost: result[LOST] } : { result };
+  const result = decodeValue(json);
+  const resultLost = json.startsWith(`{"${LOST}":`) && (result as Record<string, unknown>)[LOST];
+  return typeof resultLost === "string" ? { resultLost } : { result };
 }
 
 function opaqueClassIn(value: unknown): string | undefined {

@@ -14,12 +14,20 @@ export interface Returning<Result = unknown> {
 // biome-ignore lint/suspicious/noConfusingVoidType: the result of a handler that returns nothing
 type Nothing = void;
 
+/** The result of a workflow, which comes back as it went in. */
+export interface Exact<Result> {
+  /** Exists only for the compiler. */
+  readonly "~exact": Result;
+}
+
 /** A handler's result as JSON leaves it: a `Date` becomes a string, and no result becomes `null`. */
 export type JobResult<Result> = unknown extends Result
   ? unknown
-  : Result extends Nothing
-    ? null
-    : StepResult<Result>;
+  : Result extends Exact<infer Value>
+    ? Value
+    : Result extends Nothing
+      ? null
+      : StepResult<Result>;
 
 /** The values that a handler may return. Nothing is among them, for `return job.retry()`. */
 export type HandlerReturn<Result> = Result | Nothing | PromiseLike<Result | Nothing>;

@@ -3,7 +3,8 @@
  * keep it as one text, and only Eddy reads it.
  *
  * The text's first line is a {@linkcode Saved} as JSON. A running job appends a line for each change: its
- * `steps` and `records` are added, its `output` is applied, and its other fields replace the earlier ones.
+ * `steps` and `records` are added, its `output` and `journal` are applied, and its other fields replace the
+ * earlier ones.
  *
  * @module
  */
@@ -11,6 +12,7 @@
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
 import { joinEdits, type OutputEdit } from "../streams/chunks.ts";
+import type { Entry, SavedRun } from "./saved_run.ts";
 import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 
 /** A line that a handler wrote about its job. */
@@ -67,7 +69,7 @@ export interface StepRecord {
   readonly failure?: ChildFailure | undefined;
 }
 
-export interface Saved {
+export interface Saved extends SavedRun {
   /** Grows with each change. */
   readonly version?: number;
   /** The results of finished steps. */
@@ -114,6 +116,12 @@ export function readSaved(text: string | undefined): Saved {
   for (const line of appended) if ((line.version ?? 0) > (lines.at(-1)?.version ?? 0)) lines.push(line);
   const edits = lines.flatMap(({ output }) => output ?? []);
   const fields: Saved = Object.assign({}, ...lines, edits.length > 0 && { output: joinEdits(edits) });
+  if (fields.journal !== undefined) {
+    const entries: Entry[] = [];
+    for (const { at, entries: added } of lines.flatMap(({ journal }) => journal ?? []))
+      entries.splice(at, Infinity, ...added);
+    return { ...fields, journal: { at: 0, entries } };
+  }
   if (fields.records === undefined) return fields;
   return {
     ...fields,
@@ -142,6 +150,11 @@ export function hasWaited({ saved }: Pick<Delivery, "saved">): boolean {
   return saved?.includes('"waits":') === true && readSaved(saved).waits !== undefined;
 }
 
+/** True if a workflow has begun to run the job. */
+export function isRun({ saved }: Pick<Delivery, "saved">): boolean {
+  return saved?.includes('"run":') === true && readSaved(saved.split("\n", 1)[0]).run !== undefined;
+}
+
 /** True if the step does not run again. */
 export function isFinal({ error, next }: StepRecord): boolean {
   return error === undefined || next !== undefined;
@@ -149,9 +162,9 @@ export function isFinal({ error, next }: StepRecord): boolean {
 
 /** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
 export function outlivesExpiry(text: string | undefined): boolean {
-  const { wasDead = false, steps = {}, records = {}, progress, output, waits } = readSaved(text);
+  const { wasDead = false, steps = {}, records = {}, progress, output, waits, run } = readSaved(text);
   const hasStep = Object.keys(steps).length > 0 || Object.values(records).some(isFinal);
-  return wasDead || hasStep || progress !== undefined || output !== undefined || waits !== undefined;
+  return wasDead || hasStep || progress !== undefined || (output ?? waits ?? run) !== undefined;
 }
 
 /** All versions have as many digits, so that they sort like numbers. */

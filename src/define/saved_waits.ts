@@ -4,6 +4,7 @@
  * @module
  */
 import type { JobRef } from "../broker.ts";
+import type { PlainError } from "../errors.ts";
 
 /** `retry` is the backoff of a step with its own attempts. */
 export type WaitKind = "sleep" | "signal" | "child" | "retry";
@@ -39,6 +40,8 @@ export interface SavedChild extends JobRef {
 export interface ChildFailure {
   readonly reason: "failed" | "cancelled" | "expired" | "timeout" | "lost";
   readonly message?: string | undefined;
+  readonly error?: PlainError | undefined;
+  readonly step?: string | undefined;
   readonly attempt?: number | undefined;
   readonly at?: number | undefined;
 }

@@ -24,7 +24,7 @@ export class Lingering {
 
   readonly hear = (event: EddyEvent): void => {
     if (event.type === "started" && this.#jobs.size > 0) this.#jobs.delete(`${event.queue} ${event.jobId}`);
-    if (event.type !== "finished" || !event.waiting) return;
+    if (event.type !== "finished" || !event.waiting || event.mayBeBusy === false) return;
     const ms = Math.min(this.#mostMs, event.mayBeBusy ? LONGEST_LINGER_MS : LINGER_MS);
     this.#jobs.set(`${event.queue} ${event.jobId}`, this.#platform.now() + ms);
   };

@@ -75,7 +75,7 @@ export class WholeBudget {
     const wasLive = run.jobs.some(({ hasLiveSaves }) => hasLiveSaves);
     const hadWhole = isTime ? hadHalf && wasEarly && (isSingle || !hasMemo) : wasAlone && !wasLive;
     const isLong = hadHalf || (isTime ? wasEarly : wasLive);
-    const longRuns = isLong ? Math.min(...run.jobs.map(({ work }) => work.addLongRun())) : 0;
+    const longRuns = isLong ? Math.min(...run.jobs.map(({ stored }) => stored.addLongRun())) : 0;
     if (hadWhole || longRuns > FREE_LONG_RUNS) return doesNotFit(isTime ? maxMs : maxRequests, lacked);
     if (!isTime || !isSingle) this.#drain.costsOf(queue).needsWholeBudget = true;
     return undefined;
@@ -85,5 +85,5 @@ export class WholeBudget {
 function doesNotFit(limit: number, resource: Resource): string {
   const unit = resource === "time" ? "ms" : "requests";
   const amount = limit === NEVER ? unit : `${limit} ${unit}`;
-  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps with job.step, or give the drain more ${resource}`;
+  return `The job does not fit into one drain: it used up the budget of ${amount}, and finished no step. Split it into smaller steps, or give the drain more ${resource}`;
 }

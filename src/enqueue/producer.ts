@@ -31,6 +31,9 @@ import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
 import type { Signalled } from "../waits/signal.ts";
+import type { SavedJournal } from "../workflow/check.ts";
+import type { RestartOptions } from "../workflow/control.ts";
+import type { RunStatus } from "../workflow/details.ts";
 import { planEnqueue } from "./new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
@@ -212,6 +215,8 @@ export class Producer {
   /**
    * Cancels a job, whatever its state. Returns the state that it was in, or undefined if it was not found. If
    * it was `"held"`, a worker has it: its signal is aborted soon, and its result no longer counts.
+   *
+   * A plain job is deleted. A run is asked to end: a worker undoes its steps, and it keeps its record.
    */
   cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#jobs.cancel(queue, id);
@@ -219,14 +224,59 @@ export class Producer {
 
   /**
    * Makes a delayed job or a dead letter ready now. Returns the state that the job was in, or undefined if it
-   * was not found.
+   * was not found. For a run, this ends its sleeps and backoffs.
+   *
+   * @throws {RunRefusedError} for a failed run that must not go on. See {@linkcode Producer.resume}.
    */
   runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#jobs.runNow(queue, id);
   }
 
   /**
-   * Gives a value to a job's `job.waitFor(name)`. The job keeps it if it does not wait yet. Only the first
+   * Pauses a run. Its running steps finish, and nothing else begins. Returns the status that it had.
+   *
+   * @throws {UnknownJobError} when there is no such job. So do the next two methods.
+   * @throws {RunRefusedError} when it has ended, or is a plain job.
+   */
+  pause(queue: QueueName, id: string): Promise<RunStatus> {
+    return this.#jobs.pause(queue, id);
+  }
+
+  /**
+   * Lets a paused run go on, tries a blocked one again, or reopens the step that a run has failed in. Returns
+   * the status that it had.
+   *
+   * @throws {RunRefusedError} when the run has started something after that failure, such as an undo.
+   */
+  resume(queue: QueueName, id: string): Promise<RunStatus> {
+    return this.#jobs.resume(queue, id);
+  }
+
+  /**
+   * Runs a run again that has ended or is blocked: from its beginning, or from one of its calls. The steps from
+   * there on get new idempotency keys, and are not undone first. Returns the status that it had.
+   *
+   * @throws {RunRefusedError} when it has no such call, or when an earlier step was undone.
+   */
+  restart(queue: QueueName, id: string, options: RestartOptions = {}): Promise<RunStatus> {
+    return this.#jobs.restart(queue, id, options);
+  }
+
+  /**
+   * Deletes a job or a run in any state, with the children that it waits for, and frees its id. Nothing is undone.
+   * Returns false if it was not found.
+   */
+  delete(queue: QueueName, id: string): Promise<boolean> {
+    return this.#jobs.delete(queue, id);
+  }
+
+  /** Returns a run's journal as plain JSON, for `replay` of `eddy/testing`. Undefined if it has none. */
+  journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
+    return this.#jobs.journal(queue, id);
+  }
+
+  /**
+   * Gives a value to a job's `waitFor(name)`. The job keeps it if it does not wait yet. Only the first
    * signal of each name counts, so the call is safe to repeat.
    *
    * @param value any JSON of up to 64,000 characters. Default `true`.
@@ -238,10 +288,11 @@ export class Producer {
   }
 
   /**
-   * Waits until a job is done and returns what its handler returned. The queue's handler needs the option
+   * Waits until a job is done and returns what its handler returned. A plain handler needs the option
    * `keepDone`.
    *
    * @throws {JobFailedError} when the job became a dead letter.
+   * @throws {JobCancelledError} when it is a run that was cancelled.
    * @throws {ResultLostError} when the job is done, but its result could not be kept.
    * @throws {UnknownJobError} when the job is not there: it was cancelled, or it is done and was not kept.
    * @throws {ResultTimeoutError} when it did not end in time.

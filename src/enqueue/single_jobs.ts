@@ -9,7 +9,10 @@ import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { readResult } from "../define/result.ts";
 import { type JobNote, readSaved } from "../define/saved.ts";
+import { decodeValue } from "../define/values.ts";
+import { isWorkflow } from "../define/workflow.ts";
 import {
+  JobCancelledError,
   JobFailedError,
   type JobFailure,
   NotSupportedError,
@@ -25,6 +28,21 @@ import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
 import { type Signalled, sendSignal, unknownReceiver } from "../waits/signal.ts";
+import { journalOf, type SavedJournal } from "../workflow/check.ts";
+import {
+  type ControlTarget,
+  cancelJob,
+  deleteJob,
+  pauseRun,
+  type RestartOptions,
+  restartRun,
+  resumeRun,
+  runJobNow,
+  unbegun,
+} from "../workflow/control.ts";
+import { callsOf, entriesOf, type RunDetails, type RunStatus, runOf } from "../workflow/details.ts";
+import { Journal } from "../workflow/journal.ts";
+import { waitsOf } from "../workflow/suspension.ts";
 import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
 
@@ -47,6 +65,8 @@ export interface JobDetails
   readonly result?: unknown;
   /** Why that value could not be kept. */
   readonly resultLost?: string;
+  /** Set for the run of a workflow. */
+  readonly run?: RunDetails;
 }
 
 export interface ResultOptions {
@@ -62,6 +82,8 @@ const RESULT = options({
   timeoutMs: v.optional(milliseconds(1), 30_000),
   signal: v.optional(SIGNAL),
 });
+
+const RESTART = options({ from: v.optional(v.string("the name of a call")) });
 
 /** Finds and changes single jobs. */
 export class SingleJobs {
@@ -84,21 +106,65 @@ export class SingleJobs {
 
   async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
     const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
-    return found && detailsOf(queue.name, found);
+    return found && wholeDetailsOf(await this.#openQueue(queue), found, isWorkflow(queue));
+  }
+
+  async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
+    const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
+    return found && journalOf(await this.#openQueue(queue), found);
   }
 
   cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(queue, "cancel", (opened) => opened.cancel?.(storedId(id)));
+    return this.#call(
+      queue,
+      "cancel",
+      (opened) => opened.cancel && cancelJob(this.#target(queue, opened), id),
+    );
   }
 
   runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(queue, "runNow", (opened) => opened.runNow?.(storedId(id)));
+    return this.#call(
+      queue,
+      "runNow",
+      (opened) => opened.runNow && runJobNow(this.#target(queue, opened), id),
+    );
+  }
+
+  pause(queue: QueueName, id: string): Promise<RunStatus> {
+    return this.#call(queue, "pause", (opened) => opened.signal && pauseRun(this.#target(queue, opened), id));
+  }
+
+  resume(queue: QueueName, id: string): Promise<RunStatus> {
+    return this.#call(
+      queue,
+      "resume",
+      (opened) => opened.signal && resumeRun(this.#target(queue, opened), id),
+    );
+  }
+
+  async restart(queue: QueueName, id: string, given: RestartOptions): Promise<RunStatus> {
+    const checked = validate(RESTART, given, `to restart run ${id}`);
+    return await this.#call(
+      queue,
+      "restart",
+      (opened) => opened.signal && restartRun(this.#target(queue, opened), id, checked),
+    );
+  }
+
+  async delete(queue: QueueName, id: string): Promise<boolean> {
+    return await deleteJob(this.#target(queue, await this.#openQueue(queue)), id);
+  }
+
+  #target(definition: QueueName, queue: BrokerQueue): ControlTarget {
+    return { queue, platform: this.#platform, isWorkflow: isWorkflow(definition) };
   }
 
   async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {
     if (!this.#broker.capabilities.has("signals")) throw notSupported(this.#broker.name, "signal");
     try {
-      return await this.#call(queue, "signal", (opened) => sendSignal(opened, id, name, value));
+      return await this.#call(queue, "signal", (opened) =>
+        sendSignal(opened, id, name, value, isWorkflow(queue)),
+      );
     } catch (error) {
       throw error instanceof QueueAbsentError ? unknownReceiver(queue.name, id) : error;
     }
@@ -117,15 +183,19 @@ export class SingleJobs {
       (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);
-    const { failure, result = null, resultLost } = detailsOf(queue.name, job);
+    const brief = detailsOf(queue.name, job);
+    // A run's large result is in its journal.
+    const { failure, result, resultLost, run } =
+      brief.run && brief.resultLost ? await wholeDetailsOf(await this.#openQueue(queue), job) : brief;
+    if (run?.status === "cancelled") throw new JobCancelledError(id);
     if (job.state === "dead") throw new JobFailedError(id, failure);
     if (resultLost !== undefined) throw new ResultLostError(id, resultLost);
-    return result;
+    return run ? result : (result ?? null);
   }
 
   async #call<T>(
     definition: QueueName,
-    verb: "find" | "cancel" | "runNow" | "signal",
+    verb: string,
     call: (queue: BrokerQueue) => Promise<T> | undefined,
   ): Promise<T> {
     const queue = await this.#openQueue(definition);
@@ -140,10 +210,38 @@ function notSupported(broker: string, verb: string): NotSupportedError {
   return new NotSupportedError(`The ${broker} broker does not support ${verb}. Use another broker`);
 }
 
-/** Returns a job with what its handler saved. */
+/**
+ * Returns a job with what its handler saved, and a run with its journal.
+ *
+ * @param isRun true if the queue is known to have a workflow.
+ */
+export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun = false): Promise<JobDetails> {
+  const { resultLost, ...details } = detailsOf(queue.name, job);
+  const run = details.run ?? (isRun ? unbegun(job) : undefined);
+  if (run === undefined) return { ...details, ...(resultLost !== undefined && { resultLost }) };
+  const journal = new Journal(await entriesOf(queue, readSaved(job.saved)));
+  const calls = callsOf(journal);
+  const steps = calls.filter(({ kind, state }) => kind === "step" && state === "done");
+  const children = calls.flatMap(({ child }) => child ?? []);
+  const last = journal.entries.at(-1);
+  return {
+    ...details,
+    run: { ...run, calls },
+    steps: Object.fromEntries(steps.map(({ name, value }) => [name, value])),
+    ...(details.waitingFor && { waitingFor: waitsOf([...journal.open]) }),
+    ...(children.length > 0 && { children }),
+    ...(last?.type === "finish" && last.value !== undefined && { result: decodeValue(last.value) }),
+  };
+}
+
+/** Returns a job with what its handler saved, but a run only with its status. */
 export function detailsOf(queue: string, job: PeekedJob): JobDetails {
   const { error, result, saved, signals: _, ...rest } = withShownIds(job);
-  const { steps = {}, notes = [], progress, failure, failures: earlier = [] } = readSaved(saved);
+  const fields = readSaved(saved);
+  const { steps = {}, notes = [], progress, failures: earlier = [] } = fields;
+  const run = runOf(job, fields);
+  // A run keeps only the failure that has ended it.
+  const failure = run && fields.status !== "failed" ? undefined : fields.failure;
   // The engine knows why a job is dead, even where nothing could be saved.
   const known =
     failure ??
@@ -161,6 +259,7 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
     queue,
     steps,
     notes,
+    ...(run && { run }),
     ...(progress === undefined ? {} : { progress }),
     ...(known === undefined || isDone ? {} : { failure: known }),
     ...(failures.length === 0 ? {} : { failures }),

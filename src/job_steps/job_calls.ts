@@ -1,12 +1,16 @@
 /**
- * Connects a handler's calls of steps and waits to its job, and makes the promises that they return.
+ * The engine of `job.step`. It connects a handler's calls of steps and waits to its job, and makes the promises
+ * that they return. It gets no new features: those go to `workflow/`.
  *
  * @module
  */
-import type { Delivery } from "../broker.ts";
+import type { Delivery, Verdict } from "../broker.ts";
 import type { Log } from "../define/log.ts";
+import { hasWaited } from "../define/saved.ts";
+import type { Ending, Engine } from "../worker/engine.ts";
 import type { JobAbort } from "../worker/job_abort.ts";
 import { type JobSpending, OutOfBudgetError } from "../worker/job_budget.ts";
+import type { Outcome } from "../worker/outcome.ts";
 import type { SavedWork } from "../worker/saved_work.ts";
 import { never } from "./steps/call.ts";
 import { StepPromise } from "./steps/step_promise.ts";
@@ -32,7 +36,7 @@ interface JobCallsDeps
   readonly hasEnded: () => boolean;
 }
 
-export class JobCalls {
+export class JobCalls implements Engine {
   /** Undefined until a step or a wait begins. */
   steps: Steps | undefined;
   /** Undefined until a wait begins. */
@@ -43,6 +47,34 @@ export class JobCalls {
   constructor(job: CallingJob, deps: JobCallsDeps) {
     this.#job = job;
     this.#deps = deps;
+  }
+
+  get work(): SavedWork {
+    return this.#job.work;
+  }
+
+  callFailed(): void {
+    this.steps?.spoilResult();
+  }
+
+  wentOn(): void {
+    this.waits?.handlerWentOn();
+  }
+
+  outcome(ended: Outcome, afterAbort: () => Outcome | undefined): Outcome | undefined {
+    const { steps, waits } = this;
+    return (
+      steps?.outcome ??
+      waits?.outcomeBefore(ended, this.#job.abortReason) ??
+      afterAbort() ??
+      waits?.outcomeAfter(ended)
+    );
+  }
+
+  complete(verdict: Verdict, outcome: Outcome): Ending {
+    const hasWaits = this.waits !== undefined || hasWaited(this.#job.delivery);
+    const canWait = this.#deps.context.broker.capabilities.has("signals");
+    return { verdict: hasWaits && canWait ? this.allWaits.complete(verdict, outcome) : verdict, outcome };
   }
 
   wait<T>(

@@ -9,6 +9,7 @@
 import type { PeekedJob } from "../broker.ts";
 import { readResult } from "../define/result.ts";
 import { readSaved } from "../define/saved.ts";
+import { shownValue } from "../define/values.ts";
 
 /** The id of a stream's last event. */
 export const LAST_ID = "end";
@@ -87,8 +88,10 @@ export function lastEvent(job: PeekedJob | undefined): string | undefined {
     return message(LAST_ID, "failed", { code: "job-failed", message: why });
   }
   if (job.state !== "done") return undefined;
-  const { result, resultLost } = readResult(job.result ?? "null");
-  if (resultLost === undefined) return message(LAST_ID, "done", result);
+  if (readSaved(job.saved).status === "cancelled")
+    return message(LAST_ID, "failed", { code: "job-cancelled", message: "The run was cancelled" });
+  const { result = null, resultLost } = readResult(job.result ?? "null");
+  if (resultLost === undefined) return message(LAST_ID, "done", shownValue(result));
   return message(LAST_ID, "failed", { code: "result-lost", message: resultLost });
 }
 

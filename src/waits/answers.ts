@@ -3,7 +3,15 @@
  *
  * @module
  */
-import { type Delivery, GONE, type JobMessage, type JobRef, PARENT_HEADER, TOO_LARGE } from "../broker.ts";
+import {
+  type Delivery,
+  GONE,
+  type JobMessage,
+  type JobRef,
+  PARENT_HEADER,
+  TOO_LARGE,
+  type Verdict,
+} from "../broker.ts";
 import { readResult } from "../define/result.ts";
 import type { ChildFailure } from "../define/saved_waits.ts";
 import { ChildFailedError, ResultLostError } from "../errors.ts";
@@ -42,6 +50,11 @@ export function failureMessage(parent: JobRef, failure: ChildFailure): JobMessag
   return { ...parent, kind: "answer", value: FAILURE + JSON.stringify({ ...failure, message }) };
 }
 
+export function withMessages(verdict: Verdict, more: readonly JobMessage[]): Verdict {
+  if (more.length === 0 || verdict.kind === "release") return verdict;
+  return { ...verdict, messages: [...(verdict.messages ?? []), ...more] };
+}
+
 /** True if the answer says that the child is done. */
 export function isResult(text: string): boolean {
   return text.startsWith(RESULT) || text === TOO_LARGE;
@@ -63,9 +76,9 @@ export function readAnswer(text: string): Answer {
 /** Returns the error that `job.invoke` throws. */
 export function errorOfChild(
   child: JobRef,
-  { reason, message = "", attempt = 0, at = 0 }: ChildFailure,
+  { reason, message = "", attempt = 0, at = 0, ...fields }: ChildFailure,
 ): Error {
   if (reason === "lost") return new ResultLostError(child.id, message);
-  const failure = { message: reason === "failed" ? message : MESSAGES[reason], attempt, at };
+  const failure = { message: reason === "failed" ? message : MESSAGES[reason], attempt, at, ...fields };
   return new ChildFailedError(child.queue, child.id, reason, failure);
 }

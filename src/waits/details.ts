@@ -33,7 +33,8 @@ export interface WaitDetails {
 /** Returns what a job waits for, or undefined if it does not wait. */
 export function waitingFor({ state, saved }: Pick<PeekedJob, "state" | "saved">): JobWait[] | undefined {
   if (state !== "delayed") return undefined;
-  const { suspension, waits = {} } = readSaved(saved);
+  const { suspension, waits = {}, awaits } = readSaved(saved);
+  if (awaits !== undefined) return awaits.length > 0 ? [...awaits] : undefined;
   return suspension?.keys
     .flatMap((key) => waits[key] ?? [])
     .map(({ kind, name, until, child }) => ({

@@ -6,6 +6,7 @@
 import { type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
 import { lossesOf } from "../define/json_losses.ts";
 import { keepableJson } from "../define/result.ts";
+import { decodeValue, encodeValue } from "../define/values.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
 import { invalid } from "../util/validate.ts";
@@ -30,22 +31,23 @@ export function storedName(what: "name" | "id", text: string): string {
   throw invalid(what, text, "for a signal", "expected a short text without control characters");
 }
 
-/** Sends a signal to a job of an open queue. See `Producer.signal`. */
+/**
+ * Sends a signal to a job of an open queue. See `Producer.signal`.
+ *
+ * @param isRun true if the job is known to be a run, which also takes the values that JSON would change.
+ */
 export async function sendSignal(
   queue: BrokerQueue,
   id: string,
   name: string,
   value: unknown = true,
+  isRun = false,
 ): Promise<Signalled> {
   const stored = [storedName("id", id), storedName("name", name)] as const;
   const what = `Cannot send signal "${name}" to job ${id}`;
   if (queue.signal === undefined)
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
-  const { json, why = "cannot be written as JSON" } = keepableJson(value);
-  if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
-  const { bytes } = lossesOf(value, json);
-  if (bytes !== undefined)
-    throw new InvalidOptionError(`${what}: its value has an instance of ${bytes}. Send bytes as base64`);
+  const json = isRun ? encodeValue(value, `${what}: its value`) : plainJson(value, what);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
@@ -59,17 +61,28 @@ export async function sendSignal(
   );
 }
 
+function plainJson(value: unknown, what: string): string {
+  const { json, why = "cannot be written as JSON" } = keepableJson(value);
+  if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
+  const { bytes } = lossesOf(value, json);
+  if (bytes !== undefined)
+    throw new InvalidOptionError(`${what}: its value has an instance of ${bytes}. Send bytes as base64`);
+  return json;
+}
+
 export function unknownReceiver(queue: string, id: string): UnknownJobError {
   return new UnknownJobError(queue, id, "It has ended or was not enqueued yet, so the signal was not kept");
 }
 
 export function signalValue([, text]: Signal): unknown {
-  return JSON.parse(text.slice(VALUE.length));
+  return decodeValue(text.slice(VALUE.length));
+}
+
+export function isUsersSignal([, text]: Signal): boolean {
+  return text.startsWith(VALUE);
 }
 
 /** Returns the names and values of the signals that users have sent. */
 export function usersSignals(signals: readonly Signal[]): [string, unknown][] {
-  return signals
-    .filter(([, text]) => text.startsWith(VALUE))
-    .map((one) => [shownId(one[0]), signalValue(one)]);
+  return signals.filter(isUsersSignal).map((one) => [shownId(one[0]), signalValue(one)]);
 }

@@ -11,8 +11,9 @@ import type { Job, RetryOptions } from "../define/job.ts";
 import type { Log, LogLevel } from "../define/log.ts";
 import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
-import { attemptOf, hasWaited } from "../define/saved.ts";
+import { attemptOf, hasWaited, isRun } from "../define/saved.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
+import type { RunsWorkflows, Workflow } from "../define/workflow.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { shownHeaders, tiesOf } from "../groups/headers.ts";
@@ -20,7 +21,6 @@ import { JobCalls } from "../job_steps/job_calls.ts";
 import { never } from "../job_steps/steps/call.ts";
 import { reportSkipped } from "../job_steps/steps/skipped.ts";
 import type { Steps } from "../job_steps/steps/steps.ts";
-import type { Waits } from "../job_steps/waits/waits.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
@@ -28,13 +28,14 @@ import { ignoreRejection, isPromise } from "../util/async.ts";
 import type { Duration } from "../util/duration.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
+import { Execution } from "../workflow/execution.ts";
+import type { Ending, Engine, PendingSave, Work } from "./engine.ts";
 import { type Enqueuer, FollowUps } from "./follow_ups.ts";
 import { JobAbort } from "./job_abort.ts";
 import { JobSpending, type OutOfBudgetError } from "./job_budget.ts";
 import type { JobContext } from "./job_context.ts";
 import { JobSize } from "./job_size.ts";
 import type { Outcome } from "./outcome.ts";
-import type { PendingSave } from "./saved_text.ts";
 import { SavedWork } from "./saved_work.ts";
 import { watchBody } from "./watch_body.ts";
 
@@ -45,18 +46,21 @@ const SAVE_WITHIN_MS = 1_000;
 
 const NO_FOLLOW_UPS: readonly FollowUp[] = [];
 
-export class ActiveJob implements Job<unknown> {
+export class ActiveJob implements Job<unknown>, RunsWorkflows {
   readonly #delivery: Delivery;
   readonly #context: JobContext<ActiveJob>;
   readonly #attempt: number;
   readonly deadline: number;
+  /** When the broker was asked for the delivery, in Unix milliseconds. */
+  readonly claimedAt: number;
   #body: unknown;
   #decision: Outcome | undefined;
-  // The next five are only made for handlers that use them.
+  // The next six are only made for handlers that use them.
   #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
   #calls: JobCalls | undefined;
+  #execution: Execution | undefined;
   #followUps: FollowUps | undefined;
   #hasEnded = false;
   /** True if the handler has ended without steps, and the job only waits for its calls of `job.enqueue`. */
@@ -66,7 +70,8 @@ export class ActiveJob implements Job<unknown> {
   /** True if text, progress or notes may have used some of a drain's requests. */
   hasLiveSaves = false;
 
-  constructor(delivery: Delivery, context: JobContext<ActiveJob>) {
+  constructor(delivery: Delivery, context: JobContext<ActiveJob>, claimedAt = -Infinity) {
+    this.claimedAt = claimedAt;
     this.#delivery = delivery;
     this.#context = context;
     this.#attempt = attemptOf(delivery);
@@ -158,7 +163,7 @@ export class ActiveJob implements Job<unknown> {
   callFailed(): void {
     if (this.abortReason === undefined) return;
     this.aborting.noteCall();
-    this.steps?.spoilResult();
+    this.engine?.callFailed();
   }
 
   retry(given: RetryOptions = {}): void {
@@ -248,17 +253,32 @@ export class ActiveJob implements Job<unknown> {
     return this.#calls;
   }
 
-  /** Undefined if the handler has called no wait. */
-  get waits(): Waits | undefined {
-    return this.#calls?.waits;
+  runWorkflow(workflow: Workflow): Promise<unknown> {
+    this.#execution = new Execution(this, this.#context, workflow);
+    if (this.abortReason !== undefined) this.#execution.abort(this.abortReason);
+    return this.#execution.run();
   }
 
-  /** See {@linkcode Waits.complete}. */
-  withWaits(verdict: Verdict, outcome: Outcome): Verdict {
-    const hasWaits = this.waits !== undefined || hasWaited(this.#delivery);
-    return hasWaits && this.#context.broker.capabilities.has("signals")
-      ? this.#allCalls.allWaits.complete(verdict, outcome)
-      : verdict;
+  /** Undefined for a plain job. */
+  get engine(): Engine | undefined {
+    return this.#execution ?? this.#calls;
+  }
+
+  /** The data that the job stores while it runs. */
+  get stored(): Work {
+    return this.engine?.work ?? this.work;
+  }
+
+  /** See {@linkcode Engine.complete}. */
+  complete(verdict: Verdict, outcome: Outcome, doesNotFit?: string): Ending {
+    const engine = this.engine ?? (hasWaited(this.#delivery) ? this.#allCalls : undefined);
+    return engine?.complete(verdict, outcome, doesNotFit) ?? { verdict, outcome };
+  }
+
+  /** See {@linkcode RunJob.save}. */
+  save(withinMs: number, isForOnlookers: boolean): void {
+    if (isForOnlookers) this.#saveLive(withinMs);
+    else this.#save(withinMs);
   }
 
   progress(value: unknown): void {
@@ -344,7 +364,7 @@ export class ActiveJob implements Job<unknown> {
   }
 
   nextSave(): PendingSave {
-    return this.work.nextSave(this.#context.broker.capabilities.has("append"));
+    return this.stored.nextSave(this.#context.broker.capabilities.has("append"));
   }
 
   /** Returns the text for a verdict that waits. */
@@ -387,7 +407,7 @@ export class ActiveJob implements Job<unknown> {
   /** Saves what only onlookers wait for. In a drain, the handler's own requests come first. */
   #saveLive(withinMs: number): void {
     const used = this.#context.budget?.usedShare ?? 0;
-    const affordedMs = used > 0 && this.work.hadLongRun ? Infinity : saveWithinMs(used);
+    const affordedMs = used > 0 && this.stored.hadLongRun ? Infinity : saveWithinMs(used);
     this.hasLiveSaves ||= used > 0 && affordedMs !== Infinity;
     this.#save(Math.max(withinMs, affordedMs));
   }
@@ -417,7 +437,7 @@ export class ActiveJob implements Job<unknown> {
   async finish(ended: Outcome): Promise<void> {
     this.#isClosed = this.steps === undefined;
     await this.steps?.finish(ended, this.#decision);
-    if (ended.kind === "returned" && !this.waits?.isSuspended)
+    if (ended.kind === "returned" && !this.#calls?.waits?.isSuspended)
       this.unseenFailure = await this.#followUps?.ofHandler.finish();
   }
 
@@ -473,7 +493,7 @@ export class ActiveJob implements Job<unknown> {
 
   /** True if a step has finished in this run. */
   get hasNewStep(): boolean {
-    return this.#work?.hasNewStep ?? false;
+    return (this.#execution?.work ?? this.#work)?.hasNewStep ?? false;
   }
 
   /** The earlier deliveries that the broker has counted, but that are no attempts. */
@@ -489,6 +509,7 @@ export class ActiveJob implements Job<unknown> {
   /** Aborts the handler's signal. Only the first reason counts. */
   abort(reason: Error): void {
     this.aborting.abort(reason);
+    this.engine?.abort?.(reason);
   }
 
   get aborting(): JobAbort {
@@ -504,6 +525,7 @@ export class ActiveJob implements Job<unknown> {
 
   #take(read: ReadBody): BodyFault | undefined {
     if (read.fault === undefined) this.#body = read.value;
-    return read.fault;
+    // A run that has begun must not end without its undos. The engine blocks it instead.
+    return read.fault && this.#context.isWorkflow && isRun(this.#delivery) ? undefined : read.fault;
   }
 }

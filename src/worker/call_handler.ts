@@ -88,7 +88,7 @@ function untilEndOrLeft(run: Run, call: () => Promise<unknown>): Promise<unknown
     run.leave = (error) => (error === undefined ? resolve(undefined) : reject(error));
     void call()
       .then(resolve, reject)
-      .then(() => run.jobs[0]?.waits?.handlerWentOn());
+      .then(() => run.jobs[0]?.engine?.wentOn?.());
   });
 }
 
@@ -105,12 +105,10 @@ export function outcomeOf(run: Run, index: number, ended: Outcome, platform: Pla
   const job = run.jobs[index] as ActiveJob;
   const fault = run.faults[index];
   if (fault !== undefined) return outcomeOfInvalid(job, fault, platform.wallNow());
-  const { decision, abortReason, steps, waits } = job;
-  const imposed =
-    steps?.outcome ??
-    waits?.outcomeBefore(ended, abortReason) ??
-    outcomeAfterAbort(run, job, ended) ??
-    waits?.outcomeAfter(ended);
+  const { decision, abortReason, engine } = job;
+  const imposed = engine?.outcome
+    ? engine.outcome(ended, () => outcomeAfterAbort(run, job, ended))
+    : outcomeAfterAbort(run, job, ended);
   if (imposed !== undefined) return imposed;
   const threwForGood = ended.kind === "threw" && isPermanent(ended.error);
   if (decision?.kind === "retry") {

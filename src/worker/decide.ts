@@ -302,7 +302,7 @@ function savesAt(queue: QueueState): number {
   // A drain does not end for progress and notes. Without a request to spare, they are sent with the verdict.
   const isShort = isDownToReserve(queue);
   let next = NEVER;
-  for (const [job, dueAt] of saves) if (!isShort || job.work.hasWaitingStep) next = Math.min(next, dueAt);
+  for (const [job, dueAt] of saves) if (!isShort || job.stored.hasWaitingStep) next = Math.min(next, dueAt);
   return Math.max(pausedUntil, next);
 }
 

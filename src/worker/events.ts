@@ -60,7 +60,7 @@ export type QueueEvent =
       readonly asked?: boolean;
       /** True if the job waits for a time, a signal or a child. It counts as released. */
       readonly waiting?: boolean;
-      /** True if the waiting job's handler may have gone on outside of steps, as after a race. */
+      /** True if the waiting job's handler may have gone on outside of steps, as after a race. False for a run. */
       readonly mayBeBusy?: boolean;
       /** In how many milliseconds the job runs again, if it is retried. At the latest, if it waits. */
       readonly retryInMs?: number;

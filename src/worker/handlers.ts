@@ -8,7 +8,7 @@
 import type { Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
-import { attemptOf, hasWaited, outlivesExpiry } from "../define/saved.ts";
+import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../define/saved.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
@@ -26,7 +26,7 @@ import type { Outcome } from "./outcome.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
-import { ACK, errorOf, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
+import { ACK, errorOf, verdictForPlainHandler, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;
@@ -78,7 +78,9 @@ export class HandlerRunner {
       return now;
     }
     const { timeoutMs = NEVER } = state.options;
-    const jobs = held.map(({ delivery }) => new ActiveJob(delivery, context));
+    const jobs = held.map(
+      ({ delivery, claimedAt }) => new ActiveJob(delivery, context, claimedAt + this.unixOffsetMs),
+    );
     const run = new Run(held, jobs, now, now + timeoutMs);
     state.unqueue(held);
     state.batchWaitsUntil = now + state.options.batchWaitMs;
@@ -131,7 +133,10 @@ export class HandlerRunner {
       this.#takeSchedule(job, now);
       return true;
     }
-    const verdict = verdictUnrun(job.delivery, this.#deps.state.options.maxAttempts);
+    const { state, context } = this.#deps;
+    const verdict =
+      (context.isWorkflow ? undefined : verdictForPlainHandler(job.delivery)) ??
+      verdictUnrun(job.delivery, state.options.maxAttempts);
     if (verdict === undefined) return false;
     this.#finishJob(job, this.#withUnrun(verdict, job), now, 0);
     return true;
@@ -154,7 +159,7 @@ export class HandlerRunner {
   /** Returns the verdict for a job that does not run, with its follow-ups or what it saved before. */
   #withUnrun(verdict: Verdict, { delivery }: HeldJob): Verdict {
     const job = new ActiveJob(delivery, this.#deps.context);
-    return withWork(this.#deps, verdict, job, { kind: "interrupted" });
+    return withWork(this.#deps, job.complete(verdict, { kind: "interrupted" }), job);
   }
 
   readonly #handlerStarts = (run: Run): void => {
@@ -169,7 +174,9 @@ export class HandlerRunner {
         events.emit({ type: "lastChance", queue, jobId });
       // The broker's clock may be ahead.
       const waitedMs =
-        attempt === 1 && !hasWaited(job.delivery) ? Math.max(0, startedAt - enqueuedAt) : undefined;
+        attempt === 1 && !hasWaited(job.delivery) && !isRun(job.delivery)
+          ? Math.max(0, startedAt - enqueuedAt)
+          : undefined;
       events.emit({ type: "started", queue, jobId, leaseId, attempt, waitedMs });
     }
   };
@@ -186,7 +193,7 @@ export class HandlerRunner {
   /** Waits for steps that still run, and would otherwise run again. Also for calls of `job.enqueue`. */
   #handlerEnded(run: Run, ended: Outcome, now: number): void {
     if (!run.jobs.some(hasCalls)) return this.#endRun(run, ended, now);
-    if (run.isEnding) return run.jobs[0]?.waits?.handlerWentOn();
+    if (run.isEnding) return run.jobs[0]?.engine?.wentOn?.();
     run.isEnding = true;
     const finished = run.jobs.map((job) => job.finish(ended));
     void Promise.all(finished).then(() => this.#endRun(run, ended, this.#deps.platform.now()));
@@ -211,6 +218,7 @@ export class HandlerRunner {
       if (outcome.kind !== "ignored" || outcome.timeout !== undefined) state.claimSize.ran(ranMs, now);
       if (ended.kind === "ignored")
         events.emit({ type: "abandoned", queue: state.name, jobId: held.delivery.id });
+      const job = run.jobs[index] as ActiveJob;
       if (held.isOver) continue;
       if (held.isCancelled) {
         // A handler that still runs keeps its key's turn until the lease expires.
@@ -218,10 +226,9 @@ export class HandlerRunner {
         else state.addVerdict(held, { kind: "release" }, now);
         continue;
       }
-      const keepDone = state.options.keepDone ?? run.jobs[index]?.keepDone;
-      const verdict = this.#verdictOf(held, outcome, now);
-      const whole = withWork(this.#deps, verdict, run.jobs[index] as ActiveJob, outcome, keepDone);
-      this.#finishJob(held, whole, now, ranMs, outcome);
+      const ending = job.complete(this.#verdictOf(held, outcome, now), outcome, cutoff?.doesNotFit);
+      const whole = withWork(this.#deps, ending, job, state.options.keepDone ?? job.keepDone);
+      this.#finishJob(held, whole, now, ranMs, ending.outcome);
     }
     this.#deps.changed(now);
   }
@@ -238,7 +245,7 @@ export class HandlerRunner {
     state.stoppedTaking = resource;
     leaveAloneLine(state);
     if (isStuck && resource === "time" && ended.kind === "ignored" && run.jobs.length === 1)
-      run.jobs[0]?.work.setOverran(now - run.startedAt);
+      run.jobs[0]?.stored.setOverran(now - run.startedAt);
     return { resource, doesNotFit };
   }
 
@@ -270,7 +277,9 @@ export class HandlerRunner {
   /** Adds the job's verdict to those that the next request sends, and reports it. */
   #finishJob(job: HeldJob, verdict: Verdict, now: number, ranMs: number, outcome?: Outcome): void {
     const { delivery } = job;
-    this.#deps.state.addVerdict(job, verdict, now);
+    const { state, context } = this.#deps;
+    // A run's verdict stores its last step, so it does not wait for another request.
+    state.addVerdict(job, verdict, context.isWorkflow ? now - state.options.settleWithinMs : now);
     const event: Writable<Extract<QueueEvent, { type: "finished" }>> = {
       type: "finished",
       queue: this.#deps.state.name,
@@ -280,7 +289,8 @@ export class HandlerRunner {
       verdict: reportedAs(verdict),
       ranMs,
     };
-    if (outcome?.kind === "waiting" && outcome.mayBeBusy) event.mayBeBusy = true;
+    if (outcome?.kind === "waiting" && (outcome.mayBeBusy || outcome.isFinal))
+      event.mayBeBusy = outcome.mayBeBusy;
     if (outcome?.kind === "waiting") event.waiting = true;
     else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, Signal } from "../broker.ts";
+import type { Broker, RecordPage, RecordQuery, Signal } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
@@ -17,6 +17,7 @@ export interface JobContext<Job = never> {
   readonly queue: QueueDefinition;
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
+  readonly isWorkflow: boolean;
   /** See `BrokerLimits.maxJobBytes`. */
   readonly maxJobBytes?: number | undefined;
   readonly log: LogSink | undefined;
@@ -34,6 +35,11 @@ export interface JobContext<Job = never> {
   leave(job: Job, error?: Error): void;
   /** Asks the broker for the signals that a running job of this queue has by now. */
   signalsOf(id: string): Promise<readonly Signal[]>;
+  /** Returns how often a running job has to ask for its signals, in milliseconds. */
+  signalPollMs(): number;
+  readRecords(query: RecordQuery): Promise<RecordPage>;
+  /** True if the worker has a handler for this queue, and that is no workflow. */
+  isPlainQueue(name: string): boolean;
   /** Sends a signal to a job of this queue. */
   signal(id: string, name: string, value: string): Promise<void>;
 }

@@ -11,7 +11,7 @@ import type { LogSink } from "../define/log.ts";
 import { type Around, assertBrokerCan } from "../define/options.ts";
 import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import type { BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
+import { type BrokerRefusedError, NotSupportedError, type WorkerStoppedError } from "../errors.ts";
 import { hasHistory } from "../history/activity.ts";
 import { HistoryRecorder } from "../history/recorder.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
@@ -365,6 +365,10 @@ export class WorkerLoop implements JobRunner {
       queue: handler.queue,
       options,
       isBatch: handler.callback.kind === "batch",
+      isWorkflow: handler.workflow !== undefined,
+      isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
+      signalPollMs: () => consumer.signalPollMs,
+      readRecords: (query) => outsideHandlers(platform, () => consumer.readRecords(query)),
       maxJobBytes: queue.limits.maxJobBytes,
       log,
       deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
@@ -447,6 +451,10 @@ async function prepareQueue(
   const { handler, options } = workerQueue;
   const { settings } = options;
   const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
+  if (handler.workflow !== undefined && !broker.capabilities.has("commit"))
+    throw new NotSupportedError(
+      `The ${broker.name} broker does not support workflows, and queue ${queue.name} has one. Use another broker`,
+    );
   assertBrokerCan(handler.queue.name, options, queue.limits, broker);
   if (deps.schedules !== undefined && hasRecords(queue))
     return { queue, keeper: await deps.schedules.keep(queue, deps, settings.requestTimeoutMs) };

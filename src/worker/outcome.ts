@@ -10,8 +10,11 @@ export type Outcome =
   | { readonly kind: "returned"; readonly value?: unknown }
   /** With `isFinal`, no further attempt follows. */
   | { readonly kind: "threw"; readonly error: unknown; readonly isFinal?: boolean }
-  /** The handler sleeps, or waits for a signal, a child or the next attempt of a step. */
-  | { readonly kind: "waiting"; readonly mayBeBusy: boolean }
+  /**
+   * The handler sleeps, or waits for a signal, a child or the next attempt of a step. With `isFinal`, nothing
+   * that the handler does from now on counts.
+   */
+  | { readonly kind: "waiting"; readonly mayBeBusy: boolean; readonly isFinal?: boolean }
   /** The handler called `job.retry`. */
   | {
       readonly kind: "retry";

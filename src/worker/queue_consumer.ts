@@ -11,6 +11,8 @@ import type {
   ClaimRequest,
   ExchangeReply,
   HistoryWrite,
+  RecordPage,
+  RecordQuery,
   RenewResult,
   Settlement,
   SettleResult,
@@ -221,8 +223,10 @@ export class QueueConsumer {
     const { verdicts, saves, renew, claim, sentAt } = request;
     const now = this.#deps.platform.now();
     for (const [index, { job, save }] of saves.entries()) {
-      if (reply.settled[index] === "done") job.work.confirm(save);
-      else if (job.canSave) this.#saveWasLost(job);
+      if (reply.settled[index] === "done") {
+        job.stored.confirm(save);
+        this.#pollTargets(save.verdict);
+      } else if (job.canSave) this.#saveWasLost(job);
     }
     if (verdicts.length + saves.length > 0 || claim !== undefined) this.#failures = 0;
     for (const [index, entry] of verdicts.entries())
@@ -261,13 +265,18 @@ export class QueueConsumer {
         leaseId,
         verdict: reportedAs(verdict),
       });
-    if ("enqueue" in verdict) for (const { queue } of verdict.enqueue ?? []) state.worker.pollAgain(queue);
-    if ("messages" in verdict) for (const { queue } of verdict.messages ?? []) state.worker.pollAgain(queue);
+    this.#pollTargets(verdict);
     const membership = job.delivery.headers[MEMBER_HEADER];
     if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
       state.worker.pollAgain(readMembership(membership).target);
     if (verdict.kind === "retry")
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
+  }
+
+  #pollTargets({ enqueue, messages }: Settlement["verdict"]): void {
+    const { worker } = this.state;
+    if (enqueue) for (const { queue } of enqueue) worker.pollAgain(queue);
+    if (messages) for (const { queue } of messages) worker.pollAgain(queue);
   }
 
   #renewed(leases: readonly Lease[], results: readonly RenewResult[], sentAt: number): void {
@@ -429,6 +438,24 @@ export class QueueConsumer {
     return job.signals ?? [];
   }
 
+  /** See {@linkcode JobContext.signalPollMs}. */
+  get signalPollMs(): number {
+    return this.isWatched ? 10_000 : this.state.worker.budget?.isRemote ? 5_000 : 1_000;
+  }
+
+  /** See {@linkcode JobContext.readRecords}. */
+  async readRecords(query: RecordQuery): Promise<RecordPage> {
+    const { platform, broker, queue } = this.#deps;
+    const reply = queue.readRecords?.(query) as Promise<RecordPage>;
+    return await withDeadline(
+      platform,
+      this.state.options.settings.requestTimeoutMs * 4,
+      broker,
+      "readRecords",
+      reply,
+    );
+  }
+
   /** See {@linkcode JobContext.save}. */
   save(job: ActiveJob, withinMs: number): void {
     const { saves } = this.state;
@@ -446,14 +473,20 @@ export class QueueConsumer {
   }
 
   /**
-   * Call when the broker reports that a job was cancelled. The worker then renews the job's lease, because
-   * only the reply shows whether it has that job or a newer one with the same id.
+   * Call when the broker reports that a job was cancelled or got a signal. The worker then renews the job's
+   * lease, because only the reply shows whether it has that job or a newer one with the same id.
    */
   checkCancelled(jobId: string): void {
     const { state } = this;
     const jobs = state.findUnfinished(jobId);
-    for (const { lease } of jobs) state.renewNow(lease);
-    if (jobs.length > 0) this.#deps.changed();
+    if (jobs.length === 0) return;
+    for (const job of jobs) {
+      state.renewNow(job.lease);
+      job.claimedAt = -Infinity;
+    }
+    for (const run of state.runs.all())
+      if (run.jobs[0]?.delivery.id === jobId) run.jobs[0].engine?.notify?.();
+    this.#deps.changed();
   }
 
   /**

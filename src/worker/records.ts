@@ -11,7 +11,7 @@ import { attemptOf } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { PendingSave } from "./saved_text.ts";
+import type { PendingSave } from "./engine.ts";
 
 /** One claim's lease. */
 export interface Lease {
@@ -41,6 +41,8 @@ export interface Lease {
 export interface HeldJob {
   readonly delivery: Delivery;
   readonly lease: Lease;
+  /** When its claim was sent, or `-Infinity` if it has got a signal since. */
+  claimedAt: number;
   /** See last_chances.ts. */
   readonly isLastChance: boolean;
   /** True once a handler was called with it. */

@@ -4,11 +4,12 @@
  *
  * @module
  */
-import type { Save, Verdict } from "../broker.ts";
+import type { Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
 import type { Chunk } from "../streams/chunks.ts";
 import { Output } from "../streams/output.ts";
+import type { PendingSave } from "./engine.ts";
 
 /** Lines that replace fields may add this many characters, or double the text, before it is rewritten. */
 const MOST_REPLACED = 50_000;
@@ -17,9 +18,7 @@ const MOST_REPLACED_IN_STREAM = 2_000;
 
 export type SavedFields = Omit<Saved, "steps" | "records">;
 
-export interface PendingSave {
-  readonly verdict: Save;
-  readonly version: number;
+export interface TextSave extends PendingSave {
   /** Its characters that are no steps. */
   readonly fieldsLength: number;
 }
@@ -134,7 +133,7 @@ export class SavedText {
   }
 
   /** Returns a save with all changes that the broker has not confirmed. */
-  nextSave(canAppend: boolean): PendingSave {
+  nextSave(canAppend: boolean): TextSave {
     const { version, results, records } = this;
     if (this.hasUnsentOutput) {
       this.#unconfirmed = { at: Math.min(this.#unsentAt, this.#unconfirmed?.at ?? Infinity), version };
@@ -153,11 +152,11 @@ export class SavedText {
     return { verdict: { kind: "save", saved: `\n${line}`, isAppended: true }, version, fieldsLength };
   }
 
-  #wholeSave(): PendingSave {
+  #wholeSave(): TextSave {
     return { verdict: { kind: "save", saved: this.#whole }, version: this.version, fieldsLength: 0 };
   }
 
-  confirm({ verdict, version, fieldsLength }: PendingSave): void {
+  confirm({ verdict, version, fieldsLength }: TextSave): void {
     this.#room = verdict.isAppended ? this.#room - fieldsLength : this.#roomAfter(verdict.saved.length);
     if (!verdict.isAppended) this.#storedBytes = byteLength(verdict.saved);
     if (this.#unconfirmed && this.#unconfirmed.version <= version) this.#unconfirmed = undefined;

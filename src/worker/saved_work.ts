@@ -9,8 +9,9 @@ import type { EncodedResult } from "../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../errors.ts";
 import type { Chunk } from "../streams/chunks.ts";
 import type { Output } from "../streams/output.ts";
+import type { Work } from "./engine.ts";
 import type { JobSize } from "./job_size.ts";
-import { type PendingSave, type SavedFields, SavedText } from "./saved_text.ts";
+import { type SavedFields, SavedText, type TextSave } from "./saved_text.ts";
 
 /** The most characters of a job's results, progress and notes. */
 const MOST_SAVED = 250_000;
@@ -32,7 +33,7 @@ interface WaitingStep extends PromiseWithResolvers<void> {
   readonly version: number;
 }
 
-export class SavedWork {
+export class SavedWork implements Work {
   readonly #jobId: string;
   readonly #text: SavedText;
   /** Undefined if the broker has no limit of its own. */
@@ -91,7 +92,7 @@ export class SavedWork {
     return this.#waiting.length > 0;
   }
 
-  nextSave(canAppend: boolean): PendingSave {
+  nextSave(canAppend: boolean): TextSave {
     return this.#text.nextSave(canAppend);
   }
 
@@ -101,7 +102,7 @@ export class SavedWork {
   }
 
   /** Call when the broker has confirmed this save. */
-  confirm(save: PendingSave): void {
+  confirm(save: TextSave): void {
     this.#text.confirm(save);
     this.wasStored = true;
     const waiting = this.#waiting;

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts";
+import type { BrokerLimits, BrokerQueue, Delivery, Save, Verdict } from "../broker.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
@@ -377,7 +377,15 @@ export class QueueState {
       const isLast = isLastChance(delivery, this.options.maxAttempts);
       if (isLast) this.worker.idleLastChances += 1;
       this.heldBytes += delivery.body.length;
-      return { delivery, lease, isLastChance: isLast, isStarted: false, isCancelled: false, isOver: false };
+      return {
+        delivery,
+        lease,
+        claimedAt: sentAt,
+        isLastChance: isLast,
+        isStarted: false,
+        isCancelled: false,
+        isOver: false,
+      };
     });
   }
 
@@ -554,7 +562,7 @@ export class QueueState {
     if (this.saves.size === 0 || this.isSaving) return NO_SAVES;
     const saves = [...this.saves.keys()].map((job): OutgoingSave => {
       const save = job.nextSave();
-      return { job, save, size: save.verdict.saved.length };
+      return { job, save, size: sizeOf(save.verdict) };
     });
     const verdictSize = beside.reduce((sum, { size }) => sum + size, 0);
     const taken = fittingRequest(saves, verdictSize);
@@ -567,7 +575,7 @@ export class QueueState {
     if (!(this.worker.isDrain || this.can.waits) || !this.options.renew) return;
     for (const { job } of saves) {
       const lease = this.leases.find(({ id }) => id === job.leaseId);
-      if (lease === undefined || lease.isRenewing || !job.work.hasWaitingStep) continue;
+      if (lease === undefined || lease.isRenewing || !job.stored.hasWaitingStep) continue;
       if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
     }
   }
@@ -645,8 +653,9 @@ function fittingRequest<T extends { readonly size: number }>(items: readonly T[]
 }
 
 /** Returns how many characters a verdict carries besides the decision. */
-function sizeOf(verdict: Verdict): number {
-  const saved = verdict.saved?.length ?? 0;
+function sizeOf(verdict: Verdict | Save): number {
+  const text = verdict.saved?.length ?? 0;
+  const saved = verdict.writes?.reduce((sum, { value = "" }) => sum + value.length, text) ?? text;
   const { keep, enqueue, messages } = verdict as Extract<Verdict, { kind: "ack" }>;
   if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
   const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;

@@ -7,15 +7,19 @@
 import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
-import { attemptOf, fromSavedFollowUp } from "../define/saved.ts";
+import { attemptOf, fromSavedFollowUp, isRun } from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
-import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
+import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
-import { withMessages } from "../job_steps/waits/waits.ts";
 import type { Platform } from "../platform.ts";
-import { failureMessage, parentOf, resultMessage } from "../waits/answers.ts";
+import { plainError } from "../util/plain_error.ts";
+import { failureMessage, parentOf, resultMessage, withMessages } from "../waits/answers.ts";
+import { controlsIn } from "../workflow/signals.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { retryDelay } from "./backoff.ts";
+import type { Ending } from "./engine.ts";
+import { withFailureJob } from "./failure_jobs.ts";
+import type { JobContext } from "./job_context.ts";
 import type { Outcome } from "./outcome.ts";
 import { isPermanent } from "./permanent_errors.ts";
 import type { QueueState } from "./state.ts";
@@ -84,13 +88,21 @@ export function verdictOf(outcome: Outcome, context: VerdictContext): Verdict {
  * keeps finished jobs, its result. Otherwise it is what the handler saved, and why it failed.
  */
 export function withWork(
-  { platform, state }: { readonly platform: Platform; readonly state: QueueState },
-  plain: Verdict,
+  {
+    platform,
+    state,
+    context,
+  }: { readonly platform: Platform; readonly state: QueueState; readonly context: JobContext },
+  { verdict: own, outcome, isWhole }: Ending,
   job: ActiveJob,
-  outcome: Outcome,
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
-  const verdict = withAnswer(job.withWaits(plain, outcome), job, outcome, platform);
+  if (isWhole) return own;
+  const fields = own.kind === "dead" ? fieldsOf(own.error, outcome) : undefined;
+  const answered = withAnswer(own, job, outcome, platform, fields);
+  const verdict = fields
+    ? withFailureJob(answered, context, job.delivery, { reason: "failed", error: fields })
+    : answered;
   if (outcome.kind === "returned" || outcome.kind === "waiting") job.reportSkipped();
   if (job.hasStream) job.work.output?.runEnded(verdict, job.work.lastOrder);
   if (verdict.kind === "ack") {
@@ -121,6 +133,12 @@ export function withWork(
   return saved === undefined ? verdict : { ...verdict, saved };
 }
 
+/** Returns the fields of the error that has made a job a dead letter. */
+function fieldsOf(message: string, outcome: Outcome): PlainError {
+  if (outcome.kind === "threw") return plainError(outcome.error);
+  return { name: errorOf(outcome)?.name ?? "Error", message };
+}
+
 /** Warns of the follow-ups that a dead letter's finished steps have enqueued. One may be meant as an undo. */
 function reportUnsent({ work, log }: ActiveJob): void {
   const keys = [...work.records].flatMap(([key, { followUps, error }]) =>
@@ -136,14 +154,20 @@ function reportUnsent({ work, log }: ActiveJob): void {
 }
 
 /** Adds the message that tells a child's parent how it ended. */
-function withAnswer(verdict: Verdict, job: ActiveJob, outcome: Outcome, platform: Platform): Verdict {
+function withAnswer(
+  verdict: Verdict,
+  job: ActiveJob,
+  outcome: Outcome,
+  platform: Platform,
+  error: PlainError | undefined,
+): Verdict {
   const parent = parentOf(job.delivery);
   if (parent === undefined || verdict.kind === "retry" || verdict.kind === "release") return verdict;
   if (verdict.kind === "ack" && outcome.kind === "returned")
     return withMessages(verdict, [resultMessage(parent, writeResult(job, outcome.value))]);
   const why =
     verdict.kind === "dead"
-      ? ({ reason: "failed", message: verdict.error } as const)
+      ? ({ reason: "failed", message: verdict.error, error } as const)
       : ({ reason: "expired" } as const);
   return withMessages(verdict, [
     failureMessage(parent, { ...why, attempt: job.attempt, at: platform.wallNow() }),
@@ -184,6 +208,18 @@ export function verdictUnrun(delivery: Delivery, maxAttempts: number): Verdict |
     ? `The worker vanished during attempt ${attempts} of ${maxAttempts}; no attempt is left`
     : `The job failed ${attempts} times, and maxAttempts is now ${maxAttempts}; no attempt is left`;
   return { kind: "dead", error, attempts };
+}
+
+/** Returns the verdict for a job that only a workflow may take: a run that has begun, or one to be cancelled. */
+export function verdictForPlainHandler(delivery: Delivery): Verdict | undefined {
+  if (isRun(delivery)) {
+    const error = "The job is a run of a workflow, and this worker has a plain handler for its queue";
+    return { kind: "retry", delayMs: 10_000, isFree: true, error };
+  }
+  // A parent that does not know the child's handler can only ask it to end.
+  return delivery.signals && controlsIn(delivery.signals).some(({ action }) => action === "cancel")
+    ? ACK
+    : undefined;
 }
 
 function retryOrDead(

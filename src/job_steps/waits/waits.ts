@@ -4,11 +4,12 @@
  *
  * @module
  */
-import { type JobMessage, MEMBER_HEADER, type Verdict } from "../../broker.ts";
+import { MEMBER_HEADER, type Verdict } from "../../broker.ts";
 import { mustSupport } from "../../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../errors.ts";
 import { withoutTies } from "../../groups/headers.ts";
 import { asError } from "../../util/async.ts";
+import { withMessages } from "../../waits/answers.ts";
 import type { Outcome } from "../../worker/outcome.ts";
 import { never } from "../steps/call.ts";
 import type { StepPromise } from "../steps/step_promise.ts";
@@ -180,9 +181,4 @@ export class Waits {
     open.save();
     return withMessages(verdict, cancels);
   }
-}
-
-export function withMessages(verdict: Verdict, more: readonly JobMessage[]): Verdict {
-  if (more.length === 0 || verdict.kind === "release") return verdict;
-  return { ...verdict, messages: [...(verdict.messages ?? []), ...more] };
 }

@@ -1,0 +1,125 @@
+/**
+ * The stored form of a run: the entries of its journal, and the fields that it adds to its job's saved text.
+ * Times are Unix milliseconds. Values are JSON texts, as `values.ts` writes them.
+ *
+ * @module
+ */
+import type { JobRef } from "../broker.ts";
+import type { PlainError } from "../errors.ts";
+import type { ChildFailure, WaitKind } from "./saved_waits.ts";
+
+/** An `undo` is a call that Eddy makes. The function makes the others. */
+export type CallKind = "step" | "sleep" | "signal" | "child" | "enqueue" | "undo";
+
+/** How a call ended. A call without any of these fields returns undefined. */
+export interface CallOutcome {
+  readonly value?: string | undefined;
+  readonly error?: PlainError | undefined;
+  readonly stack?: string | undefined;
+  /** Why a child has no result. */
+  readonly failure?: ChildFailure | undefined;
+}
+
+/** `now` ends the run's sleeps and backoffs. */
+export type ControlAction = "cancel" | "pause" | "resume" | "now" | "restart";
+
+/** A request from outside. It travels as a signal. */
+export interface Control {
+  readonly id: string;
+  readonly action: ControlAction;
+  /** The number of the call that a restart begins with. Default: an empty journal. */
+  readonly from?: number | undefined;
+}
+
+/** Why a run does not go on. */
+export interface Halt {
+  readonly reason: "failed" | "cancelled" | "deadline";
+  readonly error: PlainError;
+  readonly stack?: string | undefined;
+  /** The name of the call whose failure the function has thrown. */
+  readonly step?: string | undefined;
+}
+
+/** Calls are numbered from 0, in the order of their entries. */
+export interface CallEntry {
+  readonly type: "call";
+  readonly at: number;
+  readonly kind: CallKind;
+  readonly name: string;
+  /** When a sleep ends, or a wait times out. */
+  readonly until?: number | undefined;
+  /** The queue of a child. */
+  readonly queue?: string | undefined;
+  readonly hasUndo?: true | undefined;
+  /** The step that an undo takes back. */
+  readonly of?: number | undefined;
+  /** The number of restarts before the call. It is a part of the idempotency key. */
+  readonly round?: number | undefined;
+}
+
+export type Entry =
+  | CallEntry
+  | ({ readonly at: number } & (
+      | { readonly type: "begin" /** Set after `run.continue`. */; readonly body?: string | undefined }
+      | { readonly type: "change"; readonly name: string }
+      /** An attempt is about to begin, or a child is enqueued. */
+      | { readonly type: "start"; readonly call: number; readonly id?: string }
+      /** An attempt has ended without an outcome. It counts if it has an error. */
+      | {
+          readonly type: "stop";
+          readonly call: number;
+          readonly error?: string | undefined;
+          /** When the next attempt may begin. */
+          readonly until?: number | undefined;
+          /** True after a crash or an interruption, so that the step's work may be done. */
+          readonly isCut?: true | undefined;
+        }
+      /** The function gets the outcome at this place of the journal, unless it `isHeld`. */
+      | ({ readonly type: "end"; readonly call: number; readonly isHeld?: true | undefined } & CallOutcome)
+      /** The call has lost a race, or the run has halted. */
+      | { readonly type: "close"; readonly call: number }
+      | ({ readonly type: "control" } & Control)
+      | ({ readonly type: "halt" } & Halt)
+      /** Has the result only if that is too large for the job's record. */
+      | { readonly type: "finish"; readonly value?: string | undefined }
+      /** Takes back the calls from this one on. Without `from`, it reopens the calls that failed last. */
+      | { readonly type: "rewind"; readonly from?: number | undefined }
+    ));
+
+/** These entries replace everything behind the first `at` entries. */
+export interface JournalEdit {
+  readonly at: number;
+  readonly entries: readonly Entry[];
+}
+
+/** A call that has not ended, or a step in its backoff. */
+export interface OpenWait {
+  readonly kind: WaitKind;
+  readonly name: string;
+  /** When it ends or times out, in Unix milliseconds. */
+  readonly until?: number;
+  readonly child?: JobRef;
+}
+
+export interface SavedRun {
+  /** Names the journal. It is new after `run.continue`. */
+  readonly run?: string | undefined;
+  /** The journal's first entries. */
+  readonly journal?: JournalEdit | undefined;
+  /** The number of records that hold the other entries. See `workflow/pages.ts`. */
+  readonly pages?: number | undefined;
+  /** The numbers of the pages that begin a new request when they are read. */
+  readonly parts?: readonly number[] | undefined;
+  /** Default `running`. */
+  readonly status?: "running" | "paused" | "blocked" | "done" | "failed" | "cancelled" | undefined;
+  /** Why the run is blocked, or why a redrive is refused. */
+  readonly reason?: string | undefined;
+  /** Since when it is blocked. */
+  readonly blockedAt?: number | undefined;
+  /** The first few waits of its last suspension, earliest first. */
+  readonly awaits?: readonly OpenWait[] | undefined;
+  /** How many children it had started when a wait last listed them for the broker. */
+  readonly listed?: number | undefined;
+  /** The restart of a run that had ended. Its new job cannot bring a signal. */
+  readonly restart?: Control | undefined;
+}

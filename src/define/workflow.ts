@@ -1,0 +1,99 @@
+/**
+ * Workflows: their options, and their defaults.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import { type Duration, durationMs } from "../util/duration.ts";
+import { callable, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
+import type { QueueName } from "./enqueue_options.ts";
+import type { HandlerOptionsInput } from "./handler_durations.ts";
+import { type ResolvedOptions, resolveStepOptions } from "./options.ts";
+import type { Run, RunStepOptions } from "./run.ts";
+
+export interface WorkflowOptions
+  extends Omit<
+    HandlerOptionsInput,
+    "renew" | "timeoutMs" | "maxAttempts" | "backoff" | "timeout" | "keepDone"
+  > {
+  /** The number of runs that a worker executes at the same time. Waiting runs do not count. Default 10. */
+  readonly concurrency?: number;
+  /** The attempts of each step. Default 16. */
+  readonly maxAttempts?: number;
+  /** The delays between them. By default they double from a second to ten minutes, and add up to over an hour. */
+  readonly backoff?: RunStepOptions["backoff"];
+  /** The longest time of one attempt of a step. Default ten minutes. */
+  readonly timeout?: Duration;
+  /** The longest time of a run, from its start. After it, the run is undone and fails. By default unlimited. */
+  readonly deadline?: Duration;
+  /** Which runs keep their record and their id after they have ended. Default 7 days, and 100,000 runs. */
+  readonly keepDone?: HandlerOptionsInput["keepDone"];
+}
+
+export interface StepSettings extends Pick<ResolvedOptions, "maxAttempts"> {
+  /** Undefined for the default. */
+  readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | undefined;
+  readonly timeoutMs: number;
+}
+
+/** A workflow's function with its checked options. */
+export interface Workflow {
+  readonly fn: (run: Run) => unknown;
+  readonly steps: StepSettings;
+  readonly deadlineMs: number | undefined;
+}
+
+/** The job that a worker passes to a workflow's handler. */
+export interface RunsWorkflows {
+  runWorkflow(workflow: Workflow): Promise<unknown>;
+}
+
+const DEFAULT_STEPS: StepSettings = { maxAttempts: 16, retryDelayMs: undefined, timeoutMs: 600_000 };
+const WEEK_MS = 7 * 86_400_000;
+/** A run is a dead letter after its worker has crashed this often in a row without storing anything. */
+const MOST_CRASHES = 10;
+
+const ANY = v.optional(v.unknown());
+const STEP = options({ maxAttempts: ANY, backoff: ANY, timeout: ANY, undo: v.optional(callable()) });
+
+/** The queues that were given a workflow in this process. */
+const workflows = new WeakSet<object>();
+
+/** True if the queue has a workflow, and false if it has a plain handler. Undefined if that is not known. */
+export function isWorkflow(queue: QueueName): boolean | undefined {
+  if ("callback" in queue) return "workflow" in queue;
+  return workflows.has(queue) || undefined;
+}
+
+/** Returns a workflow, and the options of the handler that carries it out. */
+export function resolveWorkflow(
+  queue: QueueName,
+  fn: unknown,
+  given: WorkflowOptions,
+): { readonly workflow: Workflow; readonly options: HandlerOptionsInput } {
+  const purpose = `for queue ${queue.name}`;
+  const checked = validateValue("workflow", callable<Workflow["fn"]>(), fn, purpose);
+  if (!isRecord(given)) throw invalid("options", given, purpose, "expected an object");
+  const { maxAttempts, backoff, timeout, deadline, keepDone = {}, concurrency = 10, ...rest } = given;
+  if ("timeoutMs" in rest)
+    throw invalid("timeoutMs", rest.timeoutMs, purpose, "use timeout for each step, or deadline for a run");
+  const workflow = {
+    fn: checked,
+    steps: resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose),
+    deadlineMs: deadline === undefined ? undefined : durationMs("deadline", deadline, purpose),
+  };
+  workflows.add(queue);
+  const kept = isRecord(keepDone)
+    ? { most: 100_000, ...(keepDone.for === undefined && { forMs: WEEK_MS }), ...keepDone }
+    : keepDone;
+  return { workflow, options: { ...rest, concurrency, maxAttempts: MOST_CRASHES, keepDone: kept } };
+}
+
+/** Checks a step's options, and fills in those of its workflow. */
+export function resolveStep(given: unknown, defaults: StepSettings, purpose: string): StepSettings {
+  const { maxAttempts, backoff, timeout } = validate(STEP, given, purpose);
+  const timeoutMs =
+    timeout === undefined ? defaults.timeoutMs : durationMs("timeout", timeout as Duration, purpose);
+  if (timeoutMs === 0) throw invalid("timeout", timeout, purpose, "expected at least a millisecond");
+  return { ...resolveStepOptions({ maxAttempts, backoff }, defaults, purpose), timeoutMs };
+}

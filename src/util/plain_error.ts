@@ -1,0 +1,65 @@
+/**
+ * Copies the plain fields of an error, so that they can be stored.
+ *
+ * @module
+ */
+import { cutErrorText, describeThrown, type PlainError } from "../errors.ts";
+
+/** Deep enough for `error.response.data.code`. */
+const MOST_DEPTH = 3;
+/** The most characters of names and values that are saved of an error. */
+const MOST_LENGTH = 2_000;
+/** HTTP and database clients attach these to their errors. They hold credentials, or are large. */
+const LEFT_OUT =
+  /^(_.*|stack|config|options|request|req|client|socket|.*headers?)$|token|secret|password|auth|cookie/i;
+
+/** Returns the fields of whatever was thrown, always with a name and a message. Never throws. */
+export function plainError(thrown: unknown): PlainError {
+  let fields: Partial<PlainError> = {};
+  try {
+    if (typeof thrown === "object") fields = JSON.parse(JSON.stringify({ ...(plainCopy(thrown) as object) }));
+  } catch {
+    // Handlers can throw anything, also objects whose getters throw.
+  }
+  const { name, message } = fields;
+  return {
+    ...fields,
+    name: typeof name === "string" ? name : "Error",
+    message: typeof message === "string" ? message : cutErrorText(describeThrown(thrown)),
+  };
+}
+
+/**
+ * Copies the fields level by level, so that a large nested object cannot crowd out a `status` beside it.
+ *
+ * @param fieldsOf returns the fields with which the copy of an error begins.
+ */
+export function plainCopy(thrown: unknown, fieldsOf: (error: Error) => object = () => ({})): unknown {
+  const top: Record<string, unknown> = {};
+  const pending = [{ from: { thrown } as object, to: top, depth: 0 }];
+  let length = 0;
+  for (const { from, to, depth } of pending) {
+    for (const name of fieldNames(from)) {
+      if (length > MOST_LENGTH) return top.thrown;
+      const value: unknown = Reflect.get(from, name);
+      if (typeof value === "string") to[name] = cutErrorText(value);
+      else if (value === null || typeof value === "number" || typeof value === "boolean") to[name] = value;
+      else if (typeof value === "object" && depth < MOST_DEPTH && !ArrayBuffer.isView(value)) {
+        const copy = value instanceof Error ? fieldsOf(value) : Array.isArray(value) ? [] : {};
+        to[name] = copy;
+        pending.push({ from: value, to: copy as typeof top, depth: depth + 1 });
+      } else continue;
+      length += name.length + JSON.stringify(to[name]).length;
+    }
+  }
+  return top.thrown;
+}
+
+function fieldNames(value: object): string[] {
+  // These are often inherited or not enumerable.
+  const usual = ["name", "message", "code", "status", "cause", "errors"];
+  const inherited =
+    value instanceof Error ? Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value)) : {};
+  const getters = Object.keys(inherited).filter((name) => inherited[name]?.get);
+  return [...new Set([...usual, ...Object.keys(value), ...getters])].filter((name) => !LEFT_OUT.test(name));
+}

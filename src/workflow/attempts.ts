@@ -1,0 +1,227 @@
+/**
+ * Runs the attempts of a run's steps, and records how those end that leave their step open.
+ *
+ * @module
+ */
+import type { Log } from "../define/log.ts";
+import type { Step } from "../define/run.ts";
+import type { CallOutcome } from "../define/saved_run.ts";
+import { encodeValue } from "../define/values.ts";
+import type { StepSettings } from "../define/workflow.ts";
+import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import { plainError } from "../util/plain_error.ts";
+import { retryDelay } from "../worker/backoff.ts";
+import type { JobSpending } from "../worker/job_budget.ts";
+import { isPermanent } from "../worker/permanent_errors.ts";
+import type { Call, Journal } from "./journal.ts";
+
+export interface StepWork {
+  readonly work: (step: Step) => unknown;
+  readonly settings: StepSettings;
+  readonly undo?: ((value: unknown, step: Step) => unknown) | undefined;
+}
+
+export interface AttemptsDeps {
+  readonly platform: Platform;
+  readonly journal: Journal;
+  readonly log: Log;
+  readonly spending: JobSpending | undefined;
+  /** Begins the idempotency keys. */
+  readonly runId: string;
+  /** Resolves when the broker has the journal as it is now. Rejects if the run is interrupted first. */
+  stored(): Promise<void>;
+  /** Called when an attempt has ended. */
+  wake(): void;
+}
+
+/** An attempt that was interrupted has neither a value nor an error. */
+type End =
+  | { readonly value: string | undefined }
+  | { readonly error: unknown }
+  | { readonly isInterrupted: true };
+
+const INTERRUPTED: End = { isInterrupted: true };
+
+class Attempt {
+  readonly owner: Attempts;
+  readonly call: Call;
+  readonly settings: StepSettings;
+  readonly controller = new AbortController();
+  hasBegun = false;
+  /** True if its function could see an interruption, and may have caught it. */
+  isExposed = false;
+  cancelTimer: (() => void) | undefined;
+  end: End | undefined;
+
+  constructor(owner: Attempts, call: Call, settings: StepSettings) {
+    this.owner = owner;
+    this.call = call;
+    this.settings = settings;
+  }
+}
+
+export class Attempts {
+  /** The attempts that the journal has no end of. */
+  readonly running = new Map<Call, Attempt>();
+  /** The steps whose attempts an interruption has cut off. */
+  readonly cutOff: Call[] = [];
+  /** The running attempts that have ended, in order. */
+  readonly #ended: Attempt[] = [];
+  readonly #deps: AttemptsDeps;
+  #interruption: Error | undefined;
+
+  constructor(deps: AttemptsDeps) {
+    this.#deps = deps;
+  }
+
+  /** The attempt whose function is the caller, also if that attempt is over. */
+  get current(): Attempt | undefined {
+    const attempt = this.#deps.platform.asyncContext?.getStore();
+    return attempt instanceof Attempt && attempt.owner === this ? attempt : undefined;
+  }
+
+  get #now(): number {
+    return Math.floor(this.#deps.platform.wallNow());
+  }
+
+  /** Records the start. The function is called once that is stored, so that a crash counts as an attempt. */
+  start(call: Call, { work, settings }: StepWork): void {
+    const attempt = new Attempt(this, call, settings);
+    this.running.set(call, attempt);
+    this.#deps.journal.add({ type: "start", at: this.#now, call: call.number });
+    void this.#run(attempt, work).then((end) => this.#end(attempt, end));
+  }
+
+  async #run(attempt: Attempt, work: StepWork["work"]): Promise<End> {
+    const { spending, stored } = this.#deps;
+    const { call } = attempt;
+    let value: unknown;
+    try {
+      await stored();
+      if (attempt.controller.signal.aborted) return INTERRUPTED;
+      const begin = (): unknown => this.#begin(attempt, work);
+      value = await (spending ? spending.step(begin) : begin());
+    } catch (error) {
+      spending?.noticeLimit(error);
+      return this.#interruption === undefined ? { error } : INTERRUPTED;
+    }
+    if (this.#interruption !== undefined && attempt.isExposed) return INTERRUPTED;
+    if (value === undefined || call.kind === "undo") return { value: undefined };
+    try {
+      return { value: encodeValue(value, `The value of step "${call.label}"`) };
+    } catch (error) {
+      return { error };
+    }
+  }
+
+  #begin(attempt: Attempt, work: StepWork["work"]): unknown {
+    const { platform, runId } = this.#deps;
+    const { call, controller, settings } = attempt;
+    attempt.hasBegun = true;
+    attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => {
+      const error = new DOMException(
+        `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
+        "TimeoutError",
+      );
+      this.#end(attempt, { error });
+      controller.abort(error);
+    });
+    const step: Step = {
+      attempt: call.failures + 1,
+      idempotencyKey: `${runId}-${call.round ?? 0}-${call.number}`,
+      get signal(): AbortSignal {
+        attempt.isExposed = true;
+        return controller.signal;
+      },
+    };
+    return platform.asyncContext ? platform.asyncContext.run(attempt, () => work(step)) : work(step);
+  }
+
+  #end(attempt: Attempt, end: End): void {
+    attempt.cancelTimer?.();
+    if (attempt.end !== undefined) return;
+    attempt.end = end;
+    this.#ended.push(attempt);
+    this.#deps.wake();
+  }
+
+  /** Records the next attempt that has ended. Returns its step, with the outcome if that is final. */
+  takeEnded(): readonly [Call, CallOutcome | undefined] | undefined {
+    const attempt = this.#ended.shift();
+    return attempt && [attempt.call, this.#record(attempt, attempt.end as End)];
+  }
+
+  #record(attempt: Attempt, end: End): CallOutcome | undefined {
+    const { call } = attempt;
+    if (this.running.get(call) !== attempt) return undefined;
+    this.running.delete(call);
+    if ("value" in end) return end;
+    if ("error" in end) return this.fail(call, attempt.settings, end.error);
+    if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
+    this.#deps.journal.add({
+      type: "stop",
+      at: this.#now,
+      call: call.number,
+      isCut: attempt.hasBegun || undefined,
+    });
+    return undefined;
+  }
+
+  /** Counts a failed attempt. Returns the step's outcome if no other attempt follows. */
+  fail(call: Call, settings: StepSettings, thrown: unknown, isCut?: true): CallOutcome | undefined {
+    const { journal, log, platform } = this.#deps;
+    const attempt = call.failures + 1;
+    const error = cutErrorText(describeThrown(thrown));
+    const fields = { step: call.label, attempt, error };
+    if (attempt >= settings.maxAttempts || isPermanent(thrown)) {
+      log.error("A step has failed, and does not run again", fields);
+      const stack = thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined;
+      return { error: plainError(thrown), stack };
+    }
+    const { retryDelayMs } = settings;
+    const random = (): number => platform.random();
+    const retryInMs = retryDelayMs
+      ? retryDelay({ attempt, retryDelayMs, random }, thrown)
+      : Math.floor(Math.min(500 * 2 ** attempt, 600_000) * (1 + random() / 5));
+    if (!call.isClosed) log.warn("A step has failed, and runs again", { ...fields, retryInMs });
+    journal.add({
+      type: "stop",
+      at: this.#now,
+      call: call.number,
+      error,
+      until: this.#now + retryInMs,
+      isCut,
+    });
+    return undefined;
+  }
+
+  /**
+   * Aborts the attempt of a step that is closed. The run waits for it only if it has an undo.
+   *
+   * @param reason undefined to let a step with an undo finish.
+   */
+  close(call: Call, reason: Error | undefined): void {
+    const attempt = this.running.get(call);
+    if (attempt === undefined) return;
+    if (attempt.end === undefined && !(call.hasUndo && attempt.hasBegun)) this.#end(attempt, INTERRUPTED);
+    else if (reason === undefined) return;
+    attempt.controller.abort(reason ?? new DOMException("The run has failed", "AbortError"));
+  }
+
+  interrupt(reason: Error): void {
+    this.#interruption ??= reason;
+    for (const { controller } of this.running.values()) controller.abort(reason);
+  }
+
+  /** Call in the context of a request that the interruption has made fail. Some SDKs return such errors. */
+  expose(): void {
+    const { current } = this;
+    for (const attempt of current ? [current] : this.running.values()) attempt.isExposed = true;
+  }
+
+  /** Stops waiting for the attempts in flight. */
+  abandon(): void {
+    for (const attempt of this.running.values()) this.#end(attempt, INTERRUPTED);
+  }
+}

@@ -1,0 +1,86 @@
+/**
+ * Replays a stored journal against a workflow, and runs no step.
+ *
+ * @module
+ */
+import type { BrokerQueue, Capability, PeekedJob, RawBody } from "../broker.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
+import type { QueueHandler } from "../define/queue.ts";
+import { readSaved } from "../define/saved.ts";
+import type { Entry } from "../define/saved_run.ts";
+import { decodeValue, encodeValue } from "../define/values.ts";
+import { shownHeaders, tiesOf } from "../groups/headers.ts";
+import { shownId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { entriesOf } from "./details.ts";
+import { Journal } from "./journal.ts";
+import { plan } from "./plan.ts";
+import { Replay } from "./replay.ts";
+import type { RunFields } from "./run.ts";
+import { quietOn, startFunction } from "./start.ts";
+
+/** A run with its journal, as plain JSON. */
+export interface SavedJournal extends Omit<RunFields, "body"> {
+  /** The job's body, as Eddy stores values. */
+  readonly body: string;
+  readonly entries: readonly Entry[];
+}
+
+/** A replay refuses no option of a job, because its run has got past that. */
+const ANY_OPTION: ReadonlySet<Capability> = new Set(["dedupe", "unique", "keys", "delay", "priority"]);
+
+/** Returns undefined for a job that has no journal. */
+export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<SavedJournal | undefined> {
+  const saved = readSaved(job.saved);
+  if (saved.run === undefined) return undefined;
+  return {
+    id: shownId(job.id),
+    queue: queue.name,
+    key: job.key && shownId(job.key),
+    headers: shownHeaders(job.headers),
+    enqueuedAt: job.enqueuedAt,
+    group: tiesOf(job.headers).group,
+    body: encodeValue(job.body, "The job's body", Infinity),
+    entries: await entriesOf(queue, saved),
+  };
+}
+
+/** Returns why the run would be blocked, or undefined if the handler can go on with it. */
+export async function whyBlocked(
+  { workflow, queue }: Pick<QueueHandler, "workflow" | "queue">,
+  saved: SavedJournal,
+  platform: Pick<Platform, "setTimer" | "defer" | "randomId">,
+): Promise<string | undefined> {
+  if (workflow === undefined) return `Queue ${queue.name} has a plain handler, which cannot finish a run`;
+  const journal = new Journal(saved.entries);
+  const now = (): number => journal.since;
+  const ignore = (): void => {};
+  const replay = new Replay(journal, {
+    now,
+    quiet: quietOn(platform),
+    isInStep: () => false,
+    bytes: () => 0,
+    late: ignore,
+  });
+  const host = {
+    queue: queue as QueueRef,
+    target: { broker: { name: "replay", capabilities: ANY_OPTION }, platform, log: ignore },
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    now,
+    progress: ignore,
+    write: ignore,
+  };
+  const delivery = { body: decodeValue(saved.body) as RawBody };
+  await startFunction(workflow, journal, replay, { ...saved, delivery }, host, false);
+  if (replay.blocked !== undefined) return replay.blocked;
+  const situation = {
+    now: now(),
+    fn: replay,
+    running: new Set(),
+    signals: [],
+    signalsAt: now(),
+    deadlineMs: undefined,
+  };
+  const [command] = plan(journal, situation);
+  return command?.type === "block" ? command.reason : undefined;
+}

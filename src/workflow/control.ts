@@ -1,0 +1,185 @@
+/**
+ * Controls one run from outside. A request travels as a signal, and the worker that has the run carries it out.
+ *
+ * @module
+ */
+import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
+import { changeSaved, readSaved, type Saved } from "../define/saved.ts";
+import type { Control, ControlAction } from "../define/saved_run.ts";
+import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
+import { newest } from "../enqueue/wait_for_end.ts";
+import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { withoutTies } from "../groups/headers.ts";
+import { storedId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { didYouMean } from "../util/validate.ts";
+import { entriesOf, type RunDetails, type RunStatus, runOf } from "./details.ts";
+import { Journal } from "./journal.ts";
+import { deletePages } from "./pages.ts";
+import { controlValue } from "./signals.ts";
+
+export interface RestartOptions {
+  /** The name of the call to begin with, such as `"ship"` or `"send #2"`. Default: the run's beginning. */
+  readonly from?: string | undefined;
+}
+
+export interface ControlTarget {
+  readonly queue: BrokerQueue;
+  readonly platform: Pick<Platform, "randomId">;
+  /** Undefined if the caller does not know the queue's handler. A job then counts as a run once it has begun. */
+  readonly isWorkflow: boolean | undefined;
+}
+
+interface FoundRun extends RunDetails {
+  readonly job: PeekedJob;
+  readonly saved: Saved;
+}
+
+/** Returns the state that the job was in. A run that has ended stays as it is. */
+export async function cancelJob(target: ControlTarget, id: string): Promise<JobState | undefined> {
+  const run = target.isWorkflow === false ? undefined : await findRun(target, id);
+  if (run?.job.state === "done" || run?.job.state === "dead") return run.job.state;
+  const result = run && (await request(target, id, "cancel"));
+  if (result === "ended") return "done";
+  // A job that waits for its group takes no signal, and has nothing to undo.
+  return result === "delivered" ? run?.job.state : target.queue.cancel?.(storedId(id));
+}
+
+/** Returns the state that the job was in. */
+export async function runJobNow(target: ControlTarget, id: string): Promise<JobState | undefined> {
+  const run = target.isWorkflow === false ? undefined : await findRun(target, id);
+  if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.reason);
+  if (run?.status !== "waiting") return target.queue.runNow?.(storedId(id));
+  await request(target, id, "now");
+  return run.job.state;
+}
+
+/** Returns the status that the run had. So do the next two functions. */
+export async function pauseRun(target: ControlTarget, id: string): Promise<RunStatus> {
+  const { status, job } = await mustFindRun(target, id, "pause");
+  const hasEnded = job.state === "done" || job.state === "dead";
+  if (!hasEnded && (await request(target, id, "pause")) === "delivered") return status;
+  throw new RunRefusedError(id, "pause", status === "queued" ? "it waits for its group" : "it has ended");
+}
+
+export async function resumeRun(target: ControlTarget, id: string): Promise<RunStatus> {
+  const { status, reason, job } = await mustFindRun(target, id, "resume");
+  if (job.state === "done") throw new RunRefusedError(id, "resume", `it is ${status}. Use restart`);
+  if (status !== "failed") await request(target, id, "resume");
+  else if (reason === undefined) await target.queue.runNow?.(job.id);
+  else throw notResumable(id, reason);
+  return status;
+}
+
+export async function restartRun(
+  target: ControlTarget,
+  id: string,
+  { from }: RestartOptions,
+): Promise<RunStatus> {
+  const { queue } = target;
+  const { status, job, saved } = await mustFindRun(target, id, "restart");
+  if (job.state !== "done" && status !== "failed" && status !== "blocked")
+    throw new RunRefusedError(id, "restart", `it is ${status}. Cancel it first`);
+  const control: Control = {
+    // The same for a repeated call, which thus restarts the run only once.
+    id: `~restart~${saved.run}~${saved.version}`,
+    action: "restart",
+    from: from === undefined ? undefined : numberOf(new Journal(await entriesOf(queue, saved)), id, from),
+  };
+  if (job.state === "done") {
+    const { [EXPIRES_HEADER]: _, ...headers } = withoutTies(job.headers);
+    const { body, priority, key } = job;
+    const text = JSON.stringify(changeSaved(saved, { restart: control, status: "running" }));
+    await queue.enqueue(control.id, [
+      { id: job.id, body, headers, priority, key, delayMs: 0, dedupe: false, saved: text },
+    ]);
+  } else {
+    await send(queue, id, control);
+    if (job.state === "dead") await queue.runNow?.(job.id);
+  }
+  return status;
+}
+
+/** Deletes a job or a run in any state, with its values. Returns false if there is none. */
+export async function deleteJob({ queue }: ControlTarget, id: string): Promise<boolean> {
+  if (queue.find === undefined || queue.cancel === undefined)
+    throw new NotSupportedError(
+      `Cannot delete job ${id}: this broker cannot find single jobs. Use another broker`,
+    );
+  const job = await queue.find(storedId(id));
+  if (job === undefined) return false;
+  if (job.state !== "done") await queue.cancel(job.id);
+  const { run, pages } = readSaved(job.saved);
+  // A restarted run also has the record of its earlier end. And a job may have ended just now.
+  if (queue.forget !== undefined) await queue.forget(job.id);
+  else if (job.state === "done")
+    throw new NotSupportedError(
+      `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
+    );
+  if (run !== undefined && (pages || job.state === "held")) await deletePages(queue, run);
+  return true;
+}
+
+/** Returns the number of the call to restart from. */
+function numberOf({ calls }: Journal, id: string, from: string): number {
+  const own = calls.filter(({ kind }) => kind !== "undo");
+  const call = own.find(({ label }) => label === from);
+  if (call === undefined) {
+    const names = own.slice(0, 50).map(({ label }) => label);
+    throw new RunRefusedError(id, "restart", `it has no call "${from}". ${didYouMean(String(from), names)}`);
+  }
+  const undone = calls.findLast(({ of = Infinity }) => of < call.number);
+  if (undone === undefined) return call.number;
+  const first = Math.min(...calls.map(({ of = Infinity }) => of));
+  throw new RunRefusedError(
+    id,
+    "restart",
+    `its step "${calls[first]?.label}" was undone. Restart from there`,
+  );
+}
+
+async function findRun({ queue, isWorkflow }: ControlTarget, id: string): Promise<FoundRun | undefined> {
+  const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
+  if (job === undefined) return undefined;
+  const saved = readSaved(job.saved);
+  const run = runOf(job, saved) ?? (isWorkflow ? unbegun(job) : undefined);
+  return run && { ...run, job, saved };
+}
+
+/** Returns the details of a run that has no journal. */
+export function unbegun({ state }: Pick<PeekedJob, "state">): RunDetails {
+  return { status: state === "dead" ? "failed" : state === "done" ? "done" : "queued" };
+}
+
+async function mustFindRun(target: ControlTarget, id: string, verb: string): Promise<FoundRun> {
+  const run = await findRun(target, id);
+  if (run !== undefined) return run;
+  const { queue } = target;
+  if ((await queue.find?.(storedId(id))) === undefined)
+    throw new UnknownJobError(queue.name, id, "Check its id");
+  throw new RunRefusedError(id, verb, "it is a plain job, or a run that has not begun");
+}
+
+function request(
+  { queue, platform }: ControlTarget,
+  id: string,
+  action: ControlAction,
+): Promise<string | undefined> {
+  return send(queue, id, { id: `~${platform.randomId()}`, action });
+}
+
+async function send(
+  queue: BrokerQueue,
+  id: string,
+  { id: name, ...control }: Control,
+): Promise<string | undefined> {
+  const result = await queue.signal?.(storedId(id), name, controlValue(control));
+  if (result !== "full") return result;
+  throw new TooLargeError(
+    `Cannot ${control.action} run ${id}: its signals have over ${MOST_SIGNALS_LENGTH} characters`,
+  );
+}
+
+function notResumable(id: string, why: string): RunRefusedError {
+  return new RunRefusedError(id, "resume", `${why}. Use restart`);
+}

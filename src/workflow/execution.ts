@@ -1,0 +1,469 @@
+/**
+ * One delivery of a run. It loads the journal, replays the function, and then carries out what `plan` returns,
+ * until the run suspends, ends or is interrupted.
+ *
+ * @module
+ */
+import type { Delivery, Signal, Verdict } from "../broker.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
+import type { Log } from "../define/log.ts";
+import { readSaved } from "../define/saved.ts";
+import type { CallOutcome, Entry } from "../define/saved_run.ts";
+import { decodeValue } from "../define/values.ts";
+import type { Workflow } from "../define/workflow.ts";
+import { describeThrown } from "../errors.ts";
+import { shownId } from "../names.ts";
+import { LIVE_MS } from "../streams/pace.ts";
+import { plainError } from "../util/plain_error.ts";
+import { invalid } from "../util/validate.ts";
+import type { Ending, Engine } from "../worker/engine.ts";
+import type { JobSpending } from "../worker/job_budget.ts";
+import type { JobContext } from "../worker/job_context.ts";
+import type { Outcome } from "../worker/outcome.ts";
+import { Attempts, type StepWork } from "./attempts.ts";
+import { finished, redriven, restarted } from "./ending.ts";
+import { type Call, isStep, Journal } from "./journal.ts";
+import { isRepeatable, type PlannedJob } from "./outbox.ts";
+import { JournalLostError, readJournal } from "./pages.ts";
+import { type Command, plan } from "./plan.ts";
+import { Replay } from "./replay.ts";
+import type { RunFields } from "./run.ts";
+import { controlValue } from "./signals.ts";
+import { quietOn, startFunction } from "./start.ts";
+import { RunStore } from "./store.ts";
+import { block, type RunState, setStatus, suspended, WAITING, waiting } from "./suspension.ts";
+
+/** The pause after a read has failed, and the longest that progress waits for a save, in milliseconds. */
+const PAUSE_MS = 1_000;
+/** A worker holds this many parts of large journals at a time, or one journal. */
+const MOST_PARTS = 10;
+const CRASHED = new Error("The worker vanished during the attempt");
+const RELEASED: Ending = { verdict: { kind: "release" }, outcome: { kind: "interrupted" } };
+
+/** The parts of the large journals that each queue's runs hold. */
+const partsInMemory = new WeakMap<object, number>();
+
+/** The job that carries the run. */
+export interface RunJob extends Omit<RunFields, "body"> {
+  readonly delivery: Delivery;
+  /** When the broker was asked for the delivery, in Unix milliseconds. */
+  readonly claimedAt: number;
+  readonly log: Log;
+  readonly spending: JobSpending | undefined;
+  /** Has the broker store the run's changes within this time. */
+  save(withinMs: number, isForOnlookers: boolean): void;
+}
+
+export class Execution implements Engine {
+  readonly work: RunStore;
+  readonly #job: RunJob;
+  readonly #context: JobContext;
+  readonly #workflow: Workflow;
+  // These three are replaced once the journal is loaded.
+  #journal = new Journal([]);
+  #replay: Replay;
+  #attempts: Attempts;
+  #signals: readonly Signal[];
+  #signalsAt: number;
+  /** When to ask for the signals again. */
+  #refreshAt: number;
+  #refreshFailedAt = -Infinity;
+  #interruption: Error | undefined;
+  #ending: Ending | undefined;
+  /** True if something has happened since the last plan. */
+  #hasNews = false;
+  #onNews: (() => void) | undefined;
+
+  constructor(job: RunJob, context: JobContext, workflow: Workflow) {
+    this.#job = job;
+    this.#context = context;
+    this.#workflow = workflow;
+    this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake);
+    this.#signals = job.delivery.signals ?? [];
+    this.#signalsAt = job.claimedAt;
+    this.#refreshAt = job.claimedAt + context.signalPollMs();
+    [this.#replay, this.#attempts] = this.#parts();
+  }
+
+  get #now(): number {
+    return Math.floor(this.#context.platform.wallNow());
+  }
+
+  get #run(): RunState {
+    const { delivery, log } = this.#job;
+    const { text, outbox } = this.work;
+    return {
+      context: this.#context,
+      delivery,
+      log,
+      journal: this.#journal,
+      text,
+      outbox,
+      signals: this.#signals,
+      now: this.#now,
+    };
+  }
+
+  /** Resolves when the delivery is over. Rejects if the run has failed or was interrupted, as a handler would. */
+  async run(): Promise<undefined> {
+    const context = this.#context;
+    const parts = this.work.text.fields.parts?.length ?? 0;
+    const others = partsInMemory.get(context) ?? 0;
+    partsInMemory.set(context, others + parts);
+    try {
+      if (others > 0 && parts > 0 && others + parts > MOST_PARTS) this.#putOff();
+      else await this.#open();
+      while (this.#ending === undefined) await this.#advance();
+    } finally {
+      partsInMemory.set(context, (partsInMemory.get(context) as number) - parts);
+    }
+    const { outcome } = this.#ending as Ending;
+    if (outcome.kind === "threw") throw outcome.error;
+    if (outcome.kind === "interrupted" && this.#interruption) throw this.#interruption;
+    return undefined;
+  }
+
+  // --- loading ---
+
+  async #open(): Promise<void> {
+    const { text } = this.work;
+    const { delivery } = this.#job;
+    const { platform, queue, broker, log } = this.#context;
+    const saved = readSaved(delivery.saved);
+    const isNew = saved.run === undefined;
+    if (isNew && (saved.records ?? saved.steps ?? saved.waits) !== undefined)
+      return this.#putOff(
+        "The job has begun with job.step, so a workflow cannot finish it. Give its queue its old handler",
+      );
+    try {
+      const stored = await readJournal(saved, (query) => this.#context.readRecords(query));
+      text.loaded(stored);
+      this.#journal = new Journal(stored.entries, (entry) => this.#recorded(entry));
+    } catch (error) {
+      if (error instanceof JournalLostError) return this.#putOff(error.message);
+      this.#job.spending?.noticeLimit(error);
+      if (this.#interruption === undefined)
+        this.#job.log.warn("Could not read the journal", { error: describeThrown(error) });
+      return this.#putOff();
+    }
+    if (isNew) text.set({ run: platform.randomId() });
+    const isFirstTime = this.#journal.entries.length <= 1;
+    if (isNew) this.#journal.add({ type: "begin", at: this.#now });
+    [this.#replay, this.#attempts] = this.#parts();
+    if (this.#journal.isFinished) return;
+    const host = {
+      queue: queue as QueueRef,
+      target: { broker, platform, log },
+      log: this.#job.log,
+      now: () => this.#now,
+      progress: (value: unknown) => this.#progress(value),
+      write: (text: string) => this.#write(text),
+    };
+    await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
+    for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
+      if (!call.isStarted || !isStep(call)) continue;
+      const outcome = this.#attempts.fail(call, this.#stepOf(call).settings, CRASHED, true);
+      if (outcome !== undefined) await this.#settle(call, outcome);
+    }
+  }
+
+  #parts(): [Replay, Attempts] {
+    const { platform } = this.#context;
+    const { log, spending } = this.#job;
+    const { work } = this;
+    const journal = this.#journal;
+    const runId = work.text.fields.run ?? "";
+    const attempts = new Attempts({
+      platform,
+      journal,
+      log,
+      spending,
+      runId,
+      stored: () => work.stored(),
+      wake: this.#wake,
+    });
+    if (this.#interruption) attempts.interrupt(this.#interruption);
+    const replay = new Replay(journal, {
+      now: () => this.#now,
+      quiet: quietOn(platform),
+      isInStep: () => attempts.current !== undefined,
+      bytes: () => work.text.bytes,
+      late: (reason) => {
+        log.error("A call came too late, and did nothing", { reason });
+        this.#wake();
+      },
+    });
+    return [replay, attempts];
+  }
+
+  #recorded(entry: Entry): void {
+    const { text } = this.work;
+    text.add(entry);
+    const isFailure = entry.type === "stop" || (entry.type === "end" && entry.error !== undefined);
+    if (isFailure) text.removeOutput(([, , step]) => step === String(entry.call));
+    if (entry.type === "start") setStatus(text, "running");
+    this.work.recorded();
+  }
+
+  /** Ends the delivery without the journal. With a reason, the run is blocked. */
+  #putOff(reason?: string): void {
+    const delayMs = reason === undefined ? PAUSE_MS : block(this.#run, reason);
+    const isStopped = reason === undefined && this.#interruption !== undefined;
+    this.#ending = isStopped
+      ? RELEASED
+      : { verdict: { kind: "retry", delayMs, isFree: true }, outcome: WAITING };
+  }
+
+  // --- the loop ---
+
+  /** Does one thing, or waits for news. */
+  async #advance(): Promise<void> {
+    const { work } = this;
+    const { running } = this.#attempts;
+    const isLeaving = this.#interruption !== undefined || work.outbox.needsVerdict;
+    this.#hasNews = false;
+    if (work.isFull && !isLeaving) return this.#wait(Infinity);
+    const [call, outcome] = this.#attempts.takeEnded() ?? [];
+    if (call !== undefined) {
+      if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
+      return outcome && this.#settle(call, outcome);
+    }
+    const { restart } = work.text.fields;
+    const signals: readonly Signal[] = restart
+      ? [...this.#signals, [restart.id, controlValue(restart)]]
+      : this.#signals;
+    const { deadlineMs } = this.#workflow;
+    const situation = {
+      now: this.#now,
+      fn: this.#replay,
+      running,
+      signals,
+      signalsAt: this.#signalsAt,
+      deadlineMs,
+    };
+    const commands = plan(this.#journal, situation);
+    const type = commands[0]?.type;
+    const goesOn = type === "start" || type === "wait";
+    if (goesOn && !isLeaving && this.#now >= this.#refreshAt) return void (await this.#refresh());
+    let hasActed = false;
+    for (const command of commands) {
+      if (this.#ending !== undefined || (hasActed && work.isFull)) return;
+      hasActed = (await this.#perform(command)) || hasActed;
+    }
+    if (hasActed || this.#ending !== undefined) return;
+    if (running.size > 0) return this.#wait(this.#now + PAUSE_MS);
+    this.#ending = isLeaving || type !== "refresh" ? RELEASED : suspended(this.#run, this.#now + PAUSE_MS);
+  }
+
+  /** Returns false if the command has to wait. */
+  async #perform(command: Command): Promise<boolean> {
+    const journal = this.#journal;
+    const at = this.#now;
+    switch (command.type) {
+      case "control":
+        journal.add({ type: "control", at, ...command.control });
+        break;
+      case "halt":
+        journal.add({ type: "halt", at, ...command.halt });
+        break;
+      case "close":
+        this.#close(command.call);
+        break;
+      case "settle":
+        if (!this.#replay.awaits(command.call)) return true;
+        if (command.outcome.failure?.reason === "timeout") this.work.outbox.cancel(command.call);
+        await this.#settle(command.call, command.outcome);
+        break;
+      case "start":
+        return this.#start(command.call);
+      case "undo":
+        journal.addCall({ at, kind: "undo", name: command.call.name, of: command.call.number });
+        break;
+      case "refresh":
+        return this.#refresh();
+      case "wait":
+        await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#refreshAt));
+        break;
+      case "suspend":
+        this.#ending = waiting(this.#run, command.until);
+        break;
+      case "block":
+        this.#ending = suspended(this.#run, Math.min(command.until, at + block(this.#run, command.reason)));
+        break;
+      case "restart":
+        this.#ending = restarted(this.#run, command.control);
+        break;
+      case "redrive":
+        this.#ending = redriven(this.#run);
+        break;
+      case "finish":
+        this.#ending = await finished(this.#run, this.#replay.returned);
+    }
+    return true;
+  }
+
+  readonly #wake = (): void => {
+    this.#hasNews = true;
+    this.#onNews?.();
+  };
+
+  /** Has the journal saved, and waits for news, but not beyond this time. */
+  async #wait(until: number): Promise<void> {
+    if (this.work.needsSave) this.#job.save(0, false);
+    if (this.#hasNews) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#onNews = resolve;
+    const cancel =
+      until === Infinity ? undefined : this.#context.platform.setTimer(until - this.#now, resolve);
+    await promise;
+    cancel?.();
+  }
+
+  /** Returns false if the broker could not be asked. */
+  async #refresh(): Promise<boolean> {
+    const askedAt = this.#now;
+    if (this.#interruption !== undefined || askedAt < this.#refreshFailedAt + PAUSE_MS) return false;
+    this.#refreshAt = askedAt + this.#context.signalPollMs();
+    try {
+      this.#signals = await this.#context.signalsOf(this.#job.delivery.id);
+      this.#signalsAt = askedAt;
+      return true;
+    } catch {
+      this.#refreshFailedAt = this.#now;
+      this.#refreshAt = Math.max(this.#refreshAt, this.#now + PAUSE_MS);
+      return false;
+    }
+  }
+
+  // --- calls ---
+
+  #stepOf(call: Call): StepWork {
+    if (call.of === undefined) return this.#replay.workOf(call).step as StepWork;
+    const step = this.#journal.calls[call.of] as Call;
+    const { undo } = this.#stepOf(step);
+    const { value } = step.outcome as CallOutcome;
+    return {
+      work: (attempt) => undo?.(value === undefined ? undefined : decodeValue(value), attempt),
+      settings: this.#workflow.steps,
+    };
+  }
+
+  async #start(call: Call): Promise<boolean> {
+    const { outbox } = this.work;
+    const attempts = this.#attempts;
+    if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as PlannedJob);
+    if (this.#interruption !== undefined || outbox.needsVerdict) return false;
+    attempts.start(call, this.#stepOf(call));
+    return true;
+  }
+
+  async #send(call: Call, planned: PlannedJob): Promise<boolean> {
+    const { outbox } = this.work;
+    if (outbox.isFull || (!isRepeatable(planned) && this.#attempts.running.size > 0)) return false;
+    let outcome: CallOutcome = { value: JSON.stringify(shownId(planned.job.id)) };
+    try {
+      await outbox.check(call, planned);
+      outbox.add(call, planned);
+    } catch (error) {
+      outcome = { error: plainError(error) };
+    }
+    if (call.kind === "child" && outcome.error === undefined)
+      this.#journal.add({ type: "start", at: this.#now, call: call.number, id: planned.job.id });
+    else await this.#settle(call, outcome);
+    this.work.madeProgress();
+    return true;
+  }
+
+  /** Records an outcome, and lets the function go on if it awaits that. */
+  async #settle(call: Call, { value, error, stack, failure }: CallOutcome): Promise<void> {
+    const isAwaited = this.#replay.awaits(call);
+    const isHeld = isAwaited || call.kind === "undo" ? undefined : true;
+    this.#journal.add({
+      type: "end",
+      at: this.#now,
+      call: call.number,
+      value,
+      error,
+      stack,
+      failure,
+      isHeld,
+    });
+    if (isAwaited) await this.#replay.deliver(call);
+  }
+
+  #close(call: Call): void {
+    const { halt } = this.#journal;
+    this.#journal.add({ type: "close", at: this.#now, call: call.number });
+    if (call.id !== undefined) this.work.outbox.cancel(call);
+    const reason = new DOMException(halt?.error.message ?? "The step has lost its race", "AbortError");
+    this.#attempts.close(call, halt?.reason === "failed" ? undefined : reason);
+  }
+
+  #progress(value: unknown): void {
+    const json = JSON.stringify(value) ?? "null";
+    if (json.length > 64_000)
+      throw invalid("value", value, "for run.progress", "expected at most 64,000 characters");
+    if (this.#ending !== undefined) return;
+    this.work.text.set({ progress: JSON.parse(json) });
+    this.#job.save(PAUSE_MS, true);
+  }
+
+  #write(text: string): void {
+    if (typeof text !== "string") throw invalid("text", text, "for run.write", "expected a string");
+    const attempt = this.#attempts.current;
+    if (text === "" || this.#ending !== undefined || attempt?.end !== undefined) return;
+    const step = attempt?.call.number;
+    this.work.text.write(
+      step === undefined ? [text, this.#journal.calls.length] : [text, step + 1, String(step)],
+    );
+    this.#job.save(LIVE_MS, true);
+  }
+
+  // --- what the worker calls ---
+
+  abort(reason: Error): void {
+    this.#interruption ??= reason;
+    this.#attempts.interrupt(reason);
+    this.work.stop(reason);
+    this.#wake();
+  }
+
+  callFailed(): void {
+    this.#attempts.expose();
+  }
+
+  notify(): void {
+    this.#refreshAt = Math.max(this.#now, this.#refreshFailedAt + PAUSE_MS);
+    this.#wake();
+  }
+
+  complete(plain: Verdict, outcome: Outcome, doesNotFit?: string): Ending {
+    const attempts = this.#attempts;
+    const hadSteps = attempts.running.size > 0;
+    // The worker has stopped waiting. Outcomes reach the function in the next delivery.
+    attempts.abandon();
+    for (let next = attempts.takeEnded(); next !== undefined; next = attempts.takeEnded())
+      if (next[1] !== undefined) this.#hold(next[0], next[1]);
+    let ending = this.#ending ?? RELEASED;
+    if (ending === RELEASED && doesNotFit !== undefined) {
+      for (const call of attempts.cutOff) {
+        const last = attempts.fail(call, this.#stepOf(call).settings, new Error(doesNotFit), true);
+        if (last !== undefined) this.#hold(call, last);
+      }
+      // The next drain must not begin with this run again.
+      ending = this.#later(attempts.cutOff.length > 0 ? PAUSE_MS : block(this.#run, doesNotFit), outcome);
+    } else if (hadSteps && plain.kind === "retry") ending = this.#later(plain.delayMs, outcome);
+    this.#ending = ending;
+    this.#wake();
+    return { ...ending, verdict: this.work.complete(ending.verdict), isWhole: true };
+  }
+
+  #hold(call: Call, outcome: CallOutcome): void {
+    this.#journal.add({ type: "end", at: this.#now, call: call.number, ...outcome, isHeld: true });
+  }
+
+  #later(delayMs: number, outcome: Outcome): Ending {
+    const error = "A step did not end in time. Pass its signal on, or split it into smaller steps";
+    return { verdict: { kind: "retry", delayMs, isFree: true, error }, outcome };
+  }
+}

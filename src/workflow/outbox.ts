@@ -1,0 +1,107 @@
+/**
+ * The jobs and messages that a run sends. They travel with the entries that record them, so a crash can neither
+ * lose nor repeat one.
+ *
+ * @module
+ */
+import { type Delivery, type FollowUp, type JobMessage, type NewJob, PARENT_HEADER } from "../broker.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
+import { assertAllFit, jobSize } from "../enqueue/new_jobs.ts";
+import { InvalidOptionError, TooLargeError } from "../errors.ts";
+import { withHeader } from "../groups/headers.ts";
+import type { JobContext } from "../worker/job_context.ts";
+import type { Call } from "./journal.ts";
+import { controlValue } from "./signals.ts";
+
+/** One request carries about this many jobs and messages, and this many characters of bodies. */
+const MOST_ITEMS = 500;
+const MOST_SIZE = 250_000;
+/** A save is not repeated for longer than this, in milliseconds. */
+const REPEAT_MS = 600_000;
+
+export interface PlannedJob {
+  readonly queue: QueueRef;
+  readonly job: NewJob;
+}
+
+export class Outbox {
+  /** True if it holds a job that only a verdict may carry. */
+  needsVerdict = false;
+  readonly #context: JobContext;
+  readonly #delivery: Delivery;
+  readonly #jobs: FollowUp[] = [];
+  readonly #messages: JobMessage[] = [];
+  #size = 0;
+
+  constructor(context: JobContext, delivery: Delivery) {
+    this.#context = context;
+    this.#delivery = delivery;
+  }
+
+  get isFull(): boolean {
+    return this.#jobs.length + this.#messages.length >= MOST_ITEMS || this.#size >= MOST_SIZE;
+  }
+
+  /** Rejects if the job cannot be enqueued. */
+  async check({ kind }: Call, { queue, job }: PlannedJob): Promise<void> {
+    const { queue: own, options } = this.#context;
+    if (jobSize(job) > MOST_SIZE)
+      throw new TooLargeError(
+        `The job's body has over ${MOST_SIZE} characters. Enqueue a reference to the data`,
+      );
+    const sharesKey = queue.name === own.name && job.key !== undefined && job.key === this.#delivery.key;
+    if (kind === "child" && sharesKey && options.settings.rules?.perKey?.ordered)
+      throw new InvalidOptionError("The child would wait for its parent's turn to end. Give it another key");
+    if (queue.schema !== undefined) await assertAllFit(queue, [job]);
+  }
+
+  add({ kind }: Call, planned: PlannedJob): void {
+    const { queue, job } = planned;
+    const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
+    const { name, dedupeWindowMs } = queue;
+    this.#jobs.push({
+      queue: name,
+      job: kind === "child" ? withHeader(job, PARENT_HEADER, parent) : job,
+      dedupeWindowMs,
+    });
+    this.#size += jobSize(job);
+    this.needsVerdict ||= !isRepeatable(planned);
+  }
+
+  /** Cancels a child. A run must be asked, so that it can undo its steps. Any other job is deleted. */
+  cancel(call: Call): void {
+    const child = { queue: call.queue as string, id: call.id as string };
+    this.#messages.push(
+      this.#context.isPlainQueue(child.queue)
+        ? { ...child, kind: "cancel" }
+        : { ...child, kind: "answer", value: controlValue({ action: "cancel" }) },
+    );
+  }
+
+  tell({ queue, id }: Call, kind: "check" | "revive"): void {
+    this.#messages.push({ queue: queue as string, id: id as string, kind });
+  }
+
+  /** Returns all that the broker has not confirmed. A save may arrive twice, so its jobs keep their ids. */
+  contents(isSave: boolean): { readonly enqueue?: FollowUp[]; readonly messages?: JobMessage[] } {
+    const enqueue = this.#jobs.map((one) =>
+      isSave && !one.job.dedupe
+        ? { ...one, job: { ...one.job, dedupe: true }, dedupeWindowMs: REPEAT_MS }
+        : one,
+    );
+    return {
+      ...(enqueue.length > 0 && { enqueue }),
+      ...(this.#messages.length > 0 && { messages: [...this.#messages] }),
+    };
+  }
+
+  confirm(jobs = 0, messages = 0): void {
+    for (const { job } of this.#jobs.splice(0, jobs)) this.#size -= jobSize(job);
+    this.#messages.splice(0, messages);
+  }
+}
+
+/** True if the job's id would keep out a copy of it. */
+export function isRepeatable({ queue, job }: PlannedJob): boolean {
+  return !job.dedupe || (job.unique === undefined && queue.dedupeWindowMs >= REPEAT_MS);
+}

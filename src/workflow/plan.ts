@@ -1,0 +1,165 @@
+/**
+ * The heart of the engine: decides what a run does next, from its journal and what has happened. Pure.
+ *
+ * @module
+ */
+import type { Signal } from "../broker.ts";
+import type { CallOutcome, Control, Halt } from "../define/saved_run.ts";
+import { type Call, isListening, isStep, type Journal } from "./journal.ts";
+import { answeredCalls, controlsIn } from "./signals.ts";
+
+/** The state of the workflow's function, after it has run as far as it can. */
+export interface FunctionState {
+  /** Why the function does not fit the journal, or which rule it has broken. */
+  readonly blocked: string | undefined;
+  /** Set if it has thrown, or has outgrown a limit. */
+  readonly halt: Halt | undefined;
+  /** True if it has returned, or has called `run.continue`. */
+  readonly hasEnded: boolean;
+  /** The calls that have lost a `run.race`. */
+  readonly losers: ReadonlySet<Call>;
+  canUndo(call: Call): boolean;
+}
+
+/** Everything outside the journal that a decision depends on. Times are Unix milliseconds. */
+export interface Situation {
+  readonly now: number;
+  readonly fn: FunctionState;
+  /** The steps that have an attempt in flight. */
+  readonly running: { has(call: Call): boolean; readonly size: number };
+  readonly signals: readonly Signal[];
+  /** When the job had exactly these signals. */
+  readonly signalsAt: number;
+  readonly deadlineMs: number | undefined;
+}
+
+export type Command =
+  /** Records a request from outside. */
+  | { readonly type: "control"; readonly control: Control }
+  | { readonly type: "halt"; readonly halt: Halt }
+  /** Aborts a step or cancels a child. The function never gets its outcome. */
+  | { readonly type: "close"; readonly call: Call }
+  /** Records an outcome, and gives it to the function. */
+  | { readonly type: "settle"; readonly call: Call; readonly outcome: CallOutcome }
+  /** Begins an attempt of a step, or enqueues a job. */
+  | { readonly type: "start"; readonly call: Call }
+  /** Adds the call that takes back this step. */
+  | { readonly type: "undo"; readonly call: Call }
+  /** Asks the broker for the job's signals. */
+  | { readonly type: "refresh" }
+  /** Waits for the running steps, but not beyond this time. */
+  | { readonly type: "wait"; readonly until: number }
+  /** The rest end the delivery. No step runs then. */
+  | { readonly type: "suspend"; readonly until: number }
+  | { readonly type: "block"; readonly reason: string; readonly until: number }
+  | { readonly type: "restart"; readonly control: Control }
+  | { readonly type: "redrive" }
+  | { readonly type: "finish" };
+
+const CANCELLED: Halt = {
+  reason: "cancelled",
+  error: { name: "JobCancelledError", message: "The run was cancelled" },
+};
+const DEADLINE: Halt = {
+  reason: "deadline",
+  error: { name: "TimeoutError", message: "The run has passed its deadline" },
+};
+const STUCK =
+  "The workflow awaits something that is not an open call of run. Put I/O and timers into run.step, and do not await a call that has lost a race";
+
+/** Returns the next commands, at least one. The first rule that applies counts. */
+export function plan(journal: Journal, situation: Situation): Command[] {
+  const { now, fn, running, signals, deadlineMs = Infinity } = situation;
+  const idle = (command: Command, until = Infinity): Command[] => [
+    running.size > 0 ? { type: "wait", until } : command,
+  ];
+  const controls = controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
+  const restart = controls.find(({ action }) => action === "restart");
+  if (restart !== undefined) return idle({ type: "restart", control: restart });
+  if (journal.isFinished) return [{ type: "redrive" }];
+  if (controls.length > 0) {
+    const commands = controls.map((control): Command => ({ type: "control", control }));
+    const isCancel = journal.halt === undefined && controls.some(({ action }) => action === "cancel");
+    return isCancel ? [...commands, { type: "halt", halt: CANCELLED }] : commands;
+  }
+  if (journal.halt !== undefined) return planHalted(journal, situation, idle);
+
+  const deadlineAt = journal.since + deadlineMs;
+  // Code that throws before it has repeated the journal is changed code, and no failure of the run.
+  const halt = (fn.blocked === undefined ? fn.halt : undefined) ?? (now >= deadlineAt ? DEADLINE : undefined);
+  if (halt !== undefined) return [{ type: "halt", halt }];
+  if (fn.blocked !== undefined)
+    return idle({ type: "block", reason: fn.blocked, until: deadlineAt }, deadlineAt);
+  const open = [...journal.open];
+  const losers = open.filter((call) => fn.losers.has(call));
+  if (losers.length > 0) return losers.map((call) => ({ type: "close", call }));
+  if (journal.isPaused) return idle({ type: "suspend", until: deadlineAt }, deadlineAt);
+
+  const outcomes = planOutcomes(journal, situation);
+  if (outcomes.length > 0) return outcomes;
+  const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
+  const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);
+  if (due.length > 0) return due.map((call) => ({ type: "start", call }));
+
+  // Waits and children do not hold up a function that has ended, but steps do.
+  if (fn.hasEnded && work.length + running.size === 0) return [{ type: "finish" }];
+  if (open.length === 0 && !fn.hasEnded) return idle({ type: "block", reason: STUCK, until: deadlineAt });
+  const waiting = [...open, ...work].filter((call) => !running.has(call));
+  const until = Math.min(deadlineAt, firstDue(waiting));
+  return idle({ type: "suspend", until }, until);
+}
+
+/** Returns the outcomes that are known: those from before a rewind, then signals, then times. */
+function planOutcomes(journal: Journal, { now, signals, signalsAt }: Situation): Command[] {
+  const open = [...journal.open];
+  const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
+  const known = held.length > 0 ? held : [...answeredCalls(journal, signals)];
+  if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));
+  const timers = open
+    .filter((call) => !isUnstarted(call) && (call.dueAt ?? Infinity) <= now)
+    .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
+  // A signal that came in time must win against a timer.
+  if ((timers.at(-1)?.dueAt ?? -Infinity) > signalsAt && open.some(isListening)) return [{ type: "refresh" }];
+  const timedOut: CallOutcome = { failure: { reason: "timeout", at: now } };
+  return timers.map((call) => ({ type: "settle", call, outcome: call.kind === "child" ? timedOut : {} }));
+}
+
+/** Closes the function's calls, and then runs the undos one by one, last step first. */
+function planHalted(
+  journal: Journal,
+  { now, fn, running }: Situation,
+  idle: (command: Command, until?: number) => Command[],
+): Command[] {
+  const open = [...journal.open];
+  // A job that the function has asked for is still enqueued.
+  const unsent =
+    fn.blocked === undefined ? open.filter(({ kind, outcome }) => kind === "enqueue" && !outcome) : [];
+  if (unsent.length > 0) return unsent.map((call) => ({ type: "start", call }));
+  const toClose = open.filter(({ kind }) => kind !== "undo");
+  if (toClose.length > 0) return toClose.map((call) => ({ type: "close", call }));
+  const undoable = [...journal.undoable];
+  if (fn.blocked !== undefined) {
+    const needsFunction = open.length + journal.unsure.size > 0 || undoable.some(({ hasUndo }) => hasUndo);
+    return idle(needsFunction ? { type: "block", reason: fn.blocked, until: Infinity } : { type: "finish" });
+  }
+  const work = [...open, ...cutOff(journal)].filter((call) => !running.has(call));
+  const due = work.filter(({ dueAt = 0 }) => dueAt <= now);
+  if (due.length > 0) return due.map((call) => ({ type: "start", call }));
+  if (work.length > 0) return idle({ type: "suspend", until: firstDue(work) }, firstDue(work));
+  const call = undoable.findLast((one) => fn.canUndo(one));
+  return idle(call === undefined ? { type: "finish" } : { type: "undo", call });
+}
+
+/** True for a step, and for a job that is not enqueued yet. */
+function isUnstarted(call: Call): boolean {
+  return isStep(call) || call.kind === "enqueue" || (call.kind === "child" && call.id === undefined);
+}
+
+/** Returns the closed steps that may have done work to undo. Only another attempt can find out. */
+function cutOff(journal: Journal): Call[] {
+  return [...journal.unsure].filter(({ isClosed }) => isClosed);
+}
+
+function firstDue(calls: readonly Call[]): number {
+  return calls.reduce((first, { dueAt = Infinity }) => Math.min(first, dueAt), Infinity);
+}

@@ -1,0 +1,258 @@
+/**
+ * Runs a workflow's function against its journal. The function runs in turns: it gets one outcome, and goes on
+ * until it is blocked. Calls that the journal has are compared with it. Later ones are added.
+ *
+ * @module
+ */
+import type { CallEntry, CallOutcome, Halt } from "../define/saved_run.ts";
+import { decodeValue } from "../define/values.ts";
+import { NotSupportedError, StepError, stackOf, TooLargeError } from "../errors.ts";
+import { plainError } from "../util/plain_error.ts";
+import { errorOfChild } from "../waits/answers.ts";
+import type { StepWork } from "./attempts.ts";
+import type { Call, Journal, ScriptLine } from "./journal.ts";
+import type { PlannedJob } from "./outbox.ts";
+import type { FunctionState } from "./plan.ts";
+
+const MOST_CALLS = 25_000;
+const MOST_BYTES = 32_000_000;
+
+export interface ReplayHost {
+  /** Unix milliseconds. */
+  now(): number;
+  /** Resolves when no promise has a callback left to run. */
+  quiet(): Promise<void>;
+  isInStep(): boolean;
+  /** The size of the stored journal. */
+  bytes(): number;
+  /** Reports a call that has broken rule 1. */
+  late(reason: string): void;
+}
+
+/** The work that the function has given with a call. */
+export interface CallWork {
+  readonly step?: StepWork;
+  readonly job?: PlannedJob;
+}
+
+export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
+
+interface MadeCall extends CallWork, PromiseWithResolvers<unknown> {
+  /** Its place among the outcomes that the function has got. */
+  place?: number;
+  /** The calls that lose when this one ends, for each of its races. */
+  readonly races: (readonly Call[])[];
+}
+
+/** How the function has ended, unless it threw. */
+export type Returned = { readonly value: unknown } | { readonly next: PlannedJob };
+
+export class Replay implements FunctionState {
+  blocked: string | undefined;
+  halt: Halt | undefined;
+  returned: Returned | undefined;
+  readonly losers = new Set<Call>();
+  /** True while the function repeats what it has done before. */
+  isRepeating = false;
+  readonly #journal: Journal;
+  readonly #host: ReplayHost;
+  readonly #made = new Map<Call, MadeCall>();
+  readonly #callOf = new WeakMap<object, Call>();
+  /** The errors that calls have thrown. */
+  readonly #thrownBy = new Map<unknown, Call>();
+  readonly #changes = new Map<string, boolean>();
+  /** The number of the journal's lines that the function has repeated or added. */
+  #position = 0;
+  #isInTurn = false;
+
+  constructor(journal: Journal, host: ReplayHost) {
+    this.#journal = journal;
+    this.#host = host;
+  }
+
+  get hasEnded(): boolean {
+    return this.returned !== undefined;
+  }
+
+  get #next(): ScriptLine | undefined {
+    return this.#journal.script[this.#position];
+  }
+
+  workOf(call: Call): CallWork {
+    return this.#made.get(call) ?? {};
+  }
+
+  canUndo(call: Call): boolean {
+    return this.workOf(call).step?.undo !== undefined;
+  }
+
+  /** True if the function may still get the call's outcome. */
+  awaits(call: Call): boolean {
+    const isStopped = (this.blocked ?? this.halt ?? this.#journal.halt) !== undefined;
+    return !isStopped && this.#journal.open.has(call) && !this.losers.has(call);
+  }
+
+  /** Calls the function, and gives it the journal's outcomes. */
+  async start(fn: () => unknown, isFirstTime: boolean): Promise<void> {
+    this.isRepeating = !isFirstTime;
+    await this.#turn(() => {
+      new Promise((resolve) => resolve(fn())).then(
+        (value) => this.end({ value }),
+        (error) => this.#threw(error),
+      );
+    });
+    for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
+      if (this.halt !== undefined)
+        this.#differs(`throws ${this.halt.error.name} (${this.halt.error.message})`);
+      else if (line.type === "call") this.#differs(this.hasEnded ? "returns" : "makes no call");
+      else if (this.losers.has(line.call)) this.#differs("lets that call lose a race");
+      else await this.deliver(line.call);
+    }
+    this.isRepeating = false;
+  }
+
+  /** Gives the function the outcome that is next in the journal. */
+  deliver(call: Call): Promise<void> {
+    const made = this.#made.get(call) as MadeCall;
+    const { value, error, failure } = call.outcome as CallOutcome;
+    made.place = this.#position++;
+    for (const loser of made.races.flat()) if (loser !== call) this.#lose(loser);
+    return this.#turn(() => {
+      const thrown = failure
+        ? errorOfChild({ queue: call.queue as string, id: call.id as string }, failure)
+        : error && new StepError(call.name, structuredClone(error));
+      if (thrown === undefined) return made.resolve(value === undefined ? undefined : decodeValue(value));
+      this.#thrownBy.set(thrown, call);
+      made.reject(thrown);
+    });
+  }
+
+  async #turn(begin: () => void): Promise<void> {
+    this.#isInTurn = true;
+    begin();
+    await this.#host.quiet();
+    this.#isInTurn = false;
+  }
+
+  // --- what the function does ---
+
+  /** Returns false if the function must not make this call, or any other. */
+  allows(what: string): boolean {
+    if (this.#host.isInStep())
+      throw new NotSupportedError(`Cannot call ${what} inside a step. Call it between steps`);
+    const hasContinued = this.returned !== undefined && "next" in this.returned;
+    if (hasContinued) this.#breaks(`calls ${what} after run.continue. Write return run.continue(…)`);
+    else if (!this.#isInTurn)
+      this.#breaks(
+        `calls ${what} after it has awaited something that is not a call of run. Put that into run.step`,
+      );
+    return (this.blocked ?? this.halt) === undefined;
+  }
+
+  call(asked: NewCall, work: CallWork = {}): Promise<unknown> {
+    const made: MadeCall = { ...work, ...Promise.withResolvers(), races: [] };
+    // The function may await it later, or not at all. The failure is logged anyway.
+    made.promise.catch(() => {});
+    const call = this.allows(describe(asked)) ? this.#match(asked) : undefined;
+    if (call !== undefined) {
+      this.#position += 1;
+      this.#made.set(call, made);
+      this.#callOf.set(made.promise, call);
+    }
+    return made.promise;
+  }
+
+  #match(asked: NewCall): Call | undefined {
+    const journal = this.#journal;
+    const line = this.#next;
+    if (line !== undefined) {
+      if (line.type === "call" && describe(line.call) === describe(asked)) return line.call;
+      return void this.#differs(`calls ${describe(asked)}`);
+    }
+    if (journal.halt !== undefined) return undefined;
+    if (journal.calls.length < MOST_CALLS && this.#host.bytes() < MOST_BYTES)
+      return journal.addCall({ ...asked, at: this.#host.now() });
+    const message = `A run may have ${MOST_CALLS} calls and ${MOST_BYTES} bytes, and ${describe(asked)} would exceed that. Use run.continue before, or store less`;
+    return void this.#threw(new TooLargeError(message));
+  }
+
+  /** Returns the call of a promise that {@linkcode Replay.call} has returned. */
+  callOf(promise: unknown): Call | undefined {
+    return this.#callOf.get(promise as object);
+  }
+
+  /** Returns the index of the first call that ends. The others lose. */
+  race(calls: readonly Call[]): Promise<number> {
+    const made = calls.map((call) => this.#made.get(call) as MadeCall);
+    const places = made.map(({ place = Infinity }) => place);
+    const first = places.indexOf(Math.min(...places));
+    if (places[first] === Infinity) {
+      for (const { races } of made) races.push(calls);
+      return Promise.race(made.map(({ promise }, index) => promise.then(() => index)));
+    }
+    for (const call of calls) this.#lose(call);
+    return Promise.resolve(first);
+  }
+
+  #lose(call: Call): void {
+    if (this.#made.get(call)?.place === undefined) this.losers.add(call);
+  }
+
+  /** True if a wait has ended without its signal, or has lost a race. */
+  leftSignal(call: Call): boolean {
+    return this.losers.has(call) || (this.#made.get(call)?.place !== undefined && !call.outcome?.value);
+  }
+
+  changed(name: string): boolean {
+    const journal = this.#journal;
+    const isAllowed = this.allows(`run.changed("${name}")`);
+    const isNew = isAllowed && this.#next === undefined && journal.halt === undefined;
+    const answer = this.#changes.get(name) ?? (journal.changes.has(name) || isNew);
+    if (answer && !journal.changes.has(name)) journal.add({ type: "change", at: this.#host.now(), name });
+    this.#changes.set(name, answer);
+    return answer;
+  }
+
+  end(returned: Returned): void {
+    if (this.#isOnTime("returns")) this.returned ??= returned;
+  }
+
+  #threw(thrown: unknown): void {
+    if (!this.#isOnTime("throws")) return;
+    const call = this.#thrownBy.get(thrown);
+    const { error, stack, failure } = call?.outcome ?? {};
+    this.halt ??= {
+      reason: "failed",
+      error: error ?? failure?.error ?? plainError(thrown),
+      stack: stack ?? (thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined),
+      step: call?.label,
+    };
+  }
+
+  #isOnTime(verb: string): boolean {
+    if (!this.#isInTurn)
+      this.#breaks(
+        `${verb} after it has awaited something that is not a call of run. Put that into run.step`,
+      );
+    return this.#isInTurn;
+  }
+
+  #breaks(what: string): void {
+    const reason = `The workflow ${what}`;
+    this.blocked ??= reason;
+    this.#host.late(reason);
+  }
+
+  #differs(what: string): void {
+    const { script } = this.#journal;
+    const line =
+      script.slice(this.#position).find(({ type }) => type === "call") ?? (this.#next as ScriptLine);
+    const recorded = `${line.type === "end" ? "the end of " : ""}${describe(line.call)}`;
+    const when = line === this.#next ? "here" : "later";
+    this.blocked ??= `The code does not fit the journal: it ${what}, and the journal has ${recorded} ${when}. Roll back, or use run.changed`;
+  }
+}
+
+function describe({ kind, name, queue }: NewCall): string {
+  return `${kind} "${name}"${queue === undefined ? "" : ` of queue ${queue}`}`;
+}

@@ -1,0 +1,145 @@
+/**
+ * The object that a workflow's function gets. It checks the arguments of each call, and hands it to the replay.
+ *
+ * @module
+ */
+import { isJobId } from "../broker.ts";
+import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
+import type { Log, LogLevel } from "../define/log.ts";
+import type { Run, RunStepOptions, Step } from "../define/run.ts";
+import type { InvokeOptions, WaitOptions } from "../define/wait_options.ts";
+import { resolveStep, type Workflow } from "../define/workflow.ts";
+import { encoderFor, type Target, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
+import { InvalidOptionError } from "../errors.ts";
+import { storedId } from "../names.ts";
+import { type Duration, durationMs } from "../util/duration.ts";
+import { assertKnownFields, invalid } from "../util/validate.ts";
+import type { Call } from "./journal.ts";
+import type { PlannedJob } from "./outbox.ts";
+import type { Replay } from "./replay.ts";
+
+const WAIT_FIELDS: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeout"]);
+/** The latest time that a `Date` can hold. */
+const LATEST = 8.64e15;
+
+export type RunFields = Pick<Run, "id" | "queue" | "body" | "key" | "headers" | "enqueuedAt" | "group">;
+
+export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
+  readonly queue: QueueRef;
+  /** Checks and encodes new jobs. */
+  readonly target: Target;
+  /** Unix milliseconds. */
+  now(): number;
+}
+
+/** No method needs `this`, so the function can take them apart. */
+export function createRun(fields: RunFields, workflow: Workflow, replay: Replay, host: RunHost): Run {
+  const waits = new Map<string, Call | undefined>();
+  const once =
+    <Args extends unknown[]>(effect: (...args: Args) => void) =>
+    (...args: Args): void => {
+      if (!replay.isRepeating) effect(...args);
+    };
+  const logs = (level: LogLevel): Log["info"] => once((...line) => host.log[level](...line));
+  const untilOf = (what: string, time: Duration | Date, purpose: string): number => {
+    const until = time instanceof Date ? time.getTime() : host.now() + durationMs(what, time, purpose);
+    if (Number.isNaN(until)) throw invalid(what, time, purpose, "expected a valid Date");
+    return Math.min(until, LATEST);
+  };
+  const timeoutOf = (timeout: WaitOptions["timeout"], purpose: string): number | undefined =>
+    timeout === undefined ? undefined : untilOf("timeout", timeout, purpose);
+  const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): PlannedJob => {
+    const given = [withBody(queue, body, options)];
+    const [job] = toNewJobs(host.target, queue, given, encoderFor(host.target, queue));
+    return { queue, job } as PlannedJob;
+  };
+
+  const methods = {
+    step(name: string, work: (step: Step) => unknown, options?: RunStepOptions): Promise<unknown> {
+      const purpose = purposeOf("step", name);
+      if (typeof work !== "function")
+        throw invalid("work", work, purpose, "expected a function, such as () => send()");
+      const settings = options === undefined ? workflow.steps : resolveStep(options, workflow.steps, purpose);
+      const undo = options?.undo;
+      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings, undo } });
+    },
+    sleep(name: string, duration: Duration | Date): Promise<unknown> {
+      return replay.call({
+        kind: "sleep",
+        name,
+        until: untilOf("duration", duration, purposeOf("sleep", name)),
+      });
+    },
+    waitFor(name: string, options: WaitOptions = {}): Promise<unknown> {
+      const purpose = purposeOf("waitFor", name);
+      if (!isJobId(storedId(name))) throw invalid("name", name, purpose, "expected a shorter text");
+      assertKnownFields(`wait for ${name}`, "", options, WAIT_FIELDS);
+      const earlier = waits.get(name);
+      if (earlier !== undefined && !replay.leftSignal(earlier))
+        throw new InvalidOptionError(
+          `A run receives the signal "${name}" only once. Give each signal its own name`,
+        );
+      const promise = replay.call({ kind: "signal", name, until: timeoutOf(options.timeout, purpose) });
+      waits.set(name, replay.callOf(promise));
+      return promise;
+    },
+    invoke(
+      name: string,
+      queue: QueueRef,
+      body: unknown,
+      { timeout, ...options }: InvokeOptions = {},
+    ): Promise<unknown> {
+      const purpose = purposeOf("invoke", name);
+      if ("id" in options) throw invalid("id", options.id, purpose, "a child gets a new id. Leave it out");
+      const job = planJob(queue, body, options);
+      return replay.call(
+        { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose) },
+        { job },
+      );
+    },
+    enqueue(queue: QueueRef, body: unknown, options: EnqueueOptions = {}): Promise<unknown> {
+      const job = planJob(queue, body, options);
+      return replay.call({ kind: "enqueue", name: queue.name }, { job });
+    },
+    race(given: readonly Promise<unknown>[] | Record<string, Promise<unknown>>): Promise<unknown> {
+      if (!replay.allows("run.race")) return new Promise(() => {});
+      const entries = Object.entries(given ?? {});
+      const calls = entries.map(([, promise]) => replay.callOf(promise));
+      if (calls.length === 0 || !calls.every((call) => call !== undefined))
+        throw new InvalidOptionError(
+          "run.race takes only calls of run, such as run.step(…), without await or then",
+        );
+      const loser = calls.find((call) => replay.losers.has(call));
+      if (loser !== undefined)
+        throw new InvalidOptionError(
+          `"${loser.name}" has lost a race, and is closed. Make a new call for each race`,
+        );
+      return replay.race(calls).then(async (index) => {
+        const [winner, promise] = entries[index] as [string, Promise<unknown>];
+        return Array.isArray(given) ? promise : { winner, value: await promise };
+      });
+    },
+    changed(name: string): boolean {
+      purposeOf("changed", name);
+      return replay.changed(name);
+    },
+    continue(body: unknown): Promise<never> {
+      if (replay.allows("run.continue")) replay.end({ next: planJob(host.queue, body, {}) });
+      return new Promise(() => {});
+    },
+  };
+  return {
+    ...fields,
+    ...(methods as unknown as Pick<Run, keyof typeof methods>),
+    log: { debug: logs("debug"), info: logs("info"), warn: logs("warn"), error: logs("error") },
+    progress: once(host.progress),
+    write: once(host.write),
+  };
+}
+
+/** Checks a call's name, and returns how errors refer to the call. */
+function purposeOf(method: string, name: unknown): string {
+  if (typeof name === "string" && name.length > 0 && name.length <= 200)
+    return `for run.${method}("${name}")`;
+  throw invalid("name", name, `for run.${method}`, "expected a text of 1 to 200 characters");
+}

@@ -1,0 +1,55 @@
+/**
+ * The signals that control a run, and what a job's signals mean to its journal. Pure.
+ *
+ * @module
+ */
+import type { Signal } from "../broker.ts";
+import type { CallOutcome, Control } from "../define/saved_run.ts";
+import { storedId } from "../names.ts";
+import { readAnswer } from "../waits/answers.ts";
+import { isUsersSignal } from "../waits/signal.ts";
+import type { Call, Journal } from "./journal.ts";
+
+/** Stands before the JSON of a control. */
+const CONTROL = "!";
+
+/** Returns the value of the signal that carries a control. The signal's name is the control's id. */
+export function controlValue(control: Omit<Control, "id">): string {
+  return CONTROL + JSON.stringify(control);
+}
+
+/** Returns the controls among a job's signals, oldest first. */
+export function controlsIn(signals: readonly Signal[]): Control[] {
+  return signals.flatMap(([id, text]) => (text[0] === CONTROL ? { ...JSON.parse(text.slice(1)), id } : []));
+}
+
+/** Returns the open calls that these signals end, in the order of their arrival. */
+export function answeredCalls(journal: Journal, signals: readonly Signal[]): Map<Call, CallOutcome> {
+  const answered = new Map<Call, CallOutcome>();
+  if (signals.length === 0) return answered;
+  const open = [...journal.open];
+  const waits = new Map(open.filter(({ kind }) => kind === "signal").map((one) => [storedId(one.name), one]));
+  const children = new Map(open.map((one) => [one.id, one]));
+  for (const signal of signals) {
+    const [name, text] = signal;
+    const call = (isUsersSignal(signal) ? waits : children).get(name);
+    if (call === undefined || answered.has(call)) continue;
+    const failure = call.kind === "child" ? readAnswer(text).failure : undefined;
+    answered.set(call, failure ? { failure } : { value: text.slice(1) });
+  }
+  return answered;
+}
+
+/** Returns the names of the answers and controls that the journal no longer needs. */
+export function usedSignals(journal: Journal, signals: readonly Signal[]): string[] {
+  const needed = new Set([...journal.open].map(({ id }) => id));
+  for (const { id } of controlsIn(signals)) if (!journal.controls.has(id)) needed.add(id);
+  return signals.flatMap((signal) => (isUsersSignal(signal) || needed.has(signal[0]) ? [] : signal[0]));
+}
+
+/** Returns the stored names of the signals that these calls have received. */
+export function receivedBy(calls: readonly Call[]): string[] {
+  return calls.flatMap(({ kind, name, outcome }) =>
+    kind === "signal" && outcome?.value ? storedId(name) : [],
+  );
+}

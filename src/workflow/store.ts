@@ -1,0 +1,128 @@
+/**
+ * Stores a run while it executes: sends its text and its outbox together, and tells steps when they may begin.
+ *
+ * @module
+ */
+import type { Delivery, Verdict } from "../broker.ts";
+import { byteLength } from "../define/body.ts";
+import type { Saved } from "../define/saved.ts";
+import type { PendingSave, Work } from "../worker/engine.ts";
+import type { JobContext } from "../worker/job_context.ts";
+import { Outbox } from "./outbox.ts";
+import { RunText } from "./text.ts";
+
+export class RunStore implements Work {
+  readonly text: RunText;
+  readonly outbox: Outbox;
+  hasNewStep = false;
+  /** The version that the run waits for the broker to have. */
+  #needed = 0;
+  /** The versions of the last save that was sent, and of the last one that was confirmed. */
+  #sent = 0;
+  #confirmed = 0;
+  #waiting: (PromiseWithResolvers<void> & { readonly version: number })[] = [];
+  readonly #delivery: Delivery;
+  readonly #wake: () => void;
+
+  /** @param wake is called when the broker has confirmed a save. */
+  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void) {
+    const { broker, platform, maxJobBytes } = context;
+    this.#delivery = delivery;
+    this.#wake = wake;
+    this.outbox = new Outbox(context, delivery);
+    this.text = new RunText(saved, delivery.saved, {
+      jobId: delivery.id,
+      canAppend: broker.capabilities.has("append") && broker.capabilities.has("verdictAppend"),
+      roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
+      now: () => Math.floor(platform.wallNow()),
+    });
+  }
+
+  /** True if the run must wait for the broker before it records more. */
+  get isFull(): boolean {
+    return this.outbox.isFull || this.text.isFull;
+  }
+
+  get hasWaitingStep(): boolean {
+    return this.#needed > this.#confirmed;
+  }
+
+  /** Call when the journal has a new entry. */
+  recorded(): void {
+    this.#needed = this.text.version;
+  }
+
+  /** Resolves when the broker has all changes so far. */
+  stored(): Promise<void> {
+    const step = { version: this.text.version, ...Promise.withResolvers<void>() };
+    this.#waiting.push(step);
+    return step.promise;
+  }
+
+  stop(reason: Error): void {
+    for (const step of this.#waiting.splice(0)) step.reject(reason);
+  }
+
+  /** True if the journal has entries that no save has taken along. */
+  get needsSave(): boolean {
+    return this.#needed > this.#sent;
+  }
+
+  nextSave(): PendingSave {
+    this.#forgiveCrashes();
+    const verdict = { kind: "save", ...this.text.changes(), ...this.outbox.contents(true) } as const;
+    this.#sent = this.text.version;
+    return { verdict, version: this.#sent };
+  }
+
+  confirm({ verdict, version }: PendingSave): void {
+    this.#confirmed = version;
+    this.text.confirm(version, verdict);
+    this.outbox.confirm(verdict.enqueue?.length, verdict.messages?.length);
+    const waiting = this.#waiting;
+    this.#waiting = waiting.filter((step) => step.version > version);
+    for (const step of waiting) if (step.version <= version) step.resolve();
+    this.#wake();
+  }
+
+  /** Adds all that the broker has not confirmed. */
+  complete(verdict: Verdict): Verdict {
+    // A redrive starts the broker's count again.
+    if (verdict.kind !== "dead") this.#forgiveCrashes();
+    else if (this.text.fields.freeAttempts) this.text.set({ freeAttempts: 0 });
+    const { enqueue = [], messages = [] } = this.outbox.contents(false);
+    return {
+      ...verdict,
+      ...(this.text.hasChanges && this.text.changes()),
+      ...(enqueue.length > 0 && { enqueue: [...enqueue, ...(verdict.enqueue ?? [])] }),
+      ...(messages.length > 0 && { messages: [...messages, ...(verdict.messages ?? [])] }),
+    };
+  }
+
+  /** The broker counts each crash as an attempt of the job. Only those since the last save count for a run. */
+  #forgiveCrashes(): void {
+    const { attempt } = this.#delivery;
+    if (attempt > 1) this.text.set({ freeAttempts: attempt - 1 });
+  }
+
+  /** Call when an attempt has ended by itself. */
+  madeProgress(): void {
+    const { longRuns, overranAfterMs } = this.text.fields;
+    this.hasNewStep = true;
+    if (longRuns || overranAfterMs) this.text.set({ longRuns: 0, overranAfterMs: 0 });
+  }
+
+  get hadLongRun(): boolean {
+    return (this.text.fields.longRuns ?? 0) > 0;
+  }
+
+  addLongRun(): number {
+    const longRuns = (this.text.fields.longRuns ?? 0) + 1;
+    this.text.set({ longRuns });
+    return longRuns;
+  }
+
+  setOverran(ms: number): void {
+    this.text.set({ overranAfterMs: Math.ceil(ms) });
+  }
+}

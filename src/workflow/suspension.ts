@@ -1,0 +1,107 @@
+/**
+ * The verdicts of a run that goes on later. `RunStore` adds the run's text and its outbox to them.
+ *
+ * @module
+ */
+import { ANY_SIGNAL, type Delivery, isJobId, type Signal } from "../broker.ts";
+import type { Log } from "../define/log.ts";
+import type { OpenWait } from "../define/saved_run.ts";
+import { cutErrorText } from "../errors.ts";
+import { storedId } from "../names.ts";
+import type { Ending } from "../worker/engine.ts";
+import type { JobContext } from "../worker/job_context.ts";
+import type { Outcome } from "../worker/outcome.ts";
+import { type Call, isListening, isStep, type Journal } from "./journal.ts";
+import type { Outbox } from "./outbox.ts";
+import { usedSignals } from "./signals.ts";
+import type { RunText } from "./text.ts";
+
+/** The delay of a run whose waits have no end, in milliseconds. It then waits again. */
+const ENDLESS_MS = 365 * 86_400_000;
+/** Lists of jobs show this many of a run's waits. */
+const MOST_SHOWN_WAITS = 5;
+/** The shortest and the longest time after which a blocked run is tried again, in milliseconds. */
+const BLOCKED_MS = { least: 1_000, most: 300_000 } as const;
+/** A parent asks this often whether its children still exist, in milliseconds. */
+const CHECK_CHILDREN_MS = 86_400_000;
+
+export const WAITING: Outcome = { kind: "waiting", mayBeBusy: false, isFinal: true };
+
+/** A run at the end of a delivery. */
+export interface RunState {
+  readonly context: JobContext;
+  readonly delivery: Delivery;
+  readonly log: Log;
+  readonly journal: Journal;
+  readonly text: RunText;
+  readonly outbox: Outbox;
+  readonly signals: readonly Signal[];
+  /** Unix milliseconds. */
+  readonly now: number;
+}
+
+/** Returns the ending of a run that goes on at this time, or with its next signal. */
+export function suspended(
+  { journal, text, signals, now }: RunState,
+  until: number,
+  forgets = usedSignals(journal, signals),
+): Ending {
+  const open = [...journal.open];
+  const children = open.flatMap(({ queue = "", id }) => (id === undefined ? [] : { queue, id }));
+  const started = journal.calls.filter(({ id }) => id !== undefined).length;
+  const keepsChildren = children.length > 0 && started === text.fields.listed;
+  const isWaiting = until > now && !journal.isPaused && text.fields.status !== "blocked";
+  text.set({ awaits: isWaiting ? waitsOf(open).slice(0, MOST_SHOWN_WAITS) : [] });
+  if (children.length > 0 || text.fields.listed) text.set({ listed: children.length > 0 ? started : 0 });
+  // Producers and workers of earlier releases wake a job only by name.
+  const named = open.filter(isListening).slice(0, MOST_SHOWN_WAITS);
+  const wait = {
+    names: [ANY_SIGNAL, ...named.map(({ id, name }) => id ?? storedId(name)).filter(isJobId)],
+    seen: signals.length,
+    children: keepsChildren ? [] : children,
+    ...(keepsChildren && { keepsChildren }),
+    ...(forgets.length > 0 && { forgets }),
+  };
+  const delayMs = Math.min(ENDLESS_MS, Math.max(0, until - now));
+  return {
+    verdict: { kind: "retry", delayMs, isFree: true, wait },
+    outcome: WAITING,
+  };
+}
+
+/** Returns the waits among open calls, earliest first. */
+export function waitsOf(open: readonly Call[]): OpenWait[] {
+  const waits = open.flatMap((call): OpenWait[] => {
+    const { kind, name, label, dueAt: until, queue = "", id, isStarted } = call;
+    if (kind === "enqueue" || (isStep(call) && (isStarted || until === undefined))) return [];
+    const shown =
+      kind === "step" || kind === "undo" ? ({ kind: "retry", name: label } as const) : { kind, name };
+    return [
+      { ...shown, ...(until !== undefined && { until }), ...(id !== undefined && { child: { queue, id } }) },
+    ];
+  });
+  return waits.sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
+}
+
+/** Returns the ending of a run that waits, or is paused. */
+export function waiting(run: RunState, until: number): Ending {
+  const { journal, text, outbox, now } = run;
+  const children = [...journal.open].filter(({ id }) => id !== undefined);
+  const isIdle = (journal.entries.at(-1)?.at ?? 0) + CHECK_CHILDREN_MS <= now;
+  for (const child of isIdle ? children.slice(0, 500) : []) outbox.tell(child, "check");
+  setStatus(text, journal.isPaused && journal.halt === undefined ? "paused" : "running");
+  return suspended(run, children.length > 0 ? Math.min(until, now + CHECK_CHILDREN_MS) : until);
+}
+
+export function setStatus(text: RunText, status: "running" | "paused"): void {
+  if ((text.fields.status ?? "running") !== status) text.set({ status, reason: "", blockedAt: 0 });
+}
+
+/** Marks the run as blocked. Returns in how many milliseconds to try it again. */
+export function block({ text, log, now }: RunState, why: string): number {
+  const reason = cutErrorText(why);
+  const blockedAt = text.fields.blockedAt || now;
+  if (reason !== text.fields.reason) log.error("The run is blocked", { reason });
+  text.set({ status: "blocked", reason, blockedAt });
+  return Math.min(BLOCKED_MS.most, Math.max(BLOCKED_MS.least, Math.floor((now - blockedAt) / 2)));
+}

@@ -1,0 +1,216 @@
+/**
+ * Keeps track of what the broker has of a run, and writes what it lacks: lines for the job's saved text, and
+ * pages once the journal has outgrown the job.
+ *
+ * @module
+ */
+import { MOST_RECORDS, type Verdict } from "../broker.ts";
+import { byteLength } from "../define/body.ts";
+import { changeSaved, type Saved } from "../define/saved.ts";
+import type { Entry } from "../define/saved_run.ts";
+import type { Chunk } from "../streams/chunks.ts";
+import { RunOutput } from "./output.ts";
+import { FIRST_SWEEP_MS, type Owner, ownerName, type StoredJournal, toPages, type Write } from "./pages.ts";
+
+/** The most bytes of entries that stay with the job, if the broker can append and if it cannot. */
+const MOST_INLINE = 200_000;
+const MOST_INLINE_REWRITTEN = 2_000;
+/** Lines may add this many characters besides entries before the text is rewritten. Streams read all lines. */
+const MOST_OVERHEAD = 500_000;
+const MOST_OVERHEAD_IN_STREAM = 2_000;
+/** One request reads pages of about this many bytes. */
+const PART_BYTES = 3_000_000;
+/** A run waits for the broker when this many bytes are on their way. */
+const MOST_UNCONFIRMED = 1_000_000;
+
+type Fields = Omit<Saved, "journal" | "output">;
+
+export interface TextDeps {
+  readonly jobId: string;
+  readonly canAppend: boolean;
+  /** The most bytes of the saved text. */
+  readonly roomBytes: number;
+  /** Unix milliseconds. */
+  now(): number;
+}
+
+/** All changes that the broker has not confirmed. */
+export interface TextChange extends Pick<Verdict, "isAppended" | "writes"> {
+  readonly saved: string;
+}
+
+export class RunText {
+  fields: Fields;
+  /** The size of the journal. */
+  bytes = 0;
+  readonly #deps: TextDeps;
+  readonly #output: RunOutput;
+  /** The entries that stay with the job, as JSON. */
+  #inline: string[];
+  /** The lines of the next page. */
+  #unpaged = "";
+  #partBytes = 0;
+  // The next four are not confirmed. Each has the version of its change.
+  #changed = new Map<keyof Fields, number>();
+  #inlineEdits: (readonly [version: number, at: number])[] = [];
+  #outputEdits: (readonly [version: number, at: number])[] = [];
+  #writes: (readonly [version: number, write: Write])[] = [];
+  #confirmed: number;
+  /** The characters that the broker has, and those that it needs. */
+  #storedLength: number;
+  #inlineLength = 0;
+  #mustRewrite: boolean;
+
+  constructor({ journal, output, ...fields }: Saved, text: string | undefined, deps: TextDeps) {
+    this.#deps = deps;
+    this.fields = fields;
+    this.#output = new RunOutput(output?.chunks);
+    this.#inline = journal?.entries.map((entry) => JSON.stringify(entry)) ?? [];
+    for (const line of this.#inline) this.#inlineLength += line.length;
+    this.bytes = this.#inlineLength;
+    this.#confirmed = this.version;
+    this.#storedLength = text?.length ?? 0;
+    this.#mustRewrite = fields.run === undefined;
+  }
+
+  /** Call once the pages were read. */
+  loaded({ pageBytes, partBytes }: StoredJournal): void {
+    this.bytes += pageBytes;
+    this.#partBytes = partBytes;
+  }
+
+  get version(): number {
+    return this.fields.version ?? 0;
+  }
+
+  get hasChanges(): boolean {
+    return this.version > this.#confirmed;
+  }
+
+  get isFull(): boolean {
+    const length = this.#writes.reduce((sum, [, { value = "" }]) => sum + value.length, this.#unpaged.length);
+    return length >= MOST_UNCONFIRMED;
+  }
+
+  /** A line cannot remove a field, so no value may be undefined. */
+  set(change: Fields): void {
+    const names = (Object.keys(change) as (keyof Fields)[]).filter(
+      (name) => JSON.stringify(change[name]) !== JSON.stringify(this.fields[name]),
+    );
+    if (names.length > 0) this.#change(change);
+    for (const name of names) this.#changed.set(name, this.version);
+  }
+
+  #change(change: Fields = {}): number {
+    this.fields = changeSaved(this.fields, change);
+    return this.version;
+  }
+
+  add(entry: Entry): void {
+    const { canAppend, roomBytes } = this.#deps;
+    const line = JSON.stringify(entry);
+    const isPaged = this.#unpaged !== "" || (this.fields.pages ?? 0) > 0;
+    this.bytes += byteLength(line);
+    this.#change();
+    if (
+      !isPaged &&
+      this.bytes <= (canAppend ? Math.min(MOST_INLINE, roomBytes / 4) : MOST_INLINE_REWRITTEN)
+    ) {
+      this.#inlineEdits.push([this.version, this.#inline.push(line) - 1]);
+      this.#inlineLength += line.length;
+      return;
+    }
+    // Otherwise each save would upload them again.
+    if (!canAppend) for (const earlier of this.#inline.splice(0)) this.#unpaged += `${earlier}\n`;
+    this.#unpaged += `${line}\n`;
+  }
+
+  write(chunk: Chunk): void {
+    const at = this.#output.write(chunk);
+    this.#outputEdits.push([this.#change(), at]);
+  }
+
+  removeOutput(isGone: (chunk: Chunk) => boolean): void {
+    const at = this.#output.remove(isGone);
+    if (at !== undefined) this.#outputEdits.push([this.#change(), at]);
+  }
+
+  /** Begins an empty journal. Call only just before a verdict. */
+  clear(run: string): void {
+    const { pages = 0, progress, group } = this.fields;
+    if (pages > 0) this.#writeOwner({ at: this.#deps.now() }, 0);
+    this.#output.remove(() => true);
+    // Versions begin again, so that they never outgrow their digits. A verdict replaces any text.
+    this.fields = changeSaved({}, { run, progress, ...(group && { group }) });
+    [this.#inline, this.#inlineLength, this.#unpaged, this.bytes] = [[], 0, "", 0];
+    this.#confirmed = 0;
+    this.#mustRewrite = true;
+  }
+
+  #writeOwner(owner: Owner, dueInMs: number): void {
+    const name = ownerName(this.fields.run as string);
+    this.#writes = this.#writes.filter(([, write]) => write.name !== name);
+    const version = owner.job === undefined ? "gone" : "new";
+    this.#writes.push([this.#change(), { name, version, value: JSON.stringify(owner), dueInMs }]);
+  }
+
+  #cutPages(): void {
+    const { run = "", pages = 0 } = this.fields;
+    if (pages === 0) this.#writeOwner({ job: this.#deps.jobId, at: this.#deps.now() }, FIRST_SWEEP_MS);
+    const added = toPages(run, pages, this.#unpaged);
+    const parts = [...(this.fields.parts ?? [0])];
+    for (const [index, { value = "" }] of added.entries()) {
+      if (this.#partBytes >= PART_BYTES || pages + index - (parts.at(-1) as number) >= MOST_RECORDS) {
+        parts.push(pages + index);
+        this.#partBytes = 0;
+      }
+      this.#partBytes += byteLength(value);
+    }
+    this.#unpaged = "";
+    this.set({ pages: pages + added.length, parts });
+    for (const write of added) this.#writes.push([this.version, write]);
+  }
+
+  /** Returns all changes that the broker has not confirmed. A newer change thus makes up for a lost one. */
+  changes(): TextChange {
+    if (this.#unpaged !== "") this.#cutPages();
+    const writes = this.#writes.length === 0 ? {} : { writes: this.#writes.map(([, write]) => write) };
+    const needed = this.#inlineLength + this.#output.length;
+    const overhead = this.#output.length > 0 ? Math.max(MOST_OVERHEAD_IN_STREAM, needed) : MOST_OVERHEAD;
+    const isBloated = this.#storedLength - needed > Math.min(overhead, this.#deps.roomBytes / 4);
+    if (this.#mustRewrite || isBloated || !this.#deps.canAppend)
+      return { saved: this.#line(this.fields, 0, this.#output.length > 0 ? 0 : Infinity), ...writes };
+    const fields = Object.fromEntries([...this.#changed.keys()].map((name) => [name, this.fields[name]]));
+    const line = this.#line(
+      { version: this.version, ...fields },
+      first(this.#inlineEdits),
+      first(this.#outputEdits),
+    );
+    return { saved: `\n${line}`, isAppended: true, ...writes };
+  }
+
+  #line(fields: Fields, inlineAt: number, outputAt: number): string {
+    const json = JSON.stringify({
+      ...fields,
+      output: outputAt === Infinity ? undefined : this.#output.editFrom(outputAt),
+    });
+    if (inlineAt === Infinity) return json;
+    return `${json.slice(0, -1)},"journal":{"at":${inlineAt},"entries":[${this.#inline.slice(inlineAt).join()}]}}`;
+  }
+
+  /** Call when the broker has stored the changes up to this version. */
+  confirm(version: number, { saved, isAppended }: TextChange): void {
+    const isLater = ([changedIn]: readonly [number, unknown]): boolean => changedIn > version;
+    this.#confirmed = version;
+    this.#storedLength = saved.length + (isAppended ? this.#storedLength : 0);
+    this.#mustRewrite = false;
+    this.#changed = new Map([...this.#changed].filter(([, changedIn]) => changedIn > version));
+    this.#inlineEdits = this.#inlineEdits.filter(isLater);
+    this.#outputEdits = this.#outputEdits.filter(isLater);
+    this.#writes = this.#writes.filter(isLater);
+  }
+}
+
+function first(edits: readonly (readonly [version: number, at: number])[]): number {
+  return edits.reduce((least, [, at]) => Math.min(least, at), Infinity);
+}
