@@ -5,6 +5,7 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   ...ALL_BUT_WAITS,
   "append",
   "verdictAppend",
+  "commit",
   "groups",
   "history",
   "signals",

@@ -5,6 +5,7 @@
  * @module
  */
 import type { Delivery } from "../../src/broker.ts";
+import { dueTime } from "./clock.ts";
 import type { SqlRow } from "./driver.ts";
 import type { Tables } from "./statements.ts";
 
@@ -42,7 +43,10 @@ export function isTaken({ sql, queue }: Tables, id: string, now: number): boolea
 }
 
 /** Starts the window of a job's id. Call it just before the job's row is removed or becomes a dead letter. */
-export function startWindow({ sql, queue }: Tables, seq: number, now: number): void {
+export function startWindow({ sql, queue }: Tables, seq: number, now: number, leastMs = 0): void {
   const row = sql.heldId.get(seq);
-  if (row !== undefined) sql.see.run(queue, "job", String(row.id), now + Number(row.dedupe_ms), null);
+  if (row === undefined) return;
+  const windowMs = Number(row.dedupe_ms);
+  if (leastMs > windowMs) sql.keepId.run(queue, String(row.id), dueTime(now, leastMs));
+  else sql.see.run(queue, "job", String(row.id), now + windowMs, null);
 }

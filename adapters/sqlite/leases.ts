@@ -24,7 +24,7 @@ export interface LeaseRow {
   readonly stopping: readonly number[];
   /** False if `eddy_appends` is empty. Settling then needs no extra statement. */
   readonly mayHaveAppends: boolean;
-  /** True if one of its jobs may have got a mailbox since the claim. */
+  /** True if one of its jobs may have got a signal since the claim. */
   readonly isSignalled: boolean;
 }
 

@@ -24,7 +24,7 @@ CREATE TABLE IF NOT EXISTS eddy_mailboxes (
 /** A deleted sender gets no reply, because a later job with its id would receive that. */
 export type MessageToJob = SentMessage & { readonly isSenderDeleted?: boolean };
 
-export type StoredWait = Omit<Wait, "seen">;
+export type StoredWait = Pick<Wait, "names" | "children">;
 
 const NO_WAIT: StoredWait = { names: [], children: [] };
 
@@ -45,7 +45,10 @@ export class MailboxRows {
       append: prepare(
         "UPDATE eddy_mailboxes SET characters = characters + ?, signals = signals || ? WHERE n = ?",
       ),
-      setWait: prepare("UPDATE eddy_mailboxes SET names = ?, children = coalesce(?, children) WHERE n = ?"),
+      setWait: prepare(
+        `UPDATE eddy_mailboxes SET names = ?, children = coalesce(?, children),
+          characters = coalesce(?, characters), signals = coalesce(?, signals) WHERE n = ?`,
+      ),
       delete: prepare("DELETE FROM eddy_mailboxes WHERE n = ? RETURNING characters, children"),
     };
   }
@@ -60,11 +63,13 @@ export class MailboxRows {
     this.statements.append.run(charactersIn([signal]), linesOf([signal]), n);
   }
 
-  /** Replaces the wait. Without a new one, only the children stay in force. */
-  setWait(n: number, wait: StoredWait | undefined): void {
+  /** Replaces the wait. The children and the signals stay as they are if they are left out. */
+  setWait(n: number, names: Wait["names"], children?: Wait["children"], signals?: readonly Signal[]): void {
     this.statements.setWait.run(
-      JSON.stringify(wait?.names ?? []),
-      wait ? JSON.stringify(wait.children) : null,
+      JSON.stringify(names),
+      children ? JSON.stringify(children) : null,
+      signals ? charactersIn(signals) : null,
+      signals ? linesOf(signals) : null,
       n,
     );
   }

@@ -29,7 +29,7 @@ export function deliverMessages(
   here: string,
   { forwardToJob, forwardToGroup }: Forwarding,
   now: number,
-  news: MessageNews = { ready: [], cancelled: [] },
+  news: MessageNews = { ready: [], held: new Set() },
 ): void {
   const { messages } = sql.mailboxes;
   while (messages.length + sql.groups.messages.length > 0) {
@@ -54,6 +54,7 @@ function targetOf(sql: Statements, message: MessageToJob, now: number, news: Mes
     stateOf: () => found.state,
     answer(_job, signal) {
       addAnswer(tables, found, signal, now);
+      if (found.state === "held") news.held.add(queue);
       if (tables.hasNews) news.ready.push(queue);
     },
     cancel() {
@@ -62,7 +63,7 @@ function targetOf(sql: Statements, message: MessageToJob, now: number, news: Mes
       cancelJob(tables, found, now);
       if (message.isSenderDeleted)
         messages.push(...messages.splice(before).filter((to) => !isSame(to, message.sender)));
-      if (found.state === "held" && !news.cancelled.includes(queue)) news.cancelled.push(queue);
+      if (found.state === "held") news.held.add(queue);
       if (tables.hasNews) news.ready.push(queue);
     },
     runNow() {

@@ -46,7 +46,7 @@
  * `eddy_leases` has a row for each claim. `until` is the lease's deadline, and `held` a JSON list of the
  * `seq`s under it. `stopping` lists its cancelled jobs that have no verdict yet, and `cancelled` their ids.
  * An `ended` lease is remembered until `until`, and `held` lists the deliveries that were lost.
- * `signalled` is 1 if one of its jobs may have got a mailbox since the claim.
+ * `signalled` is 1 if one of its jobs may have got a signal since the claim.
  *
  * `eddy_seen` has keys that are remembered until `until`. Their `kind` is `job` (the id of a job that has
  * ended), `request` (an enqueue, with its duplicates in `answer`), `group` (an unfinished group of jobs,
@@ -54,7 +54,7 @@
  * one may run, the time of the last claim and the rate's interval in `answer`). The kind `ended` has the ids
  * of acked jobs that had signals.
  *
- * `eddy_records` has the schedules. The column `records` of `eddy_queues` sums them up for claims.
+ * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for claims.
  *
  * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *

@@ -35,7 +35,7 @@ import { cancelJob } from "./cancel.ts";
 import { claimJobs } from "./claim.ts";
 import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
-import { clearDone, countDone } from "./done.ts";
+import { clearDone, countDone, forgetDone } from "./done.ts";
 import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
 import { ALL_STATES, type Found, findJob } from "./find.ts";
 import { changeGroup, groupHolding, listGroups } from "./groups.ts";
@@ -48,7 +48,7 @@ import { moveIn, moveOut } from "./moving.ts";
 import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./oversized.ts";
 import { readRecords, recordSummary, writeRecords } from "./records.ts";
 import { isSearch, searchJobs } from "./search.ts";
-import { type AddFollowUp, addsRows, needsRoom, settleAll, withoutKeep } from "./settle.ts";
+import { type AddFollowUp, addsRows, makingRoom, needsRoom, settleAll, withoutKeep } from "./settle.ts";
 import { signalJob } from "./signals.ts";
 import { Slices } from "./slices.ts";
 import { type Statements, Tables } from "./statements.ts";
@@ -247,8 +247,17 @@ export class SqliteQueue implements BrokerQueue {
       cancelJob(tables, found, now);
       return found;
     });
-    if (found?.state === "held") this.#watchers.cancelled(this.#number);
+    if (found?.state === "held") this.#watchers.checkHeld(this.#number);
     return found?.state;
+  }
+
+  async forget(id: string): Promise<boolean> {
+    const found = await this.#withJob("forget", id, ["done"], (tables, found) => {
+      forgetDone(tables, id);
+      tables.sql.forgetSeen.run(tables.queue, "job", id);
+      return found;
+    });
+    return found !== undefined;
   }
 
   async runNow(id: string): Promise<JobState | undefined> {
@@ -336,8 +345,7 @@ export class SqliteQueue implements BrokerQueue {
       }
       // No finished jobs are kept, and the verdicts that make room come first.
       const settle = request.settle.map(withoutKeep);
-      const first = settle.filter((one) => !needsRoom(one));
-      await this.#exchangeOnce(verb, { settle: first, renew: request.renew }, false);
+      await this.#exchangeOnce(verb, { settle: makingRoom(settle), renew: request.renew }, false);
       const reply = await this.#exchangeOnce(verb, { ...request, settle }, false);
       const unkept = request.settle.filter(({ verdict }) => verdict.kind === "ack" && verdict.keep);
       return { ...reply, warnings: unkept.map(({ delivery }) => ({ jobId: delivery.id, message: NO_ROOM })) };
@@ -429,9 +437,9 @@ export class SqliteQueue implements BrokerQueue {
     };
     const { result, tables } = await this.#connection.write(verb, run, addsJobs);
     if (tables.hasNews) this.#announce();
-    const { ready, cancelled } = tables.messageNews;
+    const { ready, held } = tables.messageNews;
     for (const queue of ready) this.#watchers.announce(queue);
-    for (const queue of cancelled) this.#watchers.cancelled(queue);
+    for (const queue of held) this.#watchers.checkHeld(queue);
     return result;
   }
 

@@ -19,6 +19,11 @@ CREATE TABLE IF NOT EXISTS eddy_records (
 CREATE INDEX IF NOT EXISTS eddy_records_due ON eddy_records (queue, due_at) WHERE due_at IS NOT NULL;
 `;
 
+const SUMMARY = `json_array(
+  (SELECT version FROM eddy_records WHERE queue = n AND name = '${MAIN_RECORD}'),
+  (SELECT min(due_at) FROM eddy_records INDEXED BY eddy_records_due WHERE queue = n AND due_at IS NOT NULL)
+)`;
+
 const STATEMENTS = {
   get: "SELECT version, value FROM eddy_records WHERE queue = ? AND name = ?",
   version: "SELECT version FROM eddy_records WHERE queue = ? AND name = ?",
@@ -29,11 +34,7 @@ const STATEMENTS = {
   put: "INSERT OR REPLACE INTO eddy_records (queue, name, version, due_at, value) VALUES (?, ?, ?, ?, ?)",
   delete: "DELETE FROM eddy_records WHERE queue = ? AND name = ?",
   // Claims read the queue's row anyway.
-  summarize: `UPDATE eddy_queues SET records = json_array(
-      (SELECT version FROM eddy_records WHERE queue = n AND name = '${MAIN_RECORD}'),
-      (SELECT min(due_at) FROM eddy_records INDEXED BY eddy_records_due
-        WHERE queue = n AND due_at IS NOT NULL)
-    ) WHERE n = ?`,
+  summarize: `UPDATE eddy_queues SET records = ${SUMMARY} WHERE n = ? AND records IS NOT ${SUMMARY} RETURNING n`,
 };
 
 type RecordStatements = Record<keyof typeof STATEMENTS, ReturnType<SqlDriver["prepare"]>>;

@@ -27,14 +27,25 @@ export function writeRecords(tables: Tables, writes: readonly RecordWrite[], now
   const { sql, queue } = tables;
   if (writes.some(({ name, ifVersion }) => sql.records.version.get(queue, name)?.version !== ifVersion))
     return false;
+  putRecords(tables, writes, now);
+  tables.hasNews = true;
+  return true;
+}
+
+/** Writes records whatever their versions are. Only a new summary changes the queue's row and wakes watches. */
+export function putRecords(
+  tables: Tables,
+  writes: readonly Omit<RecordWrite, "ifVersion">[],
+  now: number,
+): void {
+  const { sql, queue } = tables;
   for (const { name, version, value, dueInMs } of writes) {
     if (value === undefined) sql.records.delete.run(queue, name);
     else sql.records.put.run(queue, name, version, dueInMs === undefined ? null : now + dueInMs, value);
   }
-  sql.records.summarize.run(queue);
+  if (sql.records.summarize.get(queue) === undefined) return;
   tables.reread();
   tables.hasNews = true;
-  return true;
 }
 
 export function recordSummary({ state }: Tables, now: number): RecordSummary | undefined {

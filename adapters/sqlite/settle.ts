@@ -7,6 +7,7 @@ import { hadMailbox, holdsId, seqOf, startWindow } from "./ids.ts";
 import { callAfterAck, callNext } from "./keys.ts";
 import { endLease, findLease, keepHeld } from "./leases.ts";
 import { blame } from "./oversized.ts";
+import { putRecords } from "./records.ts";
 import { closeMailbox, sendMessages, storeWait } from "./signals.ts";
 import type { Tables } from "./statements.ts";
 
@@ -44,7 +45,17 @@ export function settleAll(
   const news: number[] = [];
   let done: KeptDone | undefined;
 
-  const settle = ({ delivery, verdict }: Settlement): SettleResult => {
+  const commit = ({ delivery, verdict }: Settlement): "done" => {
+    if (verdict.writes !== undefined) putRecords(tables, verdict.writes, now);
+    for (const followUp of verdict.enqueue ?? []) {
+      const added = addFollowUp(tables, followUp, now);
+      if (added !== undefined) news.push(added);
+    }
+    if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
+    return "done";
+  };
+  const settle = (settlement: Settlement): SettleResult => {
+    const { delivery, verdict } = settlement;
     const lease = leases.has(delivery.leaseId)
       ? leases.get(delivery.leaseId)
       : open(tables, delivery.leaseId, leases);
@@ -62,7 +73,7 @@ export function settleAll(
     if (verdict.kind === "save" && verdict.isAppended) {
       append(sql, seq, verdict.saved);
       lease.mayHaveAppends = true;
-      return "done";
+      return commit(settlement);
     }
     const saved = verdict.isAppended ? undefined : verdict.saved;
     const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
@@ -73,13 +84,13 @@ export function settleAll(
     if (verdict.isAppended && verdict.saved !== undefined && isKept) sql.saveAppended.run(verdict.saved, seq);
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
-      return "done";
+      return commit(settlement);
     }
     if (saved !== undefined && verdict.kind !== "ack") sql.save.run(saved, seq);
     lease.held.delete(seq);
     lease.touched = true;
     const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
-    if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now);
+    if (hasEnded && holdsId(delivery)) startWindow(tables, seq, now, verdict.keepIdMs);
     if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
     if (verdict.kind === "ack" && verdict.member !== undefined)
       sql.groups.count(sql.look.get(seq), verdict.member);
@@ -97,19 +108,14 @@ export function settleAll(
       case "release":
         sql.release.run(seq);
         news.push(queue);
-        return "done";
+        break;
       default:
         // With the rule `ordered`, a job keeps its turn while it waits for its retry.
         if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered) sql.endTurn.run(seq);
         if (move(tables, seq, verdict, mayHaveMailbox, now)) news.push(queue);
         if (delivery.key !== undefined) callNext(tables, delivery.key, now);
     }
-    for (const followUp of verdict.kind === "dead" ? [] : (verdict.enqueue ?? [])) {
-      const added = addFollowUp(tables, followUp, now);
-      if (added !== undefined) news.push(added);
-    }
-    if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
-    return "done";
+    return commit(settlement);
   };
   const results = settlements.map((settlement) => {
     try {
@@ -167,17 +173,24 @@ function move(
   return !isDelayed;
 }
 
-/** True if a verdict stores a finished job or new ones. */
+/** True if a verdict stores a finished job, new jobs or records. */
 export function addsRows({ verdict }: Settlement): boolean {
-  if (verdict.kind === "retry") return verdict.enqueue !== undefined;
-  return verdict.kind === "ack" && (verdict.keep ?? verdict.enqueue ?? verdict.member) !== undefined;
+  if (verdict.enqueue !== undefined || verdict.writes?.some(({ value }) => value !== undefined)) return true;
+  return verdict.kind === "ack" && (verdict.keep ?? verdict.member) !== undefined;
 }
 
 /** True if a verdict stores something that may not fit into the database. */
 export function needsRoom(settlement: Settlement): boolean {
   const { verdict } = settlement;
-  const hasMessages = "messages" in verdict && verdict.messages !== undefined;
-  return verdict.saved !== undefined || hasMessages || addsRows(settlement);
+  return (verdict.saved ?? verdict.messages) !== undefined || addsRows(settlement);
+}
+
+/** Returns the verdicts that a full database takes first. Only an ack may overtake a save of its job. */
+export function makingRoom(settlements: readonly Settlement[]): Settlement[] {
+  const waiting = new Set(settlements.filter(needsRoom).map(({ delivery }) => seqOf(delivery)));
+  return settlements.filter((one) =>
+    one.verdict.kind === "ack" ? !needsRoom(one) : !waiting.has(seqOf(one.delivery)),
+  );
 }
 
 /** Returns the settlement of a job that is not kept when it is done. */

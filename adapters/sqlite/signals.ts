@@ -12,7 +12,7 @@ import {
   TOO_LARGE,
   type Wait,
 } from "../../src/broker.ts";
-import { isOverAlready, resultOfSignal } from "../kit/messages.ts";
+import { isAwaited, isOverAlready, resultOfSignal, signalsAfter } from "../kit/messages.ts";
 import type { SqlRow } from "./driver.ts";
 import { forgetSeen } from "./enqueue.ts";
 import { ALL_STATES, type Found, findJob } from "./find.ts";
@@ -39,14 +39,17 @@ export function addAnswer(tables: Tables, found: Found, answer: Signal, now: num
 function addSignal(tables: Tables, found: Found, signal: Signal, now: number): void {
   const { sql, queue } = tables;
   const { row, state } = found;
+  if (state === "held") {
+    sql.markSignalled.run(queue, String(row.seq));
+    tables.messageNews.held.add(queue);
+  }
   if (typeof row.mailbox !== "number") {
     sql.setMailbox.run(sql.mailboxes.add([signal]), Number(row.seq));
-    if (state === "held") sql.markSignalled.run(queue);
     return;
   }
   sql.mailboxes.append(row.mailbox, signal);
-  const isAwaited = isInRetryDelay(row) && sql.mailboxes.waitOf(row).names.includes(signal[0]);
-  if (isAwaited && runJobNow(tables, found, now)) tables.hasNews = true;
+  const endsWait = isInRetryDelay(row) && isAwaited(sql.mailboxes.waitOf(row).names, signal[0]);
+  if (endsWait && runJobNow(tables, found, now)) tables.hasNews = true;
 }
 
 /** False for a job that only its key's rate delays. */
@@ -57,11 +60,15 @@ function isInRetryDelay(row: SqlRow): boolean {
 /** Stores the wait of a retry, or its lack of one. Returns true if a signal has ended the wait already. */
 export function storeWait({ sql }: Tables, seq: number, wait: Wait | undefined): boolean {
   const row = sql.mailboxOf.get(seq);
+  const names = wait?.names ?? [];
+  const children = wait?.keepsChildren ? undefined : wait?.children;
   if (typeof row?.mailbox === "number") {
-    sql.mailboxes.setWait(row.mailbox, wait);
-    return wait !== undefined && isOverAlready(wait, sql.mailboxes.signalsOf(row));
+    const signals = wait === undefined ? [] : sql.mailboxes.signalsOf(row);
+    sql.mailboxes.setWait(row.mailbox, names, children, wait?.forgets && signalsAfter(wait, signals));
+    return wait !== undefined && isOverAlready(wait, signals);
   }
-  if (wait !== undefined && !isEmpty(wait)) sql.setMailbox.run(sql.mailboxes.add([], wait), seq);
+  const first = { names, children: children ?? [] };
+  if (!isEmpty(first)) sql.setMailbox.run(sql.mailboxes.add([], first), seq);
   return false;
 }
 

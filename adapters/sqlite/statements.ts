@@ -79,13 +79,19 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     queueState: prepare(
       "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
     ),
-    // A watcher reads this often.
+    // A watcher reads this often. Each entry of the two lists ends with a space and a job's id.
     watched: prepare(
       `SELECT paused, rules, recent, records, (
           SELECT json_group_array(eddy_leases.id || ' ' || json_each.value)
           FROM eddy_leases INDEXED BY eddy_cancelled CROSS JOIN json_each(eddy_leases.cancelled)
           WHERE queue = eddy_queues.n AND ended = 0 AND cancelled IS NOT NULL
-        ) AS cancelled FROM eddy_queues WHERE n = ?`,
+        ) AS cancelled, (
+          SELECT json_group_array(eddy_leases.id || ' ' || characters || ' ' || eddy_jobs.id)
+          FROM eddy_leases INDEXED BY eddy_lease_ends CROSS JOIN json_each(eddy_leases.held)
+            CROSS JOIN eddy_jobs ON seq = json_each.value
+            CROSS JOIN eddy_mailboxes ON eddy_mailboxes.n = mailbox
+          WHERE eddy_leases.queue = eddy_queues.n AND ended = 0 AND signalled = 1
+        ) AS signalled FROM eddy_queues WHERE n = ?`,
     ),
     records: recordStatements(prepare),
     setPaused: prepare("UPDATE eddy_queues SET paused = ? WHERE n = ?"),
@@ -220,9 +226,10 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     ),
     forgetLease: prepare("DELETE FROM eddy_leases WHERE n = ?"),
     setStopping: prepare("UPDATE eddy_leases SET stopping = ?, cancelled = ? WHERE n = ?"),
+    // Takes a `seq` as text. It does no harm if that is only a part of another one.
     markSignalled: prepare(
       `UPDATE eddy_leases INDEXED BY eddy_lease_ends SET signalled = 1
-        WHERE queue = ? AND ended = 0 AND signalled IS NULL`,
+        WHERE queue = ? AND ended = 0 AND signalled IS NULL AND instr(held, ?)`,
     ),
     // No index of ids has the row afterwards.
     markCancelled: prepare(
@@ -235,6 +242,7 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
 
     seen: prepare("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
     see: prepare("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until, answer) VALUES (?, ?, ?, ?, ?)"),
+    keepId: prepare("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until) VALUES (?, 'job', ?, ?)"),
     oldSeen: prepare(
       "SELECT queue, kind, key FROM eddy_seen INDEXED BY eddy_seen_ends WHERE until <= ? LIMIT ?",
     ),
@@ -375,8 +383,8 @@ export function keepSpare(sql: Statements): void {
 export interface MessageNews {
   /** These have new jobs to claim. */
   readonly ready: number[];
-  /** These have held jobs that were cancelled. */
-  readonly cancelled: number[];
+  /** These have held jobs that were cancelled or got a signal. */
+  readonly held: Set<number>;
 }
 
 /** The statements for one queue, in one transaction. */
@@ -386,7 +394,7 @@ export class Tables {
   readonly queue: number;
   /** True if a job became ready because it was its turn, so idle workers may claim it. */
   hasNews = false;
-  readonly messageNews: MessageNews = { ready: [], cancelled: [] };
+  readonly messageNews: MessageNews = { ready: [], held: new Set() };
   #name: string | undefined;
   #state: QueueState | undefined;
 

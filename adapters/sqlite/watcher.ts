@@ -35,8 +35,8 @@ export class Watchers {
    * The first job of each watched queue that could not be claimed at the last check. Its watchers know of it.
    */
   readonly #firstLater = new Map<number, string>();
-  /** The cancelled jobs that each watched queue had when it was last checked, each with its lease. */
-  readonly #cancelled = new Map<number, ReadonlySet<string>>();
+  /** The cancelled and the signalled held jobs of each watched queue at the last check. */
+  readonly #heldNews = new Map<number, ReadonlySet<string>>();
 
   constructor(connection: Connection, wallNow: () => number) {
     this.#connection = connection;
@@ -70,8 +70,8 @@ export class Watchers {
     this.#news.add(queue);
   }
 
-  /** Call when a held job was cancelled through this connection. */
-  cancelled(queue: number): void {
+  /** Call when a held job was cancelled or got a signal through this connection. */
+  checkHeld(queue: number): void {
     if (this.#watchesQueue(queue)) this.#readState(queue);
   }
 
@@ -79,7 +79,7 @@ export class Watchers {
   close(): void {
     this.#watchers.clear();
     this.#firstLater.clear();
-    this.#cancelled.clear();
+    this.#heldNews.clear();
     this.#stop();
   }
 
@@ -93,17 +93,18 @@ export class Watchers {
 
   #forget(queue: number): void {
     this.#firstLater.delete(queue);
-    this.#cancelled.delete(queue);
+    this.#heldNews.delete(queue);
   }
 
-  /** Notifies watchers of newly cancelled jobs. Returns the queue's row. */
+  /** Notifies watchers of held jobs that were cancelled or got a signal. Returns the queue's row. */
   #readState(queue: number): SqlRow | undefined {
     const state = this.#connection.read("watch", (sql) => sql.watched.get(queue));
-    const known = this.#cancelled.get(queue);
-    const cancelled = new Set(JSON.parse(String(state?.cancelled ?? "[]")) as string[]);
-    this.#cancelled.set(queue, cancelled);
-    for (const one of cancelled.difference(known ?? cancelled)) {
-      const jobId = one.slice(one.indexOf(" ") + 1);
+    const known = this.#heldNews.get(queue);
+    const lists = [state?.cancelled, state?.signalled];
+    const news = new Set(lists.flatMap((list): string[] => JSON.parse(String(list ?? "[]"))));
+    this.#heldNews.set(queue, news);
+    for (const one of news.difference(known ?? news)) {
+      const jobId = one.slice(one.lastIndexOf(" ") + 1);
       for (const watcher of this.#watchers) {
         if (watcher.queue === queue) queueMicrotask(() => watcher.onCancel(jobId));
       }

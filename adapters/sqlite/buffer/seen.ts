@@ -37,6 +37,11 @@ export function bufferedSeen(
       }
       table.see.run(...key, until, answer);
     },
+    // These ids stay for days. They would fill the buffer, and leave no room for the short-lived ones.
+    keepId(queue: number, id: string, until: number) {
+      recent.delete(`${queue} job ${id}`);
+      table.keepId.run(queue, id, until);
+    },
     // Drops the buffer's old ids at once, so the caller forgets only those of the table.
     oldSeen(now: number, most: number) {
       recent.deleteExpired(now);
