@@ -86,11 +86,13 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
           FROM eddy_leases INDEXED BY eddy_cancelled CROSS JOIN json_each(eddy_leases.cancelled)
           WHERE queue = eddy_queues.n AND ended = 0 AND cancelled IS NOT NULL
         ) AS cancelled, (
-          SELECT json_group_array(eddy_leases.id || ' ' || characters || ' ' || eddy_jobs.id)
-          FROM eddy_leases INDEXED BY eddy_lease_ends CROSS JOIN json_each(eddy_leases.held)
-            CROSS JOIN eddy_jobs ON seq = json_each.value
-            CROSS JOIN eddy_mailboxes ON eddy_mailboxes.n = mailbox
-          WHERE eddy_leases.queue = eddy_queues.n AND ended = 0 AND signalled = 1
+          SELECT json_group_array(entry) FROM (
+            SELECT eddy_leases.id || ' ' || (
+              SELECT (SELECT characters FROM eddy_mailboxes WHERE n = mailbox) || ' ' || id
+              FROM eddy_jobs WHERE seq = json_each.value
+            ) AS entry FROM eddy_leases INDEXED BY eddy_lease_ends CROSS JOIN json_each(eddy_leases.held)
+            WHERE queue = eddy_queues.n AND ended = 0 AND signalled = 1
+          ) WHERE entry IS NOT NULL
         ) AS signalled FROM eddy_queues WHERE n = ?`,
     ),
     records: recordStatements(prepare),

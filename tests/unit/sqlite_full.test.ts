@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
 import type { SqlDriver } from "../../adapters/sqlite/mod.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
-import { drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { BrokerError, EnqueueError, Producer, queue } from "../../src/mod.ts";
 import { errorOf, Scratch } from "../support/sqlite_scratch.ts";
@@ -102,6 +102,20 @@ test("if the database may not grow, all accepted jobs run, and then it accepts j
   expect((await drain(queue)).length).toBe(accepted - failed.length);
   await put(queue, "again");
   expect(ids(await take(queue))).toEqual(["again"]);
+});
+
+test("if the database may not grow, a save still writes its records, and a retry does not overtake it", async () => {
+  const queue = await scratch.queue(database());
+  await put(queue, "a");
+  const delivery = await takeOne(queue);
+  limitPages();
+  const writes = [{ name: "large", version: "1", value: "x".repeat(100_000) }];
+  await queue.settle([
+    { delivery, verdict: { kind: "save", saved: "+", isAppended: true, writes } },
+    { delivery, verdict: { kind: "retry", delayMs: 60_000 } },
+  ]);
+  expect(await queue.find?.("a")).toMatchObject({ state: "delayed", saved: "+" });
+  expect((await queue.readRecords?.({ kind: "named", names: ["large"] }))?.records).toHaveLength(1);
 });
 
 test("if there is no space even to clear, the error says what to do, and not that nothing changed", async () => {
