@@ -10,19 +10,21 @@ import { checkedQueue } from "../../adapters/kit/checked_queue.ts";
 import { type QueueMethods, wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { SQLITE_CAPABILITIES } from "../../adapters/sqlite/capabilities.ts";
 import { OBJECT_BROKER } from "../../adapters/sqlite/durable_object_driver.ts";
-import type {
-  Broker,
-  BrokerQueue,
-  Capability,
-  ClaimRequest,
-  QueueSettings,
-  Settlement,
+import {
+  ANY_SIGNAL,
+  type Broker,
+  type BrokerQueue,
+  type Capability,
+  type ClaimRequest,
+  type ExchangeReply,
+  type ExchangeRequest,
+  type QueueSettings,
+  type Settlement,
 } from "../../src/broker.ts";
 import { type Diagnostics, isScratchName } from "../../src/diagnostics.ts";
 import {
   OBJECT_VERBS,
   type ObjectCall,
-  type ObjectVerb,
   objectLimits,
   type QueueObjectStub,
   replyTo,
@@ -46,7 +48,7 @@ export interface DurableObjectBrokerOptions {
 }
 
 /** Calls the object of one queue. */
-type CallObject = (verb: ObjectVerb, args: readonly unknown[]) => Promise<unknown>;
+type CallObject = (verb: ObjectCall["verb"], args: readonly unknown[]) => Promise<unknown>;
 
 /**
  * Connects one invocation to queues in Durable Objects. Each queue has an object of its own. Creating a
@@ -122,19 +124,40 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
     opensOnEnqueue: true,
     memo: undefined as string | undefined,
   };
+  // During a deploy the object may run an earlier release, whose verdicts can neither append nor commit.
+  const exchange = async ({ settle, claim, ...others }: ExchangeRequest): Promise<ExchangeReply> => {
+    const sent = { ...others, settle: splitAppends(settle).map(slim), claim: claim && sendable(claim) };
+    const reply = (await call(settle.some(needsCommit) ? "commit" : "exchange", [sent])) as ExchangeReply;
+    return { ...reply, settled: joinResults(settle, reply.settled) };
+  };
   return wrapQueue(remote, () => ({
     open: async () => {
       remote.memo = (await call("open", [])) as string | undefined;
     },
     claim: (request) => remote.claim(sendable(request)),
-    // During a deploy the object may run an earlier release, whose verdicts cannot append.
-    settle: async (settle) => joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
-    exchange: async ({ settle, claim, ...others }) => {
-      const sent = { ...others, settle: splitAppends(settle).map(slim), claim: claim && sendable(claim) };
-      const reply = await remote.exchange(sent);
-      return { ...reply, settled: joinResults(settle, reply.settled) };
-    },
+    settle: async (settle) =>
+      settle.some(needsCommit)
+        ? (await exchange({ settle, renew: [] })).settled
+        : joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
+    exchange,
   }));
+}
+
+/** True if an object without the capability `commit` would ignore a part of the verdict. */
+function needsCommit({ verdict }: Settlement): boolean {
+  if (verdict.writes) return true;
+  switch (verdict.kind) {
+    case "ack":
+      return Boolean(verdict.keepIdMs);
+    case "dead":
+      return Boolean(verdict.keepIdMs || verdict.enqueue);
+    case "retry": {
+      const { wait } = verdict;
+      return Boolean(wait?.forgets || wait?.keepsChildren || wait?.names.includes(ANY_SIGNAL));
+    }
+    default:
+      return Boolean(verdict.enqueue ?? verdict.messages);
+  }
 }
 
 /** Returns a settlement without the job's body, headers and signals, which the object does not need. */

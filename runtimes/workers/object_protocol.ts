@@ -26,7 +26,8 @@ export type ObjectVerb = QueueMethod;
 export interface ObjectCall {
   readonly queue: string;
   readonly settings: QueueSettings;
-  readonly verb: ObjectVerb | "deleteScratch";
+  /** `commit` is an exchange that needs that capability. An object of an earlier release refuses the verb. */
+  readonly verb: ObjectVerb | "commit" | "deleteScratch";
   readonly args: readonly unknown[];
 }
 

@@ -15,7 +15,7 @@ import {
 import { nextClaimAt } from "../../adapters/sqlite/limits.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { Outbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
-import { recordSummary } from "../../adapters/sqlite/records.ts";
+import { recordSummary, recordsDueAt } from "../../adapters/sqlite/records.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
@@ -30,7 +30,8 @@ import { PARENT_HEADER } from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
 import type { AlarmStorage } from "./types.ts";
 
-type SchedulesDueMs = (queue: string, records: RecordSummary) => number | undefined;
+/** `dueAt` is when the first record is due, in Unix milliseconds. It is `Infinity` if none is. */
+type RecordsDueMs = (queue: string, records: RecordSummary, dueAt: number) => number | undefined;
 
 /** The most queues that are kept open. Each combination of name and settings counts. */
 const MOST_HANDLES = 100;
@@ -75,7 +76,7 @@ export class ObjectQueues {
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */
   async answer(call: ObjectCall): Promise<ObjectAnswer> {
-    const { verb } = call;
+    const verb = call.verb === "commit" ? "exchange" : call.verb;
     try {
       if (verb === "deleteScratch" || !VERBS.has(verb))
         throw new RangeError(
@@ -116,26 +117,30 @@ export class ObjectQueues {
    * Returns in how many milliseconds a claim would return a job, for each of the named queues. Queues that
    * are paused until a resume, or have neither waiting nor held jobs, are left out.
    *
-   * @param schedulesDueMs Pass it if a due schedule counts like a job.
+   * @param recordsDueMs Pass it if a due record counts like a job.
    */
-  dueMs(names: readonly string[], now: number, schedulesDueMs?: SchedulesDueMs): Map<string, number> {
+  dueMs(names: readonly string[], now: number, recordsDueMs?: RecordsDueMs): Map<string, number> {
     const sql = this.#statements();
-    return this.#driver.snapshot(() => this.#dueMs(sql, names, now, schedulesDueMs));
+    return this.#driver.snapshot(() => this.#dueMs(sql, names, now, recordsDueMs));
   }
 
   #dueMs(
     sql: Statements,
     names: readonly string[],
     now: number,
-    schedulesDueMs?: SchedulesDueMs,
+    recordsDueMs?: RecordsDueMs,
   ): Map<string, number> {
     const due = new Map<string, number>();
     for (const name of names) {
       const n = sql.queueNumber.get(name)?.n;
       if (typeof n !== "number") continue;
       const tables = new Tables(sql, n);
-      const scheduleMs = schedulesDueMs?.(name, recordSummary(tables, now) ?? {});
-      const ms = Math.min((nextClaimAt(tables, now) ?? Infinity) - now, scheduleMs ?? Infinity);
+      const recordMs = recordsDueMs?.(
+        name,
+        recordSummary(tables, now) ?? {},
+        recordsDueAt(tables) ?? Infinity,
+      );
+      const ms = Math.min((nextClaimAt(tables, now) ?? Infinity) - now, recordMs ?? Infinity);
       if (ms !== Infinity) due.set(name, Math.max(0, ms));
     }
     return due;

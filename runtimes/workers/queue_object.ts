@@ -29,6 +29,7 @@ import type { EventListener } from "../../src/worker/events.ts";
 import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
 import { DrainingBroker } from "./draining_broker.ts";
+import { DueRecords } from "./due_records.ts";
 import type { WorkersPlan } from "./limits.ts";
 import { ObjectAlarm } from "./object_alarm.ts";
 import {
@@ -169,13 +170,20 @@ function makeRuns<Env>(
   );
   const names = definition.queues.map((one) => one.handler.queue.name);
   const once = new SchedulesOnce();
+  const dueRecords = new DueRecords();
   const failed = (message: string, fields: Record<string, unknown>, error: unknown) =>
     log("error", message, { ...fields, error: error instanceof Error ? error.message : typeof error });
   const runs: ObjectRuns = new ObjectRuns({
     alarm,
     wallNow: () => Date.now(),
-    dueMs: (now) => queues.dueMs(names, now, (queue, records) => once.dueMs(definition, queue, records)),
+    dueMs: (now) =>
+      queues.dueMs(names, now, (queue, records, dueAt) =>
+        definition.schedules === undefined
+          ? Math.max(records.dueInMs ?? Infinity, dueRecords.drainAt(queue, dueAt) - now)
+          : once.dueMs(definition, queue, records),
+      ),
     drain: (due) => {
+      dueRecords.draining(due, Date.now());
       // The alarm waits for later jobs, and the object sleeps meanwhile.
       const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
       return hostedDrain(once.of(definition), deps, {

@@ -50,3 +50,15 @@ test("neither an idle claim nor a signal reads the jobs that wait", async () => 
   // The index has only the ends of the ids, which a few jobs may share.
   expect(many.signal).toBeLessThanOrEqual(few.signal + 5);
 });
+
+test("each record of a save writes one row", async () => {
+  const written = (count: number) =>
+    workerd.json("/saves", { method: "POST", body: JSON.stringify({ object: `saves-${count}`, count }) });
+  expect(await written(0)).toEqual([expect.any(Number), 1, 1]);
+  expect(await written(3)).toEqual([expect.any(Number), 4, 4]);
+});
+
+test("a due record sets off the alarm, although the worker has no schedules", async () => {
+  const due = await workerd.json("/record", { method: "POST", body: JSON.stringify({ object: "record" }) });
+  expect(due).toMatchObject({ records: [{ name: "a" }] });
+});

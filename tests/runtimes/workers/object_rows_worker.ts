@@ -1,6 +1,6 @@
 /** Counts what Cloudflare bills for an object with default options: rows, and changes of the alarm. */
 import { waitFor } from "../../../conformance/signal_steps.ts";
-import { put, settle, take } from "../../../conformance/steps.ts";
+import { idsOf, put, settle, take, takeOne } from "../../../conformance/steps.ts";
 import {
   DurableObjectBroker,
   type ObjectContext,
@@ -15,6 +15,7 @@ const jobs = queue("jobs");
 const cursors: { rowsRead: number; rowsWritten: number }[] = [];
 let counted = { ran: 0, alarmsSet: 0 };
 let isInAlarm = false;
+let alarms = 0;
 const rowsRead = () => cursors.reduce((sum, cursor) => sum + cursor.rowsRead, 0);
 
 /** Lasts until the alarm has joined the run, which is the most expensive order. */
@@ -42,6 +43,7 @@ export class Counted extends queueObject({ definition: defineWorker({ queues: [j
 
   override async alarm() {
     isInAlarm = true;
+    alarms += 1;
     await super.alarm();
     isInAlarm = false;
   }
@@ -63,6 +65,33 @@ async function readBeside(count: number, waits: BrokerQueue) {
   return { idle, signal: rowsRead() - idle, sizes: await waits.sizes!() };
 }
 
+/** Returns the rows that each of three saves writes. Each also writes `count` records. */
+async function writtenBySaves(count: number, saves: BrokerQueue) {
+  await saves.open();
+  await put(saves, "a");
+  const delivery = await takeOne(saves);
+  const written: number[] = [];
+  for (const step of [1, 2, 3]) {
+    const names = idsOf(`step:${step}:`, count);
+    const writes = names.map((name) => ({ name, version: "1", value: "x".repeat(200_000) }));
+    const owner = step === 1 ? [{ name: "owner", version: "1", value: "", dueInMs: 86_400_000 }] : [];
+    const verdict = { kind: "save", saved: "+", isAppended: true, writes: [...owner, ...writes] } as const;
+    cursors.length = 0;
+    await saves.settle([{ delivery, verdict }]);
+    written.push(cursors.reduce((sum, { rowsWritten }) => sum + rowsWritten, 0));
+  }
+  return written;
+}
+
+/** Writes a record that no worker handles. Resolves when the alarm has gone off for it. */
+async function alarmForRecord(opened: BrokerQueue) {
+  await opened.open();
+  const before = alarms;
+  await opened.writeRecords!([{ name: "a", ifVersion: undefined, version: "1", value: "", dueInMs: 50 }], []);
+  while (alarms === before) await sleep(2);
+  return opened.readRecords!({ kind: "due" });
+}
+
 export default {
   /** Enqueues `count` jobs and waits for those that are due. With 0, it polls as a dashboard does. */
   async fetch(request: Request, env: { QUEUES: ObjectNamespace }, ctx: ObjectContext) {
@@ -77,6 +106,10 @@ export default {
     const settings = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
     if (request.url.endsWith("/waits"))
       return Response.json(await readBeside(count, broker.queue("waits", settings)));
+    if (request.url.endsWith("/saves"))
+      return Response.json(await writtenBySaves(count, broker.queue("saves", settings)));
+    if (request.url.endsWith("/record"))
+      return Response.json(await alarmForRecord(broker.queue("jobs", settings)));
     const overview = count === 0 ? await broker.queue("jobs", settings).overview!() : undefined;
     const producer = new Producer({ broker, platform: workersPlatform({ ctx }) });
     await producer.enqueueMany(jobs, Array(count).fill({ body: {}, delayMs }));
