@@ -22,6 +22,7 @@ export abstract class BaseRedisBroker implements Broker {
     ...ALL_BUT_WAITS,
     "append",
     "verdictAppend",
+    "commit",
     "groups",
     "history",
     "signals",

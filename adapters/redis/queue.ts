@@ -61,6 +61,7 @@ import {
   CLEAR,
   ENQUEUE,
   EXCHANGE,
+  FORGET,
   MOVE_IN,
   MOVE_OUT,
   OPEN,
@@ -300,6 +301,10 @@ export class RedisQueue implements BrokerQueue {
     return state;
   }
 
+  async forget(id: string): Promise<boolean> {
+    return (await this.#run("forget", FORGET, [id]))[1] === 1;
+  }
+
   async signal(id: string, name: string, value: string): Promise<SignalResult> {
     const { details } = await this.#search("signal", id, ALL_STATES, [name, value]);
     return (details[0] ?? "unknown") as SignalResult;
@@ -440,8 +445,11 @@ export class RedisQueue implements BrokerQueue {
         `(${this.#connection.options.maxRequestBytes} bytes); make them smaller, or raise maxRequestBytes`;
       const { delivery } = first;
       const messages = messagesOfDeleted({ queue: this.name, id: delivery.id }, delivery.headers);
-      const verdict = { kind: "dead", error, messages } as const;
-      return this.#exchange(verb, { ...request, settle: [{ delivery, verdict }] });
+      const keepIdMs = "keepIdMs" in first.verdict ? first.verdict.keepIdMs : undefined;
+      const verdict = { kind: "dead", error, messages, keepIdMs } as const;
+      const reply = await this.#exchange(verb, { ...request, settle: [{ delivery, verdict }] });
+      // The handler must not go on as if its save had taken effect.
+      return first.verdict.kind === "save" ? { ...reply, settled: ["lost"] } : reply;
     }
     const half = settle.length >> 1;
     const { settled } = await this.#exchange(verb, { settle: settle.slice(0, half), renew: [] });

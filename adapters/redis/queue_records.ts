@@ -19,17 +19,16 @@ export function queryArgs(query: RecordQuery): string[] {
   return query.kind === "range" ? ["range", query.after, query.before] : ["due"];
 }
 
+export function textAndDelay({ version, value, dueInMs }: Omit<RecordWrite, "ifVersion">): [string, string] {
+  return [value === undefined ? "" : `${version}|${value}`, String(dueInMs ?? "")];
+}
+
 export function writeArgs(
   writes: readonly RecordWrite[],
   jobs: readonly NewJob[],
   windowMs: number,
 ): string[] {
-  const each = writes.flatMap(({ name, ifVersion = "", version, value, dueInMs = "" }) => [
-    name,
-    ifVersion,
-    value === undefined ? "" : `${version}|${value}`,
-    String(dueInMs),
-  ]);
+  const each = writes.flatMap((write) => [write.name, write.ifVersion ?? "", ...textAndDelay(write)]);
   return ["write", String(windowMs), String(writes.length), ...each, ...jobs.flatMap(jobArgs)];
 }
 

@@ -13,6 +13,7 @@ import {
 } from "../../src/broker.ts";
 import { readMembership } from "../../src/groups/headers.ts";
 import { groupText, jobArgs } from "./enqueue_parts.ts";
+import { textAndDelay } from "./queue_records.ts";
 import { waitTexts } from "./waits.ts";
 
 /** Ends the token of a job that holds its id. When such a job is acked, the script needs its id. */
@@ -112,9 +113,8 @@ function acksWholeLease(members: readonly Settlement[]): boolean {
 
 function isPlainAck({ verdict, delivery }: Settlement): boolean {
   if (verdict.kind !== "ack") return false;
-  return (
-    (verdict.keep ?? verdict.enqueue ?? verdict.member ?? verdict.messages ?? delivery.signals) === undefined
-  );
+  const { keep, keepIdMs, enqueue, member, messages, writes } = verdict;
+  return (keep ?? keepIdMs ?? enqueue ?? member ?? messages ?? writes ?? delivery.signals) === undefined;
 }
 
 /** Returns a verdict as the script's arguments, which `scripts/settle.ts` describes. */
@@ -126,8 +126,16 @@ function verdictArgs(settlement: Settlement): string[] {
   const followUps = followUpsOf(settlement);
   const textMark = verdict.isAppended ? "&+" : "+";
   const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? textMark : ""}`;
-  args[0] = `${slotOf(settlement)}${args[0]}${marks}`;
+  const keepId = "keepIdMs" in verdict && verdict.keepIdMs ? `#${wholeMs(verdict.keepIdMs)}` : "";
+  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${isTied(verdict) ? "!" : ""}${marks}`;
   return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
+}
+
+/** True if the verdict's text may refer to its children or records, and so is wrong without them. */
+function isTied(verdict: Settlement["verdict"]): boolean {
+  if (verdict.kind === "dead") return false;
+  if (verdict.kind === "ack") return verdict.writes !== undefined;
+  return (verdict.writes ?? verdict.enqueue ?? ("wait" in verdict ? verdict.wait : undefined)) !== undefined;
 }
 
 /** Returns the arguments without the slot, the follow-ups and the saved text. */
@@ -150,7 +158,10 @@ function argsOf(verdict: Settlement["verdict"], delivery: Delivery): string[] {
     case "retry": {
       const { isFree, delayMs, wait } = verdict;
       const retry = `${isFree ? "f" : "r"}${wholeMs(delayMs)}`;
-      return wait === undefined ? [retry] : [`${retry}?`, ...waitTexts(wait), String(wait.seen)];
+      if (wait === undefined) return [retry];
+      const [names = "", children = ""] = waitTexts(wait);
+      const forgets = wait.forgets?.join(" ") ?? "";
+      return [`${retry}?`, names, wait.keepsChildren ? "=" : children, String(wait.seen), forgets];
     }
     case "dead":
       return [`d${verdict.attempts ?? ""}`, JSON.stringify(verdict.error), delivery.id];
@@ -159,8 +170,11 @@ function argsOf(verdict: Settlement["verdict"], delivery: Delivery): string[] {
 
 /** Returns the arguments of each follow-up, as `scripts/follow_ups.ts` takes them. */
 function followUpsOf({ verdict, delivery }: Settlement): string[][] {
-  if (verdict.kind === "save" || verdict.kind === "release") return [];
-  const followUps = verdict.kind === "dead" ? [] : (verdict.enqueue ?? []).flatMap(followUpArgs);
+  const followUps = (verdict.enqueue ?? []).flatMap(followUpArgs);
+  for (const write of verdict.writes ?? []) {
+    const [text, delay] = textAndDelay(write);
+    followUps.push(["", delay, write.name, "record", text]);
+  }
   const membership = delivery.headers[MEMBER_HEADER];
   if (verdict.kind === "ack" && verdict.member !== undefined && membership !== undefined)
     followUps.push([readMembership(membership).target, "", String(verdict.member), "member", membership]);

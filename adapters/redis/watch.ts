@@ -7,7 +7,7 @@ import type { RedisClient, WatchOptions } from "./client.ts";
 
 /** Published by a silent subscription to test itself. It wakes nobody. */
 export const PING = "ping";
-/** Begins the news that a held job was cancelled. Its id follows. Any other text wakes the workers. */
+/** Begins the news that a held job was cancelled or signalled. Its id follows. Other texts wake the workers. */
 export const CANCELLED = "cancelled ";
 
 /** Passes a message of the queue's channel on to the worker. */

@@ -13,11 +13,11 @@ local function add_dead(line, record)
 end
 
 -- Makes a dead letter of a job. The error is JSON. The claim counts as an attempt, unless their number is
--- given as had. The id is for a malformed record.
-local function bury(record, id, why, had)
+-- given as had. The id is for a malformed record. For least_ms see end_id.
+local function bury(record, id, why, had, least_ms)
   local number, at, attempts, suspect, level, rest = read(record, id)
   add_dead(whole(now) .. '|' .. why, record_of(number, at, had or attempts + 1, suspect, level, rest))
-  end_id(held_id(record))
+  end_id(held_id(record), least_ms)
 end
 
 -- Returns the record with which a dead letter runs again, and takes its id.

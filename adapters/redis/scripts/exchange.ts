@@ -18,6 +18,7 @@ import { ENDING_LEASES } from "./leases.ts";
 import { exposing, lua } from "./lua.ts";
 import { MESSAGES } from "./messages.ts";
 import { PICK } from "./pick.ts";
+import { RECORD_WRITES } from "./record_writes.ts";
 import { SAVES } from "./saves.ts";
 import { script } from "./script.ts";
 import { SETTLE } from "./settle.ts";
@@ -41,7 +42,10 @@ export const EXCHANGE = script(
     SIGNAL_NAMES,
     MESSAGES,
     ENDING_LEASES,
-    exposing(["settle"], exposing(["why_unreachable", "add_follow_ups"], FOLLOW_UPS) + SAVES + SETTLE),
+    exposing(
+      ["settle"],
+      exposing(["why_unreachable", "add_follow_ups"], RECORD_WRITES + FOLLOW_UPS) + SAVES + SETTLE,
+    ),
     exposing(["claim"], exposing(["pick"], PICK) + CLAIM),
     INFO,
     HISTORY,

@@ -2,18 +2,20 @@ import { REMEMBER_GROUP_MS } from "../../kit/remembered.ts";
 import { lua } from "./lua.ts";
 
 /**
- * The Lua code for the jobs that verdicts add. Needs `GROUPS`.
+ * The Lua code for the jobs that verdicts add. Needs `GROUPS` and `RECORD_WRITES`.
  *
- * Three kinds of follow-ups are no jobs, and have a word in place of the delay. With `open`, the record is a
+ * Four kinds of follow-ups are no jobs, and have a word in place of the delay. With `open`, the record is a
  * group to store. With `member`, it is the acked job's membership, and the field `group` is its event. With
- * `message`, it is the value, `window` is the kind, and `group` is `SENDER|RECEIVER`.
+ * `message`, it is the value, `window` is the kind, and `group` is `SENDER|RECEIVER`. With `record`, it is
+ * the text of a record in this queue, `window` is its delay, and `group` is its name.
  */
 export const FOLLOW_UPS = lua`
 -- Returns the error of a dead letter as JSON, if one of the follow-ups can never be added.
 local function why_unreachable(follow_ups)
   for _, follow_up in ipairs(follow_ups) do
     local name = follow_up.queue
-    local q, refusal = reach(name)
+    local q, refusal = state, nil
+    if follow_up.when ~= 'record' then q, refusal = reach(name) end
     if q and follow_up.when == 'member' then
       name = string.match(follow_up.record, '^[^|]+')
       q, refusal = reach(name)
@@ -54,17 +56,20 @@ end
 
 -- Adds the follow-ups of a lease's verdicts, many at once. Leaves out those whose group has unfinished jobs.
 local function add_follow_ups(follow_ups, lease)
-  local batches, by_name, groups = {}, {}, {}
+  local batches, by_name, groups, writes = {}, {}, {}, {names = {}, texts = {}, times = {}}
   for _, follow_up in ipairs(follow_ups) do
-    local q = reach(follow_up.queue)
-    if follow_up.when == 'open' then
+    -- Only a dead letter gets here with a queue that cannot be reached.
+    local q = follow_up.when ~= 'record' and reach(follow_up.queue)
+    if follow_up.when == 'record' then
+      note_write(writes, follow_up.group, follow_up.record, follow_up.window)
+    elseif q and follow_up.when == 'open' then
       open_group(q, follow_up.record)
     elseif follow_up.when == 'member' then
       note_event(follow_up.record, follow_up.group)
     elseif follow_up.when == 'message' then
       local sender, receiver = string.match(follow_up.group, '^([^|]+)(|[^|]+)')
       send_message(follow_up.window, follow_up.queue .. receiver, state, sender, follow_up.record)
-    elseif follow_up.group == '' or completes(groups, q, follow_up.group) then
+    elseif q and (follow_up.group == '' or completes(groups, q, follow_up.group)) then
       local name = q.prefix .. follow_up.window
       if not by_name[name] then
         by_name[name] = {q = q, window = follow_up.window, jobs = {}}
@@ -78,6 +83,7 @@ local function add_follow_ups(follow_ups, lease)
     for i = 1, #digits do note_new(batch.q, batch.jobs[2 * i], string.sub(digits, i, i) == '0') end
   end
   change.post_messages()
+  if writes.names[1] then write_batch(read_batch(writes.names), writes, on_commit) end
   update_groups()
   -- Last, because a full database cannot take a count back.
   save_groups(groups)

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { ANY_SIGNAL } from "../../../src/broker.ts";
 import { CANCELLED } from "../watch.ts";
 import { exposing, lua } from "./lua.ts";
 
@@ -67,7 +68,7 @@ local function add_signal(job, name, value, most)
   if waits.length + added > most then return false end
   waits.length = waits.length + added
   job.added = (job.added or '') .. '\r' .. name .. ' ' .. value
-  job.wakes = job.wakes or job.key == DELAYED and is_listed(waits.names, name)
+  job.wakes = job.wakes or job.key == DELAYED and is_listed(waits.names, name, '${ANY_SIGNAL}')
   return true
 end
 
@@ -76,6 +77,7 @@ local function rewrite(job, record)
   if job.lease then
     -- With a leading zero, the lease is not acked as a whole, so the ack sees the signal.
     must({'LSET', job.key, 0, '0' .. whole(tonumber(call('LINDEX', job.key, 0)))})
+    on_commit(function() try('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id_of(record)) end)
   elseif job.key ~= DEAD then
     untrack(state, job.record)
     track(state, record)

@@ -39,8 +39,10 @@ local function release_id(id, window)
 end
 
 -- Releases the id of a job that has ended. It does not wait for the commit: a follow-up may want this id.
-local function end_id(id)
-  local holders = id and release_id(id, state.window)
+-- The window lasts least_ms or longer.
+local function end_id(id, least_ms)
+  local is_longer = least_ms and tonumber(least_ms) > (tonumber(state.window) or 0)
+  local holders = id and release_id(id, is_longer and least_ms or state.window)
   if holders then on_undo({'SET', id_key(state, id), holders + 1}) end
 end
 

@@ -1,5 +1,5 @@
 /**
- * The scripts that abandon leases, and that clear, redrive and pause a queue.
+ * The scripts that abandon leases, forget a finished job, and clear, redrive and pause a queue.
  *
  * @module
  */
@@ -39,6 +39,21 @@ for id in arg do
 end
 conclude()
 return {'ok'}
+`,
+);
+
+/** Deletes a job that is kept as done. Arguments: generation; its id. Reply: `ok`, and 1 if it existed. */
+export const FORGET = script(
+  [],
+  lua`
+local id = arg()
+local keys = {PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id}
+if call('EXISTS', keys[1]) == 0 then return {'ok', 0} end
+if (tonumber((try('GET', id_key(state, id)))) or 1) < 1 then keys[3] = id_key(state, id) end
+must({'UNLINK', unpack(keys)})
+-- Readers skip an entry that stays behind.
+write({'ZREM', DONE, id})
+return {'ok', 1}
 `,
 );
 

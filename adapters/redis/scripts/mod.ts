@@ -11,7 +11,7 @@ export { ENQUEUE, STAGE } from "./enqueue.ts";
 export { EXCHANGE } from "./exchange.ts";
 export { CHANGE_GROUP, LIST_GROUPS } from "./groups.ts";
 export { PEEK } from "./inspect.ts";
-export { ABANDON, CLEAR, PAUSE, REDRIVE } from "./manage.ts";
+export { ABANDON, CLEAR, FORGET, PAUSE, REDRIVE } from "./manage.ts";
 export { DELIVER } from "./messages.ts";
 export { MOVE_IN, MOVE_OUT } from "./moving.ts";
 export { OPEN } from "./open.ts";

@@ -7,10 +7,11 @@
  *
  * @module
  */
-import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
+import { MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
 import { ADD } from "./add.ts";
 import { lua } from "./lua.ts";
 import { OTHER_QUEUES } from "./other_queues.ts";
+import { RECORD_WRITES } from "./record_writes.ts";
 import { script } from "./script.ts";
 
 /**
@@ -21,7 +22,7 @@ import { script } from "./script.ts";
  *   with `''` for none; the jobs, as `add` takes them. Reply: `ok`, and 1 if it was written.
  */
 export const QUEUE_RECORDS = script(
-  [ADD, OTHER_QUEUES],
+  [ADD, OTHER_QUEUES, RECORD_WRITES],
   lua`
 local TEXTS, NAMES, DUE = PREFIX .. 'records', PREFIX .. 'records:names', PREFIX .. 'records:due'
 
@@ -57,37 +58,15 @@ if kind ~= 'write' then
   return read_page(names, ${MOST_RECORDS_LENGTH})
 end
 
-local function version_in(text) return text and string.match(text, '^[^|]*') or '' end
-local window, names, expected, new = arg(), {}, {}, {texts = {}, times = {}}
-local main_version = string.match(state.records or '|', '|([^|]*)')
-for i = 1, tonumber(arg()) do
+local window, expected, new = arg(), {}, {names = {}, texts = {}, times = {}}
+for _ = 1, tonumber(arg()) do
   local name, version, text, delay = arg(), arg(), arg(), arg()
-  names[i] = name
-  expected[i] = version
-  new.texts[i] = text ~= '' and text
-  new.times[i] = text ~= '' and delay ~= '' and whole(now + delay)
-  if name == '${MAIN_RECORD}' then main_version = version_in(text) end
+  expected[name] = version
+  note_write(new, name, text, delay)
 end
-local old = {texts = read_many('HMGET', TEXTS, names)}
-for i, version in ipairs(expected) do
-  if version_in(old.texts[i]) ~= version then return {'ok', 0} end
-end
-old.times = read_many('ZMSCORE', DUE, names)
-
-local function change_records(send, from, to)
-  local texts, added, deleted, due, undue = {}, {}, {}, {}, {}
-  for i, name in ipairs(names) do
-    if to.texts[i] then add_pair(texts, name, to.texts[i]) else table.insert(deleted, name) end
-    if to.texts[i] and not from.texts[i] then add_pair(added, 0, name) end
-    if to.times[i] then add_pair(due, to.times[i], name)
-    elseif from.times[i] then table.insert(undue, name) end
-  end
-  in_parts(send, 'HSET', TEXTS, texts)
-  in_parts(send, 'ZADD', NAMES, added)
-  in_parts(send, 'ZADD', DUE, due)
-  in_parts(send, 'ZREM', DUE, undue)
-  in_parts(send, 'ZREM', NAMES, deleted)
-  in_parts(send, 'HDEL', TEXTS, deleted)
+local old = read_batch(new.names)
+for name, version in pairs(expected) do
+  if version_in(old.texts[name]) ~= version then return {'ok', 0} end
 end
 
 -- The jobs come first. Undoing them takes only deletes, which a full database allows.
@@ -95,9 +74,7 @@ local jobs = other_args()
 change.brings_jobs = #jobs > 0
 prepare()
 if #jobs > 0 then add(state, jobs, window) end
-on_undo(function() change_records(insist, new, old) end)
-change_records(must, old, new)
-set_field(state, 'records', (call('ZRANGE', DUE, 0, 0, 'WITHSCORES')[2] or '') .. '|' .. main_version)
+write_batch(old, new, must)
 if state.lines then open_up() end
 state.news = true
 conclude()

@@ -49,8 +49,8 @@ end
 export const SAVES = lua`
 -- Returns the record with which a job leaves its lease.
 local function with_last_text(lease, record, verdict)
-  -- The text of a wait lists its children. If they cannot be added, a redrive has to start them again.
-  if verdict.saved and not (verdict.wait and why_unreachable(verdict.follow_ups)) then
+  -- The text may list children and records. If they are not added, a redrive has to add them again.
+  if verdict.saved and not (verdict.is_tied and why_unreachable(verdict.follow_ups)) then
     if verdict.is_appended then record = with_appended(lease, {record}, verdict.slot)[1] end
     local head, text, rest = split_saved(record)
     local start = verdict.is_appended and text or ''

@@ -1,4 +1,4 @@
-import { ENDED_KNOWN_MS } from "../../../src/broker.ts";
+import { ANY_SIGNAL, ENDED_KNOWN_MS } from "../../../src/broker.ts";
 import { lua } from "./lua.ts";
 
 /**
@@ -21,7 +21,10 @@ import { lua } from "./lua.ts";
  *
  * Marks at its end announce more arguments:
  *
- * - `?`: a wait. Its names and children as in `waits.ts`, and how many signals the delivery had.
+ * - `?`: a wait. Its names and children as in `waits.ts`, how many signals the delivery had, and the names to
+ *   forget. The children are `=` if they stay.
+ * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
+ * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
  *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
@@ -35,7 +38,11 @@ local function read_verdict()
   local verdict = {slot = tonumber(slot), kind = kind, number = tonumber(number), follow_ups = {}}
   if kind == 'd' then verdict.death = {why = arg(), id = arg(), attempts = verdict.number} end
   if kind == 'k' then verdict.keep = {ms = arg(), most = tonumber(arg()), result = arg()} end
-  if contains(text, '?') then verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg())} end
+  if contains(text, '?') then
+    verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg()), forgets = arg()}
+  end
+  verdict.id_ms = string.match(text, '#(%d+)')
+  verdict.is_tied = contains(text, '!')
   for i = 1, tonumber(string.match(text, '%*(%d+)') or 0) do
     verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
   end
@@ -79,14 +86,30 @@ local function retry(record, delay, is_free)
   if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now + delay), later}) end
 end
 
+-- Returns the signals without those that the wait forgets.
+local function signals_after(wait, signals, names)
+  local forgets, kept, text, from = {}, {}, '', 1
+  for name in string.gmatch(wait.forgets, '%S+') do forgets[name] = true end
+  for i = 1, math.min(wait.seen, #names) do
+    local to = string.find(signals, '\r', from + 1, true) or #signals + 1
+    if not forgets[names[i]] then kept[#kept + 1] = string.sub(signals, from, to - 1) end
+    from = to
+  end
+  -- In parts, because table.concat uses the stack of gopher-lua.
+  for at = 1, #kept, 1000 do text = text .. table.concat(kept, '', at, math.min(at + 999, #kept)) end
+  return text .. string.sub(signals, from)
+end
+
 -- Returns the record of a job that begins a wait, and its delay: none if a signal came while it ran.
 local function begin_wait(record, delay, wait)
-  local names = signal_names(split_waits(record).signals)
+  local signals = split_waits(record).signals
+  local names, children = signal_names(signals), wait.children ~= '=' and wait.children
   for i = wait.seen + 1, #names do
-    if is_listed(wait.names, names[i]) then delay = 0 end
+    if is_listed(wait.names, names[i], '${ANY_SIGNAL}') then delay = 0 end
   end
-  if wait.children ~= '' then mark_related(state) end
-  record = with_waits(record, {names = delay > 0 and wait.names or '', children = wait.children})
+  if children and children ~= '' then mark_related(state) end
+  if wait.forgets ~= '' then signals = signals_after(wait, signals, names) end
+  record = with_waits(record, {names = delay > 0 and wait.names or '', children = children, signals = signals})
   measure(state, #record)
   return record, delay
 end
@@ -102,17 +125,23 @@ local function end_waits(record)
   return with_waits(record, {children = '', signals = ''})
 end
 
+local function note_follow_ups(verdict, follow_ups)
+  for _, follow_up in ipairs(verdict.follow_ups) do follow_ups[#follow_ups + 1] = follow_up end
+end
+
 -- Carries out a verdict. It only adds to the lists finished and follow_ups, which are stored together.
 local function carry_out(record, verdict, finished, follow_ups)
-  if verdict.kind == 'g' then
-    state.news = true
-    return put_back({record}, false)
-  end
-  local death = verdict.death or {why = why_unreachable(verdict.follow_ups)}
-  if death.why and not verdict.death then
+  local obstacle = why_unreachable(verdict.follow_ups)
+  local death = verdict.death or {why = obstacle}
+  if obstacle and not verdict.death then
     tell_family(state, record, 'buried')
   else
-    for _, follow_up in ipairs(verdict.follow_ups) do follow_ups[#follow_ups + 1] = follow_up end
+    if obstacle then death.why = string.sub(death.why, 1, -2) .. '. ' .. string.sub(obstacle, 2) end
+    note_follow_ups(verdict, follow_ups)
+  end
+  if not death.why and verdict.kind == 'g' then
+    state.news = true
+    return put_back({record}, false)
   end
   if not death.why and (verdict.kind == 'r' or verdict.kind == 'f') then
     local delay = verdict.number
@@ -121,8 +150,8 @@ local function carry_out(record, verdict, finished, follow_ups)
   end
   leave(state, record, 'held')
   if death.why then note_member(record, 'dead') end
-  if death.why then return bury(record, death.id, death.why, death.attempts) end
-  end_id(held_id(record))
+  if death.why then return bury(record, death.id, death.why, death.attempts, verdict.id_ms) end
+  end_id(held_id(record), verdict.id_ms)
   if verdict.keep or contains(record, '\r') then
     -- With NewJob.unique, the next job may be waiting already.
     local id = state.keys == '2' and marks(record)
@@ -152,11 +181,15 @@ local function settle_each(id, open, verdicts)
   for _, verdict in ipairs(verdicts) do
     local slot = verdict.slot
     local record = slot > 0 and (records[slot] or call('LINDEX', key, slot))
-    letters = letters .. (record and 'd' or 'l')
-    if verdict.kind == 's' or verdict.kind == 'p' then
-      if record and record ~= SETTLED then records[slot] = save_text(id, record, verdict) end
-    elseif record == SETTLED then
-      has_stopped = stopped(id, slot) or has_stopped
+    local is_save = verdict.kind == 's' or verdict.kind == 'p'
+    -- A save whose follow-ups can never be added makes a dead letter. It is lost, so that the handler stops.
+    local is_fatal = is_save and record ~= SETTLED and why_unreachable(verdict.follow_ups)
+    letters = letters .. (record and not is_fatal and 'd' or 'l')
+    if record == SETTLED then
+      has_stopped = not is_save and stopped(id, slot) or has_stopped
+    elseif record and is_save and not is_fatal then
+      records[slot] = save_text(id, record, verdict)
+      note_follow_ups(verdict, follow_ups)
     elseif record then
       records[slot] = SETTLED
       slots[#slots + 1] = slot

@@ -42,7 +42,10 @@ end
 
 /** The part that reads signals. */
 export const SIGNAL_NAMES = lua`
-local function is_listed(list, item) return contains(list, ' ' .. item .. ' ') end
+-- True if the list has the item, or else the other one.
+local function is_listed(list, item, other)
+  return contains(list, ' ' .. item .. ' ') or other and contains(list, ' ' .. other .. ' ')
+end
 
 local function signal_names(signals)
   local names, at = {}, contains(signals, '\r')
