@@ -62,6 +62,8 @@ export class Connection {
   isOutdated: boolean | undefined;
   /** The same for version 5. */
   isBeforeVersion5: boolean | undefined;
+  /** The same for version 6. */
+  isBeforeVersion6: boolean | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -151,6 +153,7 @@ export class Connection {
   checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
     this.isOutdated = installed === undefined;
     this.isBeforeVersion5 = (installed ?? 0) < 5;
+    this.isBeforeVersion6 = (installed ?? 0) < 6;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")

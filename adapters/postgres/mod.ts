@@ -11,7 +11,7 @@
  * - `delay_counts`: the number of delayed jobs, as a sum of rows.
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
  * - `groups`: unfinished groups, with their pending jobs.
- * - `records`: the schedules.
+ * - `records`: named texts, such as schedules.
  * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and groups of version 3.
  * - `history`: one row for each queue, with the entries of its history.
  * - `recent`: the deliveries that count for a queue's rate.
@@ -26,7 +26,7 @@
  *
  * **Locks.** Claims skip jobs that others are taking. Only a queue with rules, keys or several priorities is
  * locked as a whole while a claim runs. An enqueue takes no such lock, because its transaction may be long.
- * A queue with rules or keys is locked first, a lease before its jobs, and `kept` and `history` last.
+ * A queue with rules or keys is locked first, a lease before its jobs, and `records`, `kept` and `history` last.
  *
  * **Dead rows.** A finished job leaves dead rows behind, and claims would have to read past them. So workers
  * run a `VACUUM` once in about 30,000 jobs.
@@ -80,6 +80,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "groups",
   "history",
   "signals",
+  "commit",
 ]);
 /** Without notifications. */
 const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
@@ -124,8 +125,9 @@ export class PostgresBroker implements Broker {
   }
 
   get capabilities(): ReadonlySet<Capability> {
-    if (!this.#connection.isBeforeVersion5) return this.#capabilities;
-    const lacking = this.#connection.isOutdated ? ["signals", "groups"] : ["signals"];
+    const { isOutdated, isBeforeVersion5, isBeforeVersion6 } = this.#connection;
+    if (!isBeforeVersion6) return this.#capabilities;
+    const lacking = ["commit", isBeforeVersion5 && "signals", isOutdated && "groups"];
     return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
   }
 

@@ -195,6 +195,12 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<JobState | null>("cancel", { id })).reply ?? undefined;
   }
 
+  async forget(id: string): Promise<boolean> {
+    if (this.#connection.isBeforeVersion6 !== false) await this.open();
+    if (this.#connection.isBeforeVersion6) throw schemaTooOld("forget", "this change");
+    return (await this.#call<boolean>("forget", { id })).reply;
+  }
+
   async runNow(id: string): Promise<JobState | undefined> {
     return (await this.#call<JobState | null>("runNow", { id }, { name: "run_now" })).reply ?? undefined;
   }

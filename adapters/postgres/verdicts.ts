@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ExchangeRequest, FollowUp, Settlement } from "../../src/broker.ts";
+import type { Commit, ExchangeRequest, FollowUp, Settlement } from "../../src/broker.ts";
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { groupRow } from "./groups.ts";
 import { type Bodies, wholeMs } from "./jobs.ts";
@@ -16,11 +16,15 @@ export interface Acks {
   readonly positions: number[];
 }
 
+function commits({ writes, enqueue, messages }: Commit<FollowUp>): boolean {
+  return (writes ?? enqueue ?? messages) !== undefined;
+}
+
 /** Adds a plain ack to those of its lease. Returns false for any other settlement. */
 export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
-  if (verdict.kind !== "ack" || verdict.keep !== undefined || verdict.enqueue !== undefined) return false;
+  if (verdict.kind !== "ack" || verdict.keep !== undefined || commits(verdict)) return false;
   if (verdict.member !== undefined && verdict.member !== "done") return false;
-  if (verdict.messages !== undefined) return false;
+  if (verdict.keepIdMs !== undefined) return false;
   const { leaseId, token } = delivery;
   let group = acks.at(-1);
   if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
@@ -36,7 +40,8 @@ export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position
 /** Returns the arguments of `eddy.append`, if the request does nothing but append. */
 export function appendsOf({ settle, renew, claim, remember, history }: ExchangeRequest): object | undefined {
   if (settle.length === 0 || renew.length > 0 || claim || history || remember !== undefined) return undefined;
-  if (!settle.every(({ verdict }) => verdict.kind === "save" && verdict.isAppended)) return undefined;
+  if (!settle.every(({ verdict }) => verdict.kind === "save" && verdict.isAppended && !commits(verdict)))
+    return undefined;
   return {
     leases: [...new Set(settle.map(({ delivery }) => delivery.leaseId))],
     parts: settle.map(({ delivery, verdict }) => [delivery.token, verdict.saved, delivery.leaseId]),
@@ -45,8 +50,9 @@ export function appendsOf({ settle, renew, claim, remember, history }: ExchangeR
 
 /** Returns a settlement as the database's function `settle` reads it. */
 export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
-  const { kind, saved } = verdict;
-  const common = { lease: delivery.leaseId, place: delivery.token, kind, saved };
+  const { kind, saved, writes, messages } = verdict;
+  const enqueue = verdict.enqueue?.map((next) => followUpOf(next, bodies));
+  const common = { lease: delivery.leaseId, place: delivery.token, kind, saved, writes, enqueue, messages };
   switch (verdict.kind) {
     case "ack":
       return {
@@ -54,8 +60,7 @@ export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): ob
         keep: verdict.keep && { ...verdict.keep, forMs: wholeMs(verdict.keep.forMs) },
         // The database counts any other ack of a member as done.
         member: verdict.member === "done" ? undefined : verdict.member,
-        enqueue: verdict.enqueue?.map((next) => followUpOf(next, bodies)),
-        messages: verdict.messages,
+        keepIdMs: verdict.keepIdMs && wholeMs(verdict.keepIdMs),
       };
     case "retry":
       return {
@@ -63,8 +68,6 @@ export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): ob
         delay: wholeMs(verdict.delayMs),
         free: verdict.isFree ? 1 : 0,
         wait: verdict.wait,
-        enqueue: verdict.enqueue?.map((child) => followUpOf(child, bodies)),
-        messages: verdict.messages,
         error: storable(verdict.error),
       };
     case "dead":
@@ -72,7 +75,7 @@ export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): ob
         ...common,
         attempts: verdict.attempts,
         error: storable(verdict.error),
-        messages: verdict.messages,
+        keepIdMs: verdict.keepIdMs && wholeMs(verdict.keepIdMs),
       };
     case "save":
       return { ...common, append: verdict.isAppended || undefined };

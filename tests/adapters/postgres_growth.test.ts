@@ -93,6 +93,25 @@ describe.each(["no", "fresh", "stale"])("with %s statistics", (statistics) => {
     expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));
   });
 
+  test("a claim and a save that writes records, beside other records", async () => {
+    const cost = async (count: number) => {
+      const queue = await open();
+      await fill(queue, 2);
+      const save = async (names: string[]) => {
+        const writes = names.map((name) => ({ name, version: "1", value: "text", dueInMs: 1_000 }));
+        await queue.settle([{ delivery: held[0]!, verdict: { kind: "save", saved: "1", writes } }]);
+      };
+      const held = await take(queue, 1);
+      for (let n = 0; n < count; n += 1_000) await save(idsOf(`run:${n}:`, 1_000));
+      if (statistics === "fresh") await sql`analyze eddy.records`;
+      return pages(async () => {
+        await save(["run:0:1", "new"]);
+        expect(await take(queue)).toHaveLength(1);
+      });
+    };
+    expect(await cost(10_000)).toBeLessThan(1.5 * (await cost(1_000)));
+  });
+
   test("an enqueue, a claim and an ack of jobs with ids", async () => {
     const cost = async (count: number) => {
       const queue = await open();

@@ -221,6 +221,26 @@ describe.each(sized(["2f20e1ae"], COMMITS))("the schema of %s", (commit) => {
     expect(ids(await drain(await openOld()))).toEqual(["old"]);
   });
 
+  test("has no commit until it is upgraded, and then commits beside an old worker", async () => {
+    const broker = new PostgresBroker({ client: sql });
+    await sql.begin(async (tx) => {
+      const within = broker.within(tx);
+      const queue = await opened(within);
+      expect(within.capabilities.has("commit")).toBe(false);
+      await expect(queue.forget!("old")).rejects.toThrow("the Postgres schema is too old");
+    });
+    const old = await openOld();
+    const queue = await opened(broker);
+    expect(broker.capabilities.has("commit")).toBe(true);
+    const writes = [{ name: "x", version: "1", value: "new" }];
+    const enqueue = [{ queue: "jobs", job: job("next"), dedupeWindowMs: 0 }];
+    await settle(queue, await take(queue), { kind: "dead", error: "failed", writes, enqueue });
+    expect((await queue.readRecords!({ kind: "named", names: ["x"] })).records).toEqual(writes);
+    const retry = { delivery: (await take(old))[0]!, verdict: { kind: "retry", delayMs: 0 } } as const;
+    expect(await old.settle([retry, retry])).toEqual(["done", "done"]);
+    expect(ids(await drain(old))).toEqual(["next"]);
+  });
+
   test("is upgraded after all tables were published", async () => {
     await sql`create publication everything for all tables`;
     const queue = await opened(new PostgresBroker({ client: sql }));

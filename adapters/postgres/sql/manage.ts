@@ -224,6 +224,24 @@ begin
   ${DELIVER}
 end $$;
 
+-- Deletes a job that is done, and ends the window of its id. Returns false if there is none.
+create or replace function eddy.forget(_name text, _args jsonb, out reply text)
+language plpgsql ${PLANS} as $$
+declare
+  _queue eddy.queues := eddy.queue(_name);
+  _now bigint := eddy.clock();
+  _id text := _args->>'id';
+begin
+  update eddy.jobs set due_at = 0
+  where place = any (array(select place from eddy.with_id(_queue.n, _id))) and eddy.state_of(jobs, _now) = 'done';
+  reply := to_json(found);
+  if not found then return; end if;
+  delete from eddy.seen where ctid = any (array(select ctid from eddy.seen
+    where queue = _queue.n and kind in ('job', 'ended') and id = _id and n = 0 for update skip locked));
+  -- A caller's transaction would keep the count locked, so it leaves the expired row to a worker.
+  if not _args ? 'isWithin' then perform eddy.trim_kept(_queue.n, null, _now); end if;
+end $$;
+
 -- Makes delayed jobs and dead letters ready, behind all others.
 create or replace function eddy.revive(_queue eddy.queues, _places bigint[], _now bigint) returns void
 language plpgsql as $$

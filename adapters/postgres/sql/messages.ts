@@ -51,6 +51,10 @@ begin
   insert into eddy.messages (queue, id, kind, value, sender_queue, name)
   values (_message->>'queue', _message->>'id', _message->>'kind', _message->>'value', _queue, _id);
   perform pg_notify('eddy_wake', _message->>'queue' || ' ');
+  -- A worker that holds the job may have no room to claim, so waking it is not enough.
+  if _message->>'kind' = 'answer' then
+    perform pg_notify('eddy_wake', concat(_message->>'queue', ' ', _message->>'id'));
+  end if;
 end $$;
 
 create or replace function eddy.gone(_queue text, _id text) returns jsonb language sql stable as $$

@@ -45,6 +45,35 @@ begin
   ) page where _kind = 'named' or at <= ${MOST_RECORDS} and start < ${MOST_RECORDS_LENGTH};
 end $$;
 
+-- Locks records in the order of their names. Call it after everything that may wait for a job, a lease or an id.
+-- With _checks, it raises check_violation if a record does not have its "ifVersion".
+create or replace function eddy.put_records(_queue eddy.queues, _writes jsonb, _checks boolean, _now bigint)
+returns void language plpgsql as $$
+declare
+  _write jsonb;
+  _is_new boolean;
+begin
+  if not _queue.has_records then update eddy.queues set has_records = true where n = _queue.n; end if;
+  for _write in select w from jsonb_array_elements(_writes) with ordinality a (w, n)
+    order by w->>'name' collate "C", n
+  loop
+    _is_new := _checks and not _write ? 'ifVersion';
+    if _checks and not _is_new then
+      perform from eddy.records
+      where queue = _queue.n and name = _write->>'name' and version = _write->>'ifVersion' for update;
+      if not found then raise check_violation; end if;
+    end if;
+    if _write ? 'value' then
+      insert into eddy.records (due_at, queue, name, version, value)
+      values (_now + (_write->>'dueInMs')::bigint, _queue.n, _write->>'name', _write->>'version', _write->>'value')
+      on conflict (queue, name) do update
+      set due_at = excluded.due_at, version = excluded.version, value = excluded.value where not _is_new;
+      if not found then raise check_violation; end if;
+    elsif not _is_new then delete from eddy.records where queue = _queue.n and name = _write->>'name';
+    end if;
+  end loop;
+end $$;
+
 create or replace function eddy.write_records(_name text, _args jsonb, _bodies bytea, out reply text)
 language plpgsql ${PLANS} as $$
 declare
@@ -59,15 +88,13 @@ begin
       is distinct from (select version from eddy.records where queue = _queue.n and name = w->>'name')
   ) then return; end if;
   ${COMMIT_DURABLY}
-  if not _queue.has_records then update eddy.queues set has_records = true where n = _queue.n; end if;
-  delete from eddy.records where queue = _queue.n and name = any (array(
-    select w->>'name' from jsonb_array_elements(_args->'writes') w where w->'value' is null));
-  insert into eddy.records (due_at, queue, name, version, value)
-  select _now + (w->>'dueInMs')::bigint, _queue.n, w->>'name', w->>'version', w->>'value'
-  from jsonb_array_elements(_args->'writes') w where w->'value' is not null
-  on conflict (queue, name) do update
-  set due_at = excluded.due_at, version = excluded.version, value = excluded.value;
-  if _args->'jobs' <> '[]' then perform eddy.add(_queue, _args->'jobs', _bodies, _now); end if;
+  begin
+    if _args->'jobs' <> '[]' then perform eddy.add(_queue, _args->'jobs', _bodies, _now); end if;
+    -- A verdict does not take the lock above, so the versions are checked again.
+    perform eddy.put_records(_queue, _args->'writes', true, _now);
+  exception when check_violation then
+    return;
+  end;
   perform eddy.announce(_queue);
   reply := 'true';
 end $$;

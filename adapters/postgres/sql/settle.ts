@@ -77,7 +77,8 @@ begin
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
 
--- Applies any other verdict. Returns false if the lease has ended.
+-- Applies any other verdict or a save, but not their writes. Returns false if the lease has ended, and null if
+-- the job was settled or cancelled before.
 create or replace function eddy.settle(_queue eddy.queues, _verdict jsonb, _bodies bytea, _now bigint)
 returns boolean language plpgsql as $$
 declare
@@ -89,12 +90,16 @@ declare
   _ordered boolean := coalesce((_queue.rules->'perKey'->>'ordered')::boolean, false);
   _lease eddy.leases;
   _job eddy.jobs;
-  _next jsonb;
 begin
   select * into _lease from eddy.leases where queue = _queue.n and id = _verdict->>'lease' for update;
   if _lease.id is null or _place <> all (_lease.places) or _place = any (_lease.lost) then return false; end if;
   if _kind = 'save' then
     perform eddy.save(_lease, _place, _verdict->>'saved', _verdict->'append' is not null);
+    if _verdict ?| '{writes,enqueue,messages}' then
+      select id into _job.id from eddy.jobs where place = _place and lease = _lease.n and state = 'held';
+      if not found then return null; end if;
+      perform eddy.send(_queue, _job.id, _verdict, _bodies, _now);
+    end if;
     return true;
   end if;
   if _lease.cancelled is not null then
@@ -106,7 +111,7 @@ begin
     update eddy.jobs set lease = null, saved = coalesce(_verdict->>'saved', saved), error = _verdict->>'error'
     where place = _place and lease = _lease.n returning * into _job;
   end if;
-  if not found then return true; end if;
+  if not found then return null; end if;
   if _kind = 'ack' then
     if _keep is null then delete from eddy.jobs where place = _place;
     else perform eddy.keep(_lease, jsonb_build_array(_verdict), _now);
@@ -120,14 +125,16 @@ begin
       update eddy.jobs set state = 'ready', attempts = attempts - 1, turn = turn - 2 where place = _place;
     else
       if _job.signals is not null then
-        if _wait->'names' ?| eddy.names_of(_job.signals::jsonb, (_wait->>'seen')::int)
+        if eddy.ends_wait(_wait->'names', _job.signals::jsonb, (_wait->>'seen')::int)
         then _delay := 0; end if;
       end if;
       -- With the rule "ordered", the job keeps its turn.
       update eddy.jobs set place = nextval('eddy.places'), suspect = false, is_paced = null,
         attempts = attempts - (_verdict->>'free')::int,
         wait_names = nullif(_wait->'names', '[]'),
-        children = case when _wait is null then children else nullif(_wait->'children', '[]') end,
+        signals = case when _wait->'forgets' <> '[]' then eddy.signals_after(_wait, signals::jsonb) else signals end,
+        children = case when _wait is null or _wait->'keepsChildren' = 'true' then children
+          else nullif(_wait->'children', '[]') end,
         turn = case when _ordered then turn - 2 when _delay = 0 and key is not null then 1 end,
         state = case when _delay > 0 then 'delayed' when key is null or _ordered then 'ready' else 'line' end,
         due_at = case when _delay > 0 then _now + _delay end
@@ -137,17 +144,26 @@ begin
     else perform eddy.count_delayed(_queue.n, 1);
     end if;
   end if;
+  if _job.dedupe_ms >= 0 then _job.dedupe_ms := greatest(_job.dedupe_ms, (_verdict->>'keepIdMs')::bigint); end if;
   if _kind = 'ack' then perform eddy.ended(_queue, _job, _now, coalesce(_verdict->>'member', 'done'));
   elsif _kind = 'dead' then perform eddy.ended(_queue, _job, _now, 'dead');
   elsif _kind = 'retry' and _job.key is not null then perform eddy.call_next(_queue, _job.key, _now);
   end if;
+  if _verdict ?| '{enqueue,messages}' then perform eddy.send(_queue, _job.id, _verdict, _bodies, _now); end if;
+  return true;
+end $$;
+
+-- Adds the jobs of a verdict or a save, and posts its messages.
+create or replace function eddy.send(_queue eddy.queues, _id text, _verdict jsonb, _bodies bytea, _now bigint)
+returns void language plpgsql as $$
+declare _next jsonb;
+begin
   for _next in select value from jsonb_array_elements(_verdict->'enqueue') loop
     perform eddy.follow(_next, _bodies, _now);
   end loop;
   if _verdict ? 'messages' then
-    perform eddy.post(_queue.name, _job.id, m) from jsonb_array_elements(_verdict->'messages') m;
+    perform eddy.post(_queue.name, _id, m) from jsonb_array_elements(_verdict->'messages') m;
   end if;
-  return true;
 end $$;
 
 -- Adds the job of a verdict. That of a group is added with the group's last ack.
@@ -177,7 +193,7 @@ begin
     else json_build_object('cancelled', _cancelled) end;
 end $$;
 
--- Settles, delivers messages, renews and claims, in this order.
+-- Settles, delivers messages, renews, claims, and writes the verdicts' records, in this order.
 create or replace function eddy.exchange(_name text, _request jsonb, _sent bytea, out reply text, out jobs text, out bodies bytea)
 language plpgsql ${PLANS} as $$
 declare
@@ -192,20 +208,25 @@ declare
   _leases text[];
   _is_durable boolean;
   _only_saves boolean;
+  _has_writes boolean;
+  _writes jsonb;
   _is_behind boolean;
 begin
   if _verdicts is not null then
-    select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'), bool_and(v->>'kind' = 'save'),
-      bool_or(v->'enqueue' is not null or v->'saved' is not null and v->>'kind' <> 'ack')
-    into _most, _leases, _only_saves, _is_durable from jsonb_array_elements(_verdicts) v;
+    select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'),
+      bool_and(v->>'kind' = 'save' and not v ?| '{enqueue,messages}'), bool_or(v ? 'writes'),
+      bool_or(v ?| '{enqueue,writes}' or v->'saved' is not null and v->>'kind' <> 'ack')
+    into _most, _leases, _only_saves, _has_writes, _is_durable from jsonb_array_elements(_verdicts) v;
   end if;
-  -- Steps and follow-ups survive a crash of the server. If other verdicts are lost, their jobs run again.
+  -- Steps, records and follow-ups survive a crash of the server. If other verdicts are lost, their jobs run again.
   if _is_durable then ${COMMIT_DURABLY}
   else perform set_config('synchronous_commit', 'off', true);
   end if;
   -- Saves do not hold the queue's lock while they wait for the disk.
   if _only_saves and _request - '{settle,leaseMs}'::text[] = '{}' and cardinality(_leases) = 1 then
     select * into strict _queue from eddy.queues where name = _name;
+    -- The first record changes the queue's row.
+    if _has_writes and not _queue.has_records then _queue := eddy.queue(_name); end if;
   else _queue := eddy.queue(_name);
   end if;
   _now := eddy.clock();
@@ -217,8 +238,10 @@ begin
     if _most is not null and eddy.keep_all(_queue, _verdicts, _now) then
       _settled := to_json(array_fill(true, array[jsonb_array_length(_verdicts)]));
     else
-      select json_agg(eddy.settle(_queue, v, _sent, _now)) into _settled
-      from jsonb_array_elements(_verdicts) v;
+      select json_agg(is_applied is not false), jsonb_agg(writes) filter (where is_applied and writes is not null)
+      into _settled, _writes from (
+        select v->'writes', eddy.settle(_queue, v, _sent, _now) from jsonb_array_elements(_verdicts) v offset 0
+      ) s (writes, is_applied);
     end if;
     if not _only_saves then
       perform eddy.close_lease(_queue.n, id, _now) from unnest(_leases) id;
@@ -237,7 +260,9 @@ begin
     -- Takes the locks that the rest of this request would wait for.
     perform from eddy.leases where queue = _queue.n
       and id = any (array(select jsonb_array_elements_text(_request->'renew'))) for update;
-    if _request ?| '{claim,memo}' then perform from eddy.queues where n = _queue.n for no key update; end if;
+    if _request ?| '{claim,memo}' or _has_writes and not _queue.has_records then
+      perform from eddy.queues where n = _queue.n for no key update;
+    end if;
     _is_behind := not eddy.deliver(_name);
     select * into _queue from eddy.queues where n = _queue.n;
   end if;
@@ -251,6 +276,10 @@ begin
     if _is_behind then _request := jsonb_set(_request, '{claim,isSpent}', 'true'); end if;
     select c.jobs, c.bodies, c.next_ms into jobs, bodies, _next from eddy.claim(_queue, _request->'claim', _now) c;
     if _is_behind then _next := 0; end if;
+  end if;
+  if _writes is not null then
+    perform eddy.put_records(_queue, jsonb_path_query_array(_writes, 'strict $[*][*]'), false, _now);
+    _queue.has_records := true;
   end if;
   if _most is not null then perform eddy.trim_kept(_queue.n, _most, _now);
   elsif _request->'claim' is not null and bodies is null then

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { ENDED_KNOWN_MS, MOST_SIGNALS_LENGTH } from "../../../src/broker.ts";
+import { ANY_SIGNAL, ENDED_KNOWN_MS, MOST_SIGNALS_LENGTH } from "../../../src/broker.ts";
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 import { REMEMBER_UNIQUE_MS, WAITS_AS_UNIQUE } from "./ids.ts";
 
@@ -32,6 +32,21 @@ language sql immutable as $$
   select array(select s->>0 from jsonb_array_elements(_signals) with ordinality a (s, n) where n > _seen)
 $$;
 
+-- True if a signal after the first _seen ends a wait for these names.
+create or replace function eddy.ends_wait(_names jsonb, _signals jsonb, _seen int) returns boolean
+language sql immutable as $$
+  select _names ? '${ANY_SIGNAL}' and jsonb_array_length(_signals) > _seen or _names ?| eddy.names_of(_signals, _seen)
+$$;
+
+-- Returns the signals that a wait does not forget, or null.
+create or replace function eddy.signals_after(_wait jsonb, _signals jsonb) returns text
+language plpgsql immutable as $$
+declare _forgets jsonb := (select jsonb_object_agg(name, true) from jsonb_array_elements_text(_wait->'forgets') name);
+begin
+  return (select jsonb_agg(s order by n) from jsonb_array_elements(_signals) with ordinality a (s, n)
+    where n > (_wait->>'seen')::int or not _forgets ? (s->>0));
+end $$;
+
 -- Returns the names that end a job's present delay, or null.
 create or replace function eddy.awaited(_job eddy.jobs, _now bigint) returns jsonb
 language sql immutable as $$
@@ -39,12 +54,13 @@ language sql immutable as $$
     then _job.wait_names end
 $$;
 
--- Adds signals to a locked job. Makes the job ready if it waits for one of them.
+-- Adds signals to a locked job. Makes the job ready if it waits for one of them, or notifies its worker.
 create or replace function eddy.add_signals(_queue eddy.queues, _job eddy.jobs, _signals jsonb, _now bigint)
 returns void language plpgsql as $$
 begin
   update eddy.jobs set signals = coalesce(signals, '[]')::jsonb || _signals where place = _job.place;
-  if eddy.awaited(_job, _now) ?| eddy.names_of(_signals) then
+  if _job.state = 'held' then perform eddy.announce(_queue, _job.id);
+  elsif eddy.ends_wait(eddy.awaited(_job, _now), _signals, 0) then
     perform eddy.revive(_queue, array[_job.place], _now);
   end if;
 end $$;
@@ -124,7 +140,7 @@ begin
     else
       insert into eddy.messages (queue, id, kind, name, value, sent_at)
       values (_name, _id, 'signal', _args->>'name', _args->>'value', greatest(_now, _job.enqueued_at));
-      perform eddy.announce(_queue);
+      perform eddy.announce(_queue), eddy.announce(_queue, _id);
     end if;
   end if;
 end $$;
