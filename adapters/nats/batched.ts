@@ -8,7 +8,7 @@ import type { Api, MessageQuery, StoredMessage } from "./api.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
-const MOST_READS = 40;
+export const MOST_READS = 40;
 const MOST_OTHERS = 1_000;
 /** A batch stays open for this many turns of the microtask queue. */
 const GATHER_TURNS = 8;

@@ -35,10 +35,10 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "groups",
   "signals",
 ]);
+const WITH_COMMIT: ReadonlySet<Capability> = new Set([...CAPABILITIES, "commit"]);
 
 export class BaseNatsBroker implements Broker {
   readonly name = "nats";
-  readonly capabilities: ReadonlySet<Capability> = CAPABILITIES;
   readonly #options: ResolvedNatsOptions;
   readonly #link: Link;
   readonly #queues = new Map<string, QueueParts>();
@@ -47,6 +47,11 @@ export class BaseNatsBroker implements Broker {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
     this.#link = new Link(this.#options);
+  }
+
+  get capabilities(): ReadonlySet<Capability> {
+    for (const { queue } of this.#queues.values()) if (queue.store.isDenied) return CAPABILITIES;
+    return WITH_COMMIT;
   }
 
   /** The number of connections. Each WebSocket begins as one request. */

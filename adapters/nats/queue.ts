@@ -30,7 +30,6 @@ import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
-import { Records } from "./schedules/records.ts";
 import { Settling } from "./settle.ts";
 import { Tracking } from "./tracking/tracking.ts";
 
@@ -43,7 +42,6 @@ export class QueueParts {
   readonly provisioning: Provisioning;
   readonly tracking: Tracking;
   readonly settling: Settling;
-  readonly scheduleRecords: Records;
   readonly claims: Claims;
   readonly admin: Admin;
 
@@ -51,7 +49,6 @@ export class QueueParts {
     this.queue = queue;
     this.provisioning = new Provisioning(queue);
     this.tracking = new Tracking(queue, this.provisioning, peer);
-    this.scheduleRecords = new Records(queue, this.tracking.intake);
     this.settling = new Settling(queue, this.provisioning, this.tracking.holding);
     this.claims = new Claims(queue, this.provisioning, this.settling, this.tracking);
     this.admin = new Admin(this.tracking);
@@ -125,11 +122,11 @@ export class NatsQueue implements BrokerQueue {
   }
 
   readRecords(query: RecordQuery): Promise<RecordPage> {
-    return this.#parts.scheduleRecords.read(query, this.#timeoutMs);
+    return this.#parts.tracking.queueRecords.read(query, this.#timeoutMs);
   }
 
   writeRecords(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean> {
-    return this.#parts.scheduleRecords.write(writes, jobs, this.#timeoutMs);
+    return this.#parts.tracking.queueRecords.write(writes, jobs, this.#timeoutMs);
   }
 
   settle(settlements: readonly Settlement[]): Promise<readonly SettleResult[]> {
@@ -166,6 +163,10 @@ export class NatsQueue implements BrokerQueue {
 
   async cancel(id: string): Promise<JobState | undefined> {
     return this.#parts.tracking.singleJobs.cancel(await this.#api("cancel"), id);
+  }
+
+  async forget(id: string): Promise<boolean> {
+    return this.#parts.tracking.singleJobs.forget(await this.#api("forget"), id);
   }
 
   async runNow(id: string): Promise<JobState | undefined> {

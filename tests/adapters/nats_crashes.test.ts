@@ -2,8 +2,8 @@
 import { expect, test } from "bun:test";
 import { counted, group } from "../../conformance/group_steps.ts";
 import { invoke, ref, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, counts, DEAD, put, settle, take } from "../../conformance/steps.ts";
-import type { BrokerQueue, Delivery, Verdict } from "../../src/broker.ts";
+import { ACK, counts, DEAD, job, put, settle, take } from "../../conformance/steps.ts";
+import type { BrokerQueue, Commit, Delivery, FollowUp, Verdict } from "../../src/broker.ts";
 import { tiesOf } from "../../src/groups/headers.ts";
 import { eventually } from "../support/eventually.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
@@ -96,6 +96,37 @@ test("a parent, its child and its group come to the same end", async () => {
   // Each run is repeated only by the death just before its commit.
   expect(repeated).toBe(expected.length);
 }, 180_000);
+
+test("a save replaces, deletes and enqueues if and only if its text is stored", async () => {
+  const write = (name: string, value?: string) => ({ name, version: "1", value });
+  const save = (queue: BrokerQueue, delivery: Delivery, saved: string, more: Commit<FollowUp>) =>
+    queue.settle([{ delivery, verdict: { kind: "save", saved, ...more } }]);
+  const texts = new Set<string | undefined>();
+  await dieAtEachWrite({
+    async prepare(queue) {
+      await put(queue, "a");
+      const writes = [write("replaced", "old"), write("deleted", "old")];
+      await settle(queue, await next(queue), { kind: "release", saved: "1", writes });
+    },
+    async act(queue) {
+      const [delivery] = (await next(queue)) as [Delivery];
+      const enqueue = [
+        { queue: queue.name, job: job("child", { dedupe: true, delayMs: 600_000 }), dedupeWindowMs: 60_000 },
+      ];
+      await save(queue, delivery, "2", { writes: [write("replaced", "new"), write("deleted")], enqueue });
+    },
+    async recover(queue) {
+      const [{ saved }] = (await next(queue)) as [Delivery];
+      const { records } = await queue.readRecords!({ kind: "named", names: ["replaced", "deleted"] });
+      const { delayed } = await queue.sizes!();
+      expect([records.map(({ value }) => value), delayed]).toEqual(
+        saved === "1" ? [["old", "old"], 0] : [["new"], 1],
+      );
+      texts.add(saved);
+    },
+  });
+  expect([...texts]).toEqual(["1", "2"]);
+}, 60_000);
 
 for (const helper of ["a repeated call", "the sweeper"]) {
   const helped = (act: Story["act"], queue: BrokerQueue, writes: number) =>

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { DEAD, job, put, settle, take } from "../../conformance/steps.ts";
-import type { BrokerQueue } from "../../src/broker.ts";
+import type { Broker, BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { LONG } from "../support/nats_fixture.ts";
 import { BLOCKS, type Entry, entriesOf, granted, tellsOf } from "../support/nats_rights.ts";
@@ -27,7 +27,10 @@ async function work(queue: BrokerQueue) {
   return [(await queue.find!("a"))?.state, (await queue.find!("b"))?.state];
 }
 
-async function workWith(entries: readonly Entry[]) {
+async function workWith(
+  entries: readonly Entry[],
+  use: (queue: BrokerQueue, broker: Broker) => Promise<unknown> = work,
+) {
   const users = `{ user: admin, password: p }, { user: worker, password: p, ${granted([...WORKER, ...entries])} }`;
   const server = await startNats({ config: `authorization { users: [${users}] }` });
   const [admin, worker] = ["admin", "worker"].map(
@@ -35,7 +38,7 @@ async function workWith(entries: readonly Entry[]) {
   );
   try {
     await admin!.queue("emails", LONG).open();
-    return await work(worker!.queue("emails", LONG));
+    return await use(worker!.queue("emails", LONG), worker!);
   } finally {
     await Promise.all([admin!.close(), worker!.close()]);
     await server.stop();
@@ -44,6 +47,14 @@ async function workWith(entries: readonly Entry[]) {
 
 test("they are enough", async () => {
   expect(await workWith(STATE)).toEqual(["done", "ready"]);
+});
+
+test("without them, the broker does not claim commit once the queue is open", async () => {
+  const hasCommit = async (queue: BrokerQueue, broker: Broker) => {
+    await queue.open();
+    return broker.capabilities.has("commit");
+  };
+  expect([await workWith([], hasCommit), await workWith(STATE, hasCommit)]).toEqual([false, true]);
 });
 
 for (const entry of STATE) {

@@ -54,6 +54,8 @@ export interface Shard {
 
 export type RecordsByName = ReadonlyMap<string, StoredRecord>;
 
+export type Write = Omit<RecordWrite, "ifVersion">;
+
 export function emptyRoot(id: string): Root {
   return { id, serial: 0, writtenAt: 0, heads: {} };
 }
@@ -70,15 +72,21 @@ export function recordsOf(root: Root, number: string, shard: Shard | undefined):
   return applied(shard?.records ?? [], later ?? []);
 }
 
-/** @param current has all records of the shards that the writes belong to. */
+/**
+ * Returns undefined if the writes change nothing.
+ *
+ * @param current has all records of the shards that the writes belong to.
+ */
 export function withWrites(
   root: Root,
   current: RecordsByName,
-  writes: readonly RecordWrite[],
+  writes: readonly Write[],
   now: number,
-): Root {
+): Root | undefined {
   const serial = root.serial + 1;
-  const all = writes.map(({ name, version, value, dueInMs }): RecordChange => {
+  const needed = writes.filter(({ name, value }) => value !== undefined || current.has(name));
+  if (needed.length === 0) return undefined;
+  const all = needed.map(({ name, version, value, dueInMs }): RecordChange => {
     const dueAt = dueInMs === undefined ? undefined : now + dueInMs;
     return { name, serial, record: value === undefined ? undefined : { version, value, dueAt } };
   });

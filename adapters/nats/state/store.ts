@@ -81,6 +81,11 @@ export class StateStore {
     this.#options = options;
   }
 
+  /** True if the user may not read the stream. */
+  get isDenied(): boolean {
+    return this.#deniedOver !== undefined && !this.exists;
+  }
+
   subjectOf(key: string): string {
     return `${this.#names.stateSubject}.${key}`;
   }

@@ -12,6 +12,7 @@ import { allEnded, batched } from "../batched.ts";
 import { PartlyStoredError } from "../enqueue.ts";
 import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
+import type { Records } from "../schedules/records.ts";
 import type { Receipt } from "./counted_once.ts";
 import type { Groups } from "./groups.ts";
 import type { Intake, SentJob } from "./intake.ts";
@@ -26,6 +27,7 @@ export interface Receiver {
   readonly queue: QueueState;
   readonly provisioning: Provisioning;
   readonly intake: Intake;
+  readonly queueRecords: Records;
   readonly mail: Mail;
   readonly groups: Groups;
 }
@@ -65,6 +67,7 @@ export class Effects {
       if (effect.kind !== "job" || delivering.length === MESSAGES_AT_ONCE)
         await allEnded(delivering.splice(0));
       if (effect.kind === "job") delivering.push(this.#deliver(api, id, effect.message));
+      else if (effect.kind === "records") await this.#write(api, sender, effect);
       else if (effect.kind === "enqueue")
         await allEnded(
           effect.jobs.map(async (job, at) => {
@@ -83,6 +86,17 @@ export class Effects {
       }
     }
     await allEnded(delivering);
+  }
+
+  /** Once another client has carried the effect out, the records may have newer values. Those must stay. */
+  async #write(api: Api, sender: Sender, { id, writes }: Effect & { kind: "records" }): Promise<void> {
+    const { queue, queueRecords } = this.#peer(sender.queue);
+    const isPending = batched<void, boolean>(async (_, key, callers) => {
+      await queue.store.catchUp(api);
+      const { outbox = [] } = (await queue.store.read<HasOutbox>(api, key))?.value ?? {};
+      return callers.map(() => outbox.some((effect) => effect.id === id));
+    });
+    await queueRecords.commit(api, writes, () => isPending(api, sender.key));
   }
 
   async #deliver(api: Api, id: string, message: SentMessage): Promise<void> {

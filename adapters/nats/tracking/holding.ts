@@ -15,12 +15,13 @@ import { messagesOf } from "../../kit/groups.ts";
 import { isOverAlready } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { destinationOf } from "../destination.ts";
-import { type Identity, identifyDelivered, locationOf } from "../identity.ts";
+import { hasOwnId, type Identity, identifyDelivered, locationOf } from "../identity.ts";
 import type { Held } from "../leases.ts";
 import type { JobMessage } from "../message.ts";
 import type { QueueState } from "../queue_state.ts";
+import type { Records } from "../schedules/records.ts";
 import { withEffects } from "./outbox.ts";
-import { ended, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import { ended, isTracked, type JobRecord, keyOf, withMessage, withWait } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
 /** The saved fields that any job may get. They travel in a header, so a job that only fails stays plain. */
@@ -59,11 +60,13 @@ export function needsAdmission({ envelope, info, mayHaveSignals = false, isAdmit
 export class Holding {
   readonly #queue: QueueState;
   readonly #records: JobRecords;
+  readonly #queueRecords: Records;
   readonly #holds = new WeakMap<JobMessage, Hold>();
 
-  constructor(queue: QueueState, records: JobRecords) {
+  constructor(queue: QueueState, records: JobRecords, queueRecords: Records) {
     this.#queue = queue;
     this.#records = records;
+    this.#queueRecords = queueRecords;
   }
 
   /**
@@ -90,6 +93,8 @@ export class Holding {
         return false;
       }
       this.#saw(message, hold, entry);
+      // The last worker died after a save.
+      if (entry.value.outbox !== undefined) await this.#records.finish(api, entry);
     }
     message.isAdmitted = true;
     return true;
@@ -126,15 +131,23 @@ export class Holding {
   async #settle(api: Api, held: Held, hold: Hold, verdict: Verdict | Save): Promise<Settled> {
     const { message } = held;
     const { identity, holder } = hold;
-    if (verdict.kind === "retry" && verdict.delayMs > 0) await this.#queue.serverNow(api);
+    if (verdict.kind === "retry" ? verdict.delayMs > 0 : verdict.kind === "dead" && verdict.keepIdMs)
+      await this.#queue.serverNow(api);
+    // New records are written at once. The outbox replaces and deletes records, so a lost commit does neither.
+    const writes =
+      verdict.writes && !hold.hasCommitted
+        ? await this.#queueRecords.commit(api, verdict.writes, async () => false)
+        : [];
     let isNew = false;
     const change = (stored: JobRecord | undefined): JobRecord | undefined => {
       const isFirst = hold.entry === undefined && !isTracked(stored);
       const record = isFirst ? takenOver(stored, hold, message) : stored;
       if (record?.holder !== holder || record.state !== "held") return undefined;
       isNew = true;
-      if (verdict.kind !== "save") return this.#decided(api, record, held, verdict);
-      return verdict.saved > (record.saved ?? "") ? { ...record, saved: verdict.saved } : record;
+      if (verdict.kind !== "save") return this.#decided(api, record, held, { ...verdict, writes });
+      if (verdict.saved === record.saved) return record;
+      const saved = verdict.saved > (record.saved ?? "") ? verdict.saved : record.saved;
+      return this.#withEffects({ ...record, saved }, { ...verdict, writes });
     };
     // After a commit, other clients may have carried it out.
     const known = hold.hasCommitted ? undefined : (hold.entry ?? null);
@@ -142,26 +155,31 @@ export class Holding {
     if (entry === undefined) return { result: "lost", mustAck: false };
     const isOurs = entry.value.holder === holder;
     if (isOurs) this.#saw(message, hold, entry);
-    if (verdict.kind === "save" && (isOurs || hold.hasCommitted)) return { result: "done", mustAck: false };
+    if (verdict.kind === "save" && (isOurs || hold.hasCommitted)) {
+      if (isNew && entry.value.outbox !== undefined) await this.#records.finish(api, entry);
+      return { result: "done", mustAck: false };
+    }
     hold.hasCommitted ||= isOurs;
     const isStale = withMessage(entry.value, identity) === undefined;
     if (isStale) await this.#records.finish(api, entry, { body: message.body, isNew });
     return { result: hold.hasCommitted ? "done" : "lost", mustAck: isStale };
   }
 
+  #withEffects(record: JobRecord, verdict: Verdict | Save): JobRecord {
+    const sender = { queue: this.#queue.name, id: record.id };
+    const event = verdict.kind === "ack" ? verdict.member : verdict.kind === "dead" ? "dead" : undefined;
+    return withEffects(record, {
+      writes: verdict.writes,
+      jobs: verdict.enqueue,
+      toJobs: verdict.messages?.map((message) => ({ ...message, sender })),
+      toGroups: event === undefined ? [] : messagesOf(record.ties[MEMBER_HEADER], event),
+    });
+  }
+
   #decided(api: Api, record: JobRecord, held: Held, verdict: Verdict): JobRecord {
     const queue = this.#queue;
     const { saved = record.saved } = verdict;
-    const sender = { queue: queue.name, id: record.id };
-    const event = verdict.kind === "ack" ? verdict.member : verdict.kind === "dead" ? "dead" : undefined;
-    const next = withEffects<JobRecord>(
-      { ...record, saved },
-      {
-        jobs: "enqueue" in verdict ? verdict.enqueue : [],
-        toJobs: "messages" in verdict ? verdict.messages?.map((message) => ({ ...message, sender })) : [],
-        toGroups: event === undefined ? [] : messagesOf(record.ties[MEMBER_HEADER], event),
-      },
-    );
+    const next = this.#withEffects({ ...record, saved }, verdict);
     if (verdict.kind === "ack") return acked(next, held.delivery, verdict);
     const wait = verdict.kind === "retry" ? verdict.wait : undefined;
     const isOver =
@@ -169,13 +187,14 @@ export class Holding {
     const move = destinationOf(queue, api, held, isOver ? { ...verdict, delayMs: 0 } : verdict);
     const { state } = locationOf(queue.names, move.subject, 0);
     const awaited = state === "delayed" ? wait?.names : undefined;
+    const keepIdMs = verdict.kind === "dead" ? verdict.keepIdMs : undefined;
     return {
-      ...next,
+      ...(wait === undefined ? next : withWait(next, wait)),
       state,
       turn: record.turn + 1,
       move,
       awaited,
-      children: wait?.children ?? record.children,
+      idKeptUntil: keepIdMs && queue.clock.latest(queue.now()) + keepIdMs,
     };
   }
 
@@ -216,9 +235,11 @@ function takenOver(
   };
 }
 
-function acked(record: JobRecord, delivery: Delivery, { keep }: Verdict & { kind: "ack" }): JobRecord {
+function acked(record: JobRecord, delivery: Delivery, verdict: Verdict & { kind: "ack" }): JobRecord {
   const { id, uid, saved, signals } = record;
-  if (keep === undefined && signals === undefined) return ended(record, "done");
+  const { keep } = verdict;
+  const keepIdMs = hasOwnId(uid) ? verdict.keepIdMs : undefined;
+  if ((keep ?? signals ?? keepIdMs) === undefined) return ended(record, "done");
   const { attempt: attempts, enqueuedAt, priority, headers } = delivery;
   const job = {
     id,
@@ -231,18 +252,16 @@ function acked(record: JobRecord, delivery: Delivery, { keep }: Verdict & { kind
   } as const;
   return {
     ...ended(record, "done"),
-    ending: { kept: keep && { ...keep, uid, job }, hadSignals: signals !== undefined },
+    ending: { kept: keep && { ...keep, uid, job }, hadSignals: signals !== undefined, keepIdMs },
   };
 }
 
 function needsRecord(verdict: Verdict | Save): boolean {
-  if (verdict.kind === "ack")
-    return (verdict.keep ?? verdict.enqueue ?? verdict.member ?? verdict.messages) !== undefined;
-  if (verdict.kind === "save" || !isPlainText(verdict.saved)) return true;
-  return (
-    ("wait" in verdict && verdict.wait !== undefined) ||
-    ("messages" in verdict && verdict.messages !== undefined)
-  );
+  if (verdict.kind === "save" || (verdict.enqueue ?? verdict.messages ?? verdict.writes) !== undefined)
+    return true;
+  if (verdict.kind === "ack") return (verdict.keep ?? verdict.member ?? verdict.keepIdMs) !== undefined;
+  if (verdict.kind === "dead" && verdict.keepIdMs !== undefined) return true;
+  return !isPlainText(verdict.saved) || (verdict.kind === "retry" && verdict.wait !== undefined);
 }
 
 /** True if a saved text has none of a handler's work. */

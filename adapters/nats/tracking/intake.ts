@@ -13,6 +13,7 @@ import { type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue
 import { identifyStored, locationOf, newUid } from "../identity.ts";
 import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
+import type { StoredEntry } from "../state/store.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
 import { hasTies, isTracked, type JobRecord, keyOf, startedWith, untracked } from "./record.ts";
@@ -70,17 +71,21 @@ export class Intake {
       await allEnded(jobs.map((one) => this.#prepare(api, one)));
       return this.#takenIds.duplicatesAmong(api, jobs);
     });
+    const asked = jobs.filter((one) => one.job.dedupe && !duplicates.has(one));
+    const older = new Map<NamedJob | undefined, StoredEntry<unknown>[]>();
+    const readOlder = async (one: NamedJob): Promise<void> => {
+      const entries = await this.#results.entriesOf(api, one.job.id);
+      if (await this.#results.keepId(api, entries)) duplicates.add(one);
+      else older.set(one, entries);
+    };
+    if (asked.length > 0 && (await this.#takenIds.mayExist(api))) await allEnded(asked.map(readOlder));
     const others = jobs.filter((one) => !duplicates.has(one));
-    const mayBeReused = others.some(({ job }) => job.dedupe) && (await this.#takenIds.mayExist(api));
-    const older = await allEnded(
-      others.map(({ job }) => (mayBeReused && job.dedupe ? this.#results.entriesOf(api, job.id) : [])),
-    );
     const placed = await publishJobs(this.#queue, this.#provisioning, others, api.timeoutMs);
     const added = new Map(others.map((one, at) => [one, placed[at]?.duplicate ? undefined : placed[at]]));
     await allEnded(jobs.map((one) => (one.isTracked ? this.#track(api, one, added.get(one)) : undefined)));
     await allEnded(
       placed.map(({ duplicate, ack }, at) =>
-        duplicate ? undefined : this.#results.forget(api, older[at] ?? [], ack),
+        duplicate ? undefined : this.#results.forget(api, older.get(others[at]) ?? [], ack),
       ),
     );
     return jobs.map((one) => ({ id: one.job.id, duplicate: added.get(one) === undefined }));

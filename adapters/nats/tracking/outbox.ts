@@ -9,6 +9,7 @@ import { toSavedFollowUp } from "../../../src/define/saved.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
+import type { Write } from "../schedules/root.ts";
 
 export type Effect = { readonly id: string } & (
   | {
@@ -17,6 +18,7 @@ export type Effect = { readonly id: string } & (
       /** The positions of the jobs that a failed try has added. */
       readonly added?: readonly number[];
     }
+  | { readonly kind: "records"; readonly writes: readonly Write[] }
   | { readonly kind: "job"; readonly message: SentMessage }
   | { readonly kind: "group"; readonly message: GroupMessage }
 );
@@ -34,6 +36,7 @@ export interface Sender {
 export type CarryOut = (api: Api, sender: Sender, effects: readonly Effect[]) => Promise<void>;
 
 export interface NewEffects {
+  readonly writes?: readonly Write[] | undefined;
   readonly jobs?: readonly FollowUp[] | undefined;
   readonly toJobs?: readonly SentMessage[] | undefined;
   readonly toGroups?: readonly GroupMessage[] | undefined;
@@ -41,9 +44,10 @@ export interface NewEffects {
 
 export function withEffects<T extends HasOutbox>(
   value: T,
-  { jobs = [], toJobs = [], toGroups = [] }: NewEffects,
+  { writes = [], jobs = [], toJobs = [], toGroups = [] }: NewEffects,
 ): T {
   const outbox = [...(value.outbox ?? [])];
+  if (writes.length > 0) outbox.push({ id: crypto.randomUUID(), kind: "records", writes });
   if (jobs.length > 0)
     outbox.push({ id: crypto.randomUUID(), kind: "enqueue", jobs: jobs.map(toSavedFollowUp) });
   for (const message of toJobs) outbox.push({ id: crypto.randomUUID(), kind: "job", message });

@@ -13,9 +13,10 @@ import {
   MEMBER_HEADER,
   PARENT_HEADER,
   type Signal,
+  type Wait,
 } from "../../../src/broker.ts";
 import { messagesOf } from "../../kit/groups.ts";
-import { messagesOfDeleted } from "../../kit/messages.ts";
+import { isAwaited, messagesOfDeleted, signalsAfter } from "../../kit/messages.ts";
 import type { Destination } from "../destination.ts";
 import { type Identity, isSameLocation, type Location } from "../identity.ts";
 import { toToken } from "../names.ts";
@@ -25,6 +26,8 @@ import type { Ending } from "./results.ts";
 /** The first token of a record's key. */
 export const JOB = "job";
 const MOST_FORMER = 4;
+/** How many forgotten answers a record still recognises. Each save uploads their hashes. */
+const MOST_FORGOTTEN = 64;
 
 export interface JobRecord extends HasOutbox {
   readonly id: string;
@@ -57,6 +60,8 @@ export interface JobRecord extends HasOutbox {
   readonly children?: readonly JobRef[] | undefined;
   /** Until when it refuses signals, because it is moving to another queue. A time of the server. */
   readonly leavingUntil?: number | undefined;
+  /** Until when its id stays taken as a dead letter. A time of the server. */
+  readonly idKeptUntil?: number | undefined;
   /** Set until the result of a job that is done is stored. */
   readonly ending?: Ending | undefined;
 }
@@ -140,7 +145,16 @@ export function woken(record: JobRecord): JobRecord {
 
 export function withSignal(record: JobRecord, signal: Signal): JobRecord {
   const signalled = { ...record, signals: [...(record.signals ?? []), signal] };
-  return record.awaited?.includes(signal[0]) ? woken(signalled) : signalled;
+  return isAwaited(record.awaited ?? [], signal[0]) ? woken(signalled) : signalled;
+}
+
+/** Returns the record with the children and the signals that it has after a wait. */
+export function withWait(record: JobRecord, wait: Wait): JobRecord {
+  const children = wait.keepsChildren ? record.children : wait.children;
+  if (wait.forgets === undefined) return { ...record, children };
+  const left = signalsAfter(wait, record.signals ?? []);
+  const answers = record.answers?.slice(-left.length - MOST_FORGOTTEN);
+  return { ...record, children, answers, signals: left.length === 0 ? undefined : left };
 }
 
 /** Returns a tombstone. It stops stale messages and late writes until the sweeper removes it. */

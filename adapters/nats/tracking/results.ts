@@ -16,7 +16,7 @@ import type { StoredEntry } from "../state/store.ts";
  * The first tokens of keys that expire. The second is a job's id.
  *
  * - `done`: a finished job with its result.
- * - `ended`: a job with signals has finished.
+ * - `ended`: a job has finished that had signals, or that keeps its id.
  * - `freed`: a job was cancelled. See `freed_ids.ts`.
  */
 const EXPIRING = ["done", "ended", "freed"] as const;
@@ -42,6 +42,7 @@ interface Done extends Kept {
 export interface Ending {
   readonly kept?: Kept | undefined;
   readonly hadSignals: boolean;
+  readonly keepIdMs?: number | undefined;
 }
 
 export class Results {
@@ -51,9 +52,10 @@ export class Results {
     this.#queue = queue;
   }
 
-  async add(api: Api, id: string, { kept, hadSignals }: Ending, body: RawBody): Promise<void> {
+  async add(api: Api, id: string, { kept, hadSignals, keepIdMs }: Ending, body: RawBody): Promise<void> {
     const { store } = this.#queue;
-    if (hadSignals) await store.put(api, `ended.${toToken(id)}`, { forMs: ENDED_KNOWN_MS });
+    const forMs = Math.max(hadSignals ? ENDED_KNOWN_MS : 0, keepIdMs ?? 0);
+    if (forMs > 0) await store.put(api, `ended.${toToken(id)}`, { forMs, keepIdMs });
     if (kept === undefined) return;
     const content = typeof body === "string" ? { text: body } : { base64: toBase64(body) };
     await store.put(api, `done.${toToken(id)}`, { ...kept, ...content } satisfies Done);
@@ -81,6 +83,15 @@ export class Results {
     const read = () =>
       Promise.all(["done", "ended"].map((kind) => store.read(api, `${kind}.${toToken(id)}`)));
     return ((await store.ifPermitted(api, read)) ?? []).flatMap((entry) => entry ?? []);
+  }
+
+  /** True if one of these entries keeps the id taken. */
+  async keepId(api: Api, entries: readonly StoredEntry<unknown>[]): Promise<boolean> {
+    for (const { storedAt, value } of entries) {
+      const { keepIdMs } = value as Pick<Ending, "keepIdMs">;
+      if (keepIdMs !== undefined) return storedAt + keepIdMs > (await this.#queue.serverNow(api));
+    }
+    return false;
   }
 
   /** Removes such entries, so that they are not taken for the newer job that `ack` confirms in a stream. */

@@ -1,5 +1,5 @@
 /**
- * The methods for one job: find, cancel, runNow and signal.
+ * The methods for one job: find, cancel, forget, runNow and signal.
  *
  * @module
  */
@@ -101,6 +101,19 @@ export class SingleJobs {
     }
     if (uid !== undefined && hasOwnId(uid) && state !== "done") await freeIds(queue, api, [{ id, messages }]);
     return state;
+  }
+
+  async forget(api: Api, id: string): Promise<boolean> {
+    const { queue, records, results } = this.#deps;
+    const done = await results.find(api, id);
+    if (done === undefined) return false;
+    const entry = await queue.store.read<JobRecord>(api, keyOf({ id, uid: done.uid }));
+    // An ack that is still pending would store the result again.
+    for (const pending of await records.withoutRevived(api, entry ? [entry] : []))
+      await records.finish(api, pending);
+    if (hasOwnId(done.uid)) await freeIds(queue, api, [{ id, messages: entry ? trailOf(entry.value) : [] }]);
+    await results.forget(api, await results.entriesOf(api, id));
+    return true;
   }
 
   async runNow(api: Api, id: string): Promise<JobState | undefined> {

@@ -45,7 +45,7 @@ export class TakenIds {
     return store.exists && ((await store.has(api, "done.*")) || store.has(api, "ended.*"));
   }
 
-  /** Returns the jobs whose id belongs to another job that has not ended. */
+  /** Returns the jobs whose id belongs to another job that has not ended, or to a dead letter that keeps it. */
   async duplicatesAmong<T extends OutgoingJob>(api: Api, jobs: readonly T[]): Promise<Set<T>> {
     let asked = jobs.filter(({ job }) => job.dedupe);
     if (asked.length === 0 || !(await this.mayExist(api))) return new Set();
@@ -62,19 +62,24 @@ export class TakenIds {
     const { store } = this.#queue;
     for await (const page of store.pages<JobRecord>(api, keyOf({ id: job.id, uid: "*" }))) {
       for (const { key, revision, value } of page) {
-        if (!keepsId(value)) continue;
+        if (!(await this.#keepsId(api, value))) continue;
         const stored = await this.#records.load(api, value, value.message);
         // A repeat of the job's own request is no duplicate.
         if (stored !== undefined) return readEnvelope(stored.headers).request !== name;
         // The job has moved on to another message, or else it was purged.
         const later = await store.read<JobRecord>(api, key);
-        if (later !== undefined && later.revision !== revision && keepsId(later.value)) return true;
+        if (later !== undefined && later.revision !== revision && (await this.#keepsId(api, later.value)))
+          return true;
       }
     }
     return false;
   }
-}
 
-function keepsId(record: JobRecord): boolean {
-  return isTracked(record) && !hasEnded(record) && record.state !== "dead" && hasOwnId(record.uid);
+  async #keepsId(api: Api, record: JobRecord): Promise<boolean> {
+    const { state, uid, ending, idKeptUntil } = record;
+    if (!isTracked(record) || !hasOwnId(uid)) return false;
+    if (state === "dead")
+      return idKeptUntil !== undefined && idKeptUntil > (await this.#queue.serverNow(api));
+    return !hasEnded(record) || ending?.keepIdMs !== undefined;
+  }
 }

@@ -6,6 +6,7 @@
  */
 import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
+import { Records } from "../schedules/records.ts";
 import { Effects } from "./effects.ts";
 import { Groups } from "./groups.ts";
 import { Holding } from "./holding.ts";
@@ -28,6 +29,7 @@ export class Tracking {
   readonly holding: Holding;
   readonly takenIds: TakenIds;
   readonly intake: Intake;
+  readonly queueRecords: Records;
   readonly mail: Mail;
   readonly lookup: Lookup;
   readonly singleJobs: SingleJobs;
@@ -42,9 +44,10 @@ export class Tracking {
     this.results = new Results(queue);
     this.records = new JobRecords(queue, this.results, carryOut);
     this.groups = new Groups(queue, carryOut, peer, this.results);
-    this.holding = new Holding(queue, this.records);
     this.takenIds = new TakenIds(queue, this.records);
     this.intake = new Intake(queue, provisioning, this.groups, this.takenIds, this.results);
+    this.queueRecords = new Records(queue, this.intake);
+    this.holding = new Holding(queue, this.records, this.queueRecords);
     this.mail = new Mail(queue, this.records);
     this.lookup = new Lookup(queue, this.records, this.results, this.groups);
     this.singleJobs = new SingleJobs(this);

@@ -1,0 +1,109 @@
+/**
+ * The records that commits write without a due time. Each has its own subject, so its cost does not depend on
+ * the others. It hides a record of the root that has its name.
+ *
+ * @module
+ */
+import type { QueueRecord } from "../../../src/broker.ts";
+import type { Api } from "../api.ts";
+import { allEnded } from "../batched.ts";
+import { fromToken, toToken } from "../names.ts";
+import type { QueueState } from "../queue_state.ts";
+import type { Entry } from "../state/store.ts";
+
+/** The key of the first characters of all their names. Other names, like those of schedules, need no lookup. */
+const INITIALS = "initials";
+const RECORD = "record";
+
+/** Called after a record was read. Resolves to true if the record may be replaced or deleted. */
+export type Fence = () => Promise<boolean>;
+
+export class Singles {
+  readonly #queue: QueueState;
+  readonly #api: Api;
+  readonly #initials: readonly string[];
+
+  private constructor(queue: QueueState, api: Api, initials: readonly string[]) {
+    this.#queue = queue;
+    this.#api = api;
+    this.#initials = initials;
+  }
+
+  /** Returns a reader for one call. */
+  static async open(queue: QueueState, api: Api): Promise<Singles> {
+    const entry = await queue.store.ifPermitted(api, () => queue.store.read<string[]>(api, INITIALS));
+    return new Singles(queue, api, entry?.value ?? []);
+  }
+
+  /** Reads all in one round trip. */
+  async read(names: readonly string[]): Promise<QueueRecord[]> {
+    const { store, names: streams } = this.#queue;
+    const subjects = this.#keysOf(names).map((key) => store.subjectOf(key));
+    if (subjects.length === 0) return [];
+    const reading = (await this.#api.newest(streams.state, subjects)).map(
+      async (message) =>
+        message &&
+        ((await store.entryOf<QueueRecord>(this.#api, message)) ??
+          store.read<QueueRecord>(this.#api, store.keyOf(message.subject))),
+    );
+    return (await Promise.all(reading)).flatMap((entry) => entry?.value ?? []);
+  }
+
+  /** Returns the entries by name. Their texts are left out, because together they may not fit into memory. */
+  async entries(names: readonly string[]): Promise<Map<string, Entry<QueueRecord>>> {
+    const found = new Map<string, Entry<QueueRecord>>();
+    const reading = this.#keysOf(names).map(async (key) => {
+      const entry = await this.#queue.store.read<QueueRecord>(this.#api, key);
+      if (entry !== undefined)
+        found.set(entry.value.name, { ...entry, value: { ...entry.value, value: "" } });
+    });
+    await Promise.all(reading);
+    return found;
+  }
+
+  /** Returns at least the names between these two, in any order. */
+  async namesAround(after: string, before: string): Promise<string[]> {
+    if (!this.#initials.some((initial) => initial >= after.charAt(0) && initial < before)) return [];
+    // All names between `a:` and `a;` begin with `a:`.
+    const shared = after.split(":").slice(0, -1);
+    while (shared.length > 0 && before > `${shared.join(":")};`) shared.pop();
+    const keys = await this.#queue.store.keys(this.#api, `${keyOf(shared)}.>`);
+    return keys.map((key) => fromToken(key.slice(`${RECORD}._`.length).replaceAll("._", ":")));
+  }
+
+  #keysOf(names: readonly string[]): string[] {
+    return names
+      .filter((name) => this.#initials.includes(name.charAt(0)))
+      .map((name) => keyOf(name.split(":")));
+  }
+}
+
+/** Writes records. Returns those that the fence has stopped. */
+export async function putSingles(
+  { store }: QueueState,
+  api: Api,
+  records: readonly QueueRecord[],
+  fence: Fence,
+): Promise<QueueRecord[]> {
+  if (records.length === 0) return [];
+  const stopped: QueueRecord[] = [];
+  const listing = store.update<string[]>(api, INITIALS, (known = []) => {
+    const all = new Set([...known, ...records.map(({ name }) => name.charAt(0))]);
+    return all.size > known.length ? [...all] : undefined;
+  });
+  const writing = records.map((record) => {
+    const put = async (old: unknown): Promise<QueueRecord | undefined> => {
+      if (old === undefined || (await fence())) return record;
+      stopped.push(record);
+      return undefined;
+    };
+    return store.update(api, keyOf(record.name.split(":")), put, null);
+  });
+  await allEnded<unknown>([listing, ...writing]);
+  return stopped;
+}
+
+/** Each part of a name is a token, so that the server can list a range. A token must not be empty. */
+function keyOf(parts: readonly string[]): string {
+  return [RECORD, ...parts.map((part) => `_${toToken(part)}`)].join(".");
+}
