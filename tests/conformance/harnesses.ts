@@ -16,10 +16,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
   memory: 310,
-  sqlite: 312,
-  redis: 312,
-  postgres: 312,
-  nats: 214,
+  sqlite: 324,
+  redis: 324,
+  postgres: 324,
+  nats: 225,
   rabbitmq: 97,
 } as const;
 
