@@ -1,16 +1,16 @@
-// Sends a mail, waits three days or until the click, then goes on.
-// The link's route calls: await producer.signal(onboarding, jobId, "clicked")
+// A workflow that sends a mail, waits three days or until the click, then goes on.
+// The link's route calls: await producer.signal(onboarding, runId, "clicked")
 import * as v from "valibot";
 import { defineWorker, queue } from "../src/mod.ts";
 
-export const onboarding = queue("onboarding", { body: v.object({ email: v.string() }) });
+const Signup = v.object({ email: v.string() });
 
-const handler = onboarding.handle(async (job) => {
-  const send = (mail: string): void => job.log.info("Sent a mail", { mail });
-  await job.step("welcome", () => send("Welcome! Please confirm your address"));
-  const clicked = await job.waitFor("clicked", { timeout: "3 days" });
-  if (!clicked) return job.step("remind", () => send("Please confirm your address"));
-  await job.step("tips", () => send("Three tips to get started"));
+export const onboarding = queue("onboarding", { body: Signup }).workflow(async (run) => {
+  const send = (mail: string): void => run.log.info("Sent a mail", { mail });
+  await run.step("welcome", () => send("Welcome! Please confirm your address"));
+  const clicked = await run.waitFor("clicked", { timeout: "3 days" });
+  if (!clicked) return run.step("remind", () => send("Please confirm your address"));
+  await run.step("tips", () => send("Three tips to get started"));
 });
 
-export default defineWorker({ queues: [handler] });
+export default defineWorker({ queues: [onboarding] });

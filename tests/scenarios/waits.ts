@@ -4,8 +4,8 @@
  * @module
  */
 import * as v from "valibot";
-import example, { onboarding } from "../../examples/onboarding.ts";
 import { type JobState, PermanentError, type Producer, queue } from "../../src/mod.ts";
+import example, { onboarding } from "../waits/onboarding.ts";
 import type { Scenario } from "./scenario.ts";
 
 const WELCOME = "Welcome! Please confirm your address";
@@ -27,7 +27,7 @@ export async function untilTrue(isMet: () => unknown) {
 
 export const WAIT_SCENARIOS: readonly Scenario[] = [
   {
-    name: "examples/onboarding.ts sends tips after the click, and a reminder without it",
+    name: "an onboarding job sends tips after the click, and a reminder without it",
     app: ({ record }) => {
       let mails = 0;
       return {

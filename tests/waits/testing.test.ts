@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import worker, { onboarding } from "../../examples/onboarding.ts";
 import { createJobs } from "../../runtimes/app/mod.ts";
 import { runOnce, testWorker } from "../../runtimes/testing.ts";
 import { defineWorker } from "../../src/mod.ts";
 import { children, parents } from "./flow.ts";
+import worker, { onboarding } from "./onboarding.ts";
 
 test("a test passes days, finds the job and signals it", async () => {
   const jobs = testWorker(worker);
