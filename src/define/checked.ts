@@ -1,17 +1,26 @@
 /**
- * The mark on a job whose body has passed its producer's schema. If a worker's schema refuses that body, the
- * worker may have older code, so it leaves the job to others for a while.
+ * The marks that a producer puts on a job for its worker.
  *
  * @module
  */
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Earlier releases show it to handlers, which could not pass on a name that begins with `eddy-`. */
+/**
+ * The body has passed its producer's schema. If a worker's schema refuses that body, the worker may have older
+ * code, so it leaves the job to others for a while.
+ *
+ * Earlier releases show marks to handlers, which could not pass on a name that begins with `eddy-`.
+ */
 export const CHECKED_HEADER = "eddy_checked";
 
+/** The job was enqueued with `unique`, so no workflow may begin it. */
+export const UNIQUE_HEADER = "eddy_unique";
+export const NO_UNIQUE_RUNS =
+  "a run keeps its id until it has ended. Use unique on a plain job that enqueues the run";
+
 export function withoutMark(headers: Headers): Headers {
-  if (!(CHECKED_HEADER in headers)) return headers;
-  const { [CHECKED_HEADER]: _, ...others } = headers;
+  if (!(CHECKED_HEADER in headers || UNIQUE_HEADER in headers)) return headers;
+  const { [CHECKED_HEADER]: _checked, [UNIQUE_HEADER]: _unique, ...others } = headers;
   return others;
 }

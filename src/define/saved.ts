@@ -120,7 +120,7 @@ export function readSaved(text: string | undefined): Saved {
     const entries: Entry[] = [];
     for (const { at, entries: added } of lines.flatMap(({ journal }) => journal ?? []))
       entries.splice(at, Infinity, ...added);
-    return { ...fields, journal: { at: 0, entries } };
+    Object.assign(fields, { journal: { at: 0, entries } });
   }
   if (fields.records === undefined) return fields;
   return {
@@ -153,6 +153,16 @@ export function hasWaited({ saved }: Pick<Delivery, "saved">): boolean {
 /** True if a workflow has begun to run the job. */
 export function isRun({ saved }: Pick<Delivery, "saved">): boolean {
   return saved?.includes('"run":') === true && readSaved(saved.split("\n", 1)[0]).run !== undefined;
+}
+
+export const BEGUN_WITH_JOB_STEP =
+  "The job has begun with job.step, so a workflow cannot finish it. Give its queue its old handler";
+
+/** True if the job has begun with `job.step` or one of its waits. */
+export function hasJobSteps({ saved }: Pick<Delivery, "saved">): boolean {
+  if (saved === undefined || isRun({ saved })) return false;
+  const { records, steps, waits } = readSaved(saved);
+  return (records ?? steps ?? waits) !== undefined;
 }
 
 /** True if the step does not run again. */

@@ -60,7 +60,7 @@ const STEP = options({ maxAttempts: ANY, backoff: ANY, timeout: ANY, undo: v.opt
 const workflows = new WeakSet<object>();
 
 /** True if the queue has a workflow, and false if it has a plain handler. Undefined if that is not known. */
-export function isWorkflow(queue: QueueName): boolean | undefined {
+export function isWorkflow(queue: Pick<QueueName, "name">): boolean | undefined {
   if ("callback" in queue) return "workflow" in queue;
   return workflows.has(queue) || undefined;
 }

@@ -16,9 +16,10 @@ import {
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
-import { CHECKED_HEADER } from "../define/checked.ts";
+import { CHECKED_HEADER, NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { LogSink } from "../define/log.ts";
+import { isWorkflow } from "../define/workflow.ts";
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -145,6 +146,7 @@ export function toNewJobs(
     if (unique !== "untilDone") {
       mustSupport(broker, "unique", "unique", purpose);
       if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
+      if (isWorkflow(queue)) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
     }
     if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
     if (delayMs > 0) mustSupport(broker, "delay", "delayMs", purpose);
@@ -156,7 +158,8 @@ export function toNewJobs(
       throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
     }
     // Every caller checks the body before it sends the job.
-    const all = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
+    const checked = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
+    const all = unique === "untilDone" ? checked : { ...checked, [UNIQUE_HEADER]: "1" };
     return {
       id: id === undefined ? platform.randomId() : storedId(id),
       body: typeof raw === "string" ? raw : copied(raw, purpose),

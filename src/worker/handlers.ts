@@ -26,7 +26,15 @@ import type { Outcome } from "./outcome.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
-import { ACK, errorOf, verdictForPlainHandler, verdictOf, verdictUnrun, withWork } from "./verdicts.ts";
+import {
+  ACK,
+  errorOf,
+  verdictForOtherHandler,
+  verdictOf,
+  verdictUnrun,
+  verdictUnwanted,
+  withWork,
+} from "./verdicts.ts";
 
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;
@@ -134,11 +142,14 @@ export class HandlerRunner {
       return true;
     }
     const { state, context } = this.#deps;
+    const { delivery } = job;
+    const untouched = verdictForOtherHandler(delivery, context.isWorkflow);
     const verdict =
-      (context.isWorkflow ? undefined : verdictForPlainHandler(job.delivery)) ??
-      verdictUnrun(job.delivery, state.options.maxAttempts);
+      untouched ??
+      verdictUnwanted(delivery, context.isWorkflow) ??
+      verdictUnrun(delivery, state.options.maxAttempts);
     if (verdict === undefined) return false;
-    this.#finishJob(job, this.#withUnrun(verdict, job), now, 0);
+    this.#finishJob(job, untouched ?? this.#withUnrun(verdict, job), now, 0);
     return true;
   }
 

@@ -5,9 +5,10 @@
  */
 
 import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
+import { NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
-import { attemptOf, fromSavedFollowUp, isRun } from "../define/saved.ts";
+import { attemptOf, BEGUN_WITH_JOB_STEP, fromSavedFollowUp, hasJobSteps, isRun } from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
@@ -210,16 +211,23 @@ export function verdictUnrun(delivery: Delivery, maxAttempts: number): Verdict |
   return { kind: "dead", error, attempts };
 }
 
-/** Returns the verdict for a job that only a workflow may take: a run that has begun, or one to be cancelled. */
-export function verdictForPlainHandler(delivery: Delivery): Verdict | undefined {
-  if (isRun(delivery)) {
-    const error = "The job is a run of a workflow, and this worker has a plain handler for its queue";
-    return { kind: "retry", delayMs: 10_000, isFree: true, error };
-  }
+/** Returns the verdict for a job that the other kind of handler has begun. It waits for such a worker. */
+export function verdictForOtherHandler(delivery: Delivery, isWorkflow: boolean): Verdict | undefined {
+  if (!(isWorkflow ? hasJobSteps(delivery) : isRun(delivery))) return undefined;
+  const error = isWorkflow
+    ? BEGUN_WITH_JOB_STEP
+    : "The job is a run of a workflow, and this worker has a plain handler for its queue";
+  return { kind: "retry", delayMs: 10_000, isFree: true, error };
+}
+
+/** Returns the verdict for a job that this kind of handler must not begin. */
+export function verdictUnwanted({ headers, signals }: Delivery, isWorkflow: boolean): Verdict | undefined {
+  if (isWorkflow)
+    return UNIQUE_HEADER in headers
+      ? { kind: "dead", error: `Invalid unique: ${NO_UNIQUE_RUNS}` }
+      : undefined;
   // A parent that does not know the child's handler can only ask it to end.
-  return delivery.signals && controlsIn(delivery.signals).some(({ action }) => action === "cancel")
-    ? ACK
-    : undefined;
+  return signals && controlsIn(signals).some(({ action }) => action === "cancel") ? ACK : undefined;
 }
 
 function retryOrDead(

@@ -196,11 +196,22 @@ describe("a queue whose handler changes its kind", () => {
       await job.sleep("wait", "10s");
     };
     await runWith(one, old);
-    expect((await one.after()).run?.reason).toContain("has begun with job.step");
+    await one.after();
+    expect(one.logs.join()).toContain("has begun with job.step");
     await one.platform.pass(60_000);
     await runWith(one, old);
     expect([await one.jobs.find(one.runs, "r"), one.seen]).toEqual([undefined, ["charged"]]);
   });
+});
+
+test("a run with `unique` is refused, because a later one would replace it without its undos", async () => {
+  const one = await app("worker", (run, { see }) => run.step("charge", () => see(run.id)));
+  const options = { id: "u", unique: "latest" } as const;
+  await expect(one.jobs.enqueue(one.runs, null, options)).rejects.toThrow("a run keeps its id");
+  await one.jobs.enqueue(queue("runs"), null, options);
+  await one.after();
+  expect((await one.jobs.find(one.runs, "u"))?.failure?.message).toContain("a run keeps its id");
+  expect(one.seen).toEqual(["r"]);
 });
 
 describe("onFailure of a plain job", () => {
