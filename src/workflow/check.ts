@@ -45,14 +45,29 @@ export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Sav
   };
 }
 
-/** Returns why the run would be blocked, or undefined if the handler can go on with it. */
-export async function whyBlocked(
+/** What would go wrong if a handler took over a run. */
+export interface Misfit {
+  readonly effect: "blocked" | "failed";
+  readonly reason: string;
+}
+
+/**
+ * Returns undefined if the handler can go on with the run. A failed run is replayed as `resume` would reopen it.
+ *
+ * @param at the time to compare the workflow's deadline with, in Unix milliseconds. Default: none.
+ */
+export async function misfitOf(
   { workflow, queue }: Pick<QueueHandler, "workflow" | "queue">,
   saved: SavedJournal,
   platform: Pick<Platform, "setTimer" | "defer" | "randomId">,
-): Promise<string | undefined> {
-  if (workflow === undefined) return `Queue ${queue.name} has a plain handler, which cannot finish a run`;
+  at?: number,
+): Promise<Misfit | undefined> {
+  if (workflow === undefined)
+    return { effect: "blocked", reason: "The queue has a plain handler, which cannot finish a run" };
   const journal = new Journal(saved.entries);
+  const hadEnded = journal.isFinished || journal.halt !== undefined;
+  if (journal.isFinished && journal.halt !== undefined && journal.whyNotResumable() === undefined)
+    journal.add({ type: "rewind", at: journal.since });
   const now = (): number => journal.since;
   const ignore = (): void => {};
   const replay = new Replay(journal, {
@@ -72,15 +87,18 @@ export async function whyBlocked(
   };
   const delivery = { body: decodeValue(saved.body) as RawBody };
   await startFunction(workflow, journal, replay, { ...saved, delivery }, host, false);
-  if (replay.blocked !== undefined) return replay.blocked;
+  if (replay.blocked !== undefined) return { effect: "blocked", reason: replay.blocked };
   const situation = {
-    now: now(),
+    now: at ?? now(),
     fn: replay,
     running: new Set(),
     signals: [],
     signalsAt: now(),
-    deadlineMs: undefined,
+    deadlineMs: at === undefined || hadEnded ? undefined : workflow.deadlineMs,
   };
   const [command] = plan(journal, situation);
-  return command?.type === "block" ? command.reason : undefined;
+  if (command?.type === "block") return { effect: "blocked", reason: command.reason };
+  if (command?.type !== "halt" || hadEnded) return undefined;
+  const { name, message } = command.halt.error;
+  return { effect: "failed", reason: `${name}: ${message}` };
 }

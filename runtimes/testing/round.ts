@@ -1,0 +1,189 @@
+/**
+ * One round of `interruptEverywhere`: a test worker that watches the steps, and may be interrupted once.
+ *
+ * @module
+ */
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
+import type { Broker, Settlement } from "../../src/broker.ts";
+import type { Job } from "../../src/define/job.ts";
+import { type QueueHandler, queueHandler } from "../../src/define/queue.ts";
+import type { Run, Step } from "../../src/define/run.ts";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import type { RunsWorkflows, Workflow } from "../../src/define/workflow.ts";
+import { type DrainDeps, type DrainReport, drain } from "../../src/drain/drain.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
+import { shownId } from "../../src/names.ts";
+import { asyncContext } from "../async_context.ts";
+import { hostedTestWorker, type TestOptions, type TestWorker } from "./test_worker.ts";
+
+export interface Interruption {
+  /** The number of attempts that begin earlier. */
+  readonly place: number;
+  /** `after` is when the step's function has returned, and its value is not stored yet. */
+  readonly when: "before" | "during" | "after";
+  readonly how: "stop" | "crash";
+}
+
+/** An attempt of a step or of an undo. */
+export interface SeenAttempt {
+  readonly name: string;
+  /** True if no attempt would follow it. */
+  readonly isLast: boolean;
+  hasSucceeded: boolean;
+}
+
+/** Begins the ids that Eddy generates in a round. */
+export const ID_PREFIX = "test-id-";
+/** A line that readers of a job's saved text skip. */
+const EMPTY_SAVE = { kind: "save", saved: "\n{}", isAppended: true } as const;
+
+export class Round {
+  readonly jobs: TestWorker;
+  readonly attempts: SeenAttempt[] = [];
+  /** Each run after its last delivery. */
+  readonly runs = new Map<string, JobDetails>();
+  /** The first rule that was broken. */
+  fault: string | undefined;
+  readonly #interruption: Interruption | undefined;
+  readonly #running = new Set<SeenAttempt>();
+  #stop = new AbortController();
+  /** The job whose worker has crashed, until its drain is over. Nothing of it is stored any more. */
+  #crashed: Job<unknown> | undefined;
+
+  constructor(worker: WorkerDefinition, options: TestOptions, interruption?: Interruption) {
+    this.#interruption = interruption;
+    const queues = worker.queues.map((one) => ({ ...one, handler: this.#watched(one.handler) }));
+    let ids = 0;
+    this.jobs = hostedTestWorker({ ...worker, queues, graceMs: 0 }, options, {
+      drain: (definition, deps) => this.#drain(definition, deps),
+      onRun: (run) => this.runs.set(`${run.queue} ${run.id}`, run),
+      randomId: () => `${ID_PREFIX}${++ids}`,
+    });
+  }
+
+  /** Notes a fault if the caller is a workflow's function. */
+  readonly noticeChance = (call: string): void => {
+    if (asyncContext?.getStore() === this)
+      this.fault ??= `A workflow calls ${call} outside of a step. Put that into run.step`;
+  };
+
+  #drain(definition: WorkerDefinition, deps: DrainDeps): Promise<DrainReport> {
+    this.#stop = new AbortController();
+    this.#crashed = undefined;
+    const kept = (settlements: readonly Settlement[]): Settlement[] =>
+      settlements.map(({ delivery, verdict }) =>
+        shownId(delivery.id) === this.#crashed?.id
+          ? { delivery, verdict: verdict.kind === "save" ? EMPTY_SAVE : { kind: "release" } }
+          : { delivery, verdict },
+      );
+    const { name, capabilities, requests } = deps.broker;
+    const broker: Broker = {
+      name,
+      capabilities,
+      requests,
+      close: async () => {},
+      queue: (...args) =>
+        wrapQueue(deps.broker.queue(...args), (queue) => ({
+          settle: (settlements, ...rest) => queue.settle(kept(settlements), ...rest),
+          exchange: (request, ...rest) =>
+            queue.exchange({ ...request, settle: kept(request.settle) }, ...rest),
+        })),
+    };
+    return drain(definition, { ...deps, broker, signal: this.#stop.signal });
+  }
+
+  #watched(handler: QueueHandler): QueueHandler {
+    const { workflow } = handler;
+    if (workflow === undefined) return handler;
+    const carryOut = (job: Job<unknown>): Promise<unknown> =>
+      (job as unknown as RunsWorkflows).runWorkflow({
+        ...workflow,
+        fn: (run) => inContext(this, () => workflow.fn(this.#watchedRun(run, job, handler, workflow))),
+      });
+    return queueHandler({ ...handler, callback: { kind: "single", handler: carryOut } });
+  }
+
+  #watchedRun(run: Run, job: Job<unknown>, { queue }: QueueHandler, { steps }: Workflow): Run {
+    let count = 0;
+    const step: Run["step"] = (name, work, options) => {
+      if (typeof work !== "function") return run.step(name, work, options);
+      const { undo, maxAttempts = steps.maxAttempts } = options ?? {};
+      const index = count;
+      const watchedWork = async (attempt: Step) => {
+        const calls = (await this.jobs.find(queue, run.id))?.run?.calls;
+        if (calls?.filter(({ kind }) => kind === "step")[index]?.state === "done")
+          this.fault ??= `The finished step "${name}" runs again`;
+        return this.#attempt(job, name, attempt.attempt >= maxAttempts, () => work(attempt));
+      };
+      const watchedUndo: typeof undo = (value, attempt) =>
+        this.#attempt(job, `undo ${name}`, attempt.attempt >= steps.maxAttempts, () =>
+          undo?.(value, attempt),
+        );
+      const promise = run.step(
+        name,
+        watchedWork,
+        typeof undo === "function" ? { ...options, undo: watchedUndo } : options,
+      );
+      count += 1;
+      return promise;
+    };
+    // Eddy itself and a worker's log may read the clock.
+    const unwatched = <Methods extends object>(methods: Methods): Methods =>
+      Object.fromEntries(
+        Object.entries(methods).map(([name, method]) => [
+          name,
+          typeof method === "function"
+            ? (...args: unknown[]) =>
+                asyncContext?.getStore() === this
+                  ? inContext(undefined, () => method(...args))
+                  : method(...args)
+            : method,
+        ]),
+      ) as Methods;
+    return unwatched({ ...run, step, log: unwatched(run.log) });
+  }
+
+  async #attempt<T>(
+    job: Job<unknown>,
+    name: string,
+    isLast: boolean,
+    work: () => T | PromiseLike<T>,
+  ): Promise<T> {
+    if (this.#crashed === job) throw await aborted(job.signal);
+    const seen = { name, isLast, hasSucceeded: false };
+    const place = this.attempts.push(seen) - 1;
+    const when = this.#interruption?.place === place ? this.#interruption.when : undefined;
+    this.#running.add(seen);
+    try {
+      if (when === "before") throw await this.#interrupt(job);
+      const working = work();
+      if (when === "during") await Promise.allSettled([working, this.#interrupt(job)]);
+      const value = await working;
+      if (when === "after") await this.#interrupt(job);
+      seen.hasSucceeded = true;
+      return value;
+    } finally {
+      this.#running.delete(seen);
+    }
+  }
+
+  /** Resolves with the reason, once the job is aborted. */
+  #interrupt(job: Job<unknown>): Promise<unknown> {
+    // A crash counts as an attempt. So it would rightly fail a step that has no other.
+    const mayCrash = ![...this.#running].some(({ isLast }) => isLast);
+    if (this.#interruption?.how === "crash" && mayCrash) this.#crashed = job;
+    inContext(undefined, () => this.#stop.abort());
+    return aborted(job.signal);
+  }
+}
+
+function inContext<T>(value: unknown, run: () => T): T {
+  return asyncContext ? asyncContext.run(value, run) : run();
+}
+
+function aborted(signal: AbortSignal): Promise<unknown> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve(signal.reason);
+    signal.addEventListener("abort", () => resolve(signal.reason));
+  });
+}

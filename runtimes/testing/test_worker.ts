@@ -1,0 +1,261 @@
+/**
+ * A worker for one test, which skips time.
+ *
+ * @module
+ */
+import { MemoryBroker } from "../../adapters/memory.ts";
+import type { QueueName } from "../../src/define/enqueue_options.ts";
+import type { JobResult, Returning } from "../../src/define/result_type.ts";
+import { readSaved } from "../../src/define/saved.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
+import { JobCancelledError, UnknownJobError } from "../../src/errors.ts";
+import {
+  type BrokerQueue,
+  drain,
+  type Enqueued,
+  type EnqueueOptions,
+  type EventListener,
+  Producer,
+  type QueueRef,
+  type WorkerDefinition,
+} from "../../src/mod.ts";
+import { scheduleEditor } from "../../src/schedules/editor.ts";
+import { type Duration, durationMs } from "../../src/util/duration.ts";
+import { type JobWait, waitingFor } from "../../src/waits/details.ts";
+import type { RunDetails } from "../../src/workflow/details.ts";
+import { BrokenRules } from "./broken_rules.ts";
+import { testPlatform } from "./platform.ts";
+
+/** How one job ended. */
+export interface TestResult {
+  readonly id: string;
+  readonly queue: string;
+  /** `"dead"` if it did not succeed: it is a dead letter, or a run that was cancelled. */
+  readonly state: "done" | "dead";
+  /**
+   * How often the handler was called, 1 or more. An invalid body counts as an attempt as well. For a run, the
+   * most attempts that one of its steps took.
+   */
+  readonly attempts: number;
+  /** Why the job is dead: the last error that its handler threw. */
+  readonly error: Error | undefined;
+  /** The status and the calls of a workflow's run. */
+  readonly run?: RunDetails;
+  /** The value that a workflow returned. */
+  readonly result?: unknown;
+}
+
+type Control =
+  | "signal"
+  | "find"
+  | "cancel"
+  | "runNow"
+  | "pause"
+  | "resume"
+  | "restart"
+  | "delete"
+  | "journal";
+
+/** If a run breaks a rule between two calls, the next one throws. */
+export interface TestWorker extends Pick<Producer, Control> {
+  /** Like `Producer.result`, but it does not wait: it throws if the job has not ended. */
+  result<Result>(queue: QueueName & Returning<Result>, id: string): Promise<JobResult<Result>>;
+  /** Enqueues a job, as `Producer.enqueue` does. */
+  enqueue<Input>(queue: QueueRef<Input>, body: NoInfer<Input>, options?: EnqueueOptions): Promise<Enqueued>;
+  /**
+   * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns
+   * the results in the order in which the jobs were enqueued, and then those of jobs that handlers enqueued.
+   * Sleeps and timeouts pass too. A job that waits for a signal without a timeout stays in its queue,
+   * and so does a paused run.
+   *
+   * @throws {RangeError} if a job would wait forever for a child that the worker has no handler for.
+   * @throws {Error} if a run is blocked, or has broken a rule. So does `pass`.
+   */
+  run(): Promise<TestResult[]>;
+  /**
+   * Lets time pass, and runs what comes due: schedules, delayed jobs, retries and waits. Returns the results
+   * like `run`, which starts no schedules.
+   */
+  pass(duration: Duration): Promise<TestResult[]>;
+}
+
+/** Returns what the worker's jobs wait for, or undefined if one of them would go on as time passes. */
+async function endlessWaits(
+  broker: MemoryBroker,
+  { queues }: WorkerDefinition,
+): Promise<JobWait[] | undefined> {
+  const all: JobWait[] = [];
+  for (const { handler, options } of queues) {
+    const queue = broker.queue(handler.queue.name, options.settings) as Required<BrokerQueue>;
+    await queue.open();
+    const { ready, waiting = 0, held } = await queue.sizes();
+    if (ready - waiting + held > 0) return undefined;
+    for (const job of await queue.peek("delayed", MOST_JOBS)) {
+      const waits = readSaved(job.saved).status === "paused" ? [] : waitingFor(job);
+      if (waits === undefined || waits.some(({ until }) => until !== undefined)) return undefined;
+      all.push(...waits);
+    }
+  }
+  return all;
+}
+
+function assertChildrenCanRun(waits: readonly JobWait[], { queues }: WorkerDefinition): void {
+  for (const { name, child } of waits) {
+    if (child === undefined || queues.some(({ handler }) => handler.queue.name === child.queue)) continue;
+    const why = `the worker has no handler for queue "${child.queue}"`;
+    throw new RangeError(`A job waits for its child "${name}", but ${why}. Add one to queues`);
+  }
+}
+
+/** A run ends with an error after this many attempts: some job keeps enqueueing another one. */
+const MOST_JOBS = 10_000;
+
+export interface TestOptions {
+  /** The time at the start. Default: the current time. */
+  readonly now?: Date | undefined;
+}
+
+/** Returns a worker for one test. Its jobs are kept in memory, and nothing is logged. */
+export function testWorker(worker: WorkerDefinition, options: TestOptions = {}): TestWorker {
+  if (Object(worker).kind === "eddy-jobs")
+    throw new TypeError("testWorker needs a worker's definition. Write testWorker(jobs.worker())");
+  return hostedTestWorker(worker, options, { drain });
+}
+
+/** Lets `interruptEverywhere` take part in a test. */
+export interface TestHost {
+  readonly drain: typeof drain;
+  /** Receives a run after each of its deliveries. */
+  readonly onRun?: (run: JobDetails) => void;
+  readonly randomId?: () => string;
+}
+
+export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions, host: TestHost): TestWorker {
+  let skippedMs = 0;
+  const own = testPlatform(() => skippedMs, now?.getTime());
+  const platform = { ...own, randomId: host.randomId ?? own.randomId };
+  const rules = new BrokenRules(platform);
+  const broker = new MemoryBroker({ now: platform.now, wallNow: platform.wallNow });
+  const producer = new Producer({ broker, platform });
+  const enqueued: string[] = [];
+  const results: TestResult[] = [];
+  const drainOnce = async (definition: WorkerDefinition) => {
+    const ends: Finished[] = [];
+    const report = await host.drain(rules.watching(definition), {
+      broker,
+      platform,
+      on: (event) => void (event.type === "finished" && ends.push(event)),
+      budget: { maxJobs: MOST_JOBS, maxWaitMs: 0 },
+    });
+    const runs = new Map<string, JobDetails | undefined>();
+    for (const end of ends) {
+      const { handler } = worker.queues.find((one) => one.handler.queue.name === end.queue) ?? {};
+      const key = `${end.queue} ${end.jobId}`;
+      if (handler?.workflow && !runs.has(key)) runs.set(key, await producer.find(handler.queue, end.jobId));
+      if (end.verdict === "ack" || end.verdict === "dead") results.push(resultOf(end, runs.get(key)));
+    }
+    for (const run of runs.values()) {
+      if (run !== undefined) host.onRun?.(run);
+      await rules.assertNone(run);
+    }
+    rules.assertNoLateCall();
+    return report;
+  };
+  /** Runs jobs until none is left, or until this time on the platform's clock. */
+  const runUntil = async (endAt: number, definition: WorkerDefinition) => {
+    for (let rounds = 1; ; rounds += 1) {
+      const report = await drainOnce(definition);
+      if (report.stopped === "signal") continue;
+      if (report.stopped === "jobs")
+        throw new Error(`Jobs are left after ${MOST_JOBS} attempts. Does a job enqueue itself again?`);
+      const waits = endAt === Infinity ? await endlessWaits(broker, definition) : undefined;
+      if (waits !== undefined) return assertChildrenCanRun(waits, definition);
+      if (endAt === Infinity && rounds >= MOST_JOBS)
+        throw new Error(
+          `Jobs are left after ${MOST_JOBS} waits. If a job sleeps in an endless loop, use pass`,
+        );
+      const { nextDueMs } = report;
+      const leftMs = endAt - platform.now();
+      // The drain rounds up.
+      const isOver = nextDueMs === null || nextDueMs - 1 > leftMs;
+      const skipMs = isOver ? leftMs : nextDueMs;
+      if (skipMs !== Number.POSITIVE_INFINITY) skippedMs += Math.max(0, skipMs);
+      if (isOver) return;
+    }
+  };
+  /** Removes the schedules that the last drain has added. Otherwise `run` would wait for them. */
+  const removeSchedules = async () => {
+    for (const { handler, options } of worker.queues) {
+      const queue = broker.queue(handler.queue.name, options.settings);
+      await queue.open();
+      const schedules = scheduleEditor(broker, queue, platform);
+      for (const { name } of await schedules.list()) await schedules.remove(name);
+    }
+  };
+  const takeResults = () => {
+    const place = ({ id }: TestResult) => (enqueued.includes(id) ? enqueued.indexOf(id) : enqueued.length);
+    return results.splice(0).sort((a, b) => place(a) - place(b));
+  };
+  const checked =
+    <Args extends unknown[], Result>(method: (...args: Args) => Promise<Result>) =>
+    async (...args: Args): Promise<Result> => {
+      rules.assertNoLateCall();
+      return method.apply(producer, args);
+    };
+  return {
+    async enqueue(queue, body, options) {
+      if (!worker.queues.some(({ handler }) => handler.queue.name === queue.name))
+        throw new RangeError(`The worker has no queue "${queue.name}"`);
+      const job = await producer.enqueue(queue, body, options);
+      enqueued.push(job.id);
+      return job;
+    },
+    signal: checked(producer.signal),
+    find: checked(producer.find),
+    cancel: checked(producer.cancel),
+    runNow: checked(producer.runNow),
+    pause: checked(producer.pause),
+    resume: checked(producer.resume),
+    restart: checked(producer.restart),
+    delete: checked(producer.delete),
+    journal: checked(producer.journal),
+    async result(queue, id) {
+      const job = await checked(producer.find)(queue, id);
+      if (job === undefined) throw new UnknownJobError(queue.name, id);
+      if (job.state !== "done" && job.state !== "dead")
+        throw new Error(
+          `Job ${id} has not ended: it is ${job.run?.status ?? job.state}. Call run, pass or signal first`,
+        );
+      return producer.result(queue, id);
+    },
+    async run() {
+      await runUntil(Number.POSITIVE_INFINITY, { ...worker, schedules: undefined });
+      return takeResults();
+    },
+    async pass(duration) {
+      await runUntil(platform.now() + durationMs("duration", duration, "to pass"), worker);
+      await removeSchedules();
+      return takeResults();
+    },
+  };
+}
+
+type Finished = Extract<Parameters<EventListener>[0], { type: "finished" }>;
+
+function resultOf(end: Finished, job: JobDetails | undefined): TestResult {
+  const { jobId: id, queue, attempt, reason } = end;
+  const error = end.error ?? (reason === undefined ? undefined : new Error(reason));
+  const plain = {
+    id,
+    queue,
+    state: end.verdict === "ack" ? "done" : "dead",
+    attempts: attempt,
+    error,
+  } as const;
+  if (job?.run === undefined) return plain;
+  const { run, result } = job;
+  const attempts = (run.calls ?? []).reduce((most, call) => Math.max(most, call.attempts ?? 0), 1);
+  const cancelled =
+    run.status === "cancelled" && ({ state: "dead", error: new JobCancelledError(id) } as const);
+  return { ...plain, attempts, run, result, ...cancelled };
+}
