@@ -31,6 +31,7 @@ export const COMMANDS: Commands = {
   clear: () => import("./commands/clear.ts"),
   move: () => import("./commands/move.ts"),
   schedules: () => import("./commands/schedules.ts"),
+  check: () => import("./commands/check.ts"),
   doctor: () => import("./commands/doctor.ts"),
   demo: () => import("./commands/demo.ts"),
 };
