@@ -39,7 +39,7 @@ const FILES = {
     `queue("orders").workflow(async (run) => {
       await run.step("charge", step);
       await Promise.all([run.waitFor("review"), run.step("new", step)]);
-    }, { limits: { concurrency: 1 } })`,
+    }, { limits: { running: 1 } })`,
     'queue("others").workflow(order, { deadline: 1 })',
     'queue("unused").workflow(order)',
   ),
