@@ -72,7 +72,7 @@ export interface WorkerSchedules {
   keep(queue: BrokerQueue, context: ScheduleContext, requestTimeoutMs: number): Promise<ScheduleKeeper>;
 }
 
-/** Carries out the schedules of one queue, beside its consumer. */
+/** Carries out the schedules of one queue and its other due records, beside its consumer. */
 export interface ScheduleKeeper {
   /** True while it has a request in flight. */
   readonly isBusy: boolean;
@@ -80,15 +80,17 @@ export interface ScheduleKeeper {
   readonly isCutShort: boolean;
   /** True if it has nothing left to do after the last claim. */
   readonly isDone: boolean;
-  /** Takes a claimed schedule that is stored as a job. Call `claimed` next. */
-  adopt(job: Delivery, settle: (verdict: Verdict) => void): void;
+  /** Takes a claimed schedule that is stored as a job. Call `claimed` next. Unset without schedules. */
+  adopt?(job: Delivery, settle: (verdict: Verdict) => void): void;
   /** Call after each claim. Returns in how many milliseconds it needs another one, or `Infinity`. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number;
-  close(): void;
+  close?(): void;
 }
 
 /** The consumer, as its keeper sees it. */
 export interface ScheduleHost {
+  /** How long the queue keeps done jobs, in milliseconds. */
+  readonly keepDoneMs: number | undefined;
   isStopping(): boolean;
   hasJobs(): boolean;
   /** True if all slots are taken, so that the next claim may be far off. */

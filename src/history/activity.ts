@@ -4,6 +4,7 @@
  * @module
  */
 import type { Broker, BrokerQueue, Overdue, QueueSizes } from "../broker.ts";
+import { isOwner } from "../workflow/sweep.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
 
 /** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
@@ -37,11 +38,16 @@ export function hasHistory({ capabilities }: Broker, queue: BrokerQueue): boolea
   return capabilities.has("history") && capabilities.has("exchange") && queue.overview !== undefined;
 }
 
-/** Reads a queue with one request. */
+/** Reads a queue with one request, and with a second one if a record is long overdue. */
 export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
   const overview = hasHistory(broker, queue) ? await queue.overview?.() : undefined;
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
   const { history, ...reading } = overview;
+  if ((reading.recordOverdueMs ?? 0) >= UNDRAINED_MS) {
+    // Nobody waits for the sweep of a run's pages.
+    const due = await queue.readRecords?.({ kind: "due" });
+    if (due?.hasMore === false && due.records.every(isOwner)) reading.recordOverdueMs = undefined;
+  }
   return { ...reading, stored: readEntries(history) };
 }
 

@@ -14,6 +14,7 @@ import {
   type RecordWrite,
 } from "../broker.ts";
 import type { Platform } from "../platform.ts";
+import type { Send } from "../workflow/pages.ts";
 import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
 import { type Manifest, versionPrefix } from "./manifest.ts";
 
@@ -25,9 +26,6 @@ export interface Change {
   readonly write: RecordWrite;
   readonly jobs?: readonly NewJob[];
 }
-
-/** Makes a call that takes this many requests. Workers add their deadline and their budget. */
-export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) => Promise<T>;
 
 export type StorePlatform = Pick<Platform, "wallNow" | "randomId">;
 

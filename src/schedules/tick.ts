@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
+import { MAIN_RECORD, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
+import { isOwner } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
 import { type Entry, readEntry, toDueJob } from "./entry.ts";
 import { type Change, MOST_LENGTH, type ScheduleStore } from "./store.ts";
@@ -17,27 +18,33 @@ const MOST_LOOKUPS = 20;
 
 export type ScheduleLog = (level: "info" | "error", message: string, schedule: string) => void;
 
+/** Handles the records of runs among those that are due. Returns false after a conflict. */
+type Sweep = (due: RecordPage) => Promise<boolean>;
+
 interface Tick extends Change {
   /** Set if the run has to be skipped while the job with this id is unfinished. */
   readonly overlap?: { readonly id: string; readonly skipped: Entry };
 }
 
 /** Advances the schedules that are due. Stops early if another worker is doing the same. */
-export async function tickAll(store: ScheduleStore, log: ScheduleLog): Promise<void> {
+export async function tickAll(store: ScheduleStore, log: ScheduleLog, sweep: Sweep): Promise<void> {
   for (let hasMore = true; hasMore; ) {
     const page = await store.read({ kind: "due" });
     // Lazily, so that only the jobs of one batch are in memory.
-    const ticks = page.records.values().map((record) => tickOf(store, record, log));
+    const ticks = page.records
+      .values()
+      .filter((record) => !isOwner(record))
+      .map((record) => tickOf(store, record, log));
     for (const batch of store.batches(ticks)) if (!(await writeTicks(store, batch, log))) return;
-    hasMore = page.hasMore;
+    hasMore = (await sweep(page)) && page.hasMore;
   }
 }
 
 /** Like `tickAll`, for a caller without a claim's reply, which would account for a pause of the queue. */
-export async function tickUnlessPaused(store: ScheduleStore, log: ScheduleLog): Promise<void> {
+export async function tickUnlessPaused(store: ScheduleStore, log: ScheduleLog, sweep: Sweep): Promise<void> {
   if ((await store.read({ kind: "due" })).records.length === 0) return;
   const sizes = await store.send("sizes", async () => store.queue.sizes?.());
-  if (!sizes?.paused) await tickAll(store, log);
+  if (!sizes?.paused) await tickAll(store, log, sweep);
 }
 
 function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Tick {

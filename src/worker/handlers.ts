@@ -23,6 +23,7 @@ import type { JobContext } from "./job_context.ts";
 import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import type { Outcome } from "./outcome.ts";
+import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
 import { type HeldJob, Run } from "./records.ts";
 import type { Budget } from "./state.ts";
 import { NEVER, type QueueState } from "./state.ts";
@@ -44,8 +45,6 @@ const COMPUTES_MS = 20;
 
 /** For how long a worker without schedules sends one back, in milliseconds. */
 const UNKNOWN_SCHEDULE_MS = 10_000;
-export const UNKNOWN_SCHEDULE =
-  "The queue has a schedule, but this worker has none. Pass schedules: schedules() to defineWorker, or remove it with `eddy schedules`";
 
 type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 

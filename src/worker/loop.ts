@@ -26,6 +26,7 @@ import { outsideHandlers } from "./job_budget.ts";
 import type { JobContext } from "./job_context.ts";
 import { WorkWatch } from "./polling.ts";
 import { QueueConsumer } from "./queue_consumer.ts";
+import { RecordKeeper } from "./record_keeper.ts";
 import { type Budget, NEVER, QueueState, WorkerState } from "./state.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
@@ -425,7 +426,7 @@ export class WorkerLoop implements JobRunner {
 
 interface OpenedQueue {
   readonly queue: BrokerQueue;
-  /** A worker with schedules has one of these two: the keeper if the queue has records. */
+  /** Set if the queue has records. Otherwise a worker with schedules has `takeSchedule`. */
   readonly keeper?: ScheduleKeeper;
   readonly takeSchedule?: TakeSchedule | undefined;
 }
@@ -456,8 +457,10 @@ async function prepareQueue(
       `The ${broker.name} broker does not support workflows, and queue ${queue.name} has one. Use another broker`,
     );
   assertBrokerCan(handler.queue.name, options, queue.limits, broker);
-  if (deps.schedules !== undefined && hasRecords(queue))
-    return { queue, keeper: await deps.schedules.keep(queue, deps, settings.requestTimeoutMs) };
+  if (hasRecords(queue)) {
+    const keeper = deps.schedules && (await deps.schedules.keep(queue, deps, settings.requestTimeoutMs));
+    return { queue, keeper: keeper ?? new RecordKeeper(queue, deps, settings.requestTimeoutMs) };
+  }
   const takeSchedule = await deps.schedules?.start(handler.queue, queue, deps, settings.requestTimeoutMs);
   return { queue, takeSchedule };
 }

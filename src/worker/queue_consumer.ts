@@ -331,7 +331,7 @@ export class QueueConsumer {
     const isUnclear = got === 0 && isResent && !this.#wasUnclear;
     this.#wasUnclear = isUnclear;
     if (!isUnclear) state.claimSize.claimed(max, got, slots);
-    state.dueInMs = Math.min(nextDueMs ?? NEVER, this.#schedules.claimed(reply.records, now));
+    state.dueInMs = Math.min(nextDueMs ?? NEVER, this.#schedules.claimed(reply.records));
     state.dueAt = now + state.dueInMs;
     state.wasEmpty = got === 0;
     if (got > 0) state.hasBacklog = undefined;
@@ -556,7 +556,7 @@ export class QueueConsumer {
   async close(): Promise<void> {
     const { state } = this;
     const { unansweredClaim, worker } = state;
-    state.schedules?.close();
+    state.schedules?.close?.();
     this.#loseAll("the worker has stopped");
     if (unansweredClaim === undefined || state.isRefused || !worker.canAfford("verdicts", state)) return;
     try {

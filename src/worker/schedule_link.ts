@@ -1,30 +1,27 @@
 /**
- * Connects the consumer of a queue with the keeper of its schedules.
+ * Connects the consumer of a queue with the keeper of its schedules and other records.
  *
  * @module
  */
 import type { RecordSummary } from "../broker.ts";
 import { isSchedule, type ScheduleHost } from "../define/schedule.ts";
-import { ignoreRejection } from "../util/async.ts";
-import { type HandlerRunnerDeps, UNKNOWN_SCHEDULE } from "./handlers.ts";
+import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { HeldJob } from "./records.ts";
-import { AT_ONCE, NEVER } from "./state.ts";
-
-/** How often a worker without schedules logs that one is due, in milliseconds. */
-const LOG_EVERY_MS = 60_000;
+import { NEVER } from "./state.ts";
 
 export class ScheduleLink implements ScheduleHost {
   readonly #deps: HandlerRunnerDeps;
-  #logAt = AT_ONCE;
+  readonly keepDoneMs: number | undefined;
 
   constructor(deps: HandlerRunnerDeps) {
     this.#deps = deps;
+    this.keepDoneMs = deps.state.options.keepDone?.forMs;
   }
 
   /** Returns true if the job is a schedule of an earlier release. The keeper then gives it its verdict. */
   adopts(job: HeldJob): boolean {
     const { state, platform } = this.#deps;
-    if (state.schedules === undefined || !isSchedule(job.delivery)) return false;
+    if (state.schedules?.adopt === undefined || !isSchedule(job.delivery)) return false;
     state.taken -= 1;
     state.schedules.adopt(job.delivery, (verdict) => {
       if (job.lease.isLost) state.forgetJob(job);
@@ -34,14 +31,8 @@ export class ScheduleLink implements ScheduleHost {
   }
 
   /** Call after each claim. Returns in how many milliseconds the schedules need another one. */
-  claimed(records: RecordSummary | undefined, now: number): number {
-    const { state, context } = this.#deps;
-    if (state.schedules !== undefined) return state.schedules.claimed(records, this);
-    if (records?.dueInMs === 0 && now >= this.#logAt) {
-      this.#logAt = now + LOG_EVERY_MS;
-      ignoreRejection(context.log?.("error", UNKNOWN_SCHEDULE, { queue: state.name }));
-    }
-    return NEVER;
+  claimed(records: RecordSummary | undefined): number {
+    return this.#deps.state.schedules?.claimed(records, this) ?? NEVER;
   }
 
   isStopping(): boolean {

@@ -187,7 +187,7 @@ export class QueueState {
   readonly claimSize: ClaimSize;
   readonly can: Pick<QueueStateOptions, "exchanges" | "waits" | "abandons" | "fenced" | "saves">;
   readonly maxBytes: number;
-  /** Set if the worker has schedules, and the queue has records. */
+  /** Set if the queue has records. */
   schedules: ScheduleKeeper | undefined;
 
   // --- what is in hand ---

@@ -11,16 +11,25 @@ import {
   type BrokerQueue,
   type Commit,
   MOST_RECORD_LENGTH,
+  MOST_RECORDS,
+  type QueueRecord,
   type RecordPage,
   type RecordQuery,
+  type RecordWrite,
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Entry, SavedRun } from "../define/saved_run.ts";
 
 export type Write = NonNullable<Commit<never>["writes"]>[number];
 
+/** Makes a call that takes this many requests. Workers add their deadline and their budget. */
+export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) => Promise<T>;
+
 /** Begins the names of owners and pages. */
 export const RUN_PREFIX = "run:";
+/** The range of the owners' names. A semicolon sorts right after a colon. */
+export const OWNERS = { after: "run:owner:", before: "run:owner;" } as const;
+const PAGE_VERSION = "1";
 /** An owner first comes due after this time, in milliseconds. */
 export const FIRST_SWEEP_MS = 600_000;
 
@@ -30,14 +39,35 @@ export interface Owner {
   readonly job?: string | undefined;
   /** When the first page was written, in Unix milliseconds. */
   readonly at: number;
+  /** At least this many pages exist. They can be deleted without reading them. */
+  readonly pages?: number | undefined;
+  /** True if the last lookup did not find the job. */
+  readonly wasMissed?: true;
+  /** True while `eddy move` brings the job. */
+  readonly isArriving?: true;
 }
 
 export function ownerName(run: string): string {
-  return RUN_PREFIX + run;
+  return OWNERS.after + run;
+}
+
+/** Returns the write that replaces an owner record, or adds one. */
+export function ownerWrite(
+  { name, version }: { readonly name: string; readonly version?: string },
+  owner: Owner,
+  dueInMs: number,
+): RecordWrite {
+  const next = String((Number(version) || 0) + 1);
+  return { name, ifVersion: version, version: next, value: JSON.stringify(owner), dueInMs };
 }
 
 export function pageName(run: string, page: number): string {
-  return `${ownerName(run)}:${page}`;
+  return pagesOf(run).after + page;
+}
+
+/** Returns the range of the names of a run's pages. */
+export function pagesOf(run: string): { readonly after: string; readonly before: string } {
+  return { after: `${RUN_PREFIX}${run}:`, before: `${RUN_PREFIX}${run};` };
 }
 
 /** Returns the pages for a text, from the number `first` on. */
@@ -46,7 +76,7 @@ export function toPages(run: string, first: number, text: string): Write[] {
   for (let start = 0; start < text.length; ) {
     let value = text.slice(start, start + MOST_RECORD_LENGTH);
     if (!value.isWellFormed()) value = value.slice(0, -1);
-    pages.push({ name: pageName(run, first + pages.length), version: "1", value });
+    pages.push({ name: pageName(run, first + pages.length), version: PAGE_VERSION, value });
     start += value.length;
   }
   return pages;
@@ -88,27 +118,37 @@ export async function readJournal(
   return { entries, pageBytes, partBytes };
 }
 
-/** Deletes a run's pages, and then their owner. So a worker finds them again if this is interrupted. */
+/**
+ * Deletes a run's pages, and then their owner. So a worker finds them again if this is interrupted.
+ *
+ * @param known is the number of pages that need not be read first.
+ */
 export async function deletePages(
   queue: Pick<BrokerQueue, "readRecords" | "writeRecords">,
   run: string,
+  known = 0,
+  send: Send = (_, call) => call(),
 ): Promise<void> {
-  const name = ownerName(run);
+  const remove = (records: readonly Omit<QueueRecord, "value">[]): Promise<boolean | undefined> => {
+    const writes = records.map(({ name, version }) => ({
+      name,
+      ifVersion: version,
+      version,
+      value: undefined,
+    }));
+    return send("writeRecords", async () => queue.writeRecords?.(writes, []));
+  };
+  const pages = Array.from({ length: known }, (_, n) => ({ name: pageName(run, n), version: PAGE_VERSION }));
+  while (pages.length > 0) if (!(await remove(pages.splice(0, MOST_RECORDS)))) break;
   const queries: RecordQuery[] = [
-    { kind: "range", after: `${name}:`, before: `${name};` },
-    { kind: "named", names: [name] },
+    { kind: "range", ...pagesOf(run) },
+    { kind: "named", names: [ownerName(run)] },
   ];
   for (const query of queries) {
     for (let hasMore = true; hasMore; ) {
-      const page = await queue.readRecords?.(query);
+      const page = await send("readRecords", async () => queue.readRecords?.(query));
       if (!page?.records.length) break;
-      const writes = page.records.map(({ name, version }) => ({
-        name,
-        ifVersion: version,
-        version,
-        value: undefined,
-      }));
-      hasMore = (await queue.writeRecords?.(writes, [])) === false || page.hasMore;
+      hasMore = (await remove(page.records)) === false || page.hasMore;
     }
   }
 }

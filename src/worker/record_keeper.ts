@@ -1,0 +1,111 @@
+/**
+ * Handles the due records of one queue, beside its consumer. It makes no request unless a claim's reply shows
+ * that one is due. This class knows the records of runs. The keeper of `eddy/schedules` adds schedules.
+ *
+ * @module
+ */
+import type { BrokerQueue, RecordPage, RecordSummary } from "../broker.ts";
+import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
+import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
+import type { Send } from "../workflow/pages.ts";
+import { isOwner, sweepDue } from "../workflow/sweep.ts";
+
+export const UNKNOWN_SCHEDULE =
+  "The queue has a schedule, but this worker has none. Pass schedules: schedules() to defineWorker, or remove it with `eddy schedules`";
+
+/** The pause after only such schedules were due, in milliseconds. They stay due. */
+const UNKNOWN_PAUSE_MS = 60_000;
+
+/** A drain tries again at once, this often in all. Then it leaves the records to the next drain. */
+const MOST_DRAIN_FAILURES = 3;
+
+/** Ends the work when the worker stops or has no request left. */
+class Stopped extends Error {}
+
+export class RecordKeeper implements ScheduleKeeper {
+  readonly #queue: Required<BrokerQueue>;
+  readonly #timeoutMs: number;
+  #host: ScheduleHost | undefined;
+  #failures = 0;
+  /** True once it has written. A drain's share for records applies from then on, so each gets somewhere. */
+  #hasWritten = false;
+  protected readonly context: ScheduleContext;
+  /** When to go on after a failure, on the platform's clock. */
+  protected retryAt: number = Number.NEGATIVE_INFINITY;
+  isBusy = false;
+  isCutShort = false;
+
+  /** @param queue has records. */
+  constructor(queue: BrokerQueue, context: ScheduleContext, timeoutMs: number) {
+    this.#queue = queue as Required<BrokerQueue>;
+    this.context = context;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  get isDone(): boolean {
+    return !this.isBusy && !this.isCutShort && this.#failures === 0;
+  }
+
+  /** Needs no claim of its own, because pages can wait for the next poll. */
+  claimed(records: RecordSummary | undefined, host: ScheduleHost): number {
+    const { platform, log } = this.context;
+    if (records?.dueInMs !== 0 || this.isBusy || platform.now() < this.retryAt) return Infinity;
+    void this.work(host, async () => {
+      const due = await this.send("readRecords", () => this.#queue.readRecords({ kind: "due" }));
+      await this.sweep(due);
+      if (due.records.length === 0 || due.records.some(isOwner)) return;
+      this.retryAt = platform.now() + UNKNOWN_PAUSE_MS;
+      ignoreRejection(log?.("error", UNKNOWN_SCHEDULE, { queue: this.#queue.name }));
+    });
+    return Infinity;
+  }
+
+  /** Never rejects. */
+  protected async work(host: ScheduleHost, work: () => Promise<void>): Promise<void> {
+    this.#host = host;
+    this.isBusy = true;
+    try {
+      await work();
+      this.#failures = 0;
+    } catch (error) {
+      this.#failed(host, asError(error));
+    }
+    this.isBusy = false;
+    host.done();
+  }
+
+  #failed(host: ScheduleHost, error: Error): void {
+    const { platform, budget } = this.context;
+    if (error instanceof Stopped) {
+      this.isCutShort = true;
+      this.retryAt = Infinity;
+      return;
+    }
+    this.#failures += 1;
+    const pauseMs = budget ? 0 : brokerBackoffMs(this.#failures, platform.random());
+    const givesUp = budget !== undefined && this.#failures >= MOST_DRAIN_FAILURES;
+    this.retryAt = givesUp ? Infinity : platform.now() + pauseMs;
+    host.failed(error, givesUp ? undefined : pauseMs);
+  }
+
+  protected readonly sweep = (due: RecordPage): Promise<boolean> => {
+    const now = this.context.platform.wallNow();
+    return sweepDue({ queue: this.#queue, send: this.send, now, keepDoneMs: this.#host?.keepDoneMs }, due);
+  };
+
+  protected readonly send: Send = async (verb, call, requests = 1) => {
+    const { platform, broker, budget } = this.context;
+    if (this.#host?.isStopping()) throw new Stopped();
+    const isWrite = verb === "writeRecords";
+    const canWait = !isWrite && (this.#hasWritten || verb === "find");
+    this.#hasWritten ||= isWrite;
+    // A read is of no use without a request for the write that follows.
+    const release = budget?.reserveForSchedules(requests + (isWrite ? 0 : 1), canWait);
+    if (budget !== undefined && release === undefined) throw new Stopped();
+    try {
+      return await withDeadline(platform, this.#timeoutMs * requests, broker.name, verb, call());
+    } finally {
+      release?.();
+    }
+  };
+}

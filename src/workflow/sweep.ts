@@ -1,0 +1,94 @@
+/**
+ * Deletes the pages of runs that are gone, however they went. Workers call it when owner records are due.
+ *
+ * Deleting the values of a live run is the worst outcome. So pages go only after two lookups, minutes apart,
+ * have missed their job.
+ *
+ * @module
+ */
+import { type BrokerQueue, hasRecords, type QueueRecord, type RecordPage } from "../broker.ts";
+import { readSaved } from "../define/saved.ts";
+import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, type Send } from "./pages.ts";
+
+const LONGEST_GAP_MS = 86_400_000;
+/** One call handles this many owners, so that the queue's claims and schedules get their turn. */
+const MOST_OWNERS = 20;
+/** The gap between owners that are put off together, in milliseconds. */
+const SPREAD_MS = 1_000;
+
+export interface SweepDeps {
+  readonly queue: Required<BrokerQueue>;
+  readonly send: Send;
+  /** Unix milliseconds. */
+  readonly now: number;
+  /** How long the queue keeps done jobs, in milliseconds. Undefined if that is unknown. */
+  readonly keepDoneMs: number | undefined;
+}
+
+export function isOwner({ name }: QueueRecord): boolean {
+  return name.startsWith(OWNERS.after);
+}
+
+/** Handles some of the owners among due records. Returns false if another worker is doing the same. */
+export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage): Promise<boolean> {
+  const { queue, send } = deps;
+  const owners = records.filter(isOwner);
+  if (hasMore && owners.length > MOST_OWNERS) {
+    // So many owners may hide a schedule that is due.
+    const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
+    return await send("writeRecords", () => queue.writeRecords(writes, []));
+  }
+  for (const record of owners.slice(0, MOST_OWNERS)) {
+    const owner = readOwner(record);
+    const run = record.name.slice(OWNERS.after.length);
+    if (owner.job === undefined) {
+      await deletePages(queue, run, owner.pages, send);
+      continue;
+    }
+    const write = ownerWrite(record, ...(await review(deps, run, owner.job, owner)));
+    if (!(await send("writeRecords", () => queue.writeRecords([write], [])))) return false;
+  }
+  return true;
+}
+
+/** Looks up an owner's job. Returns the owner's next value, and in how many milliseconds it is due. */
+async function review(
+  { queue, send, now, keepDoneMs = Infinity }: SweepDeps,
+  run: string,
+  id: string,
+  { at, pages, wasMissed }: Owner,
+): Promise<[Owner, number]> {
+  // No lookup finds a job in the batch of an interrupted move.
+  const batch = wasMissed && (await send("moveOut", async () => queue.moveOut?.(0)));
+  const job = await send("find", () => queue.find(id));
+  const saved = readSaved(job?.saved);
+  // Two jobs can share an id, and the lookup shows only one of them.
+  if (job === undefined || (job.state === "done" && saved.run !== run))
+    return wasMissed && !batch
+      ? [{ at, pages }, 0]
+      : [{ job: id, at, pages, wasMissed: true }, FIRST_SWEEP_MS];
+  const gapMs = Math.min(now - at, LONGEST_GAP_MS, (job.doneAt ?? Infinity) + keepDoneMs - now);
+  return [
+    { job: id, at, pages: saved.run === run ? saved.pages : pages },
+    Math.max(FIRST_SWEEP_MS, Math.ceil(gapMs)),
+  ];
+}
+
+/** Call after jobs were deleted in bulk. Has the queue's workers look for the jobs of all pages now. */
+export async function sweepGone(queue: BrokerQueue): Promise<void> {
+  // Without an index, a broker has no runs.
+  if (!hasRecords(queue) || queue.lacksJobIndex) return;
+  for (let after: string | undefined = OWNERS.after; after !== undefined; ) {
+    const page = (await queue.readRecords?.({ kind: "range", ...OWNERS, after })) as RecordPage;
+    const writes = page.records.flatMap((record) => {
+      const owner = readOwner(record);
+      return owner.wasMissed || owner.isArriving ? [] : ownerWrite(record, owner, 0);
+    });
+    if (writes.length > 0 && !(await queue.writeRecords?.(writes, []))) continue;
+    after = page.hasMore ? page.records.at(-1)?.name : undefined;
+  }
+}
+
+function readOwner({ value }: QueueRecord): Owner {
+  return JSON.parse(value);
+}
