@@ -120,8 +120,8 @@ export class RunText {
       this.#inlineLength += line.length;
       return;
     }
-    // Otherwise each save would upload them again.
-    if (!canAppend) for (const earlier of this.#inline.splice(0)) this.#unpaged += `${earlier}\n`;
+    // Otherwise each save would upload them again. A moved run may have pages behind them already.
+    if (!canAppend && !isPaged) for (const earlier of this.#inline.splice(0)) this.#unpaged += `${earlier}\n`;
     this.#unpaged += `${line}\n`;
   }
 
