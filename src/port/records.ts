@@ -47,6 +47,8 @@ export interface RecordWrite {
   readonly value: string | undefined;
   /** Whole milliseconds until the record is due, from its arrival at the engine. Default never. */
   readonly dueInMs?: number | undefined;
+  /** True for one of many records that nobody else writes. An engine may skip the check of its version. */
+  readonly isBulk?: boolean | undefined;
 }
 
 /** The state of a queue's records, as each claim reports it, whatever the queue's backlog and rules. */
