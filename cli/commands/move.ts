@@ -14,6 +14,7 @@ import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../comman
 import { UsageError } from "../flags.ts";
 import { FamilyMove } from "../move/families.ts";
 import { type Move, moveQueue, type Result, sameBroker } from "../move/queue.ts";
+import { assertRunsCanMove } from "../move/runs.ts";
 import { counted, printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import {
@@ -39,7 +40,7 @@ export default defineCommand({
   about: `Moves the jobs of each QUEUE, or of all queues: ready and delayed ones, and dead letters. Schedules move too, and
 stop at the old broker. Workers may run at both brokers. With schedules, run this command once before you
 start the new workers: until then, each broker runs them.
-The old queues pause while it runs. So do the new ones that get parents or children of job.invoke.
+The old queues pause while it runs. So do the new ones that get parents or children.
 If the command is interrupted, run it again: no job is lost, and none runs twice.
 
 The credentials for --from are in the usual variables. Those for --to are in the same variables with TO_ in front, such as
@@ -80,6 +81,7 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
       }
       return await atSide("to", "TO_", context, flags.to, async (to, toSpec) => {
         if (isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
+        for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];
         for (const source of sources)
           pairs.push({

@@ -111,14 +111,15 @@ export class FamilyMove {
   }
 
   /** @throws {NotSupportedError} if these jobs have relatives that cannot move with them. */
-  assertWhole(queue: string, jobs: readonly MovedJob[]): void {
-    if (this.#sources.has(queue)) this.#assertMovable(linksOf(queue, jobs));
+  async assertWhole(source: BrokerQueue, jobs: readonly MovedJob[]): Promise<void> {
+    if (this.#sources.has(source.name)) this.#assertMovable(await linksOf(source, jobs));
   }
 
   /** Call before these jobs arrive. */
-  async prepareFor(queue: string, jobs: readonly MovedJob[]): Promise<void> {
+  async prepareFor(source: BrokerQueue, jobs: readonly MovedJob[]): Promise<void> {
+    const queue = source.name;
     const target = this.#targets.get(queue);
-    const links = linksOf(queue, jobs);
+    const links = await linksOf(source, jobs);
     if (target === undefined || links.length === 0) return;
     this.batches += 1;
     // A child may outlive its parent, and must not be cancelled for that. A moved parent has its own links.
@@ -129,7 +130,7 @@ export class FamilyMove {
     );
     await this.#stop(this.#sources, links);
     await this.#stop(this.#targets, links);
-    const down = jobs.flatMap((job) => linksDown(queue, job));
+    const down = await linksDown(source, jobs);
     await storeLinks(target, [...down, ...up.filter(({ parent }) => isAlive(parent))]);
   }
 
@@ -211,7 +212,7 @@ function queuesOf({ parent, child }: Link): string[] {
 }
 
 async function peekLinks(queue: BrokerQueue, state: JobState, limit: number): Promise<Link[]> {
-  return linksOf(queue.name, (await queue.peek?.(state, limit, { withBodies: false })) ?? []);
+  return linksOf(queue, (await queue.peek?.(state, limit, { withBodies: false })) ?? []);
 }
 
 /** Looks up jobs. Returns a function that is true for those that exist and are not done. */

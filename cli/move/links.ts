@@ -4,10 +4,11 @@
  *
  * @module
  */
-import type { JobRef, MovedJob, QueueRecord } from "../../src/broker.ts";
+import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../../src/broker.ts";
 import { hasWaited, readSaved } from "../../src/define/saved.ts";
 import { parentOf } from "../../src/waits/answers.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
+import { childrenOfRun } from "./runs.ts";
 
 export interface Link {
   readonly parent: JobRef;
@@ -26,17 +27,20 @@ export function linksUp(queue: string, job: LinkedJob): Link[] {
 }
 
 /** Returns the links to a job's children. A peeked job has no `wait`, but has saved them too. */
-export function linksDown(queue: string, job: LinkedJob): Link[] {
-  const waits = hasWaited(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
-  const children = job.wait?.children ?? waits.flatMap(({ child }) => child ?? []);
-  return children.map((child) => ({
-    parent: { queue, id: job.id },
-    child: { queue: child.queue, id: child.id },
-  }));
+export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
+  const links: Link[] = [];
+  for (const job of jobs) {
+    const waits = hasWaited(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
+    const children =
+      (await childrenOfRun(queue, job)) ?? job.wait?.children ?? waits.flatMap(({ child }) => child ?? []);
+    const parent = { queue: queue.name, id: job.id };
+    for (const child of children) links.push({ parent, child: { queue: child.queue, id: child.id } });
+  }
+  return links;
 }
 
-export function linksOf(queue: string, jobs: readonly LinkedJob[]): Link[] {
-  return jobs.flatMap((job) => [...linksUp(queue, job), ...linksDown(queue, job)]);
+export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
+  return [...jobs.flatMap((job) => linksUp(queue.name, job)), ...(await linksDown(queue, jobs))];
 }
 
 export async function storeLinks(queue: FullQueue, links: readonly Link[]): Promise<void> {

@@ -26,6 +26,7 @@ import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { offered } from "../queues.ts";
 import type { FamilyMove } from "./families.ts";
+import { assertTakesRuns, compact, withPages } from "./runs.ts";
 
 /** The most jobs that travel together. */
 const BATCH_SIZE = 1_000;
@@ -80,8 +81,8 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     }
     try {
       await groups.copyFor(batch.jobs);
-      await families.prepareFor(source.name, jobs);
-      moved += await moveIn({ id: batch.id, jobs });
+      await families.prepareFor(source, jobs);
+      moved += await withPages(move, platform, jobs, () => moveIn({ id: batch.id, jobs: jobs.map(compact) }));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
       io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
@@ -115,8 +116,9 @@ async function faultOf(
   // A broker can have several addresses.
   if ((await target.moveOut?.(0))?.id === id) return sameBroker();
   try {
+    assertTakesRuns(to, source.name, jobs);
     for (const job of jobs) assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
-    families.assertWhole(source.name, jobs);
+    await families.assertWhole(source, jobs);
     return undefined;
   } catch (error) {
     return error as Error;
