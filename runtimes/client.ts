@@ -9,13 +9,16 @@ import type { Enqueued, JobState } from "../src/broker.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enqueue_options.ts";
 import { whyNotJson } from "../src/define/json.ts";
 import { checkJsonBody } from "../src/define/json_losses.ts";
-import type { JobResult, Returning } from "../src/define/result_type.ts";
+import type { Exact, JobResult, Returning } from "../src/define/result_type.ts";
 import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
 import { idToSegment } from "../src/util/id_paths.ts";
 import { parseDuration } from "../src/util/parse_duration.ts";
 import type { Signalled } from "../src/waits/signal.ts";
+import type { SavedJournal } from "../src/workflow/check.ts";
+import type { RestartOptions } from "../src/workflow/control.ts";
+import type { RunStatus } from "../src/workflow/details.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -34,6 +37,13 @@ export interface ClientOptions {
 /** A queue's name, or its definition, which adds the type of its bodies. */
 export type ClientQueue<Input> = string | Pick<QueueRef<Input>, "name" | "schema">;
 type AnyQueue = string | Pick<QueueRef, "name">;
+/** A workflow's result arrives as JSON, so it keeps its type only if JSON can hold it. */
+type ClientResult<Result> =
+  Result extends Exact<infer Value>
+    ? [Value] extends [JobResult<Value>]
+      ? Value
+      : unknown
+    : JobResult<Result>;
 
 /** Enqueues jobs and follows them. All methods throw a {@linkcode ClientError} if the API refuses a call. */
 export interface Client {
@@ -55,10 +65,10 @@ export interface Client {
     queue: string | (Pick<QueueRef, "name"> & Returning<Result>),
     id: string,
     options?: ResultOptions,
-  ): Promise<JobResult<Result>>;
+  ): Promise<ClientResult<Result>>;
   /** With this signature, a stand-in may return any value. */
   result(queue: AnyQueue, id: string, options?: ResultOptions): Promise<unknown>;
-  /** Cancels a job. Returns the state that it was in, or undefined if it was not found. */
+  /** Deletes a job, or asks a run to end. Returns the state that it was in, or undefined if it was not found. */
   cancel(queue: AnyQueue, id: string): Promise<JobState | undefined>;
   /**
    * Makes a delayed job or a dead letter ready now. Returns the state that it was in, or undefined if it was
@@ -84,6 +94,21 @@ export interface SignalClient {
    * be `"repeated"` for the first call. An unknown job is an error with the code `"unknown-job"`.
    */
   signal(queue: AnyQueue, id: string, name: string, value?: unknown): Promise<Signalled>;
+}
+
+/**
+ * Controls single runs, as a producer does. The first three methods return the status that the run had. If it
+ * does not allow the call, the error has the code `"run-refused"`.
+ */
+export interface RunClient {
+  pause(queue: AnyQueue, id: string): Promise<RunStatus>;
+  resume(queue: AnyQueue, id: string): Promise<RunStatus>;
+  /** Sends its request only once, because a second one could restart the run again. */
+  restart(queue: AnyQueue, id: string, options?: RestartOptions): Promise<RunStatus>;
+  /** Deletes a job or a run in any state. Nothing is undone. Returns false if it was not found. */
+  delete(queue: AnyQueue, id: string): Promise<boolean>;
+  /** Returns a run's journal, or undefined if it has none. */
+  journal(queue: AnyQueue, id: string): Promise<SavedJournal | undefined>;
 }
 
 /** The HTTP API refused a call, or could not be reached. The message says why, and never holds the token. */
@@ -115,8 +140,8 @@ const FINAL = ["not-supported", "broker-refused", "not-configured", "result-time
 interface Call {
   /** The field that the API's response has. Another service may respond with JSON too. */
   readonly expects: keyof Reply;
-  readonly method?: "GET" | "POST";
-  readonly body?: string;
+  /** Makes the request a POST. */
+  readonly body?: string | undefined;
   readonly signal?: AbortSignal | undefined;
   /** How long the API may wait before it responds, in milliseconds. */
   readonly holdMs?: number;
@@ -133,7 +158,7 @@ interface Call {
  * ```
  * @throws {TypeError} when an option cannot be used.
  */
-export function createClient(options: ClientOptions): Client & GroupClient & SignalClient {
+export function createClient(options: ClientOptions): Client & GroupClient & SignalClient & RunClient {
   const { token, retryForMs = 30_000 } = options;
   const send = options.fetch ?? ((url, init) => fetch(url, init));
   const root = rootOf(options.url);
@@ -145,21 +170,21 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
   }
 
   /** Sends one request. Returns the error instead of throwing it if the request can be sent again. */
-  async function attempt(path: string, { expects, method = "GET", body, signal, holdMs = 0 }: Call) {
+  async function attempt(path: string, { expects, body, signal, holdMs = 0 }: Call) {
     const late = AbortSignal.timeout(holdMs + RESPONSE_MS);
     let response: Response;
     let text: string;
     try {
       response = await send(root + path, {
-        method,
+        method: body ? "POST" : "GET",
         headers: {
-          ...(token !== undefined && { authorization: `Bearer ${token}` }),
-          ...(body !== undefined && { "content-type": "application/json" }),
+          ...(token && { authorization: `Bearer ${token}` }),
+          ...(body && { "content-type": "application/json" }),
         },
         // Another address must not get the token, and a POST would become a GET.
         redirect: "manual",
-        signal: signal === undefined ? late : AbortSignal.any([late, signal]),
-        ...(body !== undefined && { body }),
+        signal: signal ? AbortSignal.any([late, signal]) : late,
+        ...(body && { body }),
       });
       text = await response.text();
     } catch (cause) {
@@ -174,7 +199,7 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     }
     const { status, ok } = response;
     const reply = parsed(text);
-    if (ok && reply !== undefined && expects in reply) return reply;
+    if (ok && reply && expects in reply) return reply;
     const { code = "unreachable", failure } = reply ?? {};
     const message =
       reply?.error ?? `${root} responded with status ${status}, but not as Eddy's API does. Check the url`;
@@ -198,16 +223,28 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     }
   }
 
+  async function post<Was>(queue: AnyQueue, id: string, verb: string, more?: Partial<Call>): Promise<Was> {
+    return (await call(`${pathOf(queue, id)}/${verb}`, { expects: "was", body: "{}", ...more })).was as Was;
+  }
+
+  /** Returns undefined for a job or a group that is not in the queue. */
+  async function lookUp<T>(queue: AnyQueue, id: string, rest: string, kind?: "groups", body?: string) {
+    return call(pathOf(queue, id, kind) + rest, { expects: "id", body }).catch(absent) as Promise<
+      T | undefined
+    >;
+  }
+
   async function change(queue: AnyQueue, id: string, verb: string): Promise<JobState | undefined> {
     try {
-      return (await call(`${pathOf(queue, id)}/${verb}`, { expects: "was", method: "POST" })).was;
+      return await post<JobState>(queue, id, verb);
     } catch (error) {
-      if ((error as ClientError).code === "job-done") return "done";
-      return absent(error);
+      const { code } = error as ClientError;
+      if (code === "job-done") return "done";
+      return code === "run-refused" && verb === "cancel" ? "dead" : absent(error);
     }
   }
 
-  const client: Client & GroupClient & SignalClient = {
+  const client: Client & GroupClient & SignalClient & RunClient = {
     async enqueue(queue, body, options) {
       const [enqueued] = await client.enqueueMany(queue, [{ ...options, body }]);
       return enqueued as Enqueued;
@@ -216,13 +253,14 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
       const body = jsonOf("A body", { requestId: crypto.randomUUID(), jobs: jobs.map(withBase64) });
       const { jobs: enqueued = [] } = await call(`${pathOf(queue)}/batch`, {
         expects: "jobs",
-        method: "POST",
         body,
       });
       return enqueued;
     },
     async job(queue, id) {
-      return (await call(pathOf(queue, id), { expects: "state" }).catch(absent)) as JobDetails | undefined;
+      const job = await lookUp<JobDetails>(queue, id, "");
+      // Earlier versions of the API do not know this parameter.
+      return job?.run && !job.run.calls ? lookUp(queue, id, "?calls=true") : job;
     },
     async result(queue: AnyQueue, id: string, options: ResultOptions = {}) {
       const { timeout = 30_000, timeoutMs = timeoutOf(timeout), signal } = options;
@@ -241,10 +279,16 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     },
     cancel: (queue, id) => change(queue, id, "cancel"),
     runNow: (queue, id) => change(queue, id, "run-now"),
+    pause: (queue, id) => post(queue, id, "pause"),
+    resume: (queue, id) => post(queue, id, "resume"),
+    restart: (queue, id, options = {}) =>
+      post(queue, id, "restart", { body: JSON.stringify(options), retryForMs: 0 }),
+    delete: (queue, id) => lookUp(queue, id, "/delete", undefined, "{}").then(Boolean),
+    journal: (queue, id) => lookUp(queue, id, "/journal"),
     async signal(queue, id, name, value = true) {
       const path = `${pathOf(queue, id)}/signals/${idToSegment(name)}`;
       const body = jsonOf("The signal's value", value);
-      return (await call(path, { expects: "outcome", method: "POST", body })).outcome as Signalled;
+      return (await call(path, { expects: "outcome", body })).outcome as Signalled;
     },
     async groups(queue, { after, limit } = {}) {
       const query = new URLSearchParams();
@@ -252,14 +296,8 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
       if (limit !== undefined) query.set("limit", String(limit));
       return (await call(`${pathOf(queue)}/groups?${query}`, { expects: "groups" })).groups ?? [];
     },
-    async group(queue, id) {
-      const reply = await call(pathOf(queue, id, "groups"), { expects: "id" }).catch(absent);
-      return reply as GroupDetails | undefined;
-    },
-    async cancelGroup(queue, id) {
-      const path = `${pathOf(queue, id, "groups")}/cancel`;
-      return (await call(path, { expects: "id", method: "POST" }).catch(absent)) !== undefined;
-    },
+    group: (queue, id) => lookUp(queue, id, "", "groups"),
+    cancelGroup: (queue, id) => lookUp(queue, id, "/cancel", "groups", "{}").then(Boolean),
   };
   return client;
 }
@@ -273,7 +311,7 @@ interface Reply {
   readonly groups?: readonly GroupDetails[];
   readonly id?: string;
   readonly outcome?: Signalled;
-  readonly was?: JobState;
+  readonly was?: JobState | RunStatus;
   readonly state?: JobState;
   readonly result?: unknown;
 }
@@ -335,7 +373,7 @@ function jsonOf(what: string, value: unknown): string {
     throw new TypeError(`${what} cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
   }
   const warning = checkJsonBody(value, json);
-  if (warning !== undefined) console.warn(warning);
+  if (warning) console.warn(warning);
   return json;
 }
 

@@ -35,13 +35,22 @@ import {
   deleteJob,
   pauseRun,
   type RestartOptions,
+  refuseLost,
   restartRun,
   resumeRun,
   runJobNow,
   unbegun,
 } from "../workflow/control.ts";
-import { callsOf, entriesOf, type RunDetails, type RunStatus, runOf } from "../workflow/details.ts";
+import {
+  callsOf,
+  entriesOf,
+  JOURNAL_LOST,
+  type RunDetails,
+  type RunStatus,
+  runOf,
+} from "../workflow/details.ts";
 import { Journal } from "../workflow/journal.ts";
+import { JournalLostError } from "../workflow/pages.ts";
 import { waitsOf } from "../workflow/suspension.ts";
 import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
@@ -83,7 +92,7 @@ const RESULT = options({
   signal: v.optional(SIGNAL),
 });
 
-const RESTART = options({ from: v.optional(v.string("the name of a call")) });
+export const RESTART = options({ from: v.optional(v.string("the name of a call")) });
 
 /** Finds and changes single jobs. */
 export class SingleJobs {
@@ -111,14 +120,14 @@ export class SingleJobs {
 
   async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
     const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
-    return found && journalOf(await this.#openQueue(queue), found);
+    return found && journalOf(await this.#openQueue(queue), found).catch(refuseLost(id, "read"));
   }
 
   cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
     return this.#call(
       queue,
       "cancel",
-      (opened) => opened.cancel && cancelJob(this.#target(queue, opened), id),
+      (opened) => opened.cancel && cancelJob(this.#target(queue, opened), id).then(({ was }) => was),
     );
   }
 
@@ -126,7 +135,7 @@ export class SingleJobs {
     return this.#call(
       queue,
       "runNow",
-      (opened) => opened.runNow && runJobNow(this.#target(queue, opened), id),
+      (opened) => opened.runNow && runJobNow(this.#target(queue, opened), id).then(({ was }) => was),
     );
   }
 
@@ -216,10 +225,18 @@ function notSupported(broker: string, verb: string): NotSupportedError {
  * @param isRun true if the queue is known to have a workflow.
  */
 export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun = false): Promise<JobDetails> {
-  const { resultLost, ...details } = detailsOf(queue.name, job);
+  const brief = detailsOf(queue.name, job);
+  const { resultLost: _, ...details } = brief;
   const run = details.run ?? (isRun ? unbegun(job) : undefined);
-  if (run === undefined) return { ...details, ...(resultLost !== undefined && { resultLost }) };
-  const journal = new Journal(await entriesOf(queue, readSaved(job.saved)));
+  if (run === undefined) return brief;
+  let journal: Journal;
+  try {
+    journal = new Journal(await entriesOf(queue, readSaved(job.saved)));
+  } catch (error) {
+    if (!(error instanceof JournalLostError)) throw error;
+    const lost = brief.resultLost && { resultLost: "The store has lost it" };
+    return { ...details, ...lost, run: { ...run, reason: run.reason ?? JOURNAL_LOST } };
+  }
   const calls = callsOf(journal);
   const steps = calls.filter(({ kind, state }) => kind === "step" && state === "done");
   const children = calls.flatMap(({ child }) => child ?? []);

@@ -1,5 +1,5 @@
 /**
- * Shows single jobs, cancels them, runs them now, and waits for their results.
+ * Shows and controls single jobs and runs, and waits for their results.
  *
  * @module
  */
@@ -7,18 +7,32 @@
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { isJobId } from "../broker.ts";
+import { isJobId, type PeekedJob } from "../broker.ts";
 import type { Producer } from "../enqueue/producer.ts";
-import { detailsOf, type JobDetails } from "../enqueue/single_jobs.ts";
+import { RESTART } from "../enqueue/single_jobs.ts";
+import { RunRefusedError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
+import { journalOf } from "../workflow/check.ts";
+import {
+  type ChangedJob,
+  type ControlTarget,
+  cancelJob,
+  deleteJob,
+  pauseRun,
+  refuseLost,
+  restartRun,
+  resumeRun,
+  runJobNow,
+} from "../workflow/control.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import { BODIES, shownWithBody, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
   CHANGE,
+  jsonOptionsOf,
   parametersOf,
   READ,
   Refusal,
@@ -26,8 +40,9 @@ import {
   unknownJob,
   withTextDurations,
 } from "./request.ts";
+import { asJson, shownJob, withoutData } from "./shown_job.ts";
 
-export const SHOW = options({ bodies: BODIES });
+export const SHOW = options({ bodies: BODIES, calls: BODIES });
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
 const MOST_WAIT_MS = 30_000;
 export const RESULT = options({
@@ -43,11 +58,14 @@ export interface JobRouteOptions {
 export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   const routes = new Hono();
   const path = "/queues/:queue/jobs/:id";
+  const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
 
   routes.get(path, async (c) => {
-    const withBody = parametersOf(c, SHOW).bodies === "true";
+    const { bodies, calls } = parametersOf(c, SHOW);
+    const withBody = bodies === "true";
     if (withBody) assertFullAccess(c);
-    const job = await find(c, registry);
+    const target = await targetOf(c);
+    const job = await shownJob(target, await find(target, c), calls === "true");
     return c.json(shownWithBody(accessOf(c) === "full" ? job : withoutData(job), withBody));
   });
   refuseOtherMethods(routes, path, READ);
@@ -56,46 +74,80 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
     assertFullAccess(c);
     const { timeoutMs } = parametersOf(c, withTextDurations(RESULT, { timeout: "timeoutMs" }));
     // Otherwise a misspelt id would wait for the whole time.
-    const { queue, id } = await find(c, registry);
+    const target = await targetOf(c);
+    await find(target, c);
+    const [queue, id] = [target.queue.name, idOf(c)];
     const { signal } = c.req.raw;
     const definition = await registry.find(queue);
     const result = await producer.result(definition, id, { timeoutMs, signal }).catch((error) => {
       throw signal.aborted ? new Refusal(400, "cut-off", "The caller did not wait for the result") : error;
     });
-    return c.json({ queue, id, result });
+    return c.json({ queue, id, result: asJson(result) });
   });
   refuseOtherMethods(routes, `${path}/result`, READ);
 
-  routes.post(`${path}/cancel`, (c) => change(c, registry, "cancel"));
-  routes.post(`${path}/run-now`, (c) => change(c, registry, "runNow"));
-  for (const verb of ["cancel", "run-now"]) refuseOtherMethods(routes, `${path}/${verb}`, CHANGE);
+  routes.get(`${path}/journal`, async (c) => {
+    assertFullAccess(c);
+    assertNoParameters(c);
+    const target = await targetOf(c);
+    const journal = await journalOf(target.queue, await find(target, c)).catch(refuseLost(idOf(c), "read"));
+    if (journal !== undefined) return c.json(journal as object);
+    throw new Refusal(
+      404,
+      "unknown-job",
+      "The job has no journal: it is a plain job, or a run that has not begun",
+    );
+  });
+  refuseOtherMethods(routes, `${path}/journal`, READ);
+
+  /** Adds a route that changes one job. `needs` is the method that the broker must have. */
+  const change = (
+    verb: string,
+    needs: "cancel" | "runNow" | "signal",
+    act: (target: ControlTarget, id: string, c: Context) => Promise<object>,
+  ): void => {
+    routes.post(`${path}/${verb}`, async (c) => {
+      assertNoParameters(c);
+      const target = await targetOf(c);
+      const { queue } = target;
+      const id = idOf(c);
+      supported<never, unknown>(queue, needs === "signal" ? "workflows" : needs, queue[needs]);
+      return c.json({ queue: queue.name, id, ...(await act(target, id, c)) });
+    });
+    refuseOtherMethods(routes, `${path}/${verb}`, CHANGE);
+  };
+  change("cancel", "cancel", async (target, id) => mustChange(await cancelOrRefuse(target, id)));
+  change("run-now", "runNow", async (target, id) => mustChange(await runJobNow(target, id)));
+  change("pause", "signal", async (target, id) => ({ was: await pauseRun(target, id) }));
+  change("resume", "signal", async (target, id) => ({ was: await resumeRun(target, id) }));
+  change("restart", "signal", async (target, id, c) => ({
+    was: await restartRun(target, id, await jsonOptionsOf(c.req.raw, RESTART)),
+  }));
+  change("delete", "cancel", async (target, id) => {
+    if (await deleteJob(target, id)) return { deleted: true };
+    throw unknownJob();
+  });
   return routes;
 }
 
-/** Returns a job without its result and what its handler saved. The names of steps and signals remain. */
-function withoutData({ result: _result, progress: _progress, notes: _notes, ...job }: JobDetails) {
-  return { ...job, steps: onlyNames(job.steps), signals: job.signals && onlyNames(job.signals) };
+/** Like `cancelJob`, but throws for a failed run. Its state alone would read as "a dead letter was deleted". */
+export async function cancelOrRefuse(target: ControlTarget, id: string): Promise<ChangedJob> {
+  const changed = await cancelJob(target, id);
+  if (changed.run !== "failed") return changed;
+  throw new RunRefusedError(id, "cancel", "it has failed already. Use delete to discard it");
 }
 
-function onlyNames(values: object): Record<string, null> {
-  return Object.fromEntries(Object.keys(values).map((name) => [name, null]));
+function mustChange(changed: ChangedJob): ChangedJob {
+  const { was, run } = changed;
+  if (was === undefined) throw unknownJob();
+  if (was !== "done") return changed;
+  throw new Refusal(409, "job-done", `The job is ${run ?? was} already, so nothing was changed`, { run });
 }
 
-async function find(c: Context, registry: QueueRegistry): Promise<JobDetails> {
-  const queue = await registry.open(c.req.param("queue") ?? "");
+async function find({ queue }: ControlTarget, c: Context): Promise<PeekedJob> {
   const found = await supported(queue, "looking up single jobs", queue.find)(storedId(idOf(c)));
   if (found === undefined) throw unknownJob();
-  return detailsOf(queue.name, found);
-}
-
-async function change(c: Context, registry: QueueRegistry, verb: "cancel" | "runNow"): Promise<Response> {
-  assertNoParameters(c);
-  const queue = await registry.open(c.req.param("queue") ?? "");
-  const id = idOf(c);
-  const was = await supported(queue, verb, queue[verb])(storedId(id));
-  if (was === undefined) throw unknownJob();
-  if (was === "done") throw new Refusal(409, "job-done", "The job is done already, so nothing was changed");
-  return c.json({ queue: queue.name, id, was });
+  return found;
 }
 
 /** Returns the id in the path, as the user gave it. */

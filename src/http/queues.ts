@@ -10,18 +10,21 @@ import type { BrokerQueue, JobState, PeekedJob, QueueSizes, RawBody } from "../b
 import { toText } from "../define/body.ts";
 import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { LIMITS } from "../define/options.ts";
+import { readSaved } from "../define/saved.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
 import { peekJobs } from "../enqueue/peek.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
 import { activityOf, type QueueActivity, type QueueReading } from "../history/activity.ts";
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
-import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import { type JobWait, waitingFor } from "../waits/details.ts";
 import type { QueueStats } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
+import type { ControlTarget } from "../workflow/control.ts";
+import { type RunDetails, runOf } from "../workflow/details.ts";
+import { MOST_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../workflow/redrive.ts";
 import { assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -160,16 +163,17 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
 
   routes.post("/queues/:queue/redrive", async (c) => {
     assertNoParameters(c, IN_BODY);
-    const queue = await registry.open(c.req.param("queue"));
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
     const { ids, limit } = await jsonOptionsOf(c.req.raw, REDRIVE);
     const redrive = supported(queue, "redrive", queue.redrive);
     if (ids === undefined) {
-      return c.json({ queue: queue.name, redriven: await redrive({ limit: limit ?? MOST_REDRIVEN }) });
+      return c.json({ queue: queue.name, ...(await redriveOldest(target, redrive, limit ?? MOST_REDRIVEN)) });
     }
     if (limit !== undefined) {
       throw new Refusal(400, "invalid-option", "Use ids or limit, not both");
     }
-    return c.json({ queue: queue.name, ...(await redriveNamed(redrive, ids, platform)) });
+    return c.json({ queue: queue.name, ...(await redriveNamed(target, redrive, ids, platform)) });
   });
 
   routes.post("/queues/:queue/clear", async (c) => {
@@ -218,10 +222,11 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
 
 /**
  * Redrives the dead letters with these ids, and returns the ids without one. Refuses with 404 if there is
- * none at all, and with 503 if the broker fails. Both answers say what was redriven before. At the
- * platform's request limit, the 503 also lists the ids that remain.
+ * none at all, with 409 if all are refused runs, and with 503 if the broker fails. These answers say what
+ * was redriven before. At the platform's request limit, the 503 also lists the ids that remain.
  */
 async function redriveNamed(
+  target: ControlTarget,
   redrive: NonNullable<BrokerQueue["redrive"]>,
   ids: readonly string[],
   { requestMeter }: Platform,
@@ -230,7 +235,7 @@ async function redriveNamed(
   const unique = [...new Set(ids)];
   for (const [index, id] of unique.entries()) {
     try {
-      await redriveByIds(redrive, [id], done);
+      await redriveByIds(target, redrive, [id], done);
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error;
       const remaining = requestMeter?.isLimitError(error) ? unique.slice(index) : undefined;
@@ -238,6 +243,9 @@ async function redriveNamed(
     }
   }
   if (done.redriven > 0) return done;
+  const reason = done.refused?.[0]?.reason;
+  if (reason)
+    throw new Refusal(409, "run-refused", `Cannot resume the run: ${reason}. Use restart`, { ...done });
   const message =
     "No dead letter has one of these ids. See the queue's dead letters, or leave out ids to redrive all";
   throw new Refusal(404, "no-dead-letter", message, { ...done });
@@ -260,6 +268,8 @@ export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" |
   /** The first of the job's `waitCount` waits. */
   readonly waitingFor?: readonly JobWait[];
   readonly waitCount?: number;
+  /** Set for a run that has begun. */
+  readonly run?: RunDetails;
 }
 
 /**
@@ -272,7 +282,8 @@ export function shown(peeked: PeekedJob, withBody: boolean): Record<string, unkn
   const listed: ListedJob = waits
     ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
     : job;
-  return shownWithBody({ ...listed, body: job.body }, withBody);
+  const run = runOf(job, readSaved(peeked.saved));
+  return shownWithBody({ ...listed, ...(run && { run }), body: job.body }, withBody);
 }
 
 /** Returns a job's fields, with its body only if that was asked for. */
@@ -292,38 +303,4 @@ function bodyFields(body: RawBody): Record<string, string> {
     const units = Array.from(bytes, (byte) => String.fromCharCode(byte));
     return { bodyBase64: btoa(units.join("")) };
   }
-}
-
-/** The most dead letters that are redriven without a limit. */
-export const MOST_REDRIVEN = 1_000_000;
-
-/** The results of a redrive by ids. */
-export interface Redriven {
-  /**
-   * The number of dead letters that were redriven. One id can have several, if it was enqueued again after
-   * the first.
-   */
-  redriven: number;
-  /** The ids without a dead letter. */
-  readonly absent: string[];
-}
-
-/**
- * Redrives the dead letters with these ids. Asks for one id at a time, since the broker only returns how many
- * it found.
- *
- * @param done is updated on the way, so that the caller knows what was redriven before the broker failed.
- * @throws {BrokerError} when the broker fails.
- */
-export async function redriveByIds(
-  redrive: NonNullable<BrokerQueue["redrive"]>,
-  ids: readonly string[],
-  done: Redriven = { redriven: 0, absent: [] },
-): Promise<Redriven> {
-  for (const id of new Set(ids)) {
-    const count = await redrive({ ids: [storedId(id)], limit: MOST_REDRIVEN });
-    done.redriven += count;
-    if (count === 0) done.absent.push(id);
-  }
-  return done;
 }

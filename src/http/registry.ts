@@ -9,6 +9,7 @@ import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts
 import type { WorkerDefinition } from "../define/worker.ts";
 import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
+import type { ControlTarget } from "../workflow/control.ts";
 import { type OtherQueue, OtherQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 
@@ -20,17 +21,15 @@ export class QueueRegistry {
   readonly #definition: WorkerDefinition | undefined;
   readonly broker: Broker;
   readonly #opened = new Map<string, Promise<BrokerQueue>>();
+  readonly #platform: Platform;
   readonly #others: OtherQueues | undefined;
   /** True if the app ends with its request, as on Cloudflare Workers. */
   readonly #isShortLived: boolean;
 
-  constructor(
-    definition: WorkerDefinition | undefined,
-    broker: Broker,
-    platform: Pick<Platform, "now" | "limits">,
-  ) {
+  constructor(definition: WorkerDefinition | undefined, broker: Broker, platform: Platform) {
     this.#definition = definition;
     this.broker = broker;
+    this.#platform = platform;
     this.#isShortLived = Number.isFinite(platform.limits.requests);
     this.#others = definition && new OtherQueues(broker, platform, this.names);
   }
@@ -97,6 +96,13 @@ export class QueueRegistry {
       this.#opened.delete(name);
       throw error;
     }
+  }
+
+  /** Like {@linkcode QueueRegistry.open}, and says whether the queue has a workflow. */
+  async target(name: string): Promise<ControlTarget> {
+    const known = this.#definition?.queues.find((one) => one.handler.queue.name === name);
+    const isWorkflow = known && known.handler.workflow !== undefined;
+    return { queue: await this.open(name), platform: this.#platform, isWorkflow };
   }
 
   /** True if {@linkcode QueueRegistry.open} would not ask the broker for this queue of the worker. */

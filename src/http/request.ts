@@ -18,10 +18,12 @@ import {
   EnqueueError,
   InvalidBodyError,
   isEddyError,
+  JobCancelledError,
   JobFailedError,
   NotSupportedError,
   ResultLostError,
   ResultTimeoutError,
+  RunRefusedError,
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
@@ -98,6 +100,13 @@ function refusalOf(error: Error): Refusal | undefined {
   if (error instanceof TooLargeError) return new Refusal(413, error.code, error.message);
   if (error instanceof NotSupportedError) return new Refusal(501, error.code, error.message);
   if (error instanceof UnknownJobError) return unknownJob();
+  if (error instanceof RunRefusedError)
+    return new Refusal(
+      409,
+      error.code,
+      error.message.replace(` run ${error.jobId}:`, () => " the run:"),
+    );
+  if (error instanceof JobCancelledError) return new Refusal(409, error.code, "The run was cancelled");
   if (error instanceof JobFailedError) {
     const { code, failure } = error;
     return new Refusal(409, code, `The job failed: ${failure?.message ?? "the reason is unknown"}`, {

@@ -30,9 +30,9 @@ export function signalRoute(registry: QueueRegistry): Hono {
       throw new Refusal(400, "invalid-option", message);
     }
     const value = await readValue(c.req.raw);
-    const queue = await registry.open(c.req.param("queue"));
+    const { queue, isWorkflow } = await registry.target(c.req.param("queue"));
     supported(queue, "signals", queue.signal);
-    const outcome = await sendSignal(queue, id, signal, value).catch(refuse);
+    const outcome = await sendSignal(queue, id, signal, value, isWorkflow).catch(refuse);
     return c.json({ queue: queue.name, id, signal, outcome });
   });
   refuseOtherMethods(routes, path, CHANGE);

@@ -12,10 +12,10 @@ import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } fr
 import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { didYouMean } from "../util/validate.ts";
-import { entriesOf, type RunDetails, type RunStatus, runOf } from "./details.ts";
+import { didYouMean, isPlain } from "../util/validate.ts";
+import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
 import { Journal } from "./journal.ts";
-import { deletePages } from "./pages.ts";
+import { deletePages, JournalLostError } from "./pages.ts";
 import { controlValue } from "./signals.ts";
 
 export interface RestartOptions {
@@ -35,23 +35,34 @@ interface FoundRun extends RunDetails {
   readonly saved: Saved;
 }
 
-/** Returns the state that the job was in. A run that has ended stays as it is. */
-export async function cancelJob(target: ControlTarget, id: string): Promise<JobState | undefined> {
-  const run = target.isWorkflow === false ? undefined : await findRun(target, id);
-  if (run?.job.state === "done" || run?.job.state === "dead") return run.job.state;
-  const result = run && (await request(target, id, "cancel"));
-  if (result === "ended") return "done";
-  // A job that waits for its group takes no signal, and has nothing to undo.
-  return result === "delivered" ? run?.job.state : target.queue.cancel?.(storedId(id));
+/** A job before it was cancelled or run now. */
+export interface ChangedJob {
+  /** Undefined if there is no such job. */
+  readonly was: JobState | undefined;
+  /** The status that it had, if it was treated as a run. */
+  readonly run?: RunStatus | undefined;
 }
 
-/** Returns the state that the job was in. */
-export async function runJobNow(target: ControlTarget, id: string): Promise<JobState | undefined> {
+/** Deletes a plain job, and asks a run to end. A run that has ended stays as it is. */
+export async function cancelJob(target: ControlTarget, id: string): Promise<ChangedJob> {
+  const run = target.isWorkflow === false ? undefined : await findRun(target, id);
+  if (run !== undefined) {
+    const changed = { was: run.job.state, run: run.status };
+    if (changed.was === "done" || changed.was === "dead") return changed;
+    const result = await request(target, id, "cancel");
+    if (result === "ended") return { was: "done" };
+    if (result === "delivered") return changed;
+  }
+  // A run that waits for its group takes no signal, and has nothing to undo.
+  return { was: await target.queue.cancel?.(storedId(id)) };
+}
+
+export async function runJobNow(target: ControlTarget, id: string): Promise<ChangedJob> {
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
   if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.reason);
-  if (run?.status !== "waiting") return target.queue.runNow?.(storedId(id));
+  if (run?.status !== "waiting") return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
   await request(target, id, "now");
-  return run.job.state;
+  return { was: run.job.state, run: run.status };
 }
 
 /** Returns the status that the run had. So do the next two functions. */
@@ -84,7 +95,10 @@ export async function restartRun(
     // The same for a repeated call, which thus restarts the run only once.
     id: `~restart~${saved.run}~${saved.version}`,
     action: "restart",
-    from: from === undefined ? undefined : numberOf(new Journal(await entriesOf(queue, saved)), id, from),
+    from:
+      from === undefined
+        ? undefined
+        : numberOf(new Journal(await entriesOf(queue, saved).catch(refuseLost(id, "restart"))), id, from),
   };
   if (job.state === "done") {
     const { [EXPIRES_HEADER]: _, ...headers } = withoutTies(job.headers);
@@ -120,13 +134,21 @@ export async function deleteJob({ queue }: ControlTarget, id: string): Promise<b
   return true;
 }
 
+/** Returns an error handler for a call that needs all of a run's journal. */
+export function refuseLost(id: string, verb: string): (error: unknown) => never {
+  return (error) => {
+    throw error instanceof JournalLostError ? new RunRefusedError(id, verb, JOURNAL_LOST) : error;
+  };
+}
+
 /** Returns the number of the call to restart from. */
 function numberOf({ calls }: Journal, id: string, from: string): number {
   const own = calls.filter(({ kind }) => kind !== "undo");
   const call = own.find(({ label }) => label === from);
   if (call === undefined) {
     const names = own.slice(0, 50).map(({ label }) => label);
-    throw new RunRefusedError(id, "restart", `it has no call "${from}". ${didYouMean(String(from), names)}`);
+    const name = isPlain(from) ? `"${from}"` : "of that name";
+    throw new RunRefusedError(id, "restart", `it has no call ${name}. ${didYouMean(from, names)}`);
   }
   const undone = calls.findLast(({ of = Infinity }) => of < call.number);
   if (undone === undefined) return call.number;

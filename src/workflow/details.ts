@@ -48,11 +48,13 @@ export interface CallDetails {
 
 export interface RunDetails {
   readonly status: RunStatus;
-  /** Why it is blocked, or why a failed run cannot be resumed. */
+  /** Why it is blocked, why a failed run cannot be resumed, or why its calls are missing. */
   readonly reason?: string | undefined;
   /** In the order in which they were made. Unset in lists of jobs. */
   readonly calls?: readonly CallDetails[] | undefined;
 }
+
+export const JOURNAL_LOST = "the store has lost a part of its journal";
 
 /** Returns undefined for a job that no workflow has had. */
 export function runOf({ state }: Pick<PeekedJob, "state">, saved: Saved): RunDetails | undefined {

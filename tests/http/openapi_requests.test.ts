@@ -58,6 +58,9 @@ const KNOWN: Readonly<Record<string, readonly string[]>> = {
   token: [await streamToken({ secret: SECRET, platform }, { name: "tasks" }, "done")],
 };
 
+/** These operations get a queue of runs instead, with the same ids. */
+const FOR_RUNS = /\/jobs\/\{id\}\/(pause|resume|restart|journal)$/;
+
 /** Requests wait for so long, by default for 30 seconds. Here they always have it, with a short time. */
 const WAIT = "timeoutMs";
 
@@ -75,12 +78,21 @@ const BROKERS = {
 
 describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
   const tasks = queue<unknown>("tasks", { dedupeWindowMs: 0 });
+  const runs = queue<unknown>("runs");
   const definition = defineWorker({
     queues: [
       tasks.handle((job) => (job.id === "dead" ? job.deadLetter("no luck") : [job.id]), {
         keepDone: {},
         pollMs: { min: 1, max: 5 },
       }),
+      runs.workflow(
+        async (run) => {
+          await run.step("count", () => 1n);
+          if (run.id === "dead") throw new Error("no luck");
+          if (run.id === "waits") await run.waitFor("go");
+        },
+        { pollMs: { min: 1, max: 5 } },
+      ),
     ],
   });
   const faults: unknown[] = [];
@@ -119,9 +131,17 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
     }
   }
 
-  async function send({ path, ...init }: Sent): Promise<Answer> {
-    await prepare();
-    return await ask(app, path, init);
+  async function prepareRuns(): Promise<void> {
+    for (const id of KNOWN.id!) {
+      await post(app, "/v1/queues/runs/jobs", "{}", { "eddy-id": id });
+      if (id !== "waits") await ask(app, `/v1/queues/runs/jobs/${id}/result`);
+    }
+  }
+
+  async function send(one: Described, { path, ...init }: Sent): Promise<Answer> {
+    const isForRuns = FOR_RUNS.test(one.path);
+    await (isForRuns ? prepareRuns() : prepare());
+    return await ask(app, isForRuns ? path.replace("/tasks/", "/runs/") : path, init);
   }
 
   for (const one of operations) {
@@ -131,7 +151,7 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
       let successes = 0;
       await fc.assert(
         fc.asyncProperty(requestsFor(one), async (request) => {
-          const answer = await send(request);
+          const answer = await send(one, request);
           expectDescribed(one, answer);
           if (answer.json.code === "invalid-option") expect(answer.json.error).toMatch(OTHER_RULES);
           if (answer.status < 300) successes += 1;
@@ -147,7 +167,7 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
     test(`${name} refuses other requests`, async () => {
       await fc.assert(
         fc.asyncProperty(wrongRequestsFor(one), async (request) => {
-          const answer = await send(request);
+          const answer = await send(one, request);
           expect(answer.status).toBeWithin(400, 500);
           expectDescribed(one, answer);
         }),

@@ -23,6 +23,8 @@ export const ERRORS = {
   "wrong-method": [405, "the path does not support the method. `allow` lists those that it supports"],
   "job-done": [409, "the job is done, so it cannot be cancelled or started"],
   "job-failed": [409, "the job has no result, because it is a dead letter. `failure` says why"],
+  "job-cancelled": [409, "the run has no result, because it was cancelled"],
+  "run-refused": [409, "the run's status does not allow this, or the job is not a run. `error` says why"],
   "result-lost": [409, "the job is done, but its result is too large or JSON cannot hold it"],
   draining: [409, "another `POST /v1/drain` is still running. Wait for its report"],
   "too-large": [413, "the body or the request is too large"],

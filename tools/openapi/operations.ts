@@ -11,6 +11,7 @@ import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
 import { ID } from "../../src/enqueue/new_jobs.ts";
+import { RESTART } from "../../src/enqueue/single_jobs.ts";
 import { GROUP_ID } from "../../src/groups/lookup.ts";
 import { BATCH } from "../../src/http/batch.ts";
 import { DOCTOR } from "../../src/http/doctor.ts";
@@ -151,6 +152,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getJob",
     tag: "Jobs",
     summary: "Returns a job with all that is known of it",
+    description: "A run whose journal has outgrown its job has its calls only with `calls=true`.",
     parameters: SHOW,
     responses: { 200: response.COMPONENTS.Job },
     errors: ["not-supported"],
@@ -161,21 +163,59 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Waits until the job is done, and returns its result",
     parameters: RESULT,
     responses: { 200: response.RESULT_OF_JOB },
-    errors: ["cut-off", "job-failed", "not-supported", "result-lost", "result-timeout"],
+    errors: ["cut-off", "job-cancelled", "job-failed", "not-supported", "result-lost", "result-timeout"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/cancel": {
     id: "cancelJob",
     tag: "Jobs",
     summary: "Deletes the job. If it runs, its handler's signal is aborted",
+    description:
+      "The run of a workflow is asked to end instead. A worker undoes its steps, and it keeps its record.",
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported"],
+    errors: ["job-done", "not-supported", "run-refused"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/run-now": {
     id: "runJobNow",
     tag: "Jobs",
     summary: "Makes a delayed job or a dead letter ready",
     responses: { 200: response.CHANGED_JOB },
-    errors: ["job-done", "not-supported"],
+    errors: ["job-done", "not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/pause": {
+    id: "pauseRun",
+    tag: "Jobs",
+    summary: "Pauses a run. Its running steps finish, and nothing else begins",
+    responses: { 200: response.CHANGED_RUN },
+    errors: ["not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/resume": {
+    id: "resumeRun",
+    tag: "Jobs",
+    summary: "Lets a paused, blocked or failed run go on",
+    responses: { 200: response.CHANGED_RUN },
+    errors: ["not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/restart": {
+    id: "restartRun",
+    tag: "Jobs",
+    summary: "Starts an ended or blocked run again, from its beginning or `from` one of its calls",
+    options: RESTART,
+    responses: { 200: response.CHANGED_RUN },
+    errors: ["not-supported", "run-refused"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/delete": {
+    id: "deleteJob",
+    tag: "Jobs",
+    summary: "Deletes a job or a run in any state. Nothing is undone",
+    responses: { 200: response.DELETED_JOB },
+    errors: ["not-supported"],
+  },
+  "GET /v1/queues/{queue}/jobs/{id}/journal": {
+    id: "getJournal",
+    tag: "Jobs",
+    summary: "Returns a run's whole journal, for a replay in a test",
+    responses: { 200: response.JOURNAL },
+    errors: ["not-supported", "run-refused"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/signals/{signal}": {
     id: "signalJob",
@@ -238,7 +278,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     description: "Use `ids` or `limit`, not both. Without them, all dead letters are made ready.",
     options: REDRIVE,
     responses: { 200: response.REDRIVEN },
-    errors: ["no-dead-letter", "not-supported"],
+    errors: ["no-dead-letter", "not-supported", "run-refused"],
   },
   "POST /v1/queues/{queue}/clear": {
     id: "clearQueue",

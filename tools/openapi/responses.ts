@@ -21,16 +21,19 @@ import type { DoctorReport } from "../../src/doctor/doctor.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
 import type { AcceptedLine, RejectedLine } from "../../src/enqueue/ndjson.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
-import type { JobFailure } from "../../src/errors.ts";
+import type { JobFailure, PlainError } from "../../src/errors.ts";
 import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
-import type { ListedJob, QueueReport, Redriven } from "../../src/http/queues.ts";
+import type { ListedJob, QueueReport } from "../../src/http/queues.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { JobWait } from "../../src/waits/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
+import type { SavedJournal } from "../../src/workflow/check.ts";
+import type { CallDetails, RunDetails } from "../../src/workflow/details.ts";
+import type { Redriven, RefusedRun } from "../../src/workflow/redrive.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
 type Fields<T> = { readonly [Name in keyof T]-?: v.GenericSchema<unknown, T[Name] | undefined> };
@@ -141,6 +144,40 @@ const WAIT = shape<JobWait>({
   child: v.optional(JOB_REF),
 });
 
+const PLAIN_ERROR = described(
+  v.record(v.string(), v.unknown()),
+  "The `name`, the `message` and the other fields of an error",
+) as v.GenericSchema<unknown, PlainError>;
+const RUN_STATUS = v.picklist([
+  "queued",
+  "running",
+  "waiting",
+  "paused",
+  "blocked",
+  "done",
+  "failed",
+  "cancelled",
+]);
+const CALL = shape<CallDetails>({
+  name: described(text, "Repeated names are numbered, as in `send #2`"),
+  kind: v.picklist(["step", "sleep", "signal", "child", "enqueue", "undo"]),
+  state: v.picklist(["open", "done", "failed", "closed"]),
+  at: time,
+  endedAt: v.optional(time),
+  attempts: v.optional(count),
+  until: v.optional(time),
+  value: described(v.optional(v.unknown()), "A large value is replaced by its size"),
+  error: v.optional(PLAIN_ERROR),
+  child: v.optional(JOB_REF),
+});
+const RUN = shape<RunDetails>({
+  status: RUN_STATUS,
+  reason: v.optional(described(text, "Why it is blocked, or why it cannot be resumed")),
+  calls: v.optional(
+    described(v.array(CALL), "Left out in lists, and for a large journal without `calls=true`"),
+  ),
+});
+
 const job: Fields<Omit<ListedJob, "error" | "waitCount">> = {
   id: text,
   state: STATE,
@@ -153,6 +190,7 @@ const job: Fields<Omit<ListedJob, "error" | "waitCount">> = {
   diedAt: v.optional(time),
   doneAt: v.optional(time),
   waitingFor: v.optional(described(v.array(WAIT), "What the job waits for. A list has the first ten")),
+  run: v.optional(RUN),
 };
 
 const LISTED_JOB = shape<ListedJob & ShownBody>({
@@ -163,7 +201,14 @@ const LISTED_JOB = shape<ListedJob & ShownBody>({
 });
 
 const FAILURE = described(
-  shape<JobFailure>({ message: text, stack: v.optional(text), attempt: count, at: time }),
+  shape<JobFailure>({
+    message: text,
+    error: v.optional(PLAIN_ERROR),
+    step: v.optional(text),
+    stack: v.optional(text),
+    attempt: count,
+    at: time,
+  }),
   "Why an attempt failed",
 );
 
@@ -264,6 +309,9 @@ const DRAINED = shape<DrainReport>({
 const redriven: Fields<Redriven> = {
   redriven: described(count, "The number of dead letters that were made ready"),
   absent: described(v.array(text), "The `ids` without a dead letter"),
+  refused: v.optional(
+    described(v.array(shape<RefusedRun>({ id: text, reason: text })), "The runs that stay dead letters"),
+  ),
 };
 
 const codes = Object.keys(ERRORS) as ErrorCode[];
@@ -277,6 +325,8 @@ const ERROR = v.object({
   failure: v.optional(FAILURE),
   redriven: v.optional(redriven.redriven),
   absent: v.optional(redriven.absent),
+  refused: redriven.refused,
+  run: v.optional(RUN_STATUS),
   accepted: v.optional(lines.accepted),
   rejected: v.optional(lines.rejected),
   unsentFrom: v.optional(described(lineNumber, "The first line that was not sent")),
@@ -299,6 +349,7 @@ export const COMPONENTS = {
   QueueRules: RULES,
   QueueSizes: SIZES,
   QueueStats: STATS,
+  Run: RUN,
   Schedule: SCHEDULE,
 };
 
@@ -371,6 +422,23 @@ export const CHANGED_JOB = v.object({
   queue: text,
   id: text,
   was: described(STATE, "The state that the job was in"),
+  run: v.optional(described(RUN_STATUS, "The status that it had, if it is a run")),
+});
+export const CHANGED_RUN = v.object({
+  queue: text,
+  id: text,
+  was: described(RUN_STATUS, "The status that the run had"),
+});
+export const DELETED_JOB = v.object({ queue: text, id: text, deleted: v.literal(true) });
+export const JOURNAL = shape<Omit<SavedJournal, "entries"> & { readonly entries: readonly unknown[] }>({
+  queue: text,
+  id: text,
+  key: v.optional(text),
+  headers,
+  enqueuedAt: time,
+  group: v.optional(shape<GroupCounts>(members)),
+  body: described(text, "The job's body, as Eddy stores values"),
+  entries: described(v.array(v.unknown()), "Only Eddy reads these"),
 });
 export const RESULT_OF_JOB = v.object({
   queue: text,

@@ -1,0 +1,109 @@
+/**
+ * Redrives dead letters, and leaves out the runs that must not go on. A worker would refuse them too, but the
+ * caller could not tell.
+ *
+ * @module
+ */
+import type { BrokerQueue, PeekedJob } from "../broker.ts";
+import { readSaved } from "../define/saved.ts";
+import { isJobId, shownId, storedId } from "../names.ts";
+import type { ControlTarget } from "./control.ts";
+import { type RunDetails, runOf } from "./details.ts";
+
+/** The most dead letters that are redriven without a limit. */
+export const MOST_REDRIVEN = 1_000_000;
+/** The number of dead letters that show whether a queue with an unknown handler has runs. */
+const SAMPLE = 20;
+/** The number of dead letters that one request redrives. */
+const PAGE = 200;
+
+/** A failed run that stays a dead letter. */
+export interface RefusedRun {
+  readonly id: string;
+  readonly reason: string;
+}
+
+/** The results of a redrive. */
+export interface Redriven {
+  /**
+   * The number of dead letters that were redriven. One id can have several, if it was enqueued again after
+   * the first.
+   */
+  redriven: number;
+  /** The ids without a dead letter. */
+  readonly absent: string[];
+  /** Unset if no run was refused. */
+  refused?: RefusedRun[];
+}
+
+type Redrive = NonNullable<BrokerQueue["redrive"]>;
+
+/** Redrives up to `limit` dead letters, oldest first. Refused runs do not count. */
+export async function redriveOldest(
+  target: ControlTarget,
+  redrive: Redrive,
+  limit: number,
+): Promise<Omit<Redriven, "absent">> {
+  const peek = async (most: number, newestFirst = false): Promise<readonly PeekedJob[]> =>
+    (await target.queue.peek?.("dead", most, { withBodies: false, newestFirst })) ?? [];
+  const hasRuns = mayHaveRuns(target) && (target.isWorkflow ?? (await peek(SAMPLE, true)).some(runIn));
+  if (!hasRuns) return { redriven: await redrive({ limit }) };
+
+  const refused: RefusedRun[] = [];
+  // A run that fails again meanwhile is not redriven twice.
+  const seen = new Set<string>();
+  let redriven = 0;
+  for (let hasMore = true; hasMore && redriven < limit; ) {
+    // Refused runs stay at the front, so each peek must reach beyond them.
+    const asked = 2 * refused.length + PAGE;
+    const jobs = await peek(asked);
+    const fresh = jobs.filter(({ id }) => !seen.has(id));
+    const ids: string[] = [];
+    for (const job of fresh) {
+      if (redriven + ids.length >= limit) break;
+      const reason = runIn(job)?.reason;
+      seen.add(job.id);
+      if (reason === undefined) ids.push(job.id);
+      else refused.push({ id: shownId(job.id), reason });
+    }
+    while (ids.length > 0) redriven += await redrive({ ids: ids.splice(0, PAGE), limit: limit - redriven });
+    hasMore = fresh.length > 0 && jobs.length === asked;
+  }
+  return { redriven, ...(refused.length > 0 && { refused }) };
+}
+
+/**
+ * Redrives the dead letters with these ids. Asks for one id at a time, since the broker only returns how many
+ * it found.
+ *
+ * @param done is updated on the way, so that the caller knows what was redriven before the broker failed.
+ * @throws {BrokerError} when the broker fails.
+ */
+export async function redriveByIds(
+  target: ControlTarget,
+  redrive: Redrive,
+  ids: readonly string[],
+  done: Redriven = { redriven: 0, absent: [] },
+): Promise<Redriven> {
+  for (const id of new Set(ids)) {
+    const stored = storedId(id);
+    const job = mayHaveRuns(target) && isJobId(stored) && (await target.queue.find?.(stored, ["dead"]));
+    const reason = job ? runIn(job)?.reason : undefined;
+    if (reason !== undefined) {
+      done.refused = [...(done.refused ?? []), { id, reason }];
+      continue;
+    }
+    const count = await redrive({ ids: [stored], limit: MOST_REDRIVEN });
+    done.redriven += count;
+    if (count === 0) done.absent.push(id);
+  }
+  return done;
+}
+
+function mayHaveRuns({ queue, isWorkflow }: ControlTarget): boolean {
+  return isWorkflow !== false && queue.signal !== undefined;
+}
+
+function runIn(job: PeekedJob): RunDetails | undefined {
+  return runOf(job, readSaved(job.saved));
+}
