@@ -8,6 +8,7 @@ import { isJobId, type JobState } from "../src/broker.ts";
 import { expectedId } from "../src/enqueue/new_jobs.ts";
 import { UnknownJobError } from "../src/errors.ts";
 import { storedId } from "../src/names.ts";
+import type { ChangedJob } from "../src/workflow/control.ts";
 import { FAILED_HELP } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 
@@ -34,11 +35,12 @@ export function noSuchJob(queue: string, id: string): CommandError {
  * @throws {CommandError} when nothing was changed.
  */
 export function changedFrom(
-  state: JobState | undefined,
+  { was: state, run }: ChangedJob,
   queue: string,
   id: string,
 ): Exclude<JobState, "done"> {
   if (state === undefined) throw noSuchJob(queue, id);
-  if (state === "done") throw new CommandError(`Job "${id}" is done already, so nothing was changed`);
+  if (state === "done")
+    throw new CommandError(`Job "${id}" is ${run ?? state} already, so nothing was changed`);
   return state;
 }

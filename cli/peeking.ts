@@ -9,6 +9,7 @@ import { shownId } from "../src/names.ts";
 import { parentOf } from "../src/waits/answers.ts";
 import { printable, shownMoment } from "./printable.ts";
 import type { AtQueue } from "./queue_command.ts";
+import { shownReason } from "./runs.ts";
 import type { ListEntry } from "./store/store.ts";
 import { shownJobRef, shownWaits } from "./waits.ts";
 
@@ -41,6 +42,7 @@ export async function peekAt(
       continue;
     }
     io.out(printable(`${job.id}  ${detailsOf(job, maxAttempts)}`));
+    if (job.run?.reason) io.out(`  ${printable(shownReason(job.run))}`);
     const body = job.body ?? job.bodyBase64;
     if (body !== undefined) io.out(`  ${printable(String(body))}`);
   }
@@ -63,7 +65,10 @@ function detailsOf(job: ListEntry, maxAttempts: number | undefined): string {
   const { waitCount = 0 } = job;
   const more = waitCount > 1 ? ` and ${waitCount - 1} more` : "";
   const parts = [
-    `attempts ${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`,
+    // Each step of a run has its own attempts.
+    job.run
+      ? `run ${job.run.status}`
+      : `attempts ${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`,
     ...(job.priority === "normal" ? [] : [`priority ${job.priority}`]),
     ...(job.key === undefined ? [] : [`key ${job.key}`]),
     ...(headers.length === 0 ? [] : [`headers ${headers.join(" ")}`]),
@@ -74,9 +79,9 @@ function detailsOf(job: ListEntry, maxAttempts: number | undefined): string {
 }
 
 /** Returns what happened to a job last, or will happen next, with the time. */
-function latestMoment({ enqueuedAt, dueAt, diedAt, doneAt }: ListEntry): [string, number] {
-  if (doneAt !== undefined) return ["done", doneAt];
+function latestMoment({ enqueuedAt, dueAt, diedAt, doneAt, run }: ListEntry): [string, number] {
+  if (doneAt !== undefined) return [run ? "ended" : "done", doneAt];
   if (diedAt !== undefined) return ["died", diedAt];
-  if (dueAt !== undefined) return ["due", dueAt];
+  if (dueAt !== undefined && run?.status !== "paused") return ["due", dueAt];
   return ["enqueued", enqueuedAt];
 }

@@ -10,6 +10,11 @@ export function printable(text: string): string {
   return text.replace(/[\x00-\x08\x0a-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g, escaped);
 }
 
+/** Returns a value as JSON that is safe to print, and still valid. */
+export function printableJson(value: unknown): string {
+  return JSON.stringify(value).replace(/[^ -~]/g, (char) => printable(char).replace("\\x", "\\u00"));
+}
+
 function escaped(char: string): string {
   if (char === "\n") return "\\n";
   const code = char.charCodeAt(0).toString(16);

@@ -68,8 +68,8 @@ export interface QueueCommand<F extends Flags> {
   readonly exits?: Readonly<Record<number, string>>;
   /** The flags that only this command has. */
   readonly flags?: F;
-  /** Creates a missing file or queue. By default a missing one is an error. */
-  readonly makes?: boolean;
+  /** True to create a missing file or queue. By default a missing one is an error. */
+  makes?(args: QueueArgs<F>): boolean;
   /** Throws a `UsageError` if the command line is wrong. Called before the broker is opened. */
   check?(args: QueueArgs<F>): void;
   /** Runs the command and returns the exit code. */
@@ -98,7 +98,7 @@ export function defineQueueCommand<const F extends Flags = Record<never, never>>
       command.check?.(args);
       if (name === undefined) throw new UsageError("Missing argument: QUEUE");
       return await withStore(context, given, [name], async (store, worker) => {
-        const queue = await store.open(name, command.makes === true);
+        const queue = await store.open(name, command.makes?.(args) === true);
         const { maxAttempts } = worker?.queues.find((one) => one.handler.queue.name === name)?.options ?? {};
         return await command.run({ ...atQueue(queue, context, given.json), maxAttempts }, args);
       });

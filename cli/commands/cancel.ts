@@ -6,11 +6,19 @@ export default defineQueueCommand({
   name: "cancel",
   summary: "Cancel a job",
   about: `Deletes a job that waits, and a dead letter. If the job runs, its worker aborts the handler's signal and ignores its
-result.`,
+result.
+
+The run of a workflow is asked to end: a worker undoes its steps, and it keeps its record. A run that has ended stays as
+it is. \`delete\` discards it.`,
   async run({ queue, print }, { rest }) {
     const [id = ""] = rest;
-    const was = changedFrom(await queue.cancel(id), queue.name, id);
-    print(`Cancelled ${id}, which was ${was}`, { id, was });
+    const changed = await queue.cancel(id);
+    const was = changedFrom(changed, queue.name, id);
+    const { run } = changed;
+    const text = run
+      ? `Asked to cancel ${id}, which was ${run}. A worker undoes its steps`
+      : `Cancelled ${id}, which was ${was}`;
+    print(text, { id, was, run });
     return 0;
   },
 });

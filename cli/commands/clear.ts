@@ -8,7 +8,8 @@ export default defineQueueCommand({
   name: "clear",
   needs: "--state STATE",
   summary: "Delete all jobs of a state",
-  about: "Deleted jobs cannot be restored. Running jobs are not affected.",
+  about:
+    "Deleted jobs cannot be restored, and the steps of a run are not undone. Running jobs are not affected.",
   flags: { state: { kind: "list", value: STATES.join("|"), of: STATES, help: "the jobs to delete" } },
   check({ flags }) {
     if (flags.state.length > 0) return;

@@ -8,11 +8,13 @@ import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
 import { shownDuration } from "../duration.ts";
+import { CommandError } from "../flags.ts";
 import { withoutOwnCode } from "../log.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
 import { PEEK_FLAGS } from "../peeking.ts";
 import { printable, shownMoment } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { shownCalls, shownReason } from "../runs.ts";
 import { dueAtOf, shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
@@ -20,10 +22,20 @@ export default defineQueueCommand({
   name: "job",
   summary: "Show what became of a job",
   about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done
-is only there if its handler has the option keepDone.`,
-  flags: { bodies: PEEK_FLAGS.bodies },
+is only there if its handler has the option keepDone. The run of a workflow also has its status and its last calls.`,
+  flags: {
+    bodies: PEEK_FLAGS.bodies,
+    journal: { kind: "switch", help: "print only the run's journal as JSON, with its body and all values" },
+  },
   async run({ queue, io, platform, maxAttempts }, { flags, rest }) {
     const [id = ""] = rest;
+    if (flags.journal) {
+      const journal = await queue.journal(id);
+      if (journal === undefined)
+        throw new CommandError(`Queue ${queue.name} has no run "${id}" that has begun`);
+      io.out(JSON.stringify(journal));
+      return 0;
+    }
     const job = await queue.job(id, flags.bodies);
     if (job === undefined) throw noSuchJob(queue.name, id);
     if (flags.json) {
@@ -51,7 +63,7 @@ export function rowsOf(
   now: number,
 ): string[][] {
   // The HTTP API shows no notes to a read token.
-  const { failure, failures = [], notes = [], signals = {}, parent, progress, result } = job;
+  const { failure, failures = [], notes = [], signals = {}, parent, progress, result, run } = job;
   // Headers' values may be secret, so only their names are shown.
   const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
   const when = (at: number | undefined) =>
@@ -63,8 +75,13 @@ export function rowsOf(
     Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
   return [
     ["id", job.id],
-    ["state", job.state],
-    ["attempts", `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`],
+    // The job of a cancelled run has the state done, and each step has its own attempts.
+    ...(run
+      ? [["status", run.status, ...(run.reason ? [shownReason(run)] : [])]]
+      : [
+          ["state", job.state],
+          ["attempts", `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`],
+        ]),
     ["priority", job.priority],
     ["key", ...(job.key === undefined ? [] : [job.key])],
     ["member of", ...group(job.memberOf)],
@@ -75,11 +92,11 @@ export function rowsOf(
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],
     ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],
-    ["due", ...when(dueAtOf(job))],
+    ["due", ...when(run?.status === "paused" ? undefined : dueAtOf(job))],
     ["died", ...when(job.diedAt)],
-    ["done", ...when(job.doneAt)],
+    [run ? "ended" : "done", ...when(job.doneAt)],
     ["progress", ...json(progress)],
-    ["steps", ...byName(job.steps)],
+    run ? ["calls", ...shownCalls(run.calls ?? [])] : ["steps", ...byName(job.steps)],
     ["notes", ...notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
     ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
     ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
@@ -87,9 +104,10 @@ export function rowsOf(
   ];
 }
 
-function failureLines({ attempt, at, message, stack }: JobFailure, now: number): string[] {
+function failureLines({ attempt, at, message, stack, step }: JobFailure, now: number): string[] {
   // The stack begins with the message.
-  return [`attempt ${attempt}, ${fromNow(at, now)}`, ...withoutOwnCode(stack ?? message)];
+  const place = step === undefined ? "" : `step "${step}", `;
+  return [`${place}attempt ${attempt}, ${fromNow(at, now)}`, ...withoutOwnCode(stack ?? message)];
 }
 
 /** Returns a time as a reader thinks of it: `5m ago`, `in 2h`. */

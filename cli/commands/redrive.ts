@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MOST_REDRIVEN } from "../../src/http/queues.ts";
+import { MOST_REDRIVEN, type RefusedRun } from "../../src/workflow/redrive.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
@@ -13,8 +13,9 @@ export default defineQueueCommand({
   name: "redrive",
   rest: "[ID…]",
   summary: "Requeue dead letters",
-  about: "Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0.",
-  exits: { 1: `an ID is not a dead letter, or the command ${FAILED_HELP}` },
+  about: `Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0. A run that started
+anything after its failure, such as an undo, stays a dead letter and is named on standard error. Use \`restart\` for it.`,
+  exits: { 1: `an ID is not a dead letter or is refused, or the command ${FAILED_HELP}` },
   flags: {
     limit: {
       kind: "count",
@@ -29,19 +30,25 @@ export default defineQueueCommand({
     throw new UsageError("Use either --limit or IDs, not both");
   },
   async run({ queue, io, showingProgress, print }, { flags, rest }) {
+    const report = (refused: readonly RefusedRun[] = []): void => {
+      for (const { id, reason } of refused)
+        io.err(printable(`Cannot resume run ${id}: ${reason}. Use restart`));
+    };
     if (rest.length === 0) {
       const limit = flags.limit ?? MOST_REDRIVEN;
-      const redriven = await showingProgress(
+      const { redriven, refused } = await showingProgress(
         () => queue.redriveOldest(limit),
         (sizes) => sizes.dead,
         limit,
       );
-      print(`Requeued ${counted(redriven, "job")}`, { redriven });
+      report(refused);
+      print(`Requeued ${counted(redriven, "job")}`, { redriven, refused });
       return 0;
     }
-    const { redriven, absent } = await queue.redrive(rest);
+    const { redriven, absent, refused } = await queue.redrive(rest);
     for (const id of absent) io.err(`"${printable(id)}" is not a dead letter`);
-    print(`Requeued ${counted(redriven, "job")}`, { redriven, absent });
-    return absent.length > 0 ? 1 : 0;
+    report(refused);
+    print(`Requeued ${counted(redriven, "job")}`, { redriven, absent, refused });
+    return absent.length > 0 || refused ? 1 : 0;
   },
 });

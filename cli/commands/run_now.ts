@@ -5,12 +5,20 @@ export default defineQueueCommand({
   ...ONE_ID,
   name: "run-now",
   summary: "Run a delayed job or a dead letter now",
-  about: "The next free worker takes the job. The attempts of a dead letter start again from 0.",
+  about: `The next free worker takes the job. The attempts of a dead letter start again from 0. For the run of a workflow,
+this ends its sleeps and backoffs.`,
   async run({ queue, print }, { rest }) {
     const [id = ""] = rest;
-    const was = changedFrom(await queue.runNow(id), queue.name, id);
-    const changed = was === "delayed" || was === "dead";
-    print(changed ? `${id} was ${was}, and is ready now` : `${id} is ${was} already`, { id, was });
+    const changed = await queue.runNow(id);
+    const { run } = changed;
+    const was = changedFrom(changed, queue.name, id);
+    const isChanged = was === "delayed" || was === "dead";
+    const texts: Record<string, string> = {
+      waiting: `Ended the sleeps and backoffs of ${id}. Its waits for signals and children go on`,
+      paused: `${id} stays paused. Use resume`,
+    };
+    const text = isChanged ? `${id} was ${run ?? was}, and is ready now` : `${id} is ${was} already`;
+    print(texts[run ?? ""] ?? text, { id, was, run });
     return 0;
   },
 });

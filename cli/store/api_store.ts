@@ -3,11 +3,14 @@
  *
  * @module
  */
-import type { JobState } from "../../src/broker.ts";
+import { ResultTimeoutError } from "../../src/errors.ts";
 import { GROUPS_PER_PAGE, type GroupDetails } from "../../src/groups/lookup.ts";
-import type { QueueReport, Redriven } from "../../src/http/queues.ts";
+import type { QueueReport } from "../../src/http/queues.ts";
 import { idToSegment } from "../../src/util/id_paths.ts";
 import { didYouMean } from "../../src/util/validate.ts";
+import type { SavedJournal } from "../../src/workflow/check.ts";
+import type { ChangedJob } from "../../src/workflow/control.ts";
+import type { Redriven } from "../../src/workflow/redrive.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 import type { ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
@@ -15,7 +18,10 @@ import type { ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
 /** The longest time that a page of the list of queues may take, in milliseconds. */
 const LIST_TIMEOUT_MS = 10_000;
 
-/** Each id costs a Worker one of its 50 requests. */
+/** One request waits so long for a result, in milliseconds. */
+const RESULT_MS = 20_000;
+
+/** Each id costs a Worker one or two of its 50 requests. */
 const IDS_PER_REDRIVE = 20;
 
 export function apiStore(api: Api, named: readonly string[]): Store {
@@ -64,10 +70,11 @@ function apiQueue(api: Api, name: string): ManagedQueue {
   /** Returns one field of the response. */
   const field = async <T>(path: string, expects: string, body?: unknown) =>
     (await ask<Record<string, T>>(path, expects, body))[expects] as T;
-  const change = (id: string, verb: string) =>
-    field<JobState>(`jobs/${idToSegment(id)}/${verb}`, "was", {})
-      .catch(on("job-done", "done"))
-      .catch(on("unknown-job", undefined));
+  const jobPath = (id: string, verb: string): string => `jobs/${idToSegment(id)}/${verb}`;
+  const change = (id: string, verb: string): Promise<ChangedJob> =>
+    ask<ChangedJob>(jobPath(id, verb), "was", {})
+      .catch(replyOn<ChangedJob>("job-done", { was: "done" }))
+      .catch(on("unknown-job", { was: undefined }));
 
   return {
     name,
@@ -77,22 +84,40 @@ function apiQueue(api: Api, name: string): ManagedQueue {
       if (newestFirst) query.set("newest", "true");
       return field(`${state}?${query}`, "jobs");
     },
-    job: (id, withBody) =>
-      ask<ShownJob>(`jobs/${idToSegment(id)}?bodies=${withBody}`, "state").catch(
-        on("unknown-job", undefined),
-      ),
+    async job(id, withBody) {
+      const get = (more = "") =>
+        ask<ShownJob>(`jobs/${idToSegment(id)}?bodies=${withBody}${more}`, "state").catch(
+          on("unknown-job", undefined),
+        );
+      const job = await get();
+      // Earlier versions of the API do not know this parameter.
+      return job?.run && !job.run.calls ? await get("&calls=true") : job;
+    },
+    journal: (id) => ask<SavedJournal>(jobPath(id, "journal"), "entries").catch(on("unknown-job", undefined)),
+    async result(id, timeoutMs) {
+      for (let leftMs = timeoutMs; leftMs > 0; leftMs -= RESULT_MS) {
+        const path = jobPath(id, `result?timeoutMs=${Math.min(leftMs, RESULT_MS)}`);
+        const result = await field(path, "result").catch(on("result-timeout", undefined));
+        if (result !== undefined) return result;
+      }
+      throw new ResultTimeoutError(id, timeoutMs);
+    },
+    control: (id, action, from) => field(jobPath(id, action), "was", { from }),
+    delete: (id) => field<boolean>(jobPath(id, "delete"), "deleted", {}).catch(on("unknown-job", false)),
     cancel: (id) => change(id, "cancel"),
     runNow: (id) => change(id, "run-now"),
     signal: (id, signal, value) =>
       field(`jobs/${idToSegment(id)}/signals/${idToSegment(signal)}`, "outcome", value),
-    redriveOldest: (limit) => field("redrive", "redriven", { limit }),
+    redriveOldest: (limit) => ask<Redriven>("redrive", "redriven", { limit }),
     async redrive(given) {
       const all: Redriven = { redriven: 0, absent: [] };
       for (const left = [...new Set(given)]; left.length > 0; ) {
         const ids = left.splice(0, IDS_PER_REDRIVE);
-        const { redriven, absent } = await ask<Redriven>("redrive", "redriven", { ids }).catch(
-          on("no-dead-letter", { redriven: 0, absent: ids }),
-        );
+        const none: Redriven = { redriven: 0, absent: ids };
+        const { redriven, absent, refused } = await ask<Redriven>("redrive", "redriven", { ids })
+          .catch(replyOn("no-dead-letter", none))
+          .catch(replyOn("run-refused", none));
+        if (refused) all.refused = [...(all.refused ?? []), ...refused];
         all.redriven += redriven;
         all.absent.push(...absent);
       }
@@ -125,6 +150,11 @@ function apiQueue(api: Api, name: string): ManagedQueue {
         {},
       ).then(({ id }) => id ?? true, on("unknown-schedule", false)),
   };
+}
+
+/** Like {@linkcode on}, and adds the fields of the refusal to the value. */
+function replyOn<T extends object>(code: string, value: T): (error: unknown) => T {
+  return (error) => ({ ...on(code, value)(error), ...(error as ApiError).reply });
 }
 
 /** Returns an error handler that turns the API's refusal with this code into a value. */

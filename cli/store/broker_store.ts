@@ -9,15 +9,26 @@ import type { QueueDefinition } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { peekJobs } from "../../src/enqueue/peek.ts";
-import { detailsOf } from "../../src/enqueue/single_jobs.ts";
+import { SingleJobs } from "../../src/enqueue/single_jobs.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../src/groups/lookup.ts";
-import { redriveByIds, shown, shownWithBody } from "../../src/http/queues.ts";
+import { cancelOrRefuse } from "../../src/http/jobs.ts";
+import { shown, shownWithBody } from "../../src/http/queues.ts";
+import { asJson, shownJob } from "../../src/http/shown_job.ts";
 import { storedId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { sendSignal } from "../../src/waits/signal.ts";
+import {
+  type ControlTarget,
+  deleteJob,
+  pauseRun,
+  restartRun,
+  resumeRun,
+  runJobNow,
+} from "../../src/workflow/control.ts";
+import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
@@ -73,15 +84,36 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
       const queue = await openQueue(broker, defineQueue(name, worker), worker, create).catch((error) =>
         refuseAbsent(error, broker, name, worker !== undefined),
       );
-      return managedQueue(broker, queue, platform);
+      const known = worker?.queues.find(({ handler }) => handler.queue.name === name);
+      return managedQueue(broker, queue, platform, known && known.handler.workflow !== undefined);
     },
   };
 }
 
-/** The methods throw a `NotSupportedError` if the broker lacks what they need. */
-export function managedQueue(broker: Broker, queue: BrokerQueue, platform: Platform): ManagedQueue {
+/** The longest time that a request of `result` may take, in milliseconds. */
+const REQUEST_TIMEOUT_MS = 10_000;
+
+/**
+ * The methods throw a `NotSupportedError` if the broker lacks what they need.
+ *
+ * @param isWorkflow undefined if the queue's handler is not known.
+ */
+export function managedQueue(
+  broker: Broker,
+  queue: BrokerQueue,
+  platform: Platform,
+  isWorkflow?: boolean,
+): ManagedQueue {
   const able = <Args extends unknown[], Result>(what: string, method?: (...args: Args) => Promise<Result>) =>
     offered(broker, queue, what, method);
+  const target: ControlTarget = { queue, platform, isWorkflow };
+  /** Returns the target if the broker has this method. */
+  const having = (what: string, method?: (...args: never) => Promise<unknown>): ControlTarget => {
+    able(what, method);
+    return target;
+  };
+  const definition = defineQueue(queue.name, undefined);
+  const single = new SingleJobs(broker, platform, REQUEST_TIMEOUT_MS, async () => queue);
   return {
     name: queue.name,
     sizes: queue.sizes?.bind(queue),
@@ -91,13 +123,20 @@ export function managedQueue(broker: Broker, queue: BrokerQueue, platform: Platf
     },
     async job(id, withBody) {
       const found = await able("looking up single jobs", queue.find)(storedId(id));
-      return found && (shownWithBody(detailsOf(queue.name, found), withBody) as ShownJob);
+      return found && (shownWithBody(await shownJob(target, found, true), withBody) as ShownJob);
     },
-    cancel: (id) => able("cancel", queue.cancel)(storedId(id)),
-    runNow: (id) => able("run-now", queue.runNow)(storedId(id)),
-    signal: (id, name, value) => sendSignal(queue, id, name, value),
-    redriveOldest: (limit) => able("redrive", queue.redrive)({ limit }),
-    redrive: (ids) => redriveByIds(able("redrive", queue.redrive), ids),
+    journal: (id) => single.journal(definition, id),
+    result: async (id, timeoutMs) => asJson(await single.result(definition, id, { timeoutMs })),
+    cancel: (id) => cancelOrRefuse(having("cancel", queue.cancel), id),
+    runNow: (id) => runJobNow(having("run-now", queue.runNow), id),
+    control(id, action, from) {
+      const control = { pause: pauseRun, resume: resumeRun, restart: restartRun }[action];
+      return control(having("workflows", queue.signal), id, { from });
+    },
+    delete: (id) => deleteJob(target, id),
+    signal: (id, name, value) => sendSignal(queue, id, name, value, isWorkflow),
+    redriveOldest: (limit) => redriveOldest(target, able("redrive", queue.redrive), limit),
+    redrive: (ids) => redriveByIds(target, able("redrive", queue.redrive), ids),
     async clear(states) {
       const clear = able("clear", queue.clear);
       await rescueSchedules(queue, platform, states);

@@ -7,9 +7,13 @@
 import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../src/broker.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { GroupDetails } from "../../src/groups/lookup.ts";
-import type { ListedJob, Redriven } from "../../src/http/queues.ts";
+import type { ListedJob } from "../../src/http/queues.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
+import type { SavedJournal } from "../../src/workflow/check.ts";
+import type { ChangedJob } from "../../src/workflow/control.ts";
+import type { RunStatus } from "../../src/workflow/details.ts";
+import type { Redriven } from "../../src/workflow/redrive.ts";
 
 /** The queues that the command line names, or all queues if it names none. */
 export interface Store {
@@ -45,12 +49,17 @@ export interface ManagedQueue {
   readonly sizes?: (() => Promise<QueueSizes>) | undefined;
   peek(state: JobState, limit: number, options: PeekOptions): Promise<readonly ListEntry[]>;
   job(id: string, withBody: boolean): Promise<ShownJob | undefined>;
-  /** Returns the state that the job was in, as does `runNow`. */
-  cancel(id: string): Promise<JobState | undefined>;
-  runNow(id: string): Promise<JobState | undefined>;
+  journal(id: string): Promise<SavedJournal | undefined>;
+  /** Waits for the job's end, and returns its result as JSON can hold it. Throws if there is none. */
+  result(id: string, timeoutMs: number): Promise<unknown>;
+  cancel(id: string): Promise<ChangedJob>;
+  runNow(id: string): Promise<ChangedJob>;
+  /** Returns the status that the run had. Throws if there is no such run. */
+  control(id: string, action: "pause" | "resume" | "restart", from?: string): Promise<RunStatus>;
+  delete(id: string): Promise<boolean>;
   /** Throws if there is no such job. */
   signal(id: string, name: string, value: unknown): Promise<Signalled>;
-  redriveOldest(limit: number): Promise<number>;
+  redriveOldest(limit: number): Promise<Omit<Redriven, "absent">>;
   redrive(ids: readonly string[]): Promise<Redriven>;
   clear(states: readonly ClearedState[]): Promise<number>;
   pause(forMs: number | undefined): Promise<unknown>;
