@@ -5,28 +5,39 @@
  */
 import type { JSX } from "preact";
 import type { ClearedState, JobState } from "../../src/broker.ts";
+import type { Redriven } from "../../src/workflow/redrive.ts";
 import { type ApiError, call, type Queue, type QueueRules, queuePath } from "./api.ts";
 import { clock, count, counted } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
 
 const post = <T,>(path: string, options?: object) => call<T>("POST", path, options);
 
-/** Each id costs the server a request to its broker, and a Worker on the free plan has 50. */
-const IDS_PER_REDRIVE = 40;
+/** Each id costs the server one or two requests to its broker, and a Worker on the free plan has 50. */
+const IDS_PER_REDRIVE = 20;
 
-/** Returns how many dead letters were redriven. Rejects if none of the ids has one. */
-async function redriveIds(queue: string, ids: readonly string[]): Promise<number> {
+/** Returns the notice for the dead letters that were redriven. Rejects if none of the ids has one. */
+async function redriveIds(queue: string, ids: readonly string[]): Promise<string> {
   const left = [...ids];
-  let redriven = 0;
+  const replies: Partial<Redriven>[] = [];
   while (left.length > 0) {
     const some = left.splice(0, IDS_PER_REDRIVE);
     try {
-      redriven += (await post<{ redriven: number }>(queuePath(queue, "redrive"), { ids: some })).redriven;
+      replies.push(await post<Redriven>(queuePath(queue, "redrive"), { ids: some }));
     } catch (error) {
-      if ((error as ApiError).code !== "no-dead-letter" || (redriven === 0 && left.length === 0)) throw error;
+      const { code, reply } = error as ApiError;
+      if (code === "run-refused") replies.push(reply);
+      else if (code !== "no-dead-letter" || replies.length + left.length === 0) throw error;
     }
   }
-  return redriven;
+  return redriveNotice(queue, replies);
+}
+
+function redriveNotice(queue: string, replies: readonly Partial<Redriven>[]): string {
+  const redriven = replies.reduce((sum, reply) => sum + (reply.redriven ?? 0), 0);
+  const refused = replies.flatMap((reply) => reply.refused ?? []);
+  const reasons = refused.slice(0, 3).map(({ id, reason }) => `${id}: ${reason}`);
+  const rest = `. ${counted(refused.length, "run")} cannot be resumed (${reasons.join("; ")}${refused.length > 3 ? "; …" : ""})`;
+  return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again${refused.length > 0 ? rest : ""}`;
 }
 
 /** Shows a number and its noun in bold. */
@@ -100,18 +111,14 @@ function redriveQuestion({ queue, sizes }: Queue): Question {
     ),
     verb: `Run ${counted(dead, "job")} again`,
     async run() {
-      const { redriven } = await post<{ redriven: number }>(queuePath(queue, "redrive"));
-      return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again`;
+      return redriveNotice(queue, [await post<Redriven>(queuePath(queue, "redrive"))]);
     },
   };
 }
 
 /** Runs some dead letters again. At most 1,000 at a time. */
 export function redrive(queue: string, ids: readonly string[]): Promise<void> {
-  return act(async () => {
-    const redriven = await redriveIds(queue, ids);
-    return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again`;
-  });
+  return act(() => redriveIds(queue, ids));
 }
 
 const STATE_WORDS = { ready: "ready job", delayed: "delayed job", dead: "dead letter", done: "finished job" };
@@ -163,10 +170,7 @@ export function redriveSome({ queue, ids, about = "" }: SomeJobs): void {
       </p>
     ),
     verb: `Run ${counted(ids.length, "job")} again`,
-    async run() {
-      const redriven = await redriveIds(queue, ids);
-      return `${counted(redriven, "job")} of ${queue} ${verb(redriven)} ready again`;
-    },
+    run: () => redriveIds(queue, ids),
   }));
 }
 
@@ -182,35 +186,41 @@ export function removeSome({ queue, state, ids, about = "" }: SomeJobs): void {
       <p>
         <Many value={ids.length} noun={noun} /> {about} will be deleted with{" "}
         {ids.length === 1 ? "its body" : "their bodies"}, and never run. This cannot be undone.
+        {state !== "dead" && " Runs of a workflow are cancelled instead."}
       </p>
     ),
     verb: `Delete ${counted(ids.length, noun)}`,
     isDangerous: true,
     async run() {
-      let removed = 0;
+      const outcomes: Removed[] = [];
       for (let i = 0; i < ids.length; i += PARALLEL) {
         const some = ids.slice(i, i + PARALLEL).map((id) => removeIn(queue, state, id));
-        removed += (await Promise.all(some)).filter(Boolean).length;
+        outcomes.push(...(await Promise.all(some)));
       }
-      const left = ids.length - removed;
+      const [removed = 0, runs = 0, left = 0] = ["deleted", "cancelled", "left"].map(
+        (outcome) => outcomes.filter((one) => one === outcome).length,
+      );
+      const cancelled = runs === 0 ? "" : `. ${counted(runs, "run")} will be cancelled`;
       const rest = left === 0 ? "" : `. ${counted(left, "job")} had left this state before`;
-      return `${counted(removed, noun)} of ${queue} ${removed === 1 ? "was" : "were"} deleted${rest}`;
+      return `${counted(removed, noun)} of ${queue} ${removed === 1 ? "was" : "were"} deleted${cancelled}${rest}`;
     },
   }));
 }
 
+type Removed = "deleted" | "cancelled" | "left";
+
 /**
- * Deletes a job if it is still in this state, and returns whether it was. The id of a dead letter may belong
- * to a new job by now, which must live.
+ * Deletes a job if it is still in this state. The id of a dead letter may belong to a new job by now, which
+ * must live.
  */
-async function removeIn(queue: string, state: JobState, id: string): Promise<boolean> {
+async function removeIn(queue: string, state: JobState, id: string): Promise<Removed> {
   try {
     const job = await call<{ state: JobState }>("GET", queuePath(queue, "jobs", id));
-    if (job.state !== state) return false;
-    await post(queuePath(queue, "jobs", id, "cancel"));
-    return true;
+    if (job.state !== state) return "left";
+    const path = queuePath(queue, "jobs", id, state === "dead" ? "delete" : "cancel");
+    return (await post<{ run?: string }>(path)).run ? "cancelled" : "deleted";
   } catch (error) {
-    if ((error as ApiError).code === "unknown-job") return false;
+    if ((error as ApiError).code === "unknown-job") return "left";
     throw error;
   }
 }
@@ -260,7 +270,9 @@ export function cancel(queue: string, id: string, state: JobState, onDone: () =>
     verb: state === "held" ? "Stop and delete" : "Delete job",
     isDangerous: true,
     async run() {
-      await post(queuePath(queue, "jobs", id, "cancel"));
+      const path = queuePath(queue, "jobs", id, state === "dead" ? "delete" : "cancel");
+      // A run may have begun since the page was shown.
+      if ((await post<{ run?: string }>(path)).run) return `${id} will be cancelled`;
       onDone();
       return `${id} was cancelled`;
     },

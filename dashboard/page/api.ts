@@ -58,9 +58,12 @@ export class ApiError extends Error {
   readonly code: string;
   /** True if the request had a token. */
   readonly hadToken: boolean;
+  /** The fields of the response. */
+  readonly reply: object;
 
-  constructor(status: number, code: string, message: string, hadToken = false) {
+  constructor(status: number, code: string, message: string, hadToken = false, reply: object = {}) {
     super(message);
+    this.reply = reply;
     this.hadToken = hadToken;
     this.status = status;
     this.code = code;
@@ -120,7 +123,7 @@ export async function call<T>(
     error?: string;
     code?: string;
   };
-  throw new ApiError(response.status, code, error, token !== null);
+  throw new ApiError(response.status, code, error, token !== null, Object(reply));
 }
 
 function parse(text: string): unknown {

@@ -12,7 +12,8 @@ import { cancel, redrive, runNow } from "../actions.tsx";
 import { queuePath, usePolled } from "../api.ts";
 import { clock, counted, duration, fromNow, visible } from "../format.ts";
 import { Icon } from "../parts/icon.tsx";
-import { Json, LongText } from "../parts/text.tsx";
+import { Calls, RunActions } from "../parts/run.tsx";
+import { Hidden, Json, LongText } from "../parts/text.tsx";
 import { canSkip, JobLink, ShortList, skipWait, Waits } from "../parts/waits.tsx";
 import { linkTo } from "../route.ts";
 
@@ -53,7 +54,11 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
         <h1 tabIndex={-1} class="id">
           {visible(id)}
         </h1>
-        {job !== undefined && <span class={`chip ${end ?? job.state}`}>{end ?? STATE_WORDS[job.state]}</span>}
+        {job !== undefined && (
+          <span class={`chip ${end ?? (job.run?.status === "cancelled" ? "cancelled" : job.state)}`}>
+            {end ?? job.run?.status ?? STATE_WORDS[job.state]}
+          </span>
+        )}
         {job !== undefined && end === undefined && <Actions {...job} onCancel={() => setCancelled(true)} />}
       </header>
       {error !== undefined && (
@@ -61,6 +66,12 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
           {end !== undefined && job !== undefined
             ? "The queue has this job no longer. This is what was known last."
             : error.message}
+        </p>
+      )}
+      {job?.run?.reason && end === undefined && (
+        <p class="error">
+          {job.run.status === "failed" && "It cannot be resumed: "}
+          {visible(job.run.reason)}
         </p>
       )}
       {job !== undefined && (
@@ -73,8 +84,10 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
   );
 }
 
-function Actions({ queue, id, state, waitingFor, onCancel }: Job & { onCancel(): void }) {
-  if (!useCanChange() || state === "done") return null;
+function Actions({ queue, id, state, waitingFor, run, onCancel }: Job & { onCancel(): void }) {
+  if (!useCanChange()) return null;
+  if (run !== undefined) return <RunActions {...{ queue, id, state, run }} waitingFor={waitingFor ?? []} />;
+  if (state === "done") return null;
   return (
     <div class="actions">
       <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
@@ -136,14 +149,20 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
       ),
     });
   }
+  const status = job.run?.status;
   if (state === "dead")
-    past.push({ at: diedAt, kind: "dead", title: `Dead letter after ${counted(attempts, "attempt")}` });
-  if (state === "done") {
+    past.push({
+      at: diedAt,
+      kind: "dead",
+      title: status ? "Failed" : `Dead letter after ${counted(attempts, "attempt")}`,
+    });
+  if (status === "cancelled") past.push({ at: doneAt, kind: "past", title: "Cancelled" });
+  else if (state === "done") {
     const more = job.result === undefined ? job.resultLost : <Hidden label="Result" value={job.result} />;
     past.push({
       at: doneAt,
       kind: "done",
-      title: attempts > 1 ? `Done on attempt ${attempts}` : "Done",
+      title: attempts > 1 && !status ? `Done on attempt ${attempts}` : "Done",
       more,
     });
   }
@@ -152,11 +171,12 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
   if (state === "held")
     past.push({
       kind: "held",
-      title: `Running, attempt ${attempts}`,
+      title: status ? "Running" : `Running, attempt ${attempts}`,
       more: <Progress value={job.progress} />,
     });
   if (state === "ready") past.push({ kind: "next", title: "Waits for a free worker" });
-  if (job.waitingFor !== undefined)
+  if (status === "paused") past.push({ kind: "next", title: "Paused" });
+  else if (job.waitingFor !== undefined)
     past.push({ kind: "next", title: "Waiting", more: <Waits job={job} waits={job.waitingFor} /> });
   else if (state === "delayed" && dueAt !== undefined)
     past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });
@@ -206,18 +226,6 @@ function Progress({ value }: { readonly value: unknown }) {
   );
 }
 
-/** A value that may be personal, so it is shown on request. */
-function Hidden({ label, value }: { readonly label: string; readonly value: unknown }) {
-  const [isShown, setShown] = useState(false);
-  return isShown ? (
-    <Json label={label} value={value} />
-  ) : (
-    <button type="button" class="quiet" onClick={() => setShown(true)}>
-      Show {label.toLowerCase()}
-    </button>
-  );
-}
-
 function Facts(job: Job) {
   const { queue, id, key, priority, attempts, headers, steps, progress, state, enqueuedAt } = job;
   const facts: readonly (readonly [string, ComponentChildren])[] = [
@@ -246,7 +254,7 @@ function Facts(job: Job) {
           <Progress value={progress} />
         </section>
       )}
-      <Values title="Finished steps" values={steps} />
+      {job.run ? <Calls {...job} run={job.run} /> : <Values title="Finished steps" values={steps} />}
       <Values title="Signals" values={job.signals ?? {}} />
       {job.children !== undefined && (
         <section>

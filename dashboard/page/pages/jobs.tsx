@@ -247,9 +247,10 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
         <code>{id}</code>
       </span>
       <span class="more">
+        {job.run !== undefined && <span>{job.run.status}</span>}
         {key !== undefined && <span>key {key}</span>}
         {priority !== "normal" && <span>{priority} priority</span>}
-        {attempts > 0 && <span>{counted(attempts, "attempt")}</span>}
+        {attempts > 0 && job.run === undefined && <span>{counted(attempts, "attempt")}</span>}
       </span>
       <Moment {...job} />
     </a>

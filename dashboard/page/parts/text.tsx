@@ -41,6 +41,18 @@ export function Json({ value, label }: { readonly value: unknown; readonly label
   return <LongText text={jsonText(value)} label={label} />;
 }
 
+/** A value that may be personal, so it is shown on request. */
+export function Hidden({ label, value }: { readonly label: string; readonly value: unknown }): JSX.Element {
+  const [isShown, setShown] = useState(false);
+  return isShown ? (
+    <Json label={label} value={value} />
+  ) : (
+    <button type="button" class="quiet" onClick={() => setShown(true)}>
+      Show {label.toLowerCase()}
+    </button>
+  );
+}
+
 /** Browsers read JSON that is nested more deeply than they can write it. */
 function jsonText(value: unknown): string {
   try {

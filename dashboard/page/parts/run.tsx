@@ -1,0 +1,114 @@
+/**
+ * The run of a workflow on its job's page: its controls and its calls.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { JobDetails } from "../../../src/enqueue/single_jobs.ts";
+import type { RunDetails } from "../../../src/workflow/details.ts";
+import { runNow } from "../actions.tsx";
+import { call, queuePath, usePolled } from "../api.ts";
+import { firstLine, visible } from "../format.ts";
+import { act, ask } from "./dialog.tsx";
+import { Icon, type IconName } from "./icon.tsx";
+import { Hidden } from "./text.tsx";
+import { ShortList } from "./waits.tsx";
+
+interface RunProps extends Pick<JobDetails, "queue" | "id" | "state" | "waitingFor"> {
+  readonly run: RunDetails;
+}
+
+const WARNINGS = {
+  Cancel: "stops, and a worker undoes its finished steps.",
+  Delete: "is deleted with its values. Its steps are not undone.",
+  Restart: "runs its steps again with new idempotency keys. They are not undone first.",
+};
+
+export function RunActions({
+  queue,
+  id,
+  state,
+  waitingFor = [],
+  run: { status, reason },
+}: RunProps): JSX.Element {
+  const send = async (verb: string, from?: unknown): Promise<string> => {
+    await call("POST", queuePath(queue, "jobs", id, verb.toLowerCase()), from ? { from } : undefined);
+    return verb === "Delete" ? `${id} was deleted` : `Asked to ${verb.toLowerCase()} ${id}`;
+  };
+  const confirm = (verb: keyof typeof WARNINGS): void =>
+    ask(() => ({
+      title: `${verb} this run?`,
+      text: (
+        <>
+          <p>
+            <code>{visible(id)}</code> {WARNINGS[verb]}
+          </p>
+          {verb === "Restart" && (
+            <label class="field wide">
+              From the call
+              <input name="from" placeholder="the beginning" autocomplete="off" spellcheck={false} />
+            </label>
+          )}
+        </>
+      ),
+      verb: `${verb} run`,
+      isDangerous: true,
+      run: (fields) => send(verb, fields.get("from")),
+    }));
+  const button = (label: string, icon: IconName, onClick: () => void): JSX.Element => (
+    <button type="button" onClick={onClick}>
+      <Icon name={icon} /> {label}
+    </button>
+  );
+  const hasEnded = state === "done" || state === "dead";
+  const canResume = status === "paused" || status === "blocked" || (status === "failed" && !reason);
+  const isDelayed =
+    status === "queued"
+      ? state === "delayed"
+      : status === "waiting" && waitingFor.some(({ kind }) => kind === "sleep" || kind === "retry");
+  return (
+    <div class="actions">
+      {hasEnded
+        ? button("Delete", "remove", () => confirm("Delete"))
+        : button("Cancel", "cross", () => confirm("Cancel"))}
+      {(hasEnded || status === "blocked") && button("Restart", "again", () => confirm("Restart"))}
+      {!hasEnded && !canResume && button("Pause", "pause", () => act(() => send("Pause")))}
+      {canResume && button("Resume", "play", () => act(() => send("Resume")))}
+      {isDelayed && button("Run now", "play", () => runNow(queue, id))}
+    </div>
+  );
+}
+
+/** The calls of a large journal are read only on request, and are not polled. */
+export function Calls({ queue, id, run }: RunProps): JSX.Element {
+  const [isAsked, setAsked] = useState(false);
+  const path = `${queuePath(queue, "jobs", id)}?calls=true`;
+  const { data, error } = usePolled<JobDetails>(isAsked ? path : undefined, Infinity);
+  const calls = run.calls ?? data?.run?.calls;
+  return (
+    <section>
+      <h2>Calls</h2>
+      {calls === undefined && !isAsked && (
+        <button type="button" onClick={() => setAsked(true)}>
+          Show calls
+        </button>
+      )}
+      {calls === undefined && <p class="error">{error?.message ?? data?.run?.reason}</p>}
+      <ShortList>
+        {(calls ?? []).map(({ name, kind, state, value, error }) => (
+          <li key={name}>
+            <span>
+              {visible(name)}
+              <small>
+                {kind} {state}
+                {error && `: ${firstLine(error.message)}`}
+              </small>
+            </span>
+            {value !== undefined && <Hidden label="Value" value={value} />}
+          </li>
+        ))}
+      </ShortList>
+    </section>
+  );
+}
