@@ -12,58 +12,71 @@ import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage } from "../waits/answers.ts";
-import type { Ending } from "../worker/engine.ts";
 import { withFailureJob } from "../worker/failure_jobs.ts";
 import { Journal } from "./journal.ts";
 import type { Returned } from "./replay.ts";
 import { receivedBy, usedSignals } from "./signals.ts";
-import { type RunState, setStatus, suspended } from "./suspension.ts";
+import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
 
-/** Returns the ending of a run that has nothing left to do. If its result is refused, it halts instead. */
-export async function finished(run: RunState, returned: Returned | undefined): Promise<Ending | undefined> {
-  if (run.journal.halt !== undefined || returned === undefined) return halted(run);
+/** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */
+export async function finished(
+  { journal, now }: RunState,
+  returned: Returned | undefined,
+): Promise<Conclusion | undefined> {
+  if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
   try {
-    if ("value" in returned) return done(run, encodeValue(returned.value, "The workflow's result"));
+    if ("value" in returned) {
+      const json = encodeValue(returned.value, "The workflow's result");
+      return { verdict: (run) => done(run, json), outcome: { kind: "returned" } };
+    }
     const { queue, job } = returned.next;
     await assertAllFit(queue, [job]);
-    return begunAgain(run, encodeValue(job.body, "The body of run.continue"));
+    const body = encodeValue(job.body, "The body of run.continue");
+    return goingOn((run) => begunAgain(run, body));
   } catch (error) {
-    run.journal.add({ type: "halt", at: run.now, reason: "failed", error: plainError(error) });
+    journal.add({ type: "halt", at: now, reason: "failed", error: plainError(error) });
     return undefined;
   }
 }
 
-/** Returns undefined if an earlier restart has taken back the call to begin with. */
-export function restarted(run: RunState, control: Control): Ending | undefined {
+/** Returns the verdict of a run that is restarted. */
+export function restarted(run: RunState, control: Control): Verdict {
   const { journal, text, outbox, signals, now } = run;
   const { from } = control;
   journal.add({ type: "control", at: now, ...control });
-  if (from !== undefined && from >= journal.calls.length) return undefined;
+  // An earlier restart has taken back the call to begin with.
+  if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
   for (const call of journal.open) if (call.id !== undefined) outbox.cancel(call);
   if (from === undefined) return begunAgain(run, journal.body);
   text.removeOutput(([, after]) => after > from);
   return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
 }
 
-/** Returns the ending of a failed run that is delivered again. */
-export function redriven(run: RunState): Ending {
-  const { journal, outbox, signals } = run;
+/** Concludes the delivery of a run that had failed. */
+export function redriven({ journal, now }: RunState): Conclusion {
   const why = journal.whyNotResumable();
-  if (why !== undefined) return refused(run, why);
-  const ending = rewound(run, undefined, usedSignals(journal, signals));
+  if (why === undefined) return goingOn(reopened);
+  const failure = failureOf(journal, now);
+  const reason = `The run was not resumed, because ${why}. Use restart. ${failure.message}`;
+  return { verdict: (run) => dead(run, { ...failure, message: reason }), outcome: { kind: "dead", reason } };
+}
+
+function reopened(run: RunState): Verdict {
+  const { journal, outbox, signals } = run;
+  const verdict = rewound(run, undefined, usedSignals(journal, signals));
   for (const call of journal.open) if (call.id !== undefined) outbox.tell(call, "revive");
-  return ending;
+  return verdict;
 }
 
 /** The next delivery replays the shorter journal. */
-function rewound(run: RunState, from: number | undefined, forgets: string[]): Ending {
+function rewound(run: RunState, from: number | undefined, forgets: string[]): Verdict {
   run.journal.add({ type: "rewind", at: run.now, from });
   setStatus(run.text, "running");
   return suspended(run, run.now, forgets);
 }
 
 /** The next delivery begins with an empty journal. */
-function begunAgain(run: RunState, body: string | undefined): Ending {
+function begunAgain(run: RunState, body: string | undefined): Verdict {
   const { text, context, signals, now } = run;
   const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
   text.clear(context.platform.randomId());
@@ -72,52 +85,42 @@ function begunAgain(run: RunState, body: string | undefined): Ending {
   return suspended({ ...run, journal }, now, forgets);
 }
 
-/** Returns the ending of a run whose function has returned this JSON. */
-function done(run: RunState, json: string): Ending {
+/** Returns the verdict of a run whose function has returned this JSON. */
+function done(run: RunState, json: string): Verdict {
   const fits = json.length <= MOST_RESULT_LENGTH;
   const result = fits
     ? json
     : lostResult(`It has over ${MOST_RESULT_LENGTH} characters, so only jobs.result can read it`);
   run.journal.add({ type: "finish", at: run.now, value: fits ? undefined : json });
   run.text.set({ status: "done" });
-  const verdict = acked(run, "done", result);
-  return {
-    verdict: withAnswer(verdict, run, (parent) => resultMessage(parent, result)),
-    outcome: { kind: "returned" },
-  };
+  return withAnswer(acked(run, "done", result), run, (parent) => resultMessage(parent, result));
 }
 
-/** Returns the ending of a run that has halted, and whose undos have run. */
-function halted(run: RunState): Ending {
-  const { journal, text, context, delivery, now } = run;
+/** Concludes a run that has halted, and whose undos have run. */
+function halted(journal: Journal, at: number): Conclusion {
   const { reason, error, step } = journal.halt as Halt;
   const undos = journal.failedUndos.map(({ of }) => journal.calls[of as number]?.label as string);
-  const isCancelled = reason === "cancelled" && undos.length === 0;
-  journal.add({ type: "finish", at: now });
-  const failure = failureOf(journal, now);
-  text.set(
-    isCancelled
-      ? { status: "cancelled" }
-      : { status: "failed", failure, reason: journal.whyNotResumable() ?? "" },
-  );
-  const verdict = isCancelled
-    ? withAnswer(acked(run, "cancelled"), run, (parent) =>
-        failureMessage(parent, { reason: "cancelled", at: now }),
-      )
-    : dead(run, failure);
   const failedUndos = undos.length > 0 ? undos.slice(0, 100) : undefined;
+  const isCancelled = reason === "cancelled" && undos.length === 0;
+  const failure = failureOf(journal, at);
   const thrown = Object.assign(new Error(), error, { stack: failure.stack ?? failure.message });
   return {
-    verdict: withFailureJob(verdict, context, delivery, { reason, error, step, failedUndos }),
     outcome: isCancelled ? { kind: "returned" } : { kind: "threw", error: thrown, isFinal: true },
+    verdict(run: RunState): Verdict {
+      journal.add({ type: "finish", at });
+      run.text.set(
+        isCancelled
+          ? { status: "cancelled" }
+          : { status: "failed", failure, reason: journal.whyNotResumable() ?? "" },
+      );
+      const verdict = isCancelled
+        ? withAnswer(acked(run, "cancelled"), run, (parent) =>
+            failureMessage(parent, { reason: "cancelled", at }),
+          )
+        : dead(run, failure);
+      return withFailureJob(verdict, run.context, run.delivery, { reason, error, step, failedUndos });
+    },
   };
-}
-
-/** Returns the ending of a failed run that was redriven, and must not go on. */
-function refused(run: RunState, why: string): Ending {
-  const failure = failureOf(run.journal, run.now);
-  const reason = `The run was not resumed, because ${why}. Use restart. ${failure.message}`;
-  return { verdict: dead(run, { ...failure, message: reason }), outcome: { kind: "dead", reason } };
 }
 
 function failureOf(journal: Journal, at: number): JobFailure {

@@ -31,14 +31,22 @@ import type { RunFields } from "./run.ts";
 import { controlValue } from "./signals.ts";
 import { quietOn, startFunction } from "./start.ts";
 import { RunStore } from "./store.ts";
-import { block, type RunState, setStatus, suspended, WAITING, waiting } from "./suspension.ts";
+import {
+  block,
+  type Conclusion,
+  goingOn,
+  type RunState,
+  setStatus,
+  suspended,
+  waiting,
+} from "./suspension.ts";
 
 /** The pause after a read has failed, and the longest that progress waits for a save, in milliseconds. */
 const PAUSE_MS = 1_000;
 /** A worker holds this many parts of large journals at a time, or one journal. */
 const MOST_PARTS = 10;
 const CRASHED = new Error("The worker vanished during the attempt");
-const RELEASED: Ending = { verdict: { kind: "release" }, outcome: { kind: "interrupted" } };
+const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
 
 /** The parts of the large journals that each queue's runs hold. */
 const partsInMemory = new WeakMap<object, number>();
@@ -69,7 +77,7 @@ export class Execution implements Engine {
   #refreshAt: number;
   #refreshFailedAt = -Infinity;
   #interruption: Error | undefined;
-  #ending: Ending | undefined;
+  #ending: Conclusion | undefined;
   /** True if something has happened since the last plan. */
   #hasNews = false;
   #onNews: (() => void) | undefined;
@@ -117,7 +125,7 @@ export class Execution implements Engine {
     } finally {
       partsInMemory.set(context, (partsInMemory.get(context) as number) - parts);
     }
-    const { outcome } = this.#ending as Ending;
+    const { outcome } = this.#ending as Conclusion;
     if (outcome.kind === "threw") throw outcome.error;
     if (outcome.kind === "interrupted" && this.#interruption) throw this.#interruption;
     return undefined;
@@ -147,7 +155,7 @@ export class Execution implements Engine {
       return this.#putOff();
     }
     if (isNew) text.set({ run: platform.randomId() });
-    const isFirstTime = this.#journal.entries.length <= 1;
+    const isFirstTime = this.#journal.entries.length <= 1 && this.#journal.round === 0;
     if (isNew) this.#journal.add({ type: "begin", at: this.#now });
     [this.#replay, this.#attempts] = this.#parts();
     if (this.#journal.isFinished) return;
@@ -209,9 +217,7 @@ export class Execution implements Engine {
   #putOff(reason?: string): void {
     const delayMs = reason === undefined ? PAUSE_MS : block(this.#run, reason);
     const isStopped = reason === undefined && this.#interruption !== undefined;
-    this.#ending = isStopped
-      ? RELEASED
-      : { verdict: { kind: "retry", delayMs, isFree: true }, outcome: WAITING };
+    this.#ending = isStopped ? RELEASED : goingOn(() => ({ kind: "retry", delayMs, isFree: true }));
   }
 
   // --- the loop ---
@@ -252,7 +258,8 @@ export class Execution implements Engine {
     }
     if (hasActed || this.#ending !== undefined) return;
     if (running.size > 0) return this.#wait(this.#now + PAUSE_MS);
-    this.#ending = isLeaving || type !== "refresh" ? RELEASED : suspended(this.#run, this.#now + PAUSE_MS);
+    this.#ending =
+      isLeaving || type !== "refresh" ? RELEASED : goingOn((run) => suspended(run, run.now + PAUSE_MS));
   }
 
   /** Returns false if the command has to wait. */
@@ -285,13 +292,15 @@ export class Execution implements Engine {
         await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#refreshAt));
         break;
       case "suspend":
-        this.#ending = waiting(this.#run, command.until);
+        this.#ending = goingOn((run) => waiting(run, command.until));
         break;
       case "block":
-        this.#ending = suspended(this.#run, Math.min(command.until, at + block(this.#run, command.reason)));
+        this.#ending = goingOn((run) =>
+          suspended(run, Math.min(command.until, at + block(run, command.reason))),
+        );
         break;
       case "restart":
-        this.#ending = restarted(this.#run, command.control);
+        this.#ending = goingOn((run) => restarted(run, command.control));
         break;
       case "redrive":
         this.#ending = redriven(this.#run);
@@ -455,15 +464,15 @@ export class Execution implements Engine {
     } else if (hadSteps && plain.kind === "retry") ending = this.#later(plain.delayMs, outcome);
     this.#ending = ending;
     this.#wake();
-    return { ...ending, verdict: this.work.complete(ending.verdict), isWhole: true };
+    return { outcome: ending.outcome, verdict: this.work.complete(ending.verdict(this.#run)), isWhole: true };
   }
 
   #hold(call: Call, outcome: CallOutcome): void {
     this.#journal.add({ type: "end", at: this.#now, call: call.number, ...outcome, isHeld: true });
   }
 
-  #later(delayMs: number, outcome: Outcome): Ending {
+  #later(delayMs: number, outcome: Outcome): Conclusion {
     const error = "A step did not end in time. Pass its signal on, or split it into smaller steps";
-    return { verdict: { kind: "retry", delayMs, isFree: true, error }, outcome };
+    return { verdict: () => ({ kind: "retry", delayMs, isFree: true, error }), outcome };
   }
 }

@@ -14,7 +14,7 @@ export interface Call extends CallEntry {
   id?: string | undefined;
   /** True from an attempt's `start` until its `stop` or `end`. */
   isStarted: boolean;
-  /** True if a crash or an interruption has ended its last attempt. */
+  /** True if a crash or an interruption has ended one of its attempts, and it has no outcome yet. */
   isCut: boolean;
   isClosed: boolean;
   /** The number of attempts that have failed. */
@@ -41,7 +41,7 @@ export class Journal {
   open = new Set<Call>();
   /** The steps that have succeeded and are not undone, in the order of their ends. */
   undoable = new Set<Call>();
-  /** The steps with an undo whose last attempt is in flight or was cut off, so that their work may be done. */
+  /** The steps with an undo that have an attempt in flight or had one cut off. Their work may be done. */
   unsure = new Set<Call>();
   changes = new Set<string>();
   halt: Halt | undefined;
@@ -122,7 +122,7 @@ export class Journal {
         return;
       case "stop":
         call.isStarted = false;
-        call.isCut = entry.isCut ?? (call.isCut && entry.error === undefined);
+        call.isCut ||= entry.isCut === true;
         call.failures += entry.error === undefined ? 0 : 1;
         call.lastError = entry.error ?? call.lastError;
         call.dueAt = entry.until;
@@ -188,10 +188,14 @@ export class Journal {
   #reopened(): Entry[] {
     const undos = this.failedUndos;
     const failed = new Set((undos.length > 0 ? undos : this.#lastFailures()).map(({ number }) => number));
-    const place = this.entries.findIndex(
-      (entry) => entry.type === "halt" || (entry.type === "end" && failed.has(entry.call)),
+    const place = this.entries.findIndex((entry) =>
+      undos.length > 0
+        ? entry.type === "finish"
+        : entry.type === "halt" || (entry.type === "end" && !entry.isHeld && failed.has(entry.call)),
     );
-    const kept = undos.length > 0 ? this.entries.slice(0, -1) : this.#cutAt(place, this.calls.length);
+    for (const entry of this.entries.slice(place))
+      if (entry.type === "end" && hasFailed({ outcome: entry })) failed.add(entry.call);
+    const kept = this.#cutAt(place, this.calls.length);
     // A child keeps its id, so that it can be redriven too.
     return kept.filter((entry) => !("call" in entry && failed.has(entry.call)) || "id" in entry);
   }
@@ -207,12 +211,9 @@ export class Journal {
   /** Returns the entries before a place. The first `calls` keep later values, so that they do not run again. */
   #cutAt(place: number, calls: number): Entry[] {
     const later = this.entries.slice(place).flatMap((entry): Entry[] => {
-      const isKept = entry.type === "end" && entry.call < calls && !hasFailed({ outcome: entry });
-      return isKept
-        ? [{ ...entry, isHeld: true }]
-        : entry.type === "stop" && entry.call < calls
-          ? [entry]
-          : [];
+      if (!("call" in entry) || entry.call >= calls || entry.type === "close") return [];
+      if (entry.type !== "end") return [entry];
+      return hasFailed({ outcome: entry }) ? [] : [{ ...entry, isHeld: true }];
     });
     return [...this.entries.slice(0, place), ...later];
   }

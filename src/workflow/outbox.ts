@@ -29,7 +29,7 @@ export class Outbox {
   needsVerdict = false;
   readonly #context: JobContext;
   readonly #delivery: Delivery;
-  readonly #jobs: FollowUp[] = [];
+  #jobs: FollowUp[] = [];
   readonly #messages: JobMessage[] = [];
   #size = 0;
 
@@ -82,15 +82,15 @@ export class Outbox {
     this.#messages.push({ queue: queue as string, id: id as string, kind });
   }
 
-  /** Returns all that the broker has not confirmed. A save may arrive twice, so its jobs keep their ids. */
+  /** Returns all that the broker has not confirmed. A job in a save may be sent again, so it keeps its id. */
   contents(isSave: boolean): { readonly enqueue?: FollowUp[]; readonly messages?: JobMessage[] } {
-    const enqueue = this.#jobs.map((one) =>
+    this.#jobs = this.#jobs.map((one) =>
       isSave && !one.job.dedupe
         ? { ...one, job: { ...one.job, dedupe: true }, dedupeWindowMs: REPEAT_MS }
         : one,
     );
     return {
-      ...(enqueue.length > 0 && { enqueue }),
+      ...(this.#jobs.length > 0 && { enqueue: [...this.#jobs] }),
       ...(this.#messages.length > 0 && { messages: [...this.#messages] }),
     };
   }

@@ -140,9 +140,7 @@ export class Replay implements FunctionState {
   allows(what: string): boolean {
     if (this.#host.isInStep())
       throw new NotSupportedError(`Cannot call ${what} inside a step. Call it between steps`);
-    const hasContinued = this.returned !== undefined && "next" in this.returned;
-    if (hasContinued) this.#breaks(`calls ${what} after run.continue. Write return run.continue(…)`);
-    else if (!this.#isInTurn)
+    if (!this.#isInTurn)
       this.#breaks(
         `calls ${what} after it has awaited something that is not a call of run. Put that into run.step`,
       );
@@ -170,6 +168,7 @@ export class Replay implements FunctionState {
       return void this.#differs(`calls ${describe(asked)}`);
     }
     if (journal.halt !== undefined) return undefined;
+    this.isRepeating = false;
     if (journal.calls.length < MOST_CALLS && this.#host.bytes() < MOST_BYTES)
       return journal.addCall({ ...asked, at: this.#host.now() });
     const message = `A run may have ${MOST_CALLS} calls and ${MOST_BYTES} bytes, and ${describe(asked)} would exceed that. Use run.continue before, or store less`;

@@ -3,12 +3,11 @@
  *
  * @module
  */
-import { ANY_SIGNAL, type Delivery, isJobId, type Signal } from "../broker.ts";
+import { ANY_SIGNAL, type Delivery, isJobId, type Signal, type Verdict } from "../broker.ts";
 import type { Log } from "../define/log.ts";
 import type { OpenWait } from "../define/saved_run.ts";
 import { cutErrorText } from "../errors.ts";
 import { storedId } from "../names.ts";
-import type { Ending } from "../worker/engine.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Outcome } from "../worker/outcome.ts";
 import { type Call, isListening, isStep, type Journal } from "./journal.ts";
@@ -25,8 +24,6 @@ const BLOCKED_MS = { least: 1_000, most: 300_000 } as const;
 /** A parent asks this often whether its children still exist, in milliseconds. */
 const CHECK_CHILDREN_MS = 86_400_000;
 
-export const WAITING: Outcome = { kind: "waiting", mayBeBusy: false, isFinal: true };
-
 /** A run at the end of a delivery. */
 export interface RunState {
   readonly context: JobContext;
@@ -40,12 +37,26 @@ export interface RunState {
   readonly now: number;
 }
 
-/** Returns the ending of a run that goes on at this time, or with its next signal. */
+/**
+ * How a delivery ends. A save may leave at any time before the verdict does. So `verdict` is called last, and
+ * makes the changes that must not be stored without it.
+ */
+export interface Conclusion {
+  readonly outcome: Outcome;
+  verdict(run: RunState): Verdict;
+}
+
+/** Returns the conclusion of a delivery after which the run goes on. */
+export function goingOn(verdict: Conclusion["verdict"]): Conclusion {
+  return { verdict, outcome: { kind: "waiting", mayBeBusy: false, isFinal: true } };
+}
+
+/** Returns the verdict of a run that goes on at this time, or with its next signal. */
 export function suspended(
   { journal, text, signals, now }: RunState,
   until: number,
   forgets = usedSignals(journal, signals),
-): Ending {
+): Verdict {
   const open = [...journal.open];
   const children = open.flatMap(({ queue = "", id }) => (id === undefined ? [] : { queue, id }));
   const started = journal.calls.filter(({ id }) => id !== undefined).length;
@@ -63,10 +74,7 @@ export function suspended(
     ...(forgets.length > 0 && { forgets }),
   };
   const delayMs = Math.min(ENDLESS_MS, Math.max(0, until - now));
-  return {
-    verdict: { kind: "retry", delayMs, isFree: true, wait },
-    outcome: WAITING,
-  };
+  return { kind: "retry", delayMs, isFree: true, wait };
 }
 
 /** Returns the waits among open calls, earliest first. */
@@ -83,8 +91,8 @@ export function waitsOf(open: readonly Call[]): OpenWait[] {
   return waits.sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
 }
 
-/** Returns the ending of a run that waits, or is paused. */
-export function waiting(run: RunState, until: number): Ending {
+/** Returns the verdict of a run that waits, or is paused. */
+export function waiting(run: RunState, until: number): Verdict {
   const { journal, text, outbox, now } = run;
   const children = [...journal.open].filter(({ id }) => id !== undefined);
   const isIdle = (journal.entries.at(-1)?.at ?? 0) + CHECK_CHILDREN_MS <= now;
