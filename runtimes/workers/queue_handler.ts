@@ -6,6 +6,7 @@
 import { assertBrokerCan } from "../../src/define/options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { hostedDrain } from "../../src/drain/drain.ts";
+import { NotSupportedError } from "../../src/errors.ts";
 import { invalid, validateValue, whole } from "../../src/util/validate.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { consoleLog, harmless } from "./console_log.ts";
@@ -109,7 +110,13 @@ function checkedDefinition<Env>(source: DefinitionSource<Env>, env: Env): Worker
     const why = "Cloudflare Queues has no schedules. Enqueue from a cron of the Worker instead";
     throw invalid("schedules", schedules, "for a queue handler", why);
   }
-  for (const queue of queues)
-    assertBrokerCan(queue.handler.queue.name, queue.options, batchLimits(queue), BATCH_BROKER);
+  for (const queue of queues) {
+    const { name } = queue.handler.queue;
+    if (queue.handler.workflow !== undefined)
+      throw new NotSupportedError(
+        `The ${BATCH_BROKER.name} broker does not support workflows, and queue ${name} has one. Use another broker`,
+      );
+    assertBrokerCan(name, queue.options, batchLimits(queue), BATCH_BROKER);
+  }
   return definition;
 }

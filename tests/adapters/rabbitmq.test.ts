@@ -9,7 +9,9 @@ import { getEventListeners } from "node:events";
 import { type AMQPChannel, AMQPClient } from "@cloudamqp/amqp-client";
 import { RabbitMqBroker } from "../../adapters/rabbitmq/mod.ts";
 import { ACK, claim, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { Broker, BrokerQueue, Delivery, QueueSettings } from "../../src/broker.ts";
+import { defineWorker, type QueueHandler, queue, startWorker } from "../../src/mod.ts";
 import { testHealthyJobs } from "../support/healthy_jobs.ts";
 import { type RabbitMqServer, startRabbitMq } from "../support/rabbitmq_server.ts";
 import { TcpLink } from "../support/tcp_link.ts";
@@ -424,6 +426,17 @@ test("settled jobs leave the memory", async () => {
 });
 
 describe("errors", () => {
+  test("a worker refuses workflows and onFailure by name", async () => {
+    const start = (handler: QueueHandler) =>
+      startWorker(defineWorker({ queues: [handler] }), { broker, platform: bunPlatform() });
+    await expect(start(queue("orders").workflow(() => {}))).rejects.toThrow(
+      "The rabbitmq broker does not support workflows, and queue orders has one",
+    );
+    await expect(start(queue("mails").handle(() => {}, { onFailure: queue("alerts") }))).rejects.toThrow(
+      /^Invalid onFailure .*for queue mails: the rabbitmq broker/,
+    );
+  });
+
   test("a queue that the server refuses is named", async () => {
     await channel.queueDeclare("exclusive");
     const consumer = await channel.basicConsume("exclusive", { exclusive: true }, () => {});

@@ -204,6 +204,7 @@ describe("a Worker does not start", () => {
   test("with options that Cloudflare Queues lacks", () => {
     const refused: HandlerOptions[] = [
       { keepDone: {} },
+      { onFailure: queue("alerts") },
       { limits: { running: 1 } },
       { limits: { perKey: { ordered: true } } },
       { prefetch: 101 },
@@ -212,6 +213,12 @@ describe("a Worker does not start", () => {
       const worker = defineWorker({ queues: [emails.handle(() => {}, options)] });
       expect(start(worker)).toThrow(/^Invalid \S+ .*for queue emails: the cloudflare-queues broker/);
     }
+  });
+
+  test("with a workflow", () => {
+    expect(start(defineWorker({ queues: [queue("orders").workflow(() => {})] }))).toThrow(
+      "The cloudflare-queues broker does not support workflows, and queue orders has one",
+    );
   });
 
   test("with schedules", () => {
