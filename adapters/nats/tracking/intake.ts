@@ -63,7 +63,9 @@ export class Intake {
     const jobs = sent.map((one): NamedJob => {
       // A repeat of these must be the same job even if the server has forgotten its message's id.
       const name = one.sender !== undefined || hasTies(one.job) ? one.name : crypto.randomUUID();
-      return { ...one, uid: newUid(hashOf(name), one.job.dedupe), isTracked: this.#tracks(one.job) };
+      // A job with saved work may take up an earlier job, whose id was the caller's.
+      const hasOwnId = one.job.dedupe || one.job.saved !== undefined;
+      return { ...one, uid: newUid(hashOf(name), hasOwnId), isTracked: this.#tracks(one.job) };
     });
     const duplicates = await this.#provisioning.withStreams(async () => {
       // A missing permission or a limit of streams is then reported before a job is stored.
