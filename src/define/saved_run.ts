@@ -108,6 +108,8 @@ export interface SavedRun {
   readonly journal?: JournalEdit | undefined;
   /** The number of records that hold the other entries. See `workflow/pages.ts`. */
   readonly pages?: number | undefined;
+  /** The lines that follow the pages, and are too few for a page of their own. */
+  readonly tail?: string | undefined;
   /** The numbers of the pages that begin a new request when they are read. */
   readonly parts?: readonly number[] | undefined;
   /** Default `running`. */

@@ -94,7 +94,7 @@ export class JournalLostError extends Error {}
 
 /** Returns all entries of a run. Makes a request for each part of its pages. */
 export async function readJournal(
-  { run = "", journal, pages = 0, parts = [] }: SavedRun,
+  { run = "", journal, pages = 0, parts = [], tail = "" }: SavedRun,
   read: (query: RecordQuery) => Promise<RecordPage>,
 ): Promise<StoredJournal> {
   const entries = [...(journal?.entries ?? [])];
@@ -115,6 +115,7 @@ export async function readJournal(
     }
     pageBytes += partBytes;
   }
+  for (const line of tail.split("\n").slice(0, -1)) entries.push(JSON.parse(line));
   return { entries, pageBytes, partBytes };
 }
 

@@ -12,9 +12,10 @@ import type { Chunk } from "../streams/chunks.ts";
 import { RunOutput } from "./output.ts";
 import { FIRST_SWEEP_MS, type Owner, ownerName, type StoredJournal, toPages, type Write } from "./pages.ts";
 
-/** The most bytes of entries that stay with the job, if the broker can append and if it cannot. */
+/** The most bytes of the first entries that stay with the job, if the broker can append. */
 const MOST_INLINE = 200_000;
-const MOST_INLINE_REWRITTEN = 2_000;
+/** If it cannot, each save uploads them again. So only this many characters of the last entries stay. */
+const MOST_TAIL = 2_000;
 /** Lines may add this many characters besides entries before the text is rewritten. Streams read all lines. */
 const MOST_OVERHEAD = 500_000;
 const MOST_OVERHEAD_IN_STREAM = 2_000;
@@ -48,7 +49,7 @@ export class RunText {
   /** The entries that stay with the job, as JSON. */
   #inline: string[];
   /** The lines of the next page. */
-  #unpaged = "";
+  #unpaged: string;
   #partBytes = 0;
   // The next four are not confirmed. Each has the version of its change.
   #changed = new Map<keyof Fields, number>();
@@ -67,7 +68,8 @@ export class RunText {
     this.#output = new RunOutput(output?.chunks);
     this.#inline = journal?.entries.map((entry) => JSON.stringify(entry)) ?? [];
     for (const line of this.#inline) this.#inlineLength += line.length;
-    this.bytes = this.#inlineLength;
+    this.#unpaged = fields.tail ?? "";
+    this.bytes = this.#inlineLength + byteLength(this.#unpaged);
     this.#confirmed = this.version;
     this.#storedLength = text?.length ?? 0;
     this.#mustRewrite = fields.run === undefined;
@@ -112,17 +114,10 @@ export class RunText {
     const isPaged = this.#unpaged !== "" || (this.fields.pages ?? 0) > 0;
     this.bytes += byteLength(line);
     this.#change();
-    if (
-      !isPaged &&
-      this.bytes <= (canAppend ? Math.min(MOST_INLINE, roomBytes / 4) : MOST_INLINE_REWRITTEN)
-    ) {
+    if (canAppend && !isPaged && this.bytes <= Math.min(MOST_INLINE, roomBytes / 4)) {
       this.#inlineEdits.push([this.version, this.#inline.push(line) - 1]);
       this.#inlineLength += line.length;
-      return;
-    }
-    // Otherwise each save would upload them again. A moved run may have pages behind them already.
-    if (!canAppend && !isPaged) for (const earlier of this.#inline.splice(0)) this.#unpaged += `${earlier}\n`;
-    this.#unpaged += `${line}\n`;
+    } else this.#unpaged += `${line}\n`;
   }
 
   write(chunk: Chunk): void {
@@ -173,7 +168,8 @@ export class RunText {
 
   /** Returns all changes that the broker has not confirmed. A newer change thus makes up for a lost one. */
   changes(): TextChange {
-    if (this.#unpaged !== "") this.#cutPages();
+    if (this.#unpaged.length > (this.#deps.canAppend ? 0 : MOST_TAIL)) this.#cutPages();
+    if (this.#unpaged !== (this.fields.tail ?? "")) this.set({ tail: this.#unpaged });
     const writes = this.#writes.length === 0 ? {} : { writes: this.#writes.map(([, write]) => write) };
     const needed = this.#inlineLength + this.#output.length;
     const overhead = this.#output.length > 0 ? Math.max(MOST_OVERHEAD_IN_STREAM, needed) : MOST_OVERHEAD;
