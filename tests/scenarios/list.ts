@@ -11,6 +11,7 @@ import { GROUP_SCENARIOS } from "./groups.ts";
 import { LOOKUP_SCENARIOS } from "./lookups.ts";
 import type { App, Scenario } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
+import { LARGE_SCENARIOS, WORKFLOW_SCENARIOS } from "./workflows.ts";
 
 const jobsOf = <T>(bodies: readonly T[]) => bodies.map((body) => ({ body }));
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n);
@@ -275,6 +276,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...GROUP_SCENARIOS,
   ...WAIT_SCENARIOS,
   ...LOOKUP_SCENARIOS,
+  ...WORKFLOW_SCENARIOS,
   {
     name: "a call that Eddy always refuses is not retried",
     app: ({ record }) => {
@@ -399,3 +401,5 @@ export const SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [0, 1_000] },
   },
 ];
+
+export const ALL_SCENARIOS: readonly Scenario[] = [...SCENARIOS, ...LARGE_SCENARIOS];

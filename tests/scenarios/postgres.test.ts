@@ -3,6 +3,7 @@ import { type PostgresServer, startPostgres } from "../support/postgres_server.t
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
+import { WORKFLOW_SCENARIOS } from "./workflows.ts";
 
 let engine: PostgresServer;
 beforeAll(async () => {
@@ -11,7 +12,7 @@ beforeAll(async () => {
 afterAll(() => engine?.stop());
 
 for (const mode of MODES) {
-  testScenarios("Postgres", mode, WAIT_SCENARIOS, async () => {
+  testScenarios("Postgres", mode, [...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
     const sql = engine.client(1);
     await sql`drop schema if exists eddy cascade`;
     await sql.end();

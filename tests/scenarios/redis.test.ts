@@ -1,8 +1,10 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
+import { testInWorkerd } from "./in_workerd.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
+import { WORKFLOW_SCENARIOS } from "./workflows.ts";
 
 let engine: RedisOverHttp;
 beforeAll(async () => {
@@ -11,8 +13,12 @@ beforeAll(async () => {
 afterAll(() => engine?.stop());
 
 for (const mode of MODES) {
-  testScenarios("Redis", mode, WAIT_SCENARIOS, async () => {
+  testScenarios("Redis", mode, [...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
     await engine.server.command("FLUSHALL");
     return engine.connect();
   });
 }
+testInWorkerd("cron drains", WORKFLOW_SCENARIOS, async () => {
+  await engine.server.command("FLUSHALL");
+  return engine;
+});

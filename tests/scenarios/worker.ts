@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { RedisBroker } from "../../adapters/redis/mod.ts";
 import {
   createCronHandler,
   DurableObjectBroker,
@@ -13,15 +14,19 @@ import {
   type ScheduledEvent,
 } from "../../runtimes/workers/mod.ts";
 import { defineWorker } from "../../src/mod.ts";
-import { SCENARIOS } from "./list.ts";
+import { ALL_SCENARIOS } from "./list.ts";
 import { drainOptionsOf, progressOf, type Scenario } from "./scenario.ts";
 
 interface Env {
   readonly EDDY_QUEUE: ObjectNamespace;
   readonly ECHO_URL: string;
+  /** If set, the jobs are in Redis instead of in objects. */
+  readonly REDIS_URL?: string;
+  readonly REDIS_TOKEN: string;
 }
 
-const broker = (env: Env) => new DurableObjectBroker({ namespace: env.EDDY_QUEUE });
+const broker = ({ REDIS_URL: url, REDIS_TOKEN: token, EDDY_QUEUE: namespace }: Env) =>
+  url ? new RedisBroker({ url, token, onWarning: () => {} }) : new DurableObjectBroker({ namespace });
 
 function load(scenario: Scenario, env: Env) {
   const recorded: unknown[] = [];
@@ -42,7 +47,7 @@ function load(scenario: Scenario, env: Env) {
 const loaded: ReturnType<typeof load>[] = [];
 
 function scenarioAt(index: number, env: Env) {
-  loaded[index] ??= load(SCENARIOS[index] as Scenario, env);
+  loaded[index] ??= load(ALL_SCENARIOS[index] as Scenario, env);
   return loaded[index];
 }
 
@@ -55,7 +60,7 @@ export class Runs extends queueObject<Env>({
     for (const one of loaded) one?.app.log?.(...line);
   },
   definition: (env) => {
-    const apps = SCENARIOS.map((_, index) => scenarioAt(index, env).app);
+    const apps = ALL_SCENARIOS.map((_, index) => scenarioAt(index, env).app);
     const schedules = apps.find((app) => app.schedules !== undefined)?.schedules;
     return defineWorker({ queues: apps.flatMap((app) => app.queues), ...(schedules && { schedules }) });
   },
