@@ -7,18 +7,22 @@
 import type { NatsVersion } from "../support/nats_server.ts";
 import { runScript } from "../support/script.ts";
 import { runClusterChaos } from "./cluster/run.ts";
-import { ADAPTERS } from "./engines.ts";
+import { ADAPTERS, type AdapterName } from "./engines.ts";
 import { FAMILY_ADAPTERS, runFamilies } from "./families/run.ts";
 import { broken, ending, reasons, table } from "./report.ts";
 import { type ChaosOptions, runChaos } from "./run.ts";
+import { runWorkflows } from "./workflows/run.ts";
 
-async function families(only: string | undefined, options: Omit<ChaosOptions, "adapter">): Promise<0 | 1> {
-  const adapters = FAMILY_ADAPTERS.filter((adapter) => adapter === (only ?? adapter));
-  if (adapters.length === 0)
-    throw new Error(`--families runs on ${FAMILY_ADAPTERS.join(", ")}, not on ${only}`);
+async function onEach(
+  all: readonly AdapterName[],
+  run: (options: ChaosOptions) => Promise<{ readonly problems: readonly string[] }>,
+  { only, ...options }: Omit<ChaosOptions, "adapter"> & { readonly only: string | undefined },
+): Promise<0 | 1> {
+  const adapters = all.filter((adapter) => adapter === (only ?? adapter));
+  if (adapters.length === 0) throw new Error(`This runs on ${all.join(", ")}, not on ${only}`);
   const lines: string[] = [];
   for (const adapter of adapters) {
-    const { problems, ...counts } = await runFamilies({ adapter, ...options });
+    const { problems, ...counts } = await run({ adapter, ...options });
     console.log(`${adapter}, seed ${options.seed}: ${JSON.stringify(counts)}`);
     lines.push(...problems.map((line) => `${adapter}: ${line}`));
   }
@@ -45,6 +49,7 @@ await runScript({
   flags: {
     adapter: { kind: "choice", of: ADAPTERS, help: "the engine; without it one after the other" },
     families: { kind: "switch", help: "run jobs with signals and children, on sqlite, redis and postgres" },
+    workflows: { kind: "switch", help: "run workflows with undo, children and large values" },
     cluster: {
       kind: "choice",
       of: ["2.10", "newest"],
@@ -63,7 +68,9 @@ await runScript({
   async run({ flags }) {
     const { seconds, workers, producers, seed = 1 + (Date.now() % 1_000_000) } = flags;
     if (flags.cluster !== undefined) return await cluster(flags.cluster as NatsVersion);
-    if (flags.families) return await families(flags.adapter, { seconds, seed, workers, producers });
+    const options = { only: flags.adapter, seconds, seed, workers, producers };
+    if (flags.families) return await onEach(FAMILY_ADAPTERS, runFamilies, options);
+    if (flags.workflows) return await onEach(ADAPTERS, runWorkflows, options);
     const reports = [];
     for (const adapter of ADAPTERS) {
       if (flags.adapter !== undefined && flags.adapter !== adapter) continue;

@@ -14,7 +14,8 @@ export type Program =
   | "worker_main.ts"
   | "producer_main.ts"
   | "http_producer_main.ts"
-  | "families/worker_main.ts";
+  | "families/worker_main.ts"
+  | "workflows/worker_main.ts";
 
 export interface MemberOptions {
   readonly program: Program;
