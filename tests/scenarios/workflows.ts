@@ -183,7 +183,7 @@ export const LARGE_SCENARIOS: readonly Scenario[] = [
       const agents = queue("run-agents").workflow(async (run) => {
         let whole = 0;
         for (let n = 1; n <= 200; n += 1) {
-          const text = await run.step("tool", () => textOf((calls += 1), 100_000));
+          const text = await run.step("tool", () => textOf(++calls, 100_000));
           if (text.length === 100_000 && text.startsWith(`${n};`)) whole += 1;
           if (n % 10 === 0) await run.sleep("rest", 20);
         }
@@ -201,7 +201,7 @@ export const LARGE_SCENARIOS: readonly Scenario[] = [
       const albums = queue("run-albums").workflow(async (run) => {
         const load = (n: number) => textOf(n, 1024 * 1024);
         const photos = await Promise.all(
-          Array.from({ length: 30 }, (_, n) => run.step("load", () => (calls += 1) && load(n))),
+          Array.from({ length: 30 }, (_, n) => run.step("load", () => ++calls && load(n))),
         );
         await run.sleep("rest", 20);
         await run.step("report", () => record(calls));
@@ -217,7 +217,7 @@ export const LARGE_SCENARIOS: readonly Scenario[] = [
       let calls = 0;
       const mailings = queue("run-mailings").workflow(async (run) => {
         for (let batch = 0; batch < 50; batch += 1)
-          await Promise.all(Array.from({ length: 100 }, () => run.step("send", () => void (calls += 1))));
+          await Promise.all(Array.from({ length: 100 }, () => run.step("send", () => void ++calls)));
         await run.sleep("rest", 20);
         await run.step("report", () => record(calls));
         return "sent";
