@@ -1,62 +1,100 @@
 /**
- * Measures saved steps per second on one Postgres, beside DBOS and OpenWorkflow.
+ * Measures saved steps per second of workflows: beside `job.step`, and on Postgres beside DBOS and OpenWorkflow.
  *
  * @module
  */
+import { startNats } from "../../tests/support/nats_server.ts";
 import { startPostgres } from "../../tests/support/postgres_server.ts";
+import { startRedis } from "../../tests/support/redis_server.ts";
 import type { StepsParams } from "../children/steps.ts";
 import { alternate } from "../support/alternate.ts";
-import type { Bench } from "../support/bench.ts";
+import type { Bench, Context } from "../support/bench.ts";
+import type { BrokerSpec } from "../support/brokers.ts";
 import { runChild } from "../support/child.ts";
 import { median, written } from "../support/figures.ts";
 import { peer } from "../support/peers.ts";
-import { newDatabase } from "../support/servers.ts";
+import { newDatabase, Scratch } from "../support/servers.ts";
 
-/** `bar` is the ratio that Eddy should reach. */
-const PEERS = [
+interface Rival {
+  readonly engine: StepsParams["engine"];
+  readonly title: string;
+  readonly module?: string;
+  /** The ratio that workflows should reach. */
+  readonly bar: number;
+}
+
+const JOB_STEP: Rival = { engine: "job.step", title: "job.step", bar: 0.9 };
+const PEERS: readonly Rival[] = [
   { engine: "dbos", title: "DBOS", module: "@dbos-inc/dbos-sdk", bar: 3 },
   { engine: "openworkflow", title: "OpenWorkflow", module: "openworkflow", bar: 2 },
-] as const;
+];
+
+/** @param empty returns a store without jobs. */
+async function compare(
+  context: Context,
+  name: string,
+  rivals: readonly Rival[],
+  empty: () => BrokerSpec | Promise<BrokerSpec>,
+): Promise<void> {
+  for (const concurrency of [1, 16]) {
+    const quickWaves = concurrency === 1 ? 10 : 2;
+    const load = {
+      concurrency,
+      steps: context.pick(100, 100, 2),
+      waves: context.pick(5 * quickWaves, quickWaves, 1),
+    };
+    const rateOf = (engine: StepsParams["engine"]) => async (): Promise<number> => {
+      context.progress(`${engine} on ${name}, concurrency ${concurrency}`);
+      const params: StepsParams = { ...load, engine, store: await empty() };
+      const { ms } = await runChild<{ ms: number }>("steps.ts", params);
+      return (concurrency * load.steps * load.waves * 1000) / ms;
+    };
+    const rates = await alternate(context.rounds, [
+      rateOf("workflow"),
+      ...rivals.map(({ engine }) => rateOf(engine)),
+    ]);
+    const [value = 0, ...others] = rates.map(median);
+    for (const [n, { title, module, bar }] of rivals.entries()) {
+      const other = others[n] as number;
+      context.row({
+        case: `${name}, concurrency ${concurrency}, beside ${title}`,
+        value,
+        unit: "steps/s",
+        against: `${module ? peer(title, module) : title}: ${written(other)}`,
+        ratio: value / other,
+        bar: { text: `≥ ${bar} ×`, met: value >= bar * other },
+      });
+    }
+  }
+}
 
 export const steps: Bench = {
   name: "steps",
-  title: "steps per second on Postgres, compared with DBOS and OpenWorkflow",
+  title: "steps per second of workflows, compared with job.step, DBOS and OpenWorkflow",
   async run(context) {
-    const server = await startPostgres("autovacuum=off");
-    try {
-      for (const concurrency of [1, 16]) {
-        const quickWaves = concurrency === 1 ? 10 : 2;
-        const load = {
-          concurrency,
-          steps: context.pick(100, 100, 2),
-          waves: context.pick(5 * quickWaves, quickWaves, 1),
-        };
-        const rateOf = (engine: StepsParams["engine"]) => async (): Promise<number> => {
-          context.progress(`${engine}, concurrency ${concurrency}`);
-          const params: StepsParams = { ...load, engine, url: await newDatabase(server, "on") };
-          const { ms } = await runChild<{ ms: number }>("steps.ts", params);
-          return (concurrency * load.steps * load.waves * 1000) / ms;
-        };
-        const rates = await alternate(context.rounds, [
-          rateOf("eddy"),
-          ...PEERS.map(({ engine }) => rateOf(engine)),
-        ]);
-        const [value = 0, ...others] = rates.map(median);
-        for (const [n, { title, module, bar }] of PEERS.entries()) {
-          const other = others[n] as number;
-          context.row({
-            case: `jobs of ${load.steps} steps, concurrency ${concurrency}, beside ${title}`,
-            value,
-            unit: "steps/s",
-            against: `${peer(title, module)}: ${written(other)}`,
-            ratio: value / other,
-            bar: { text: `≥ ${bar} ×`, met: value >= bar * other },
-          });
-        }
-      }
-    } finally {
-      await server.stop();
-    }
-    context.note("Each step is on the disk before the next one starts. All run on Bun, with pools of 10.");
+    await using stack = new AsyncDisposableStack();
+    const scratch = stack.adopt(new Scratch(), (one) => one.remove());
+    await compare(context, "SQLite", [JOB_STEP], () => ({
+      kind: "sqlite",
+      file: scratch.file(),
+      synchronous: "full",
+    }));
+    const redis = stack.adopt(await startRedis(), (one) => one.stop());
+    await compare(context, "Redis", [JOB_STEP], async () => {
+      await redis.command("FLUSHALL");
+      return { kind: "redis-tcp", url: redis.url };
+    });
+    const postgres = stack.adopt(await startPostgres("autovacuum=off"), (one) => one.stop());
+    await compare(context, "Postgres", [JOB_STEP, ...PEERS], async () => ({
+      kind: "postgres",
+      url: await newDatabase(postgres, "on"),
+    }));
+    await compare(context, "NATS", [JOB_STEP], async () => ({
+      kind: "nats",
+      url: stack.adopt(await startNats(), (one) => one.stop()).url,
+    }));
+    context.note(
+      "Each step is saved before the next one starts. All run on Bun, with pools of 10 on Postgres.",
+    );
   },
 };

@@ -1,5 +1,5 @@
 /**
- * Runs jobs of many steps with Eddy, DBOS or OpenWorkflow. The clock runs from when each slot has its job
+ * Runs jobs of many steps with a workflow, `job.step`, DBOS or OpenWorkflow. The clock runs from when each slot has its job
  * until the last step is saved, so that no poll interval counts.
  *
  * @module
@@ -9,13 +9,15 @@ import { OpenWorkflow } from "openworkflow";
 import { BackendPostgres } from "openworkflow/postgres";
 import postgres from "postgres";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
+import { defineWorker, Producer, type QueueHandler, queue, startWorker } from "../../src/mod.ts";
+import { type BrokerSpec, openBroker } from "../support/brokers.ts";
 import { params, tell } from "../support/contender.ts";
 import { herePlatform } from "../support/here.ts";
 
 export interface StepsParams {
-  readonly engine: "eddy" | "dbos" | "openworkflow";
-  readonly url: string;
+  readonly engine: "workflow" | "job.step" | "dbos" | "openworkflow";
+  /** Only Postgres for DBOS and OpenWorkflow. */
+  readonly store: BrokerSpec;
   readonly concurrency: number;
   /** The number of steps of a job. */
   readonly steps: number;
@@ -30,18 +32,28 @@ type Step = (name: string, run: () => Promise<number>) => Promise<unknown>;
 /** Starts a worker with a handler. Returns a function that starts a job. */
 type Start = (handle: (step: Step) => Promise<void>) => Promise<() => Promise<unknown>>;
 
-const { engine, url, concurrency, steps, waves } = params<StepsParams>();
+const { engine, store, concurrency, steps, waves } = params<StepsParams>();
+const url = "url" in store ? store.url : "";
+const jobs = queue("steps");
+
+async function startEddy(handler: QueueHandler): ReturnType<Start> {
+  const platform = await herePlatform();
+  const broker =
+    store.kind === "postgres"
+      ? new PostgresBroker({ client: postgres(url, { max: CONNECTIONS, onnotice: () => {} }) })
+      : await openBroker(store, platform);
+  await startWorker(defineWorker({ queues: [handler] }), { broker, platform, log: console.error });
+  const producer = new Producer({ broker, platform });
+  return () => producer.enqueue(jobs, null);
+}
 
 const ENGINES: Record<StepsParams["engine"], Start> = {
-  async eddy(handle) {
-    const broker = new PostgresBroker({ client: postgres(url, { max: CONNECTIONS, onnotice: () => {} }) });
-    const deps = { broker, platform: await herePlatform() };
-    const jobs = queue("steps");
-    const handler = jobs.handle((job) => handle((name, run) => job.step(name, run)), { concurrency });
-    await startWorker(defineWorker({ queues: [handler] }), { ...deps, log: console.error });
-    const producer = new Producer(deps);
-    return () => producer.enqueue(jobs, null);
-  },
+  workflow: (handle) =>
+    startEddy(jobs.workflow((run) => handle((name, work) => run.step(name, work)), { concurrency })),
+  "job.step": (handle) =>
+    startEddy(
+      jobs.handle((job) => handle((name, work) => job.step(name, work)), { concurrency, keepDone: {} }),
+    ),
   async dbos(handle) {
     const step: Step = (name, run) => DBOS.runStep(run, { name });
     const workflow = DBOS.registerWorkflow(() => handle(step), { name: "steps" });
@@ -84,9 +96,9 @@ console.log = console.error;
 let start: Barrier;
 let end: Barrier;
 const startJob = await ENGINES[engine](async (step) => {
-  await start.arrive();
-  for (let n = 0; n < steps; n += 1) await step(`step-${n}`, async () => n);
-  await end.arrive();
+  await step("start", () => start.arrive());
+  for (let n = 1; n < steps; n += 1) await step(`step-${n}`, async () => n);
+  await step("end", () => end.arrive());
 });
 
 async function timeWaves(count: number): Promise<number> {

@@ -6,7 +6,7 @@
 import { Deployment, times } from "./deployment.ts";
 import type { Figure } from "./figure.ts";
 import type { Rows } from "./metered_object.ts";
-import type { Body } from "./worker.ts";
+import { type Body, ORDERS } from "./worker.ts";
 
 /** The gap between jobs that makes a million a month, in milliseconds. */
 const BUSY_GAP_MS = 2_600;
@@ -108,6 +108,25 @@ async function waits(app: Deployment, sleepers: number): Promise<Figure[]> {
   return [...figures, { name, value: idle.rowsRead + idle.rowsWritten, most: 0 }];
 }
 
+async function order(app: Deployment, name: string): Promise<Figure> {
+  const run = async (ran: number) => {
+    const send = await app.enqueueWaiting();
+    await app.expectRuns(`/pass?ran=${ran}&ms=${LONG_GAP_MS}`, ran);
+    await send();
+    await app.expectRuns(`/pass?ran=${ran + 1}&ms=${LONG_GAP_MS}`, ran + 1);
+  };
+  await run(0);
+  const { rowsWritten } = await new ObjectMeter(app).count(() => times(3, (index) => run(index + 1)));
+  return { name: `written per ${name}`, value: rowsWritten / 3 };
+}
+
+export async function objectOrderCosts(): Promise<Figure[]> {
+  const figures: Figure[] = [];
+  for (const [APP, name] of ORDERS)
+    figures.push(await Deployment.run("workers", { APP }, (app) => order(app, name)));
+  return figures;
+}
+
 /** @param sleepers How many jobs sleep beside the last figure. A multiple of 500. */
 export async function objectTemplateCosts(sleepers: number): Promise<Figure[]> {
   return [
@@ -115,5 +134,6 @@ export async function objectTemplateCosts(sleepers: number): Promise<Figure[]> {
     await Deployment.run("workers", { APP: "unrecorded" }, withoutHistory),
     await Deployment.run("workers", { APP: "tick" }, ticks),
     ...(await Deployment.run("workers", { APP: "one" }, (app) => waits(app, sleepers))),
+    ...(await objectOrderCosts()),
   ];
 }

@@ -10,7 +10,7 @@ import { passRedisTime } from "../../tests/support/redis_clock.ts";
 import { commandsOf } from "../support/redis_cost.ts";
 import { Deployment, times } from "./deployment.ts";
 import type { Figure } from "./figure.ts";
-import definitionOf, { type App, type Body, progress } from "./worker.ts";
+import definitionOf, { type App, type Body, ORDERS, progress } from "./worker.ts";
 
 const FREE_COMMANDS_PER_MONTH = 500_000;
 const MINUTES_PER_DAY = 1_440;
@@ -182,6 +182,23 @@ async function waits(meter: RedisMeter, app: Deployment, sleepers: number): Prom
   );
 }
 
+async function order(meter: RedisMeter, app: Deployment, name: string): Promise<void> {
+  const run = async () => {
+    const send = await app.enqueueWaiting();
+    await app.expectRuns("/cron", 0);
+    await send();
+    await app.expectRuns("/cron", 1);
+  };
+  await times(2, run);
+  await meter.count(`an ${name}`, { per: 3 }, () => times(3, run));
+}
+
+export async function redisOrderCosts(redis: RedisOverHttp): Promise<Figure[]> {
+  const meter = new RedisMeter(redis);
+  for (const [APP, name] of ORDERS) await meter.deploy(APP, (app) => order(meter, app, name));
+  return meter.figures;
+}
+
 /**
  * @param minutes How many minutes stand for the month. A multiple of 36 has a whole number of jobs.
  * @param sleepers How many jobs sleep beside the last figures. A multiple of 500.
@@ -198,5 +215,5 @@ export async function redisTemplateCosts(
   await meter.deploy("ten", (app) => tenQueues(meter, app, minutes));
   await meter.deploy("scheduled", (app) => waitingQueues(meter, app));
   await meter.deploy("waits", (app) => waits(meter, app, sleepers));
-  return meter.figures;
+  return [...meter.figures, ...(await redisOrderCosts(redis))];
 }

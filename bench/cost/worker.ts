@@ -37,6 +37,23 @@ function handlers(app: string, length: number) {
   return Array.from({ length }, (_, index) => queue<Body>(`${app}-${index}`).handle(run));
 }
 
+/** Three steps and a wait for a signal. */
+async function order(
+  run: Pick<Job, "waitFor"> & { step(name: string, work: () => number): Promise<unknown> },
+) {
+  await run.step("charge", () => 1);
+  await run.step("ship", () => 2);
+  await run.waitFor("go", { timeout: "3d" });
+  return await run.step("thank", () => (progress.ran += 1));
+}
+
+/** The apps that run an order, with the names of their figures. */
+export const ORDERS = [
+  ["workflow", "order, as a workflow"],
+  ["kept", "order, with job.step and keepDone"],
+  ["unkept", "order, with job.step"],
+] as const;
+
 const scheduled = handlers("scheduled", 10);
 
 const APPS = {
@@ -46,6 +63,9 @@ const APPS = {
     queues: handlers("tick", 1),
     schedules: schedules(every("tick", "1m", queue<Body>("tick-0"), {})),
   }),
+  workflow: defineWorker({ queues: [queue("workflow-0").workflow(order)] }),
+  kept: defineWorker({ queues: [queue("kept-0").handle(order, { keepDone: { for: "7d", most: 100_000 } })] }),
+  unkept: defineWorker({ queues: [queue("unkept-0").handle(order)] }),
   waits: defineWorker({ queues: handlers("waits", 2) }),
   ten: defineWorker({ queues: handlers("ten", 10) }),
   scheduled: defineWorker({
