@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, JobState, PeekedJob } from "../../src/broker.ts";
-import { isRun, readSaved } from "../../src/define/saved.ts";
+import type { Broker, BrokerQueue, JobState } from "../../src/broker.ts";
+import { hasJobSteps, isRun } from "../../src/define/saved.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { shownId } from "../../src/names.ts";
@@ -56,13 +56,13 @@ export async function queuesOfBroker(
         const peek = offered(broker, queue, "peek", queue.peek);
         const find = offered(broker, queue, "looking up single jobs", queue.find);
         const jobs = await peek(state, 1_000_000_000, { withBodies: false });
-        const begun = jobs.filter((job) => isRun(job) || (withSteps && hasSteps(job)));
+        const begun = jobs.filter((job) => isRun(job) || (withSteps && hasJobSteps(job)));
         const runs = begun.map(
           ({ id }): ListedRun => ({
             id: shownId(id),
             async read() {
               const job = await find(id, state === "dead" ? [state] : ["held", "ready", "delayed"]);
-              return job && ((await journalOf(queue, job)) ?? (hasSteps(job) ? "job.step" : undefined));
+              return job && ((await journalOf(queue, job)) ?? (hasJobSteps(job) ? "job.step" : undefined));
             },
           }),
         );
@@ -70,11 +70,6 @@ export async function queuesOfBroker(
       },
     };
   });
-}
-
-function hasSteps({ saved }: PeekedJob): boolean {
-  const { records, steps, waits } = readSaved(saved);
-  return (records ?? steps ?? waits) !== undefined;
 }
 
 /** Returns the queues of the deployed app. */
@@ -85,10 +80,9 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
       const queue = await apiStore(api, []).open(name, false);
       const jobs = await queue.peek(state, MOST_LISTED, { withBodies: false });
       const hasStepsOf = async (id: string): Promise<"job.step" | undefined> => {
-        const { run, steps = {}, waitingFor, children } = (await queue.job(id, false)) ?? {};
+        const { steps = {}, waitingFor, children } = (await queue.job(id, false)) ?? {};
         const hasWork = Object.keys(steps).length > 0 || (waitingFor ?? children) !== undefined;
-        // A deployed workflow blocks such a job, which then looks like a run without calls.
-        return !run?.calls?.length && (hasWork || run?.status === "blocked") ? "job.step" : undefined;
+        return hasWork ? "job.step" : undefined;
       };
       const runs = jobs.flatMap((job): ListedRun[] => {
         const { id } = job;

@@ -29,6 +29,7 @@ import {
   runJobNow,
 } from "../../src/workflow/control.ts";
 import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
+import { sweepGone } from "../../src/workflow/sweep.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
@@ -140,7 +141,9 @@ export function managedQueue(
     async clear(states) {
       const clear = able("clear", queue.clear);
       await rescueSchedules(queue, platform, states);
-      return await clear(states);
+      const cleared = await clear(states);
+      if (cleared > 0) await sweepGone(queue);
+      return cleared;
     },
     pause(forMs) {
       const pause = able("pause", queue.pause);

@@ -18,7 +18,7 @@
  * @module
  */
 import { DurableObject } from "cloudflare:workers";
-import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
+import type { OutboxBatch, Route } from "../../adapters/sqlite/outbox.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { isScratchName } from "../../src/diagnostics.ts";
@@ -32,6 +32,7 @@ import { DrainingBroker } from "./draining_broker.ts";
 import { DueRecords } from "./due_records.ts";
 import type { WorkersPlan } from "./limits.ts";
 import { ObjectAlarm } from "./object_alarm.ts";
+import { DurableObjectBroker } from "./object_broker.ts";
 import {
   type FollowUpReceiver,
   type ObjectAnswer,
@@ -104,20 +105,26 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         (error) => log("error", "Could not set the alarm", { error: describeThrown(error) }),
         () => this.#relay.dueAt,
       );
+      const stubOf = (route: Route): unknown =>
+        options.objectOf?.(route.target, env, ctx.id as ObjectId) ?? findObject(ctx, env, route);
       this.#relay = new OutboxRelay({
         outbox: this.#queues.outbox,
         sender: String(ctx.id),
         platform: workersPlatform({ ctx }),
-        send: (batch) => {
-          const stub =
-            options.objectOf?.(batch.target, env, ctx.id as ObjectId) ?? findObject(ctx, env, batch);
-          return replyTo((stub as FollowUpReceiver).eddyFollowUps(batch), "enqueue", SEND_TIMEOUT_MS);
-        },
+        send: (batch) =>
+          replyTo((stubOf(batch) as FollowUpReceiver).eddyFollowUps(batch), "enqueue", SEND_TIMEOUT_MS),
         wakeBy: (at) => this.#alarm.bringForward(at),
         log,
       });
       if (options.definition !== undefined) {
-        this.#runs = makeRuns(options, definitionOf(options.definition, env), ctx, this.#queues, this.#alarm);
+        this.#runs = makeRuns(
+          options,
+          definitionOf(options.definition, env),
+          ctx,
+          this.#queues,
+          this.#alarm,
+          stubOf,
+        );
       }
     }
 
@@ -159,6 +166,7 @@ function makeRuns<Env>(
   ctx: ObjectContext,
   queues: ObjectQueues,
   alarm: ObjectAlarm,
+  stubOf: (route: Route) => unknown,
 ): ObjectRuns {
   const { plan, limits, budget, on } = options;
   const log = options.log ?? consoleLog;
@@ -189,6 +197,13 @@ function makeRuns<Env>(
       return hostedDrain(once.of(definition), deps, {
         watches: true,
         countsLeft: false,
+        readerFor: (source) =>
+          new DurableObjectBroker({
+            namespace: {
+              idFromName: (name) => name,
+              get: (target) => stubOf({ source, target: String(target) }),
+            },
+          }),
       });
     },
     failed: (error, retryInMs) => failed("Could not drain the queue", { retryInMs }, error),

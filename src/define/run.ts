@@ -66,7 +66,7 @@ export interface Run<Body = unknown, Input = Body>
    * timeout, and if this run fails or is cancelled.
    *
    * @throws {ChildFailedError} if the child failed, was cancelled, expired or timed out.
-   * @throws {ResultLostError} if its result is too large to pass on.
+   * @throws {ResultLostError} if its result is too large to pass on, and it has no record.
    * @throws {StepError} if the body does not fit the queue's schema.
    */
   invoke<ChildInput, Result>(

@@ -172,9 +172,9 @@ export function isFinal({ error, next }: StepRecord): boolean {
 
 /** True if the job must run even after its `expiresMs`: a part of its work is done, or it was redriven. */
 export function outlivesExpiry(text: string | undefined): boolean {
-  const { wasDead = false, steps = {}, records = {}, progress, output, waits, run } = readSaved(text);
+  const { wasDead = false, steps = {}, records = {}, progress, output, waits } = readSaved(text);
   const hasStep = Object.keys(steps).length > 0 || Object.values(records).some(isFinal);
-  return wasDead || hasStep || progress !== undefined || (output ?? waits ?? run) !== undefined;
+  return wasDead || hasStep || progress !== undefined || output !== undefined || waits !== undefined;
 }
 
 /** All versions have as many digits, so that they sort like numbers. */

@@ -26,8 +26,7 @@ import {
 import type { EventListener } from "../worker/events.ts";
 import { OutOfBudgetError } from "../worker/job_budget.ts";
 import { eventsOf } from "../worker/listeners.ts";
-import type { WorkerLoopDeps } from "../worker/loop.ts";
-import { WorkerLoop } from "../worker/loop.ts";
+import { WorkerLoop, type WorkerLoopDeps } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
 import type { DrainLimits } from "./budget.ts";
 import { DrainBudget } from "./budget.ts";
@@ -100,6 +99,8 @@ const OWN_CPU_MS_PER_JOB = 0.2;
 
 /** The options that only Eddy's own hosts set, such as Durable Objects. */
 export interface HostOptions {
+  /** For a host whose broker cannot read other queues. */
+  readonly readerFor?: WorkerLoopDeps["readerFor"];
   /** True to have the broker report new jobs. */
   readonly watches?: boolean;
   /** False to never give one job the whole budget. Default true. */
@@ -132,7 +133,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs }: HostOptions,
+  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs, readerFor }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -156,6 +157,7 @@ export async function hostedDrain(
   });
 
   const loopDeps = {
+    readerFor,
     broker,
     platform,
     events,

@@ -8,6 +8,7 @@ import * as v from "valibot";
 import {
   type Broker,
   type Capability,
+  type Delivery,
   isHeaderName,
   isHeaderValue,
   isJobId,
@@ -92,6 +93,11 @@ const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
 
 /** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
 export const EXPIRES_HEADER = "eddy-expires-ms";
+
+/** @param now Unix milliseconds. */
+export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): boolean {
+  return now - enqueuedAt > Number(headers[EXPIRES_HEADER] ?? Infinity);
+}
 
 /** The broker that the jobs are for, and the source of their ids. */
 export interface Target {

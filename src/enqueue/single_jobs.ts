@@ -8,7 +8,7 @@ import * as v from "valibot";
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { readResult } from "../define/result.ts";
-import { type JobNote, readSaved } from "../define/saved.ts";
+import { hasJobSteps, type JobNote, readSaved } from "../define/saved.ts";
 import { decodeValue } from "../define/values.ts";
 import { isWorkflow } from "../define/workflow.ts";
 import {
@@ -227,7 +227,7 @@ function notSupported(broker: string, verb: string): NotSupportedError {
 export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun = false): Promise<JobDetails> {
   const brief = detailsOf(queue.name, job);
   const { resultLost: _, ...details } = brief;
-  const run = details.run ?? (isRun ? unbegun(job) : undefined);
+  const run = details.run ?? (isRun && !hasJobSteps(job) ? unbegun(job) : undefined);
   if (run === undefined) return brief;
   let journal: Journal;
   try {

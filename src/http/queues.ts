@@ -25,6 +25,7 @@ import type { RunningWorker } from "../worker/worker.ts";
 import type { ControlTarget } from "../workflow/control.ts";
 import { type RunDetails, runOf } from "../workflow/details.ts";
 import { MOST_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../workflow/redrive.ts";
+import { sweepGone } from "../workflow/sweep.ts";
 import { assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -181,7 +182,9 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
     const queue = await registry.open(c.req.param("queue"));
     const { states } = await jsonOptionsOf(c.req.raw, CLEAR);
     await rescueSchedules(queue, platform, states);
-    return c.json({ queue: queue.name, cleared: await supported(queue, "clear", queue.clear)(states) });
+    const cleared = await supported(queue, "clear", queue.clear)(states);
+    if (cleared > 0) await sweepGone(queue);
+    return c.json({ queue: queue.name, cleared });
   });
 
   routes.post("/queues/:queue/pause", async (c) => {

@@ -10,7 +10,7 @@ import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../define/saved.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
-import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
+import { EXPIRES_HEADER, hasExpired } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
 import { asExpired } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
@@ -113,9 +113,9 @@ export class HandlerRunner {
   }
 
   readonly #hasExpired = ({ delivery }: HeldJob): boolean => {
-    const expiresMs = delivery.headers[EXPIRES_HEADER];
-    if (expiresMs === undefined || outlivesExpiry(delivery.saved)) return false;
-    return this.#deps.platform.wallNow() - delivery.enqueuedAt > Number(expiresMs);
+    // A run that has expired is cancelled by its engine, so that it leaves a record.
+    if (!(EXPIRES_HEADER in delivery.headers) || this.#deps.context.isWorkflow) return false;
+    return !outlivesExpiry(delivery.saved) && hasExpired(delivery, this.#deps.platform.wallNow());
   };
 
   /** Acks jobs that have expired, without running them. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, RecordPage, RecordQuery, Signal } from "../broker.ts";
+import type { Broker, BrokerQueue, RecordPage, RecordQuery, Signal } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
@@ -38,6 +38,8 @@ export interface JobContext<Job = never> {
   /** Returns how often a running job has to ask for its signals, in milliseconds. */
   signalPollMs(): number;
   readRecords(query: RecordQuery): Promise<RecordPage>;
+  /** Opens any queue, to read from it. Throws if a drain has no request left for that. */
+  openToRead(name: string): Promise<BrokerQueue>;
   /** True if the worker has a handler for this queue, and that is no workflow. */
   isPlainQueue(name: string): boolean;
   /** Sends a signal to a job of this queue. */

@@ -22,7 +22,7 @@ import { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
 import { type Events, QueueEvents, type QueueStats } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
-import { outsideHandlers } from "./job_budget.ts";
+import { OutOfBudgetError, outsideHandlers } from "./job_budget.ts";
 import type { JobContext } from "./job_context.ts";
 import { WorkWatch } from "./polling.ts";
 import { QueueConsumer } from "./queue_consumer.ts";
@@ -56,6 +56,8 @@ export interface WorkerLoopDeps {
   readonly watches: boolean;
   /** Bounds a drain. A worker has none. */
   readonly budget?: Budget | undefined;
+  /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
+  readonly readerFor?: ((source: string) => Broker) | undefined;
 }
 
 /** How long each part of a stop may take, in milliseconds. */
@@ -360,6 +362,8 @@ export class WorkerLoop implements JobRunner {
     state.schedules = keeper;
     const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
     const { timeoutMs = NEVER } = options;
+    const opened = new Map([[queue.name, queue]]);
+    const toRead = { ...options.settings, rules: undefined, create: false };
     const context: JobContext<ActiveJob> = {
       broker,
       platform,
@@ -370,6 +374,13 @@ export class WorkerLoop implements JobRunner {
       isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
       signalPollMs: () => consumer.signalPollMs,
       readRecords: (query) => outsideHandlers(platform, () => consumer.readRecords(query)),
+      openToRead: async (name) => {
+        if (!state.worker.canAfford("claim", state)) throw new OutOfBudgetError("requests");
+        const other = opened.get(name) ?? (deps.readerFor?.(queue.name) ?? broker).queue(name, toRead);
+        if (!opened.has(name)) await other.open();
+        opened.set(name, other);
+        return other;
+      },
       maxJobBytes: queue.limits.maxJobBytes,
       log,
       deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),

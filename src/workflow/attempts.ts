@@ -31,6 +31,8 @@ export interface AttemptsDeps {
   readonly runId: string;
   /** Resolves when the broker has the journal as it is now. Rejects if the run is interrupted first. */
   stored(): Promise<void>;
+  /** False if the next request could not carry this value too. Only a run that must leave gets there. */
+  hasRoomFor(value: string): boolean;
   /** Called when an attempt has ended. */
   wake(): void;
 }
@@ -156,7 +158,7 @@ export class Attempts {
     const { call } = attempt;
     if (this.running.get(call) !== attempt) return undefined;
     this.running.delete(call);
-    if ("value" in end) return end;
+    if ("value" in end && this.#deps.hasRoomFor(end.value ?? "")) return end;
     if ("error" in end) return this.fail(call, attempt.settings, end.error);
     if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
     this.#deps.journal.add({

@@ -4,7 +4,7 @@
  * @module
  */
 import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
-import { changeSaved, readSaved, type Saved } from "../define/saved.ts";
+import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
 import type { Control, ControlAction } from "../define/saved_run.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { newest } from "../enqueue/wait_for_end.ts";
@@ -52,6 +52,8 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
     const result = await request(target, id, "cancel");
     if (result === "ended") return { was: "done" };
     if (result === "delivered") return changed;
+    // The run has left this store meanwhile.
+    if (run.status !== "queued") return { was: undefined };
   }
   // A run that waits for its group takes no signal, and has nothing to undo.
   return { was: await target.queue.cancel?.(storedId(id)) };
@@ -130,7 +132,7 @@ export async function deleteJob({ queue }: ControlTarget, id: string): Promise<b
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
     );
-  if (run !== undefined && (pages || job.state === "held")) await deletePages(queue, run);
+  if (run !== undefined && (pages || job.state === "held")) await deletePages(queue, run, pages);
   return true;
 }
 
@@ -162,7 +164,7 @@ function numberOf({ calls }: Journal, id: string, from: string): number {
 
 async function findRun({ queue, isWorkflow }: ControlTarget, id: string): Promise<FoundRun | undefined> {
   const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
-  if (job === undefined) return undefined;
+  if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);
   const run = runOf(job, saved) ?? (isWorkflow ? unbegun(job) : undefined);
   return run && { ...run, job, saved };

@@ -11,6 +11,7 @@ import { readSaved } from "../define/saved.ts";
 import type { CallOutcome, Entry } from "../define/saved_run.ts";
 import { decodeValue } from "../define/values.ts";
 import type { Workflow } from "../define/workflow.ts";
+import { hasExpired } from "../enqueue/new_jobs.ts";
 import { describeThrown } from "../errors.ts";
 import { shownId } from "../names.ts";
 import { LIVE_MS } from "../streams/pace.ts";
@@ -21,11 +22,12 @@ import type { JobSpending } from "../worker/job_budget.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Outcome } from "../worker/outcome.ts";
 import { Attempts, type StepWork } from "./attempts.ts";
+import { keptResult } from "./child_results.ts";
 import { finished, redriven, restarted } from "./ending.ts";
 import { type Call, isStep, Journal } from "./journal.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
 import { JournalLostError, readJournal } from "./pages.ts";
-import { type Command, plan } from "./plan.ts";
+import { type Command, EXPIRED, plan } from "./plan.ts";
 import { Replay } from "./replay.ts";
 import type { RunFields } from "./run.ts";
 import { controlValue } from "./signals.ts";
@@ -75,7 +77,7 @@ export class Execution implements Engine {
   #signalsAt: number;
   /** When to ask for the signals again. */
   #refreshAt: number;
-  #refreshFailedAt = -Infinity;
+  #readFailedAt = -Infinity;
   #interruption: Error | undefined;
   #ending: Conclusion | undefined;
   /** True if something has happened since the last plan. */
@@ -139,10 +141,6 @@ export class Execution implements Engine {
     const { platform, queue, broker, log } = this.#context;
     const saved = readSaved(delivery.saved);
     const isNew = saved.run === undefined;
-    if (isNew && (saved.records ?? saved.steps ?? saved.waits) !== undefined)
-      return this.#putOff(
-        "The job has begun with job.step, so a workflow cannot finish it. Give its queue its old handler",
-      );
     try {
       const stored = await readJournal(saved, (query) => this.#context.readRecords(query));
       text.loaded(stored);
@@ -157,6 +155,8 @@ export class Execution implements Engine {
     if (isNew) text.set({ run: platform.randomId() });
     const isFirstTime = this.#journal.entries.length <= 1 && this.#journal.round === 0;
     if (isNew) this.#journal.add({ type: "begin", at: this.#now });
+    if (isNew && hasExpired(delivery, this.#now))
+      this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
     [this.#replay, this.#attempts] = this.#parts();
     if (this.#journal.isFinished) return;
     const host = {
@@ -188,6 +188,7 @@ export class Execution implements Engine {
       spending,
       runId,
       stored: () => work.stored(),
+      hasRoomFor: (value) => work.text.hasRoomFor(value),
       wake: this.#wake,
     });
     if (this.#interruption) attempts.interrupt(this.#interruption);
@@ -250,7 +251,7 @@ export class Execution implements Engine {
     const commands = plan(this.#journal, situation);
     const type = commands[0]?.type;
     const goesOn = type === "start" || type === "wait";
-    if (goesOn && !isLeaving && this.#now >= this.#refreshAt) return void (await this.#refresh());
+    if (goesOn && this.#canRead && this.#now >= this.#refreshAt) return void (await this.#refresh());
     let hasActed = false;
     for (const command of commands) {
       if (this.#ending !== undefined || (hasActed && work.isFull)) return;
@@ -258,8 +259,8 @@ export class Execution implements Engine {
     }
     if (hasActed || this.#ending !== undefined) return;
     if (running.size > 0) return this.#wait(this.#now + PAUSE_MS);
-    this.#ending =
-      isLeaving || type !== "refresh" ? RELEASED : goingOn((run) => suspended(run, run.now + PAUSE_MS));
+    // Unless the run has to leave, a read has failed.
+    this.#ending = isLeaving ? RELEASED : goingOn((run) => suspended(run, run.now + PAUSE_MS));
   }
 
   /** Returns false if the command has to wait. */
@@ -277,10 +278,7 @@ export class Execution implements Engine {
         this.#close(command.call);
         break;
       case "settle":
-        if (!this.#replay.awaits(command.call)) return true;
-        if (command.outcome.failure?.reason === "timeout") this.work.outbox.cancel(command.call);
-        await this.#settle(command.call, command.outcome);
-        break;
+        return !this.#replay.awaits(command.call) || this.#endWait(command.call, command.outcome);
       case "start":
         return this.#start(command.call);
       case "undo":
@@ -289,7 +287,7 @@ export class Execution implements Engine {
       case "refresh":
         return this.#refresh();
       case "wait":
-        await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#refreshAt));
+        await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#nextReadAt));
         break;
       case "suspend":
         this.#ending = goingOn((run) => waiting(run, command.until));
@@ -328,18 +326,25 @@ export class Execution implements Engine {
     cancel?.();
   }
 
+  get #nextReadAt(): number {
+    return Math.max(this.#refreshAt, this.#readFailedAt + PAUSE_MS);
+  }
+
+  get #canRead(): boolean {
+    return this.#interruption === undefined && this.#now >= this.#readFailedAt + PAUSE_MS;
+  }
+
   /** Returns false if the broker could not be asked. */
   async #refresh(): Promise<boolean> {
     const askedAt = this.#now;
-    if (this.#interruption !== undefined || askedAt < this.#refreshFailedAt + PAUSE_MS) return false;
+    if (!this.#canRead) return false;
     this.#refreshAt = askedAt + this.#context.signalPollMs();
     try {
       this.#signals = await this.#context.signalsOf(this.#job.delivery.id);
       this.#signalsAt = askedAt;
       return true;
     } catch {
-      this.#refreshFailedAt = this.#now;
-      this.#refreshAt = Math.max(this.#refreshAt, this.#now + PAUSE_MS);
+      this.#readFailedAt = this.#now;
       return false;
     }
   }
@@ -380,6 +385,24 @@ export class Execution implements Engine {
       this.#journal.add({ type: "start", at: this.#now, call: call.number, id: planned.job.id });
     else await this.#settle(call, outcome);
     this.work.madeProgress();
+    return true;
+  }
+
+  /** Returns false if the result of a child could not be read. */
+  async #endWait(call: Call, outcome: CallOutcome): Promise<boolean> {
+    const reason = outcome.failure?.reason;
+    let value: string | undefined;
+    if (reason === "timeout") this.work.outbox.cancel(call);
+    if (reason === "lost") {
+      if (!this.#canRead) return false;
+      try {
+        value = await keptResult(this.#context.openToRead(call.queue as string), call.id as string);
+      } catch {
+        this.#readFailedAt = this.#now;
+        return false;
+      }
+    }
+    await this.#settle(call, value === undefined ? outcome : { value });
     return true;
   }
 
@@ -442,7 +465,7 @@ export class Execution implements Engine {
   }
 
   notify(): void {
-    this.#refreshAt = Math.max(this.#now, this.#refreshFailedAt + PAUSE_MS);
+    this.#refreshAt = this.#now;
     this.#wake();
   }
 

@@ -60,6 +60,10 @@ const CANCELLED: Halt = {
   reason: "cancelled",
   error: { name: "JobCancelledError", message: "The run was cancelled" },
 };
+export const EXPIRED: Halt = {
+  reason: "cancelled",
+  error: { name: "JobCancelledError", message: "The run expired before it could begin" },
+};
 const DEADLINE: Halt = {
   reason: "deadline",
   error: { name: "TimeoutError", message: "The run has passed its deadline" },

@@ -164,8 +164,9 @@ export class Replay implements FunctionState {
     const journal = this.#journal;
     const line = this.#next;
     if (line !== undefined) {
-      if (line.type === "call" && describe(line.call) === describe(asked)) return line.call;
-      return void this.#differs(`calls ${describe(asked)}`);
+      const isSame = line.type === "call" && describe(line.call) === describe(asked);
+      if (isSame && (asked.hasUndo || !line.call.hasUndo)) return line.call;
+      return void this.#differs(`calls ${describe(asked)}${isSame ? " without its undo" : ""}`);
     }
     if (journal.halt !== undefined) return undefined;
     this.isRepeating = false;

@@ -76,7 +76,7 @@ async function review(
 
 /** Call after jobs were deleted in bulk. Has the queue's workers look for the jobs of all pages now. */
 export async function sweepGone(queue: BrokerQueue): Promise<void> {
-  // Without an index, a broker has no runs.
+  // Without an index, each lookup would search the queue. The owners come due by themselves.
   if (!hasRecords(queue) || queue.lacksJobIndex) return;
   for (let after: string | undefined = OWNERS.after; after !== undefined; ) {
     const page = (await queue.readRecords?.({ kind: "range", ...OWNERS, after })) as RecordPage;

@@ -89,9 +89,16 @@ export class RunText {
     return this.version > this.#confirmed;
   }
 
+  get #unconfirmedLength(): number {
+    return this.#writes.reduce((sum, [, { value = "" }]) => sum + value.length, this.#unpaged.length);
+  }
+
   get isFull(): boolean {
-    const length = this.#writes.reduce((sum, [, { value = "" }]) => sum + value.length, this.#unpaged.length);
-    return length >= MOST_UNCONFIRMED;
+    return this.#unconfirmedLength >= MOST_UNCONFIRMED;
+  }
+
+  hasRoomFor(value: string): boolean {
+    return !this.isFull || this.#unconfirmedLength + value.length <= 2 * MOST_UNCONFIRMED;
   }
 
   /** A line cannot remove a field, so no value may be undefined. */
@@ -133,7 +140,7 @@ export class RunText {
   /** Begins an empty journal. Call only just before a verdict. */
   clear(run: string): void {
     const { pages = 0, progress, group } = this.fields;
-    if (pages > 0) this.#writeOwner({ at: this.#deps.now() }, 0);
+    if (pages > 0) this.#writeOwner({ at: this.#deps.now(), pages }, 0);
     this.#output.remove(() => true);
     // Versions begin again, so that they never outgrow their digits. A verdict replaces any text.
     this.fields = changeSaved({}, { run, progress, ...(group && { group }) });

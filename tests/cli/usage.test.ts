@@ -29,6 +29,7 @@ const COMMANDS = [
   "resume",
   "clear",
   "schedules",
+  "check",
   "doctor",
   "demo",
 ];

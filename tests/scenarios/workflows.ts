@@ -12,6 +12,20 @@ const textOf = (n: number, length: number) => `${n};`.repeat(length / 2).slice(0
 
 export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
   {
+    name: "a parent reads a child's result that is too large for an answer",
+    app: () => {
+      const reports = queue<number>("run-reports").workflow((run) => textOf(1, run.body));
+      const digests = queue("run-digests").workflow(
+        async (run) => (await run.invoke("report", reports, 600_000)) === textOf(1, 600_000),
+      );
+      return {
+        queues: [digests, reports],
+        start: (producer) => producer.enqueue(digests, null, { id: "D-1" }),
+      };
+    },
+    expected: { recorded: [], results: { "D-1": true } },
+  },
+  {
     name: "an order retries a step, sleeps, gets a signal, and starts a child beside a running step",
     app: ({ record, echoUrl }) => {
       const labels = queue<string>("run-labels").returns<string>();

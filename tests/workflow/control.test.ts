@@ -154,6 +154,35 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect([(await one.after()).result, one.seen.length]).toEqual([719_400, 1_201]);
   });
 
+  test("results that are too large for an answer are read from the children's records", async () => {
+    const child = queue<number>("child").workflow((run) => "x".repeat(run.body));
+    const lengths = [1_000_000, ...Array.from({ length: 20 }, () => 100_000)];
+    const one = await app(
+      host,
+      async (run) =>
+        (await Promise.all(lengths.map((n) => run.invoke("c", child, n)))).map(({ length }) => length),
+      { others: () => [child] },
+    );
+    expect((await one.after()).result).toEqual(lengths);
+  });
+
+  test("a run that has expired is cancelled, and has a record", async () => {
+    const one = await app(host, (run, { see }) => run.step("a", () => see(run.id)));
+    await one.jobs.enqueue(one.runs, null, { id: "late", expires: "1m" });
+    await one.after("2m");
+    expect([(await one.jobs.find(one.runs, "late"))?.run?.status, one.seen]).toEqual(["cancelled", ["r"]]);
+    expect(one.failures[0]?.error.message).toBe("The run expired before it could begin");
+  });
+
+  test("a stop stores no more large values than one request can carry", async () => {
+    const one = await app(host, async (run, { io }) => {
+      const load = () => run.step("load", () => io(1_000).then(() => "x".repeat(900_000)));
+      return (await Promise.all(Array.from({ length: 12 }, load))).length;
+    });
+    expect(Object.keys((await one.work(500)).steps)).toHaveLength(2);
+    expect((await one.after()).result).toBe(12);
+  });
+
   test("a child that times out is cancelled, also if its parent does not know its handler", async () => {
     const elsewhere = queue("elsewhere");
     const one = await app(host, (run) =>

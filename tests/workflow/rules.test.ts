@@ -322,6 +322,16 @@ describe.each([...HOSTS])("in a %s", (host) => {
       expect([(await one.after("5m")).run?.status, one.seen]).toEqual(["done", ["charge", "ship"]]);
     });
 
+    test("a step that has lost its undo blocks the run", async () => {
+      const one = await app(host, async (run) => {
+        await run.step("charge", () => {}, { undo() {} });
+        await run.sleep("wait", "1h");
+      });
+      await one.after();
+      one.deploy(old);
+      expect((await one.after("1h")).run?.reason).toContain('calls step "charge" without its undo');
+    });
+
     test("run.changed is false only for runs that were past it, and can be removed later", async () => {
       const changed = async (run: Run, tools: Tools) => {
         if (run.changed("check")) await steps("check")(run, tools);
