@@ -329,32 +329,40 @@ export interface ClaimReply {
  * With `isAppended`, `saved` is added to the end of that text instead: once, and if and only if the verdict
  * takes effect. The request must not carry the earlier text. Needs `verdictAppend`.
  */
-export type Verdict =
-  /** The job is finished. The engine deletes it. */
-  | (Ending & {
-      readonly kind: "ack";
-      /** Keeps the finished job. Needs `keepDone`. */
-      readonly keep?: KeepDone | undefined;
-      /** Set if and only if the job is a member of a group. Needs `groups`. */
-      readonly member?: MemberAck | undefined;
-    })
-  /** The job runs again after `delayMs`, behind the jobs that are ready then. It is no longer suspect. */
-  | (Changes & {
-      readonly kind: "retry";
-      readonly delayMs: number;
-      readonly error?: string;
-      /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
-      readonly isFree?: boolean | undefined;
-      /** Needs `signals`. */
-      readonly wait?: Wait | undefined;
-    })
-  /**
-   * The job becomes a dead letter, with the reason. `attempts` replaces its number of attempts, for a job
-   * that was claimed but did not run.
-   */
-  | (Ending & { readonly kind: "dead"; readonly error: string; readonly attempts?: number })
-  /** The job did not finish. It returns to its old place, and the delivery does not count as an attempt. */
-  | (Changes & { readonly kind: "release" });
+export type Verdict = Ack | Retry | Dead | Release;
+
+/** The job is finished. The engine deletes it. */
+interface Ack extends Ending {
+  readonly kind: "ack";
+  /** Keeps the finished job. Needs `keepDone`. */
+  readonly keep?: KeepDone | undefined;
+  /** Set if and only if the job is a member of a group. Needs `groups`. */
+  readonly member?: MemberAck | undefined;
+}
+
+/** The job runs again after `delayMs`, behind the jobs that are ready then. It is no longer suspect. */
+interface Retry extends Changes {
+  readonly kind: "retry";
+  readonly delayMs: number;
+  readonly error?: string;
+  /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
+  readonly isFree?: boolean | undefined;
+  /** Needs `signals`. */
+  readonly wait?: Wait | undefined;
+}
+
+/** The job becomes a dead letter, with the reason. */
+interface Dead extends Ending {
+  readonly kind: "dead";
+  readonly error: string;
+  /** Replaces its number of attempts, for a job that was claimed but did not run. */
+  readonly attempts?: number;
+}
+
+/** The job did not finish. It returns to its old place, and the delivery does not count as an attempt. */
+interface Release extends Changes {
+  readonly kind: "release";
+}
 
 /** The fields that every verdict can have. */
 interface Changes extends Commit<FollowUp> {
