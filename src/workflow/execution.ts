@@ -124,6 +124,10 @@ export class Execution implements Engine {
       if (others > 0 && parts > 0 && others + parts > MOST_PARTS) this.#putOff();
       else await this.#open();
       while (this.#ending === undefined) await this.#advance();
+    } catch (error) {
+      const reason = `Could not execute the run: ${describeThrown(error)}`;
+      this.#attempts.interrupt(new Error(reason));
+      this.#putOff(reason);
     } finally {
       partsInMemory.set(context, (partsInMemory.get(context) as number) - parts);
     }

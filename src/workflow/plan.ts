@@ -136,10 +136,8 @@ function planHalted(
 ): Command[] {
   const open = [...journal.open];
   // A job that the function has asked for is still enqueued.
-  const unsent =
-    fn.blocked === undefined ? open.filter(({ kind, outcome }) => kind === "enqueue" && !outcome) : [];
-  if (unsent.length > 0) return unsent.map((call) => ({ type: "start", call }));
-  const toClose = open.filter(({ kind }) => kind !== "undo");
+  const isUnsent = ({ kind, outcome }: Call): boolean => kind === "enqueue" && !outcome && !fn.blocked;
+  const toClose = open.filter((call) => call.kind !== "undo" && !isUnsent(call));
   if (toClose.length > 0) return toClose.map((call) => ({ type: "close", call }));
   const undoable = [...journal.undoable];
   if (fn.blocked !== undefined) {
