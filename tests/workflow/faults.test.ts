@@ -1,7 +1,7 @@
 /** Small cases of faults that reading or generated workflows have found. */
 import { expect, test } from "bun:test";
 import { readSaved } from "../../src/define/saved.ts";
-import type { Run } from "../../src/mod.ts";
+import { queue, type Run } from "../../src/mod.ts";
 import { Journal } from "../../src/workflow/journal.ts";
 import { app, fail } from "./app.ts";
 import type { Node } from "./generated/program.ts";
@@ -103,4 +103,28 @@ test("a redrive keeps the calls that came between a failure and its delivery", (
     ["b", false],
     ["c", true],
   ]);
+});
+
+test("an error in the engine blocks the run, which is not delivered again at once", async () => {
+  const one = await app("worker", (run) => run.waitFor("go"));
+  const raw = one.broker.queue("runs", { leaseMs: 1_000, requestTimeoutMs: 100, dedupeWindowMs: 0 });
+  await raw.open();
+  await raw.signal!("r", "~broken", "!{");
+  const { state, run } = await one.work(100);
+  expect([state, run?.status]).toEqual(["delayed", "blocked"]);
+  expect(run?.reason).toContain("SyntaxError");
+});
+
+test("a cancel aborts a step at once, also while a unique job waits for that step's end", async () => {
+  const mails = queue("mails", { dedupeWindowMs: 1_000 });
+  const one = await app("worker", async (run, { io }) => {
+    const slow = run.step("slow", ({ signal }) => io(500_000, signal));
+    await run.sleep("nap", 10);
+    await Promise.all([slow, run.enqueue(mails, null, { id: "once" })]);
+  });
+  const cancel = () => one.platform.sleep(500).then(() => one.jobs.cancel(one.runs, "r"));
+  const { run } = await one.work(20_000, cancel);
+  expect(run?.status).toBe("cancelled");
+  expect(run?.calls?.at(-1)).toMatchObject({ state: "done", value: "once" });
+  expect(run!.calls!.at(-1)!.endedAt! - run!.calls![0]!.at).toBeLessThan(10_000);
 });

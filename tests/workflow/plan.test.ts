@@ -41,7 +41,8 @@ function commands(entries: Entry[], { running = [], ...given }: Given = {}): str
   });
   expect(JSON.stringify(journal.calls)).toBe(before);
   return planned.map((one) => {
-    const detail = "call" in one ? one.call.label : "until" in one ? one.until : "halt" in one && one.halt.reason;
+    const detail =
+      "call" in one ? one.call.label : "until" in one ? one.until : "halt" in one && one.halt.reason;
     return detail === false ? one.type : `${one.type} ${detail}`;
   });
 }

@@ -12,7 +12,9 @@ import { EVERYTHING, type Features, generate, model, type Program } from "./prog
 import { World } from "./world.ts";
 
 const SHARED: Features = {
-  kinds: EVERYTHING.kinds.filter((kind) => !["child", "plainChild", "enqueue", "log", "runRace"].includes(kind)),
+  kinds: EVERYTHING.kinds.filter(
+    (kind) => !["child", "plainChild", "enqueue", "log", "runRace"].includes(kind),
+  ),
   behaviors: EVERYTHING.behaviors.filter((behavior) => behavior !== "slow" && behavior !== "hangs"),
   mostRounds: 1,
 };

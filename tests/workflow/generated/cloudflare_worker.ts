@@ -41,7 +41,9 @@ const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 function asRun(step: WorkflowStep): Run {
   return {
     step: (name: string, work: (step?: Step) => unknown, { maxAttempts }: { maxAttempts: number }) =>
-      step.do(name, { retries: { limit: maxAttempts - 1, delay: 10, backoff: "constant" } }, async () => work()),
+      step.do(name, { retries: { limit: maxAttempts - 1, delay: 10, backoff: "constant" } }, async () =>
+        work(),
+      ),
     sleep: (name: string, ms: number) => step.sleep(name, ms),
     // Cloudflare throws after the timeout, and takes 0 for none.
     waitFor: (type: string, { timeout = HOUR_MS }) =>

@@ -8,7 +8,12 @@ import { GENTLE, HARSH } from "./world.ts";
 const DISTURBANCES = [...GENTLE, ...HARSH, "cancel", "cancelled", "done"];
 
 test.each([
-  ["disturbed at many requests", storm, sized(100, 10_000), [...DISTURBANCES, "failed", "deadline", "in drains"]],
+  [
+    "disturbed at many requests",
+    storm,
+    sized(100, 10_000),
+    [...DISTURBANCES, "failed", "deadline", "in drains"],
+  ],
   ["disturbed at each request in turn", oneByOne, sized(2, 30), DISTURBANCES],
   ["whose code changes", deploy, sized(150, 2_000), [...CHANGES, "blocked", "done", "failed"]],
   ["that are redriven or restarted", recover, sized(100, 1_500), ["redriven", "refused", "restarted"]],

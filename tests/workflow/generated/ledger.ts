@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Verdict } from "../../../src/broker.ts";
+import type { Save, Verdict } from "../../../src/broker.ts";
 
 const MARK = /<[\d/.!]+>|\[\d+\/[\d/.!]+\]/g;
 
@@ -38,7 +38,7 @@ export class Ledger {
     this.#earlier = earlier;
   }
 
-  store({ saved = "", writes = [] }: Verdict): void {
+  store({ saved = "", writes = [] }: Verdict | Save): void {
     for (const text of [saved, ...writes.map(({ value = "" }) => value)])
       for (const mark of marksIn(text)) if (!this.#earlier.has(mark)) this.stored.add(mark);
   }

@@ -347,7 +347,9 @@ export class World {
     const stored = [...this.ledger.stored].map((mark) => mark.replace(/<(.*)>/, "($1)"));
     const own = stored.filter((mark) => Ledger.own(root, [mark.slice(1)]).length > 0);
     return [
-      ...(new Set(pieces).size < pieces.length && this.program === this.#first ? [`${root} has repeated text: ${text}`] : []),
+      ...(new Set(pieces).size < pieces.length && this.program === this.#first
+        ? [`${root} has repeated text: ${text}`]
+        : []),
       ...own.filter((mark) => !pieces.includes(mark)).map((mark) => `${root} has lost the text ${mark}`),
     ];
   }
