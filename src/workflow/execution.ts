@@ -157,7 +157,8 @@ export class Execution implements Engine {
       return this.#putOff();
     }
     if (isNew) text.set({ run: platform.randomId() });
-    const isFirstTime = this.#journal.entries.length <= 1 && this.#journal.round === 0;
+    const { entries, round } = this.#journal;
+    const isFirstTime = entries.length <= 1 && round === 0 && !saved.output?.chunks.length;
     if (isNew) this.#journal.add({ type: "begin", at: this.#now });
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });

@@ -128,3 +128,8 @@ test("a cancel aborts a step at once, also while a unique job waits for that ste
   expect(run?.calls?.at(-1)).toMatchObject({ state: "done", value: "once" });
   expect(run!.calls!.at(-1)!.endedAt! - run!.calls![0]!.at).toBeLessThan(10_000);
 });
+
+test("a function without calls does not repeat its stored text after a crash", async () => {
+  const scenario = { lingerMs: 1_500, isHarsh: true };
+  expect(await faultsOf([{ kind: "log", id: 0 }], 1, ["crashAfter"], scenario)).toEqual([]);
+});
