@@ -1,5 +1,5 @@
 /**
- * Notices reads of the clock and of `Math.random`. Repeating a test would find those only by luck.
+ * Notices reads of the clock and of random values. Repeating a test would find those only by luck.
  *
  * @module
  */
@@ -22,10 +22,17 @@ function wrapGlobals(): () => void {
   const report = (call: string): void => {
     for (const listener of listeners) listener(call);
   };
-  const reporting = (call: string, read: () => number) => (): number => {
-    report(call);
-    return read();
-  };
+  const reporting =
+    <Args extends unknown[], Value>(call: string, read: (...args: Args) => Value) =>
+    (...args: Args): Value => {
+      report(call);
+      return read(...args);
+    };
+  const { randomUUID, getRandomValues } = crypto;
+  Object.assign(crypto, {
+    randomUUID: reporting("crypto.randomUUID()", randomUUID.bind(crypto)),
+    getRandomValues: reporting("crypto.getRandomValues()", getRandomValues.bind(crypto)),
+  });
   Math.random = reporting("Math.random()", random);
   RealDate.now = reporting("Date.now()", now);
   globalThis.Date = new Proxy(RealDate, {
@@ -36,5 +43,6 @@ function wrapGlobals(): () => void {
   });
   return () => {
     [globalThis.Date, RealDate.now, Math.random] = [RealDate, now, random];
+    Object.assign(crypto, { randomUUID, getRandomValues });
   };
 }

@@ -29,7 +29,7 @@ interface Outcome {
  * ```
  *
  * @throws {Error} that names the interruption, if the test throws, a run ends differently, a finished step runs
- * again, or a workflow reads the clock or `Math.random` outside of a step.
+ * again, or a workflow reads the clock or a random value outside of a step.
  */
 export async function interruptEverywhere(
   subject: WorkerDefinition | QueueHandler,

@@ -19,8 +19,11 @@ export const UNIQUE_HEADER = "eddy_unique";
 export const NO_UNIQUE_RUNS =
   "a run keeps its id until it has ended. Use unique on a plain job that enqueues the run";
 
+/** The job's parent is a run. Its failure is final for that run, so only the run can redrive it. */
+export const CHILD_HEADER = "eddy_child";
+
 export function withoutMark(headers: Headers): Headers {
-  if (!(CHECKED_HEADER in headers || UNIQUE_HEADER in headers)) return headers;
-  const { [CHECKED_HEADER]: _checked, [UNIQUE_HEADER]: _unique, ...others } = headers;
+  if (!(CHECKED_HEADER in headers || UNIQUE_HEADER in headers || CHILD_HEADER in headers)) return headers;
+  const { [CHECKED_HEADER]: _checked, [UNIQUE_HEADER]: _unique, [CHILD_HEADER]: _child, ...others } = headers;
   return others;
 }

@@ -91,6 +91,8 @@ export interface Saved extends SavedRun {
   readonly failures?: readonly JobFailure[];
   /** True if the job was a dead letter. It was put back to run, so it does not expire any more. */
   readonly wasDead?: boolean;
+  /** How many signals the plain child of a run had when it became a dead letter. */
+  readonly diedAfterSignals?: number;
   /** The deliveries that the broker counted, but whose drain was killed after it had saved a step. */
   readonly freeAttempts?: number | undefined;
   /** For how long the handler had run when a drain's time ended and it went on, in milliseconds. */

@@ -12,9 +12,11 @@ import {
   TOO_LARGE,
   type Verdict,
 } from "../broker.ts";
+import { CHILD_HEADER } from "../define/checked.ts";
 import { readResult } from "../define/result.ts";
 import type { ChildFailure } from "../define/saved_waits.ts";
 import { ChildFailedError, ResultLostError } from "../errors.ts";
+import { shownId } from "../names.ts";
 
 /** A parent saves the failures of up to 1,000 children. Their dead letters have the whole text. */
 const MOST_MESSAGE_LENGTH = 200;
@@ -39,6 +41,12 @@ export function parentOf({ headers }: Pick<Delivery, "headers">): JobRef | undef
   if (header === undefined) return undefined;
   const [queue = "", id = ""] = header.split("|");
   return { queue, id };
+}
+
+/** Returns why a job cannot be redriven by itself, if it is the child of a run. */
+export function whyOnlyByParent(job: Pick<Delivery, "headers">): string | undefined {
+  const parent = CHILD_HEADER in job.headers ? parentOf(job) : undefined;
+  return parent && `only its parent, run ${shownId(parent.id)} of queue ${parent.queue}, can resume it`;
 }
 
 export function resultMessage(parent: JobRef, json = "null"): JobMessage {

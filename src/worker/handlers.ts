@@ -30,6 +30,7 @@ import { NEVER, type QueueState } from "./state.ts";
 import {
   ACK,
   errorOf,
+  verdictForChild,
   verdictForOtherHandler,
   verdictOf,
   verdictUnrun,
@@ -142,7 +143,7 @@ export class HandlerRunner {
     }
     const { state, context } = this.#deps;
     const { delivery } = job;
-    const untouched = verdictForOtherHandler(delivery, context.isWorkflow);
+    const untouched = verdictForOtherHandler(delivery, context.isWorkflow) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
       verdictUnwanted(delivery, context.isWorkflow) ??

@@ -300,6 +300,11 @@ export class SavedWork implements Work {
     this.#add({ wasDead: true });
   }
 
+  /** The child of a run becomes a dead letter. */
+  setDeadChild(diedAfterSignals: number): void {
+    this.#add({ diedAfterSignals });
+  }
+
   /** Adds something short, however much is saved already. */
   #add(change: SavedFields): void {
     this.#text.change(change);

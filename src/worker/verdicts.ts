@@ -8,13 +8,20 @@ import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdi
 import { NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
-import { attemptOf, BEGUN_WITH_JOB_STEP, fromSavedFollowUp, hasJobSteps, isRun } from "../define/saved.ts";
+import {
+  attemptOf,
+  BEGUN_WITH_JOB_STEP,
+  fromSavedFollowUp,
+  hasJobSteps,
+  isRun,
+  readSaved,
+} from "../define/saved.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
-import { failureMessage, parentOf, resultMessage, withMessages } from "../waits/answers.ts";
+import { failureMessage, parentOf, resultMessage, whyOnlyByParent, withMessages } from "../waits/answers.ts";
 import { controlsIn } from "../workflow/signals.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { retryDelay } from "./backoff.ts";
@@ -127,6 +134,8 @@ export function withWork(
   if (verdict.kind === "dead" && (job.steps !== undefined || job.delivery.saved !== undefined))
     reportUnsent(job);
   if (verdict.kind === "dead" && EXPIRES_HEADER in job.headers) job.work.setDead();
+  if (verdict.kind === "dead" && whyOnlyByParent(job.delivery))
+    job.work.setDeadChild(job.delivery.signals?.length ?? 0);
   // A redrive starts the broker's count again.
   job.work.setFreeAttempts(verdict.kind === "dead" ? 0 : job.freeAttempts);
   if (outcome.kind === "waiting") return { ...verdict, ...job.lastSave() };
@@ -218,6 +227,18 @@ export function verdictForOtherHandler(delivery: Delivery, isWorkflow: boolean):
     ? BEGUN_WITH_JOB_STEP
     : "The job is a run of a workflow, and this worker has a plain handler for its queue";
   return { kind: "retry", delayMs: 10_000, isFree: true, error };
+}
+
+/** Returns the verdict for the plain child of a run, if anybody but that run has redriven it. */
+export function verdictForChild(delivery: Delivery): Verdict | undefined {
+  const why = delivery.saved === undefined ? undefined : whyOnlyByParent(delivery);
+  if (why === undefined) return undefined;
+  const { diedAfterSignals: seen, failure } = readSaved(delivery.saved);
+  if (seen === undefined || controlsIn(delivery.signals?.slice(seen) ?? []).length > 0) return undefined;
+  return {
+    kind: "dead",
+    error: cutErrorText(`The job did not run again, because ${why}. ${failure?.message ?? ""}`),
+  };
 }
 
 /** Returns the verdict for a job that this kind of handler must not begin. */

@@ -111,7 +111,12 @@ export class Attempts {
     if (this.#interruption !== undefined && attempt.isExposed) return INTERRUPTED;
     if (value === undefined || call.kind === "undo") return { value: undefined };
     try {
-      return { value: encodeValue(value, `The value of step "${call.label}"`) };
+      return {
+        value: encodeValue(
+          value,
+          `Step "${call.label}" has run${call.hasUndo ? " and is not undone" : ""}, but its value`,
+        ),
+      };
     } catch (error) {
       return { error };
     }

@@ -144,7 +144,7 @@ export function refuseLost(id: string, verb: string): (error: unknown) => never 
 }
 
 /** Returns the number of the call to restart from. */
-function numberOf({ calls }: Journal, id: string, from: string): number {
+function numberOf({ calls, failedUndos }: Journal, id: string, from: string): number {
   const own = calls.filter(({ kind }) => kind !== "undo");
   const call = own.find(({ label }) => label === from);
   if (call === undefined) {
@@ -154,6 +154,9 @@ function numberOf({ calls }: Journal, id: string, from: string): number {
   }
   const undone = calls.findLast(({ of = Infinity }) => of < call.number);
   if (undone === undefined) return call.number;
+  const [failed] = failedUndos;
+  if (failed)
+    throw new RunRefusedError(id, "restart", `"${failed.label}" has failed. Use resume to try that again`);
   const first = Math.min(...calls.map(({ of = Infinity }) => of));
   throw new RunRefusedError(
     id,

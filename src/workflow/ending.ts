@@ -11,19 +11,24 @@ import { encodeValue } from "../define/values.ts";
 import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
 import { plainError } from "../util/plain_error.ts";
-import { failureMessage, parentOf, resultMessage } from "../waits/answers.ts";
+import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
 import { withFailureJob } from "../worker/failure_jobs.ts";
 import { Journal } from "./journal.ts";
 import type { Returned } from "./replay.ts";
-import { receivedBy, usedSignals } from "./signals.ts";
+import { newControls, receivedBy, usedSignals } from "./signals.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
 
 /** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */
 export async function finished(
-  { journal, now }: RunState,
+  { journal, log, now }: RunState,
   returned: Returned | undefined,
 ): Promise<Conclusion | undefined> {
   if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
+  const dropped = [...journal.open].filter(({ kind }) => kind !== "child").map(({ label }) => label);
+  if (dropped.length > 0)
+    log.warn("The workflow has returned before these waits. Await them, or use run.race", {
+      waits: dropped.slice(0, 10).join(", "),
+    });
   try {
     if ("value" in returned) {
       const json = encodeValue(returned.value, "The workflow's result");
@@ -53,18 +58,26 @@ export function restarted(run: RunState, control: Control): Verdict {
 }
 
 /** Concludes the delivery of a run that had failed. */
-export function redriven({ journal, now }: RunState): Conclusion {
-  const why = journal.whyNotResumable();
+export function redriven(run: RunState): Conclusion {
+  const { journal, signals, now } = run;
+  const isByParent = newControls(journal, signals).some(({ action }) => action === "resume");
+  const why = isByParent ? journal.whyNotResumable() : whyNotRedriven(run);
   if (why === undefined) return goingOn(reopened);
   const failure = failureOf(journal, now);
   const reason = `The run was not resumed, because ${why}. Use restart. ${failure.message}`;
   return { verdict: (run) => dead(run, { ...failure, message: reason }), outcome: { kind: "dead", reason } };
 }
 
+function whyNotRedriven({ journal, delivery }: RunState): string | undefined {
+  return (
+    journal.whyNotResumable() ?? (journal.failedUndos.length > 0 ? undefined : whyOnlyByParent(delivery))
+  );
+}
+
 function reopened(run: RunState): Verdict {
   const { journal, outbox, signals } = run;
   const verdict = rewound(run, undefined, usedSignals(journal, signals));
-  for (const call of journal.open) if (call.id !== undefined) outbox.tell(call, "revive");
+  for (const call of journal.open) if (call.id !== undefined) outbox.resume(call);
   return verdict;
 }
 
@@ -111,7 +124,7 @@ function halted(journal: Journal, at: number): Conclusion {
       run.text.set(
         isCancelled
           ? { status: "cancelled" }
-          : { status: "failed", failure, reason: journal.whyNotResumable() ?? "" },
+          : { status: "failed", failure, reason: whyNotRedriven(run) ?? "" },
       );
       const verdict = isCancelled
         ? withAnswer(acked(run, "cancelled"), run, (parent) =>

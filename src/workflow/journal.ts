@@ -43,6 +43,8 @@ export class Journal {
   undoable = new Set<Call>();
   /** The steps with an undo that have an attempt in flight or had one cut off. Their work may be done. */
   unsure = new Set<Call>();
+  /** The undos that have used up their attempts. */
+  failedUndos: Call[] = [];
   changes = new Set<string>();
   halt: Halt | undefined;
   isFinished = false;
@@ -70,11 +72,6 @@ export class Journal {
   addCall(entry: Omit<CallEntry, "type" | "round">): Call {
     this.add({ type: "call", ...entry, round: this.round || undefined });
     return this.calls.at(-1) as Call;
-  }
-
-  /** The undos that have used up their attempts. */
-  get failedUndos(): Call[] {
-    return this.calls.filter((call) => call.kind === "undo" && hasFailed(call));
   }
 
   /** Returns why a failed run must not simply go on, or undefined if it may. */
@@ -134,6 +131,7 @@ export class Journal {
         call.outcome = entry;
         this.unsure.delete(call);
         if (call.kind === "step" && !hasFailed(call)) this.undoable.add(call);
+        if (call.kind === "undo" && hasFailed(call)) this.failedUndos.push(call);
         if (call.kind === "undo") this.open.delete(call);
         else if (!entry.isHeld && this.open.delete(call)) this.script.push({ type: "end", call });
         return;
@@ -175,7 +173,14 @@ export class Journal {
 
   #rewind(from: number | undefined, at: number): void {
     const kept = from === undefined ? this.#reopened() : this.#before(from);
-    Object.assign(this, { entries: [], calls: [], script: [], halt: undefined, isFinished: false });
+    Object.assign(this, {
+      entries: [],
+      calls: [],
+      script: [],
+      failedUndos: [],
+      halt: undefined,
+      isFinished: false,
+    });
     Object.assign(this, { open: new Set(), undoable: new Set(), unsure: new Set(), changes: new Set() });
     this.#counts = new Map();
     for (const entry of kept) this.#apply(entry);

@@ -5,6 +5,7 @@
  * @module
  */
 import { type Delivery, type FollowUp, type JobMessage, type NewJob, PARENT_HEADER } from "../broker.ts";
+import { CHILD_HEADER } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { assertAllFit, jobSize } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
@@ -61,7 +62,7 @@ export class Outbox {
     const { name, dedupeWindowMs } = queue;
     this.#jobs.push({
       queue: name,
-      job: kind === "child" ? withHeader(job, PARENT_HEADER, parent) : job,
+      job: kind === "child" ? withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, "1") : job,
       dedupeWindowMs,
     });
     this.#size += jobSize(job);
@@ -70,16 +71,23 @@ export class Outbox {
 
   /** Cancels a child. A run must be asked, so that it can undo its steps. Any other job is deleted. */
   cancel(call: Call): void {
-    const child = { queue: call.queue as string, id: call.id as string };
-    this.#messages.push(
-      this.#context.isPlainQueue(child.queue)
-        ? { ...child, kind: "cancel" }
-        : { ...child, kind: "answer", value: controlValue({ action: "cancel" }) },
-    );
+    if (this.#context.isPlainQueue(call.queue as string)) this.tell(call, "cancel");
+    else this.#ask(call, "cancel");
   }
 
-  tell({ queue, id }: Call, kind: "check" | "revive"): void {
-    this.#messages.push({ queue: queue as string, id: id as string, kind });
+  /** Redrives a child that has failed. */
+  resume(call: Call): void {
+    this.#ask(call, "resume");
+    this.tell(call, "revive");
+  }
+
+  tell({ queue = "", id = "" }: Call, kind: "cancel" | "check" | "revive"): void {
+    this.#messages.push({ queue, id, kind });
+  }
+
+  #ask({ queue = "", id = "" }: Call, action: "cancel" | "resume"): void {
+    const value = controlValue({ id: this.#context.platform.randomId(), action });
+    this.#messages.push({ queue, id, kind: "answer", value });
   }
 
   /** Returns all that the broker has not confirmed. A job in a save may be sent again, so it keeps its id. */

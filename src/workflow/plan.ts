@@ -6,7 +6,7 @@
 import type { Signal } from "../broker.ts";
 import type { CallOutcome, Control, Halt } from "../define/saved_run.ts";
 import { type Call, isListening, isStep, type Journal } from "./journal.ts";
-import { answeredCalls, controlsIn } from "./signals.ts";
+import { answeredCalls, newControls } from "./signals.ts";
 
 /** The state of the workflow's function, after it has run as far as it can. */
 export interface FunctionState {
@@ -77,7 +77,7 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   const idle = (command: Command, until = Infinity): Command[] => [
     running.size > 0 ? { type: "wait", until } : command,
   ];
-  const controls = controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
+  const controls = newControls(journal, signals);
   const restart = controls.find(({ action }) => action === "restart");
   if (restart !== undefined) return idle({ type: "restart", control: restart });
   if (journal.isFinished) return [{ type: "redrive" }];
@@ -90,7 +90,8 @@ export function plan(journal: Journal, situation: Situation): Command[] {
 
   const deadlineAt = journal.since + deadlineMs;
   // Code that throws before it has repeated the journal is changed code, and no failure of the run.
-  const halt = (fn.blocked === undefined ? fn.halt : undefined) ?? (now >= deadlineAt ? DEADLINE : undefined);
+  const own = fn.blocked === undefined ? (fn.halt ?? haltAfterUndo(journal)) : undefined;
+  const halt = own ?? (now >= deadlineAt ? DEADLINE : undefined);
   if (halt !== undefined) return [{ type: "halt", halt }];
   if (fn.blocked !== undefined)
     return idle({ type: "block", reason: fn.blocked, until: deadlineAt }, deadlineAt);
@@ -99,6 +100,9 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   if (losers.length > 0) return losers.map((call) => ({ type: "close", call }));
   if (journal.isPaused) return idle({ type: "suspend", until: deadlineAt }, deadlineAt);
 
+  // The function never gets the value of a loser, so its work must not stay.
+  const finished = [...fn.losers].find((call) => journal.undoable.has(call) && fn.canUndo(call));
+  if (finished !== undefined) return [{ type: "undo", call: finished }];
   const outcomes = planOutcomes(journal, situation);
   if (outcomes.length > 0) return outcomes;
   const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
@@ -111,6 +115,11 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   const waiting = [...open, ...work].filter((call) => !running.has(call));
   const until = Math.min(deadlineAt, firstDue(waiting));
   return idle({ type: "suspend", until }, until);
+}
+
+/** Returns the halt of a run that could not undo the loser of a race. */
+function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
+  return undo?.outcome?.error && { reason: "failed", error: undo.outcome.error, step: undo.label };
 }
 
 /** Returns the outcomes that are known: those from before a rewind, then signals, then times. */
@@ -142,7 +151,8 @@ function planHalted(
   const undoable = [...journal.undoable];
   if (fn.blocked !== undefined) {
     const needsFunction = open.length + journal.unsure.size > 0 || undoable.some(({ hasUndo }) => hasUndo);
-    return idle(needsFunction ? { type: "block", reason: fn.blocked, until: Infinity } : { type: "finish" });
+    const reason = `${journal.halt?.error.message}, but its undos cannot run. ${fn.blocked}`;
+    return idle(needsFunction ? { type: "block", reason, until: Infinity } : { type: "finish" });
   }
   const work = [...open, ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ dueAt = 0 }) => dueAt <= now);

@@ -89,7 +89,7 @@ export class Replay implements FunctionState {
   /** True if the function may still get the call's outcome. */
   awaits(call: Call): boolean {
     const isStopped = (this.blocked ?? this.halt ?? this.#journal.halt) !== undefined;
-    return !isStopped && this.#journal.open.has(call) && !this.losers.has(call);
+    return !isStopped && this.#made.has(call) && this.#journal.open.has(call) && !this.losers.has(call);
   }
 
   /** Calls the function, and gives it the journal's outcomes. */

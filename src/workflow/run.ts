@@ -19,6 +19,16 @@ import type { PlannedJob } from "./outbox.ts";
 import type { Replay } from "./replay.ts";
 
 const WAIT_FIELDS: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeout"]);
+const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof InvokeOptions>([
+  "timeout",
+  "key",
+  "priority",
+  "headers",
+  "delay",
+  "delayMs",
+  "expires",
+  "expiresMs",
+]);
 /** The latest time that a `Date` can hold. */
 const LATEST = 8.64e15;
 
@@ -91,6 +101,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     ): Promise<unknown> {
       const purpose = purposeOf("invoke", name);
       if ("id" in options) throw invalid("id", options.id, purpose, "a child gets a new id. Leave it out");
+      assertKnownFields(`invoke ${name}`, "", options, INVOKE_FIELDS);
       const job = planJob(queue, body, options);
       return replay.call(
         { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose) },

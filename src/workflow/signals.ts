@@ -13,14 +13,19 @@ import type { Call, Journal } from "./journal.ts";
 /** Stands before the JSON of a control. */
 const CONTROL = "!";
 
-/** Returns the value of the signal that carries a control. The signal's name is the control's id. */
-export function controlValue(control: Omit<Control, "id">): string {
+/** Returns the value of the signal that carries a control. The default id is the signal's name. */
+export function controlValue(control: Partial<Control>): string {
   return CONTROL + JSON.stringify(control);
 }
 
 /** Returns the controls among a job's signals, oldest first. */
 export function controlsIn(signals: readonly Signal[]): Control[] {
-  return signals.flatMap(([id, text]) => (text[0] === CONTROL ? { ...JSON.parse(text.slice(1)), id } : []));
+  return signals.flatMap(([id, text]) => (text[0] === CONTROL ? { id, ...JSON.parse(text.slice(1)) } : []));
+}
+
+/** Returns those that the run has not carried out. */
+export function newControls(journal: Journal, signals: readonly Signal[]): Control[] {
+  return controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
 }
 
 /** Returns the open calls that these signals end, in the order of their arrival. */
@@ -43,7 +48,7 @@ export function answeredCalls(journal: Journal, signals: readonly Signal[]): Map
 /** Returns the names of the answers and controls that the journal no longer needs. */
 export function usedSignals(journal: Journal, signals: readonly Signal[]): string[] {
   const needed = new Set([...journal.open].map(({ id }) => id));
-  for (const { id } of controlsIn(signals)) if (!journal.controls.has(id)) needed.add(id);
+  for (const signal of signals) if (newControls(journal, [signal]).length > 0) needed.add(signal[0]);
   return signals.flatMap((signal) => (isUsersSignal(signal) || needed.has(signal[0]) ? [] : signal[0]));
 }
 

@@ -78,6 +78,30 @@ describe.each([...HOSTS])("in a %s", (host) => {
       expect(one.seen).toEqual(["aborted"]);
     });
 
+    test.each([
+      ["done", () => {}],
+      ["failed", () => fail()],
+    ])("a loser that finishes is undone, and its run is %s", async (status, refund) => {
+      const one = await app(
+        host,
+        (run, { io, see }) =>
+          run.race([
+            run.step("charge", () => io(2_000), { undo: () => see("refund") && refund() }),
+            run.sleep("late", "1s"),
+          ]),
+        ONCE,
+      );
+      expect([(await one.after()).run?.status, one.seen]).toEqual([status as never, ["refund"]]);
+    });
+
+    test("a wait that nothing awaits is named in a warning", async () => {
+      const one = await app(host, (run) => void run.sleep("forgotten", "1h"));
+      expect([(await one.after()).state, one.logs]).toEqual([
+        "done",
+        [expect.stringContaining("before these waits")],
+      ]);
+    });
+
     test("a wait that loses leaves its signal to a later one", async () => {
       const one = await app(host, async (run) => {
         await run.race([run.waitFor("go"), run.sleep("patience", "1h")]);
@@ -92,6 +116,11 @@ describe.each([...HOSTS])("in a %s", (host) => {
 
     test.each([
       ["a promise of its own", (run: Run) => run.race([Promise.resolve()]), "only calls of run"],
+      [
+        "an option",
+        (run: Run) => run.invoke("a", queue("b"), 1, { timout: 1 } as never),
+        'Did you mean "timeout"',
+      ],
       ["a second wait", (run: Run) => Promise.all([run.waitFor("a"), run.waitFor("a")]), "only once"],
       [
         "a loser",
@@ -412,6 +441,9 @@ describe.each([...HOSTS])("in a %s", (host) => {
       );
       expect((await one.after()).failure?.message).toStartWith('"undo b" failed: down');
       expect(one.failures).toMatchObject([{ failedUndos: ["b"] }]);
+      await expect(one.jobs.restart(one.runs, "r", { from: "b" })).rejects.toThrow(
+        '"undo b" has failed. Use resume',
+      );
       isDown = false;
       await one.jobs.resume(one.runs, "r");
       expect([(await one.after()).run?.reason, one.seen]).toEqual(['its step "b" was undone', ["a", "b"]]);
@@ -459,6 +491,31 @@ describe.each([...HOSTS])("in a %s", (host) => {
       isDown = false;
       await one.jobs.resume(one.runs, "r");
       expect([(await one.after()).result, one.seen]).toEqual(["shipped", ["charge"]]);
+    });
+
+    test.each(["workflow", "handle"] as const)("only its parent redrives a child (%s)", async (kind) => {
+      let isDown = true;
+      const ships = queue("ships");
+      const ship = ({ see }: Tools) => (isDown ? fail() : see("ship"));
+      const one = await app(host, (run) => run.invoke("ship", ships, null), {
+        others: (tools) => [
+          kind === "handle"
+            ? ships.handle(() => ship(tools), ONCE)
+            : ships.workflow((run) => run.step("ship", () => ship(tools)), ONCE),
+        ],
+      });
+      const raw = one.broker.queue("ships", { leaseMs: 1_000, requestTimeoutMs: 100, dedupeWindowMs: 0 });
+      await raw.open();
+      await one.after();
+      await one.jobs.resume(one.runs, "r");
+      await one.after();
+      isDown = false;
+      expect(await raw.redrive!({ limit: 10 })).toBe(1);
+      await one.after();
+      expect(one.seen).toEqual([]);
+      expect((await raw.peek!("dead", 1))[0]?.error).toContain("only its parent, run r of queue runs");
+      await one.jobs.resume(one.runs, "r");
+      expect([(await one.after()).result, one.seen]).toEqual(["ship", ["ship"]]);
     });
 
     test("a refunded order is not shipped by any redrive", async () => {
