@@ -100,15 +100,26 @@ export function callsOf(producer: Producer, broker: Broker) {
       const done = run?.calls?.filter((call) => call.state === "done").map(({ name }) => name);
       return { status: run?.status ?? "lost", state, reason: run?.reason, done: done ?? [] };
     },
-    /** Returns the names of the records, and of the queues with jobs that have not ended. */
+    /** Returns the records, and the queues with jobs that have not ended. */
     async left() {
-      const page = await (await open(orders)).readRecords!({ kind: "range", after: "!", before: "~" });
+      const opened = await open(orders);
+      const records: { name: string; job?: string }[] = [];
+      for (let hasMore = true; hasMore; ) {
+        const page = await opened.readRecords!({
+          kind: "range",
+          after: records.at(-1)?.name ?? "!",
+          before: "~",
+        });
+        for (const { name, value } of page.records)
+          records.push(/^run:[^:]+$/.test(name) ? { name, job: JSON.parse(value).job } : { name });
+        hasMore = page.hasMore;
+      }
       const busy: string[] = [];
       for (const one of [orders, labels, alerts]) {
         const { ready, delayed, held } = await (await open(one)).sizes!();
         if (ready + delayed + held > 0) busy.push(`${one.name} ${JSON.stringify({ ready, delayed, held })}`);
       }
-      return { records: page.records.map(({ name }) => name), busy };
+      return { records, busy };
     },
   };
 }

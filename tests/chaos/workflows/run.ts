@@ -17,11 +17,14 @@ import { startSite } from "./sites.ts";
 const AT_ONCE = 4;
 /** The time limit for all runs to end after the faults, in milliseconds. */
 const DRAIN_MS = 60_000;
+/** A run with this padding outgrows its job. */
+const PAGED = 120_000;
 const ENDS = { returns: "done", fails: "failed", hangs: "cancelled" } as const;
 
 export interface WorkflowReport extends Partial<Counts> {
   readonly runs: number;
   readonly undos: number;
+  readonly cutDeletes: number;
   readonly problems: readonly string[];
 }
 
@@ -50,6 +53,7 @@ export async function runWorkflows(options: ChaosOptions): Promise<WorkflowRepor
   const { calls } = site;
   const dice = new Dice(options.seed, "workflows");
   let givesUpAt = Infinity;
+  const deletedAmidFaults = new Set<string | undefined>();
 
   /** Repeats a call until its reply is wanted. Rejects only after the time limit. */
   async function until<T>(call: () => Promise<T>, isWanted = (_: T) => true): Promise<T> {
@@ -76,38 +80,47 @@ export async function runWorkflows(options: ChaosOptions): Promise<WorkflowRepor
       () => calls.find(id),
       ({ state }) => state === "done" || state === "dead",
     );
+    if (givesUpAt === Infinity) deletedAmidFaults.add(id);
     await until(() => calls.delete(id));
     return end;
   }
 
   const problems: string[] = [];
+  async function start(order: Order): Promise<void> {
+    const id = `r${runs.size}`;
+    const run = { order, facts: new Map() };
+    runs.set(id, run);
+    await play(id, order).then(
+      (end) => Object.assign(run, { end }),
+      (error) => problems.push(`${id}: ${error}`),
+    );
+  }
+
   const playing = Array.from({ length: options.producers * AT_ONCE }, async () => {
     while (givesUpAt === Infinity) {
-      const id = `r${runs.size}`;
       const role = dice.pick(["returns", "fails", "hangs"] as const);
-      const run = { order: { role, padding: dice.pick([0, 0, 1_000, 120_000]) }, facts: new Map() };
-      runs.set(id, run);
-      await play(id, run.order).then(
-        (end) => Object.assign(run, { end }),
-        (error) => problems.push(`${id}: ${error}`),
-      );
+      await start({ role, padding: dice.pick([0, 0, 1_000, PAGED]) });
     }
   });
   const counts = await site.disturb(new Dice(options.seed, "deeds"));
   givesUpAt = performance.now() + DRAIN_MS;
-  await Promise.all(playing);
+  // This run has pages, and no fault disturbs its delete.
+  await Promise.all([...playing, start({ role: "fails", padding: PAGED })]);
   const left = await until(calls.left, ({ busy }) => busy.length === 0);
   let undos = 0;
   for (const [id, { order, facts, end }] of runs) {
     undos += STEPS.filter((step) => facts.has(`undo ${step}`)).length;
     if (end) problems.push(...faultsOf(order, facts, end).map((fault) => `${id} ${order.role}: ${fault}`));
   }
+  // A crash may interrupt a delete. The pages' owner must then be left too, because it has a worker delete them.
+  const owners = left.records.filter(({ job }) => deletedAmidFaults.has(job));
+  const strays = left.records.filter(({ name }) => !owners.some((owner) => name.startsWith(owner.name)));
   problems.push(
     ...site.crashes(),
     ...left.busy.map((queue) => `stranded: ${queue}`),
-    ...left.records.map((name) => `left behind: ${name}`),
+    ...strays.map(({ name }) => `left behind: ${name}`),
   );
-  return { runs: runs.size, undos, ...counts, problems };
+  return { runs: runs.size, undos, cutDeletes: owners.length, ...counts, problems };
 }
 
 function* faultsOf({ role, padding }: Order, facts: Facts, end: Found): Generator<string> {
