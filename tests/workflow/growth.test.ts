@@ -10,6 +10,7 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts";
+import type { Settlement } from "../../src/broker.ts";
 import { type Broker, defineWorker, Producer, queue, type Run, startWorker } from "../../src/mod.ts";
 import { startNats } from "../support/nats_server.ts";
 import { startPostgres } from "../support/postgres_server.ts";
@@ -29,12 +30,14 @@ interface Store {
 const counted = { verdicts: 0, wire: 0 };
 
 function countingVerdicts(broker: Broker): Broker {
+  const count = (settlements: readonly Settlement[]) => {
+    for (const { verdict } of settlements) counted.verdicts += JSON.stringify(verdict).length;
+    return settlements;
+  };
   const queue: Broker["queue"] = (name, settings) =>
     wrapQueue(broker.queue(name, settings), (inner) => ({
-      exchange(request) {
-        for (const { verdict } of request.settle) counted.verdicts += JSON.stringify(verdict).length;
-        return inner.exchange(request);
-      },
+      settle: (settlements) => inner.settle(count(settlements)),
+      exchange: (request) => inner.exchange({ ...request, settle: count(request.settle) }),
     }));
   const { name, capabilities } = broker;
   return { name, capabilities, requests: 0, close: async () => {}, queue };
@@ -82,6 +85,9 @@ const inTurn = (round: Round) => async (run: Run, texts: string[]) => {
   return results;
 };
 
+const LONG = { length: 5_000, calls: 6 };
+const SHORT = { length: 10, calls: 20 };
+
 const SHAPES = {
   steps: inTurn(step),
   "waits in turn": inTurn((run, text) => run.sleep("nap", 5).then(() => step(run, text))),
@@ -112,19 +118,18 @@ describe.each(Object.entries(STORES))(
     });
     afterAll(() => stack.disposeAsync());
 
-    // The larger run with 5,000 characters in each value outgrows its job.
-    for (const length of sized([5_000], [10, 5_000])) {
+    // With the long values, the larger run outgrows its job. With the short ones, the smaller run fills a page.
+    for (const { length, calls } of sized([LONG], [LONG, SHORT])) {
       test.each(Object.keys(SHAPES) as (keyof typeof SHAPES)[])(`%s, of ${length} bytes`, async (shape) => {
         const bytesOf = async (count: number) => {
           Object.assign(counted, { verdicts: 0, wire: 0 });
           const { id } = await producer.enqueue(runs, { shape, count, length });
-          while ((await producer.find(runs, id))?.state !== "done") await Bun.sleep(25);
-          expect(await producer.result(runs, id)).toBe(count * length);
+          expect(await producer.result(runs, id, { timeoutMs: 50_000 })).toBe(count * length);
           return { ...counted };
         };
         // The first run also uploads scripts and statements.
         await bytesOf(2);
-        const [few, many] = [await bytesOf(6), await bytesOf(60)];
+        const [few, many] = [await bytesOf(calls), await bytesOf(10 * calls)];
         const [verdicts, wire] = [many.verdicts / few.verdicts, many.wire / few.wire];
         expect(verdicts).toBeLessThan(12);
         // NATS rewrites a job's unread answers with each new one, and needs a request for each page that it reads.
