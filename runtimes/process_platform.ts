@@ -45,7 +45,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
     now: () => performance.now(),
     wallNow: () => Date.now(),
     setTimer,
-    defer: (fn) => setImmediate(fn),
+    defer,
     random: () => Math.random(),
     randomId: () => crypto.randomUUID(),
     fetch: (input, init) => fetch(input, init),
@@ -116,4 +116,14 @@ class KeptAlive {
     };
     promise.then(settled, settled);
   }
+}
+
+const deferred: (() => void)[] = [];
+
+/** Calls all waiting functions in one turn. Runs that go on together then share their next save. */
+function defer(fn: () => void): void {
+  if (deferred.push(fn) > 1) return;
+  setImmediate(() => {
+    for (const one of deferred.splice(0)) one();
+  });
 }
