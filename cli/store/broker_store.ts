@@ -19,7 +19,6 @@ import { storedId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
-import { sendSignal } from "../../src/waits/signal.ts";
 import {
   type ControlTarget,
   deleteJob,
@@ -27,6 +26,7 @@ import {
   restartRun,
   resumeRun,
   runJobNow,
+  signalJob,
 } from "../../src/workflow/control.ts";
 import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
 import { sweepGone } from "../../src/workflow/sweep.ts";
@@ -135,7 +135,7 @@ export function managedQueue(
       return control(having("workflows", queue.signal), id, { from });
     },
     delete: (id) => deleteJob(target, id),
-    signal: (id, name, value) => sendSignal(queue, id, name, value, isWorkflow),
+    signal: (id, name, value) => signalJob(target, id, name, value),
     redriveOldest: (limit) => redriveOldest(target, able("redrive", queue.redrive), limit),
     redrive: (ids) => redriveByIds(target, able("redrive", queue.redrive), ids),
     async clear(states) {

@@ -22,8 +22,12 @@ export const NO_UNIQUE_RUNS =
 /** The job's parent is a run. Its failure is final for that run, so only the run can redrive it. */
 export const CHILD_HEADER = "eddy_child";
 
+/** The producer knew that the job is a run. So anybody who cancels it leaves a record. */
+export const RUN_HEADER = "eddy_run";
+
+const MARKS = [CHECKED_HEADER, UNIQUE_HEADER, CHILD_HEADER, RUN_HEADER];
+
 export function withoutMark(headers: Headers): Headers {
-  if (!(CHECKED_HEADER in headers || UNIQUE_HEADER in headers || CHILD_HEADER in headers)) return headers;
-  const { [CHECKED_HEADER]: _checked, [UNIQUE_HEADER]: _unique, [CHILD_HEADER]: _child, ...others } = headers;
-  return others;
+  if (!MARKS.some((mark) => mark in headers)) return headers;
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !MARKS.includes(name)));
 }

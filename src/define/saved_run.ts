@@ -71,7 +71,7 @@ export type Entry =
           readonly error?: string | undefined;
           /** When the next attempt may begin. */
           readonly until?: number | undefined;
-          /** True after a crash or an interruption, so that the step's work may be done. */
+          /** True after a crash, a timeout or an interruption, so that the step's work may be done. */
           readonly isCut?: true | undefined;
         }
       /** The function gets the outcome at this place of the journal, unless it `isHeld`. */

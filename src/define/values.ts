@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { DevalueError, stringify, unflatten } from "devalue";
+import { DevalueError, type StringifyOperations, stringify, unflatten } from "devalue";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { byteLength } from "./body.ts";
 
@@ -24,12 +24,13 @@ export function encodeValue(value: unknown, what: string, mostBytes: number = MO
   let binaryBytes = 0;
   const check = (part: unknown): void => {
     if (part instanceof ArrayBuffer) binaryBytes += part.byteLength;
+    if (hasFields(part)) throw new TypeError("it has an array with named fields");
     const name = subclassOf(part);
     if (name !== undefined) throw new TypeError(`it has an instance of ${name}`);
   };
   let json = exactJson(value);
   try {
-    json ??= JSON.stringify({ [TAG]: JSON.parse(stringify(value, { check })) });
+    json ??= JSON.stringify({ [TAG]: JSON.parse(stringify(value, { check }, { operations: { viewInfo } })) });
   } catch (error) {
     const why = error instanceof DevalueError ? whyRefused(error) : (error as Error).message;
     throw new InvalidOptionError(
@@ -84,9 +85,21 @@ function isJson(part: unknown): boolean {
     return part === null || typeof part === "string" || typeof part === "boolean";
   const prototype = Object.getPrototypeOf(part);
   return (
-    prototype === Array.prototype ||
+    (prototype === Array.prototype && !hasFields(part)) ||
     (prototype === Object.prototype && Object.getOwnPropertySymbols(part).length === 0)
   );
+}
+
+/** True for an array like the match of a regular expression. Its named fields come last. */
+function hasFields(part: unknown): boolean {
+  return Array.isArray(part) && !/^\d*$/.test(Object.keys(part).at(-1) ?? "");
+}
+
+/** Describes a copy of a view, so that the rest of its buffer is not stored. */
+function viewInfo(view: Uint8Array): ReturnType<StringifyOperations["viewInfo"]> {
+  const { byteOffset, byteLength, length } = view;
+  const buffer = view.buffer.slice(byteOffset, byteOffset + byteLength);
+  return { buffer, byteOffset: 0, byteLength, length, bufferByteLength: byteLength };
 }
 
 /** Returns the class of an object that would come back as its base class, such as a `Buffer`. */

@@ -17,7 +17,7 @@ import {
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
-import { CHECKED_HEADER, NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
+import { CHECKED_HEADER, NO_UNIQUE_RUNS, RUN_HEADER, UNIQUE_HEADER } from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { LogSink } from "../define/log.ts";
 import { isWorkflow } from "../define/workflow.ts";
@@ -135,6 +135,7 @@ export function toNewJobs(
 ): NewJob[] {
   assertQueue(queue);
   const { name } = queue;
+  const isRun = isWorkflow(queue);
   if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
   return jobs.map((job, index) => {
     const purpose = `for job ${index} of queue ${name}`;
@@ -152,7 +153,7 @@ export function toNewJobs(
     if (unique !== "untilDone") {
       mustSupport(broker, "unique", "unique", purpose);
       if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
-      if (isWorkflow(queue)) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
+      if (isRun) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
     }
     if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
     if (delayMs > 0) mustSupport(broker, "delay", "delayMs", purpose);
@@ -165,7 +166,8 @@ export function toNewJobs(
     }
     // Every caller checks the body before it sends the job.
     const checked = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
-    const all = unique === "untilDone" ? checked : { ...checked, [UNIQUE_HEADER]: "1" };
+    const mark = isRun ? RUN_HEADER : unique === "untilDone" ? undefined : UNIQUE_HEADER;
+    const all = mark === undefined ? checked : { ...checked, [mark]: "1" };
     return {
       id: id === undefined ? platform.randomId() : storedId(id),
       body: typeof raw === "string" ? raw : copied(raw, purpose),

@@ -6,6 +6,7 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
+import { RUN_HEADER } from "../define/checked.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { readResult } from "../define/result.ts";
 import { hasJobSteps, type JobNote, readSaved } from "../define/saved.ts";
@@ -27,7 +28,7 @@ import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
-import { type Signalled, sendSignal, unknownReceiver } from "../waits/signal.ts";
+import { type Signalled, unknownReceiver } from "../waits/signal.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
   type ControlTarget,
@@ -39,6 +40,7 @@ import {
   restartRun,
   resumeRun,
   runJobNow,
+  signalJob,
   unbegun,
 } from "../workflow/control.ts";
 import {
@@ -172,7 +174,7 @@ export class SingleJobs {
     if (!this.#broker.capabilities.has("signals")) throw notSupported(this.#broker.name, "signal");
     try {
       return await this.#call(queue, "signal", (opened) =>
-        sendSignal(opened, id, name, value, isWorkflow(queue)),
+        signalJob(this.#target(queue, opened), id, name, value),
       );
     } catch (error) {
       throw error instanceof QueueAbsentError ? unknownReceiver(queue.name, id) : error;
@@ -227,7 +229,8 @@ function notSupported(broker: string, verb: string): NotSupportedError {
 export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun = false): Promise<JobDetails> {
   const brief = detailsOf(queue.name, job);
   const { resultLost: _, ...details } = brief;
-  const run = details.run ?? (isRun && !hasJobSteps(job) ? unbegun(job) : undefined);
+  const run =
+    details.run ?? ((isRun || RUN_HEADER in job.headers) && !hasJobSteps(job) ? unbegun(job) : undefined);
   if (run === undefined) return brief;
   let journal: Journal;
   try {

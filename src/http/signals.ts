@@ -8,7 +8,8 @@ import { MOST_SIGNALS_LENGTH } from "../broker.ts";
 import { InvalidOptionError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { isJobId, storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
-import { MOST_SIGNAL_LENGTH, sendSignal } from "../waits/signal.ts";
+import { MOST_SIGNAL_LENGTH } from "../waits/signal.ts";
+import { signalJob } from "../workflow/control.ts";
 import { idOf } from "./jobs.ts";
 import { supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -30,9 +31,10 @@ export function signalRoute(registry: QueueRegistry): Hono {
       throw new Refusal(400, "invalid-option", message);
     }
     const value = await readValue(c.req.raw);
-    const { queue, isWorkflow } = await registry.target(c.req.param("queue"));
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
     supported(queue, "signals", queue.signal);
-    const outcome = await sendSignal(queue, id, signal, value, isWorkflow).catch(refuse);
+    const outcome = await signalJob(target, id, signal, value).catch(refuse);
     return c.json({ queue: queue.name, id, signal, outcome });
   });
   refuseOtherMethods(routes, path, CHANGE);
@@ -54,7 +56,7 @@ async function readValue(request: Request): Promise<unknown> {
   }
 }
 
-/** The errors of `sendSignal` quote the id and the name, which a refusal must not. */
+/** The errors of `signalJob` quote the id and the name, which a refusal must not. */
 function refuse(error: unknown): never {
   if (error instanceof UnknownJobError) {
     const message =

@@ -16,6 +16,8 @@ export const MOST_SIGNAL_LENGTH = 64_000;
 
 /** Stands before the JSON of a user's value. */
 const VALUE = "=";
+/** Stands before the time of a run's signal, which {@linkcode VALUE} follows. */
+const SENT_AT = "@";
 
 /**
  * - `delivered`: the job has the signal now.
@@ -34,26 +36,27 @@ export function storedName(what: "name" | "id", text: string): string {
 /**
  * Sends a signal to a job of an open queue. See `Producer.signal`.
  *
- * @param isRun true if the job is known to be a run, which also takes the values that JSON would change.
+ * @param sentAt is set if the job is known to be a run, which also takes the values that JSON would change.
  */
 export async function sendSignal(
   queue: BrokerQueue,
   id: string,
   name: string,
   value: unknown = true,
-  isRun = false,
+  sentAt?: number,
 ): Promise<Signalled> {
   const stored = [storedName("id", id), storedName("name", name)] as const;
   const what = `Cannot send signal "${name}" to job ${id}`;
   if (queue.signal === undefined)
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
+  const isRun = sentAt !== undefined;
   const json = isRun ? encodeValue(value, `${what}: its value`) : plainJson(value, what);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
       `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. ${advice}`,
     );
-  const result = await queue.signal(...stored, VALUE + json);
+  const result = await queue.signal(...stored, (isRun ? SENT_AT + sentAt : "") + VALUE + json);
   if (result === "unknown") throw unknownReceiver(queue.name, id);
   if (result !== "full") return result;
   throw new TooLargeError(
@@ -74,12 +77,18 @@ export function unknownReceiver(queue: string, id: string): UnknownJobError {
   return new UnknownJobError(queue, id, "It has ended or was not enqueued yet, so the signal was not kept");
 }
 
-export function signalValue([, text]: Signal): unknown {
-  return decodeValue(text.slice(VALUE.length));
+export function signalValue(signal: Signal): unknown {
+  return decodeValue(readSignal(signal).json);
+}
+
+/** Returns the parts of a user's signal. `sentAt` is in Unix milliseconds, and 0 if it is unknown. */
+export function readSignal([, text]: Signal): { readonly json: string; readonly sentAt: number } {
+  const end = text.indexOf(VALUE);
+  return { json: text.slice(end + VALUE.length), sentAt: Number(text.slice(SENT_AT.length, end)) };
 }
 
 export function isUsersSignal([, text]: Signal): boolean {
-  return text.startsWith(VALUE);
+  return text.startsWith(VALUE) || text.startsWith(SENT_AT);
 }
 
 /** Returns the names and values of the signals that users have sent. */

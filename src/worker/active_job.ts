@@ -271,6 +271,12 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** See {@linkcode Engine.complete}. */
   complete(verdict: Verdict, outcome: Outcome, doesNotFit?: string): Ending {
+    // Only its engine can end a run that has begun, because it may have steps to undo.
+    const wasCalled = outcome.kind === "returned" || outcome.kind === "threw";
+    if (wasCalled && this.#context.isWorkflow && this.engine === undefined && isRun(this.#delivery)) {
+      const error = "The run waits, because `around` has not called `run`";
+      return { verdict: { kind: "retry", delayMs: 10_000, isFree: true, error }, outcome, isWhole: true };
+    }
     const engine = this.engine ?? (hasWaited(this.#delivery) ? this.#allCalls : undefined);
     return engine?.complete(verdict, outcome, doesNotFit) ?? { verdict, outcome };
   }

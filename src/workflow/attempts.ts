@@ -40,7 +40,7 @@ export interface AttemptsDeps {
 /** An attempt that was interrupted has neither a value nor an error. */
 type End =
   | { readonly value: string | undefined }
-  | { readonly error: unknown }
+  | { readonly error: unknown; readonly isCut?: true }
   | { readonly isInterrupted: true };
 
 const INTERRUPTED: End = { isInterrupted: true };
@@ -131,7 +131,7 @@ export class Attempts {
         `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
         "TimeoutError",
       );
-      this.#end(attempt, { error });
+      this.#end(attempt, { error, isCut: true });
       controller.abort(error);
     });
     const step: Step = {
@@ -164,7 +164,7 @@ export class Attempts {
     if (this.running.get(call) !== attempt) return undefined;
     this.running.delete(call);
     if ("value" in end && this.#deps.hasRoomFor(end.value ?? "")) return end;
-    if ("error" in end) return this.fail(call, attempt.settings, end.error);
+    if ("error" in end) return this.fail(call, attempt.settings, end.error, end.isCut);
     if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
     this.#deps.journal.add({
       type: "stop",

@@ -4,6 +4,7 @@
  * @module
  */
 import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
+import { RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
 import type { Control, ControlAction } from "../define/saved_run.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
@@ -13,6 +14,7 @@ import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
+import { type Signalled, sendSignal } from "../waits/signal.ts";
 import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
 import { Journal } from "./journal.ts";
 import { deletePages, JournalLostError } from "./pages.ts";
@@ -25,8 +27,8 @@ export interface RestartOptions {
 
 export interface ControlTarget {
   readonly queue: BrokerQueue;
-  readonly platform: Pick<Platform, "randomId">;
-  /** Undefined if the caller does not know the queue's handler. A job then counts as a run once it has begun. */
+  readonly platform: Pick<Platform, "randomId" | "wallNow">;
+  /** Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is marked. */
   readonly isWorkflow: boolean | undefined;
 }
 
@@ -51,6 +53,9 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
     if (changed.was === "done" || changed.was === "dead") return changed;
     const result = await request(target, id, "cancel");
     if (result === "ended") return { was: "done" };
+    // No signal ends the delay that a run was enqueued with.
+    if (result === "delivered" && run.status === "queued" && changed.was === "delayed")
+      await target.queue.runNow?.(run.job.id);
     if (result === "delivered") return changed;
     // The run has left this store meanwhile.
     if (run.status !== "queued") return { was: undefined };
@@ -65,6 +70,17 @@ export async function runJobNow(target: ControlTarget, id: string): Promise<Chan
   if (run?.status !== "waiting") return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
   await request(target, id, "now");
   return { was: run.job.state, run: run.status };
+}
+
+/** Sends a user's signal. For a run, it can hold any value, and has the time at which it was sent. */
+export function signalJob(
+  target: ControlTarget,
+  id: string,
+  name: string,
+  value: unknown,
+): Promise<Signalled> {
+  const { queue, platform, isWorkflow } = target;
+  return sendSignal(queue, id, name, value, isWorkflow ? Math.floor(platform.wallNow()) : undefined);
 }
 
 /** Returns the status that the run had. So do the next two functions. */
@@ -169,7 +185,7 @@ async function findRun({ queue, isWorkflow }: ControlTarget, id: string): Promis
   const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);
-  const run = runOf(job, saved) ?? (isWorkflow ? unbegun(job) : undefined);
+  const run = runOf(job, saved) ?? (isWorkflow || RUN_HEADER in job.headers ? unbegun(job) : undefined);
   return run && { ...run, job, saved };
 }
 
@@ -203,7 +219,7 @@ async function send(
   const result = await queue.signal?.(storedId(id), name, controlValue(control));
   if (result !== "full") return result;
   throw new TooLargeError(
-    `Cannot ${control.action} run ${id}: its signals have over ${MOST_SIGNALS_LENGTH} characters`,
+    `Cannot ${control.action} run ${id}: its signals have ${MOST_SIGNALS_LENGTH} characters. Try again when it has read its children's results`,
   );
 }
 

@@ -37,7 +37,7 @@ export async function finished(
     const { queue, job } = returned.next;
     await assertAllFit(queue, [job]);
     const body = encodeValue(job.body, "The body of run.continue");
-    return goingOn((run) => begunAgain(run, body));
+    return goingOn((run) => begunAgain(run, body, journal.since));
   } catch (error) {
     journal.add({ type: "halt", at: now, reason: "failed", error: plainError(error) });
     return undefined;
@@ -52,7 +52,7 @@ export function restarted(run: RunState, control: Control): Verdict {
   // An earlier restart has taken back the call to begin with.
   if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
   for (const call of journal.open) if (call.id !== undefined) outbox.cancel(call);
-  if (from === undefined) return begunAgain(run, journal.body);
+  if (from === undefined) return begunAgain(run, journal.body, now);
   text.removeOutput(([, after]) => after > from);
   return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
 }
@@ -88,13 +88,13 @@ function rewound(run: RunState, from: number | undefined, forgets: string[]): Ve
   return suspended(run, run.now, forgets);
 }
 
-/** The next delivery begins with an empty journal. */
-function begunAgain(run: RunState, body: string | undefined): Verdict {
+/** The next delivery begins with an empty journal. The deadline counts from `since`. */
+function begunAgain(run: RunState, body: string | undefined, since: number): Verdict {
   const { text, context, signals, now } = run;
   const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
   text.clear(context.platform.randomId());
   const journal = new Journal([], (entry) => text.add(entry));
-  journal.add({ type: "begin", at: now, body });
+  journal.add({ type: "begin", at: since, body });
   return suspended({ ...run, journal }, now, forgets);
 }
 

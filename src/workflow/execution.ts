@@ -398,7 +398,8 @@ export class Execution implements Engine {
     const reason = outcome.failure?.reason;
     let value: string | undefined;
     if (reason === "timeout") this.work.outbox.cancel(call);
-    if (reason === "lost") {
+    // The broker also reports a child as cancelled that is done, and whose answer never came.
+    if (reason === "lost" || (reason === "cancelled" && outcome.failure?.at === undefined)) {
       if (!this.#canRead) return false;
       try {
         value = await keptResult(this.#context.openToRead(call.queue as string), call.id as string);

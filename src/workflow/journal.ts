@@ -14,7 +14,7 @@ export interface Call extends CallEntry {
   id?: string | undefined;
   /** True from an attempt's `start` until its `stop` or `end`. */
   isStarted: boolean;
-  /** True if a crash or an interruption has ended one of its attempts, and it has no outcome yet. */
+  /** True if a crash, a timeout or an interruption has ended one of its attempts, and it has no outcome yet. */
   isCut: boolean;
   isClosed: boolean;
   /** The number of attempts that have failed. */
@@ -172,7 +172,7 @@ export class Journal {
   }
 
   #rewind(from: number | undefined, at: number): void {
-    const kept = from === undefined ? this.#reopened() : this.#before(from);
+    const kept = from === undefined ? this.#reopened(at) : this.#before(from);
     Object.assign(this, {
       entries: [],
       calls: [],
@@ -190,7 +190,7 @@ export class Journal {
   }
 
   /** Returns the entries without the last failures, and without the run's end. */
-  #reopened(): Entry[] {
+  #reopened(at: number): Entry[] {
     const undos = this.failedUndos;
     const failed = new Set((undos.length > 0 ? undos : this.#lastFailures()).map(({ number }) => number));
     const place = this.entries.findIndex((entry) =>
@@ -201,8 +201,14 @@ export class Journal {
     for (const entry of this.entries.slice(place))
       if (entry.type === "end" && hasFailed({ outcome: entry })) failed.add(entry.call);
     const kept = this.#cutAt(place, this.calls.length);
-    // A child keeps its id, so that it can be redriven too.
-    return kept.filter((entry) => !("call" in entry && failed.has(entry.call)) || "id" in entry);
+    let number = -1;
+    return kept.flatMap((entry): Entry[] => {
+      if (entry.type === "call" && failed.has(++number) && entry.until !== undefined)
+        return [{ ...entry, at, until: entry.until + at - entry.at }];
+      if (!("call" in entry && failed.has(entry.call))) return [entry];
+      // A child that has failed keeps its id, so that it is redriven too. Any other is replaced.
+      return "id" in entry && this.calls[entry.call]?.outcome?.failure?.reason === "failed" ? [entry] : [];
+    });
   }
 
   /** Returns the entries without this call and the later ones. Earlier calls that had not succeeded begin anew. */

@@ -56,6 +56,9 @@ export type Command =
   | { readonly type: "redrive" }
   | { readonly type: "finish" };
 
+/** A signal counts as late if it was sent this long after a timer, in milliseconds. Clocks differ. */
+const CLOCK_SLACK_MS = 1_000;
+
 const CANCELLED: Halt = {
   reason: "cancelled",
   error: { name: "JobCancelledError", message: "The run was cancelled" },
@@ -98,7 +101,12 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   const open = [...journal.open];
   const losers = open.filter((call) => fn.losers.has(call));
   if (losers.length > 0) return losers.map((call) => ({ type: "close", call }));
-  if (journal.isPaused) return idle({ type: "suspend", until: deadlineAt }, deadlineAt);
+  if (journal.isPaused) {
+    // Unread results would fill the room that the signal to resume needs.
+    const results = [...answeredCalls(journal, signals)].filter(([{ kind }]) => kind === "child");
+    if (results.length > 0) return results.map(([call, outcome]) => ({ type: "settle", call, outcome }));
+    return idle({ type: "suspend", until: deadlineAt }, deadlineAt);
+  }
 
   // The function never gets the value of a loser, so its work must not stay.
   const finished = [...fn.losers].find((call) => journal.undoable.has(call) && fn.canUndo(call));
@@ -122,17 +130,21 @@ function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
   return undo?.outcome?.error && { reason: "failed", error: undo.outcome.error, step: undo.label };
 }
 
-/** Returns the outcomes that are known: those from before a rewind, then signals, then times. */
+/** Returns the outcomes that are known: those from before a rewind, and then signals and times in their order. */
 function planOutcomes(journal: Journal, { now, signals, signalsAt }: Situation): Command[] {
   const open = [...journal.open];
-  const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
-  const known = held.length > 0 ? held : [...answeredCalls(journal, signals)];
-  if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));
   const timers = open
     .filter((call) => !isUnstarted(call) && (call.dueAt ?? Infinity) <= now)
     .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
-  // A signal that came in time must win against a timer.
-  if ((timers.at(-1)?.dueAt ?? -Infinity) > signalsAt && open.some(isListening)) return [{ type: "refresh" }];
+  const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
+  const known =
+    held.length > 0 ? held : [...answeredCalls(journal, signals, firstDue(timers) + CLOCK_SLACK_MS)];
+  if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));
+  if (open.some(isListening)) {
+    // A signal that came in time must win against a timer, also against the second one.
+    timers.splice(1);
+    if ((timers[0]?.dueAt ?? -Infinity) > signalsAt) return [{ type: "refresh" }];
+  }
   const timedOut: CallOutcome = { failure: { reason: "timeout", at: now } };
   return timers.map((call) => ({ type: "settle", call, outcome: call.kind === "child" ? timedOut : {} }));
 }

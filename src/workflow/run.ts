@@ -4,14 +4,16 @@
  * @module
  */
 import { isJobId } from "../broker.ts";
+import { encodeBody } from "../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { Log, LogLevel } from "../define/log.ts";
 import type { Run, RunStepOptions, Step } from "../define/run.ts";
 import type { InvokeOptions, WaitOptions } from "../define/wait_options.ts";
 import { resolveStep, type Workflow } from "../define/workflow.ts";
-import { encoderFor, type Target, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
+import { type Target, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError } from "../errors.ts";
 import { storedId } from "../names.ts";
+import { ignoreRejection } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import type { Call } from "./journal.ts";
@@ -60,7 +62,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     timeout === undefined ? undefined : untilOf("timeout", timeout, purpose);
   const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): PlannedJob => {
     const given = [withBody(queue, body, options)];
-    const [job] = toNewJobs(host.target, queue, given, encoderFor(host.target, queue));
+    const [job] = toNewJobs(host.target, queue, given, (value) => encodeBody(queue.codec, value, refuse));
     return { queue, job } as PlannedJob;
   };
 
@@ -87,7 +89,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       const earlier = waits.get(name);
       if (earlier !== undefined && !replay.leftSignal(earlier))
         throw new InvalidOptionError(
-          `A run receives the signal "${name}" only once. Give each signal its own name`,
+          `A run receives the signal "${name}" only once. Give each signal its own name, or close the earlier wait with run.race`,
         );
       const promise = replay.call({ kind: "signal", name, until: timeoutOf(options.timeout, purpose) });
       waits.set(name, replay.callOf(promise));
@@ -125,10 +127,12 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw new InvalidOptionError(
           `"${loser.name}" has lost a race, and is closed. Make a new call for each race`,
         );
-      return replay.race(calls).then(async (index) => {
+      const race = replay.race(calls).then(async (index) => {
         const [winner, promise] = entries[index] as [string, Promise<unknown>];
         return Array.isArray(given) ? promise : { winner, value: await promise };
       });
+      ignoreRejection(race);
+      return race;
     },
     changed(name: string): boolean {
       purposeOf("changed", name);
@@ -153,4 +157,9 @@ function purposeOf(method: string, name: unknown): string {
   if (typeof name === "string" && name.length > 0 && name.length <= 200)
     return `for run.${method}("${name}")`;
   throw invalid("name", name, `for run.${method}`, "expected a text of 1 to 200 characters");
+}
+
+/** A producer only warns of a body that JSON empties. */
+function refuse(loss: string): never {
+  throw new TypeError(loss);
 }

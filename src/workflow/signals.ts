@@ -7,7 +7,7 @@ import type { Signal } from "../broker.ts";
 import type { CallOutcome, Control } from "../define/saved_run.ts";
 import { storedId } from "../names.ts";
 import { readAnswer } from "../waits/answers.ts";
-import { isUsersSignal } from "../waits/signal.ts";
+import { isUsersSignal, readSignal } from "../waits/signal.ts";
 import type { Call, Journal } from "./journal.ts";
 
 /** Stands before the JSON of a control. */
@@ -28,8 +28,12 @@ export function newControls(journal: Journal, signals: readonly Signal[]): Contr
   return controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
 }
 
-/** Returns the open calls that these signals end, in the order of their arrival. */
-export function answeredCalls(journal: Journal, signals: readonly Signal[]): Map<Call, CallOutcome> {
+/** Returns the open calls that these signals end, in the order of their arrival. Leaves out later signals. */
+export function answeredCalls(
+  journal: Journal,
+  signals: readonly Signal[],
+  sentBy = Infinity,
+): Map<Call, CallOutcome> {
   const answered = new Map<Call, CallOutcome>();
   if (signals.length === 0) return answered;
   const open = [...journal.open];
@@ -39,8 +43,13 @@ export function answeredCalls(journal: Journal, signals: readonly Signal[]): Map
     const [name, text] = signal;
     const call = (isUsersSignal(signal) ? waits : children).get(name);
     if (call === undefined || answered.has(call)) continue;
-    const failure = call.kind === "child" ? readAnswer(text).failure : undefined;
-    answered.set(call, failure ? { failure } : { value: text.slice(1) });
+    if (call.kind === "child") {
+      const { failure } = readAnswer(text);
+      answered.set(call, failure ? { failure } : { value: text.slice(1) });
+    } else {
+      const { json, sentAt } = readSignal(signal);
+      if (sentAt <= sentBy) answered.set(call, { value: json });
+    }
   }
   return answered;
 }

@@ -57,7 +57,8 @@ export async function app(host: Host, first: Code, { body = null, others, ...opt
   const worker = defineWorker({
     queues: [runs, alerts, ...(others?.(tools) ?? [])],
     graceMs: 0,
-    log: (_, message, { error, reason = error }) => void logs.push(reason ? `${message}: ${reason}` : message),
+    log: (_, message, { error, reason = error }) =>
+      void logs.push(reason ? `${message}: ${reason}` : message),
   });
   await jobs.enqueue(runs, body, { id: "r" });
   const find = async () => (await jobs.find(runs, "r"))!;

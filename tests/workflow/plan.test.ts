@@ -64,8 +64,10 @@ test("a run suspends until its first timer or its deadline, but not while a step
 
 test("timers end in the order of their times, and only once the signals are known", () => {
   const entries = [call("signal", "go", { until: 90 }), call("sleep", "nap", { until: 50 })];
-  expect(commands(entries, { signalsAt: 80 })).toEqual(["refresh"]);
-  expect(commands(entries)).toEqual(["settle nap", "settle go"]);
+  expect(commands(entries, { signalsAt: 40 })).toEqual(["refresh"]);
+  expect(commands(entries)).toEqual(["settle nap"]);
+  const sleeps = [call("sleep", "late", { until: 90 }), call("sleep", "early", { until: 50 })];
+  expect(commands(sleeps, { signalsAt: 40 })).toEqual(["settle early", "settle late"]);
 });
 
 test("a function that has returned waits for its steps, but not for its sleeps", () => {

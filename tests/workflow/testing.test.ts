@@ -228,7 +228,7 @@ describe("interruptEverywhere", () => {
 
   test.each([
     ["Math.random()", () => Math.random() < 1e-9],
-    ["crypto.randomUUID()", () => crypto.randomUUID() === ""],
+    ["crypto.randomUUID()", () => crypto.randomUUID().length === 0],
     ["Date.now()", () => Date.now() < 0],
     ["new Date()", () => new Date().getFullYear() < 2000],
   ])("catches %s outside of a step, and restores it", async (call, decide) => {

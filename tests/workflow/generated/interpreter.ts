@@ -8,6 +8,8 @@ import type { CallNode, Node, StepNode } from "./program.ts";
 
 /** All that a program does outside of its run. */
 export interface Effects {
+  /** Keeps the paths of the calls that have not won their `run.race`. */
+  readonly losers?: Set<string>;
   readonly repeatsNames: boolean;
   /** The attempts that a step has besides those that its behavior needs. */
   readonly spareAttempts: number;
@@ -93,6 +95,13 @@ export function interpret(run: Run, body: readonly Node[], root: string, effects
         return witness(path, await Promise.race(numbered()).catch(failed));
       case "runRace": {
         const calls = Object.fromEntries(node.calls.map((one) => [one.id, call(one, `${path}/${one.id}`)]));
+        for (const [id, promise] of Object.entries(calls)) {
+          effects.losers?.add(`${path}/${id}`);
+          promise.then(
+            () => effects.losers?.delete(`${path}/${id}`),
+            () => {},
+          );
+        }
         return witness(path, await run.race(calls).then(({ winner }) => winner, failed));
       }
       default:

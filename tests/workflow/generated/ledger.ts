@@ -25,6 +25,8 @@ export class Ledger {
   readonly done = new Set<string>();
   /** The steps with an undo that have done their work. */
   readonly undoable = new Set<string>();
+  /** The calls in a `run.race` whose value the last replay did not get. */
+  readonly losers = new Set<string>();
   /** The undos that have done their work, in order. */
   readonly undone: string[] = [];
   /** The job of each run and plain child. */

@@ -264,6 +264,7 @@ export class World {
         if (attempt === 1 && path.endsWith("3")) throw new Error("not now");
         ledger.undone.push(path);
       },
+      losers: this.ledger.losers,
       expectSignal: (name, path, ms) => {
         if (ledger.signals.has(path)) return;
         ledger.signals.add(path);
@@ -330,10 +331,17 @@ export class World {
       faults.push(`${root} is ${status} with ${alerts} alerts`);
 
     const values = [...ledger.stored].filter((mark) => mark[0] === "<").map((mark) => mark.slice(1, -1));
-    const undoable = Ledger.own(root, status === "done" ? [] : ledger.undoable);
-    const expected = undoable.toSorted((a, b) => values.indexOf(b) - values.indexOf(a));
+    const isLoser = (path: string) => ledger.losers.has(path);
+    /** A loser is undone when it finishes, so its place among the undos is open. */
+    const losersFirst = (paths: string[]) => [
+      ...paths.filter(isLoser).sort(),
+      ...paths.filter((path) => !isLoser(path)),
+    ];
+    const undoable = Ledger.own(root, ledger.undoable).filter((path) => status !== "done" || isLoser(path));
+    const expected = losersFirst(undoable.toSorted((a, b) => values.indexOf(b) - values.indexOf(a)));
     // After a crash an undo runs again, under the same key.
-    const actual = undone.filter((path, index) => !this.#scenario.isHarsh || path !== undone[index - 1]);
+    const all = losersFirst(undone);
+    const actual = all.filter((path, index) => !this.#scenario.isHarsh || path !== all[index - 1]);
     if (`${actual}` !== `${expected}`)
       faults.push(`${root} is ${status}, and undid [${actual}], not [${expected}]`);
     return isCurrent ? [...faults, ...(await this.faultsOfText(root, id))] : faults;
