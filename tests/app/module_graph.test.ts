@@ -5,7 +5,17 @@ import { dirname, resolve } from "node:path";
 import { ROOT } from "../runtimes/inside/process.ts";
 
 /** Add a module only if Supabase's runtime has it. That is Deno 2.1.4 without `node:vm`. */
-const ON_SUPABASE = ["async_hooks", "crypto", "fs", "fs/promises", "module", "net", "path", "process"];
+const ON_SUPABASE = [
+  "async_hooks",
+  "crypto",
+  "fs",
+  "fs/promises",
+  "module",
+  "net",
+  "path",
+  "process",
+  "timers",
+];
 
 test("eddy/app imports only built-in modules that Supabase has, also behind dynamic imports", () => {
   const transpiler = new Bun.Transpiler({ loader: "ts" });

@@ -3,7 +3,9 @@
  *
  * @module
  */
+
 import type { Capability } from "../../src/broker.ts";
+import { PARENT_HEADER } from "../../src/broker.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
 import type { Broker, Producer, QueueHandler, WorkerOptions } from "../../src/mod.ts";
 
@@ -12,7 +14,7 @@ export interface Outcome {
   readonly recorded: readonly unknown[];
   /** The dead letters. An expected error may be a part of the real one. */
   readonly dead: readonly { readonly attempts: number; readonly error: string }[];
-  /** The results of the jobs that were kept, by id. */
+  /** The results of the jobs that were kept, by id. Children are left out, because their ids are random. */
   readonly results: Readonly<Record<string, unknown>>;
 }
 
@@ -62,8 +64,8 @@ export async function progressOf(app: App, broker: Broker, recorded: readonly un
     if (app.schedules === undefined) left += ready + delayed + held;
     for (const { attempts, error = "" } of (await queue.peek?.("dead", 100)) ?? [])
       dead.push({ attempts, error });
-    for (const { id, result = "null" } of (await queue.peek?.("done", 100)) ?? [])
-      results[id] = JSON.parse(result);
+    for (const { id, headers, result = "null" } of (await queue.peek?.("done", 100)) ?? [])
+      if (!(PARENT_HEADER in headers)) results[id] = JSON.parse(result);
   }
   return { recorded, dead, results, left };
 }

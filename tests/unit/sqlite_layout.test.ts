@@ -342,7 +342,7 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
     for (const [, from = ""] of readFileSync(file, "utf8").matchAll(
       /^(?:import|export|\}) .*?from "([^"]+)";$/gm,
     )) {
-      expect({ file, from }).toEqual({ file, from: expect.stringMatching(/^(\.\.?\/|valibot$)/) });
+      expect({ file, from }).toEqual({ file, from: expect.stringMatching(/^(\.\.?\/|valibot$|devalue$)/) });
       if (from !== "valibot") open.push(join(dirname(file), from));
     }
   }

@@ -7,6 +7,7 @@ import { DENO, ROOT } from "./process.ts";
 
 describe("in a project outside the checkout", () => {
   const packages = {
+    devalue: join(ROOT, "node_modules/devalue/src/index.js"),
     hono: join(ROOT, "node_modules/hono/dist/index.js"),
     valibot: join(ROOT, "node_modules/valibot/dist/index.mjs"),
   };
