@@ -50,6 +50,7 @@ export class MemoryBroker implements Broker {
     "commit",
     "groups",
     "history",
+    "sharing",
     "signals",
   ]);
   /** Always 0: the engine needs no requests. */

@@ -17,6 +17,7 @@ const METHODS = [
   "runNow",
   "moveOut",
   "writeRecords",
+  "watchJob",
 ] as const;
 
 /**
@@ -40,6 +41,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "history",
   "rate",
   "signals",
+  "watchJob",
   "writeRecords",
 ]);
 

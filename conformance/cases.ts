@@ -18,6 +18,7 @@ import { exchangeCases } from "./cases/exchange.ts";
 import { groupCases } from "./cases/groups.ts";
 import { historyCases } from "./cases/history.ts";
 import { idCases } from "./cases/ids.ts";
+import { jobWatchCases } from "./cases/job_watch.ts";
 import { jobCases } from "./cases/jobs.ts";
 import { keyCases, uniqueCases } from "./cases/keys.ts";
 import { leaseCases } from "./cases/lease.ts";
@@ -47,6 +48,7 @@ export const cases: readonly ConformanceCase[] = [
   ...historyCases,
   ...recordCases,
   ...jobCases,
+  ...jobWatchCases,
   ...appendCases,
   ...cancelCases,
   ...changedRateCases,

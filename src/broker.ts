@@ -23,6 +23,7 @@ import type { Diagnostics } from "./diagnostics.ts";
 import type { Commit } from "./port/commit.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
+import type { JobWatchMethods, Watch } from "./port/job_watch.ts";
 import type { RecordMethods, RecordSummary } from "./port/records.ts";
 import type { QueueRules } from "./port/rules.ts";
 import type { Signal, SignalMethods, Wait } from "./port/signals.ts";
@@ -55,6 +56,8 @@ export type Priority = "high" | "normal" | "low";
  *   knows the lease, and the lease ends at its deadline.
  * - `atomic`: an enqueue stores all of its jobs or none. Without it, a failed enqueue may have stored some of
  *   them. Sending it again adds the others.
+ * - `sharing`: the jobs of several callers may travel in one enqueue. Needs `atomic` and `dedupe`. Leave it out
+ *   if a request may become part of its caller's transaction.
  * - `delay`, `priority`, `dedupe`: these fields of {@linkcode NewJob} work.
  * - `lastingIds`: an id stays taken until its job has ended. Without it, an id is taken for `dedupeWindowMs`
  *   after the enqueue, so the producer refuses a job with its own id and a longer delay.
@@ -84,6 +87,7 @@ export type Capability =
   | "abandon"
   | "fenced"
   | "atomic"
+  | "sharing"
   | "delay"
   | "priority"
   | "dedupe"
@@ -569,14 +573,6 @@ export interface PeekOptions {
   readonly inFewRequests?: boolean | undefined;
 }
 
-/** A subscription to news of a queue. */
-export interface Watch {
-  /** True while no notifications arrive, so that a timer calls `onWake` instead. */
-  isPolling?(): boolean;
-  /** Ends the subscription, without a call of `onEnd`. May be called twice. */
-  close(): Promise<void>;
-}
-
 /**
  * The methods that every queue has. Workers and producers need no more.
  *
@@ -602,8 +598,15 @@ export interface RequiredMethods {
    * `requestId` names the call. If it arrives again within `dedupeWindowMs`, or within 60 seconds if that is
    * longer, it adds nothing and returns the same results. Without `dedupe` it may add the jobs again. Without
    * `atomic`, a job with an id of the caller's own counts as a duplicate then if it is finished.
+   *
+   * With `isShared`, other callers wait for this request. It should then fail as `unchanged` rather than wait
+   * for somebody's transaction. Only used with `sharing`.
    */
-  enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]>;
+  enqueue(
+    requestId: string,
+    jobs: readonly NewJob[],
+    options?: { readonly isShared?: boolean | undefined },
+  ): Promise<readonly Enqueued[]>;
 
   /**
    * Takes jobs under one lease. Each delivery counts as an attempt. Jobs whose lease expired are suspect, and
@@ -629,7 +632,7 @@ export interface OptionalMethods
     RecordMethods<NewJob> {}
 
 /** Optional members that save workers and producers requests or time. */
-interface ConsumingMethods {
+interface ConsumingMethods extends JobWatchMethods {
   /**
    * True if `enqueue` works before `open`: it creates a missing queue and refuses an unsafe engine. That
    * saves a producer one request.
@@ -768,6 +771,7 @@ export { isHeaderName, isHeaderValue, isJobId, isQueueName, JOB_ID, QUEUE_NAME }
 export * from "./port/commit.ts";
 export * from "./port/groups.ts";
 export * from "./port/history.ts";
+export * from "./port/job_watch.ts";
 export * from "./port/records.ts";
 export type { KeyRules, QueueRules, Rate } from "./port/rules.ts";
 export type { QueueOutlook, SurveyedQueue, SurveyMethods } from "./port/survey.ts";

@@ -100,9 +100,9 @@ export function checkedQueue(
 /** Returns the methods that have arguments to check. */
 function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethods> {
   return {
-    enqueue: (requestId, jobs) => {
+    enqueue: (requestId, jobs, options) => {
       checkEnqueue(requestId, jobs, queue.limits);
-      return jobs.length === 0 ? Promise.resolve([]) : queue.enqueue(requestId, jobs);
+      return jobs.length === 0 ? Promise.resolve([]) : queue.enqueue(requestId, jobs, options);
     },
     claim: (request) => {
       checkClaim(request, queue.limits);
@@ -131,6 +131,7 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     changeGroup: (change) => queue.changeGroup({ ...change, id: checkedId("change a group", change.id) }),
     peek: (state, limit, options) => queue.peek(state, limit, peekOptions(options)),
     find: (id, states) => queue.find(checkedId("find", id), states),
+    watchJob: (id, listener) => queue.watchJob(checkedId("watch", id), listener),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
     forget: (id) => queue.forget(checkedId("forget", id)),
     runNow: (id) => queue.runNow(checkedId("runNow", id)),

@@ -25,6 +25,7 @@ export const PURPOSE_OF = {
   exchange: "consuming",
   abandon: "consuming",
   watch: "watching",
+  watchJob: "watching",
   sizes: "managing",
   overview: "managing",
   peek: "managing",

@@ -9,6 +9,7 @@ import type {
   ExchangeRequest,
   GroupChange,
   GroupQuery,
+  JobListener,
   JobState,
   NewJob,
   PeekedJob,
@@ -117,6 +118,11 @@ export class MemoryQueue implements BrokerQueue {
         end();
       },
     };
+  }
+
+  async watchJob(id: string, listener: JobListener): Promise<Watch> {
+    const end = this.#connection.keep(this.#store.jobListeners.add(id, listener));
+    return { close: async () => end() };
   }
 
   async sizes(): Promise<QueueSizes> {

@@ -18,6 +18,7 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { messagesOfNew } from "../kit/groups.ts";
+import { isEnd, JobListeners } from "../kit/job_listeners.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
@@ -80,6 +81,7 @@ export class QueueStore {
   readonly #acks = new Remembered<number>(REMEMBER_GROUP_MS);
   /** Returns another queue of the broker. */
   readonly #queue: (name: string) => QueueStore;
+  readonly jobListeners = new JobListeners();
   readonly #listeners = new Set<() => void>();
   readonly #cancelListeners = new Set<(jobId: string) => void>();
   #newsIsComing = false;
@@ -165,7 +167,10 @@ export class QueueStore {
   }
 
   settle(settlements: readonly Settlement[], at: Instant): SettleResult[] {
-    return settlements.map((settlement) => this.#settle(settlement, at));
+    const results = settlements.map((settlement) => this.#settle(settlement, at));
+    if (!this.jobListeners.isEmpty)
+      for (const { delivery, verdict } of settlements) this.jobListeners.notify(delivery.id, isEnd(verdict));
+    return results;
   }
 
   renew(leaseId: string, now: number, leaseMs: number): RenewResult {
@@ -296,6 +301,7 @@ export class QueueStore {
       } else this.#dead.delete(job);
     }
     this.groups.count(job, state === "dead" ? "discarded" : "cancelled");
+    this.jobListeners.notify(id, true);
     this.signals.deleted(job);
     return state;
   }

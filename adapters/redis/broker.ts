@@ -25,6 +25,7 @@ export abstract class BaseRedisBroker implements Broker {
     "commit",
     "groups",
     "history",
+    "sharing",
     "signals",
   ]);
   readonly #connection: Connection;

@@ -8,5 +8,6 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   "commit",
   "groups",
   "history",
+  "sharing",
   "signals",
 ]);

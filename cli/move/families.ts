@@ -20,11 +20,11 @@ import {
   type MovedJob,
 } from "../../src/broker.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
-import { sleep } from "../../src/enqueue/wait_for_end.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import { shownId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
+import { sleep } from "../../src/util/async.ts";
 import { type Link, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
 

@@ -5,8 +5,8 @@
  */
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
-import { sleep } from "../../src/enqueue/wait_for_end.ts";
 import type { Platform } from "../../src/platform.ts";
+import { sleep } from "../../src/util/async.ts";
 
 /** The line that the engine logs. Its delivery may be over by then, so the store knows nothing of the call. */
 const LATE = "A call came too late, and did nothing";

@@ -16,7 +16,7 @@ import type {
 } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
-import { BrokerError, BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
+import { BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
 import {
   cancelGroup,
   findGroup,
@@ -26,7 +26,7 @@ import {
 } from "../groups/lookup.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
+import { withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
@@ -36,6 +36,8 @@ import type { RestartOptions } from "../workflow/control.ts";
 import type { RunStatus } from "../workflow/details.ts";
 import { planEnqueue } from "./new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
+import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
+import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
 
 export interface ProducerDeps {
@@ -46,11 +48,6 @@ export interface ProducerDeps {
 }
 
 const PRODUCER = options({ ...PORTS, requestTimeoutMs: v.optional(milliseconds(1), 5_000) });
-
-/** How often a request is sent before the producer gives up. The broker knows a repeated one by its id. */
-const TRIES = 3;
-/** The most bytes of bodies in one request, unless a single job has more. */
-const MAX_REQUEST_BYTES = 1_000_000;
 
 /**
  * Enqueues jobs.
@@ -69,6 +66,7 @@ export class Producer {
   readonly #existing: OpenQueues;
   readonly #jobs: SingleJobs;
   readonly #requestIds: NumberedIds;
+  readonly #shared = new Map<BrokerQueue, SharedRequests>();
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: ProducerDeps) {
@@ -107,7 +105,7 @@ export class Producer {
   }
 
   /**
-   * Enqueues one job and returns its id.
+   * Enqueues one job and returns its id when the job is stored. Concurrent calls share requests.
    *
    * @throws {InvalidBodyError} when the body does not fit the queue's schema or codec.
    * @throws {InvalidOptionError} when an option cannot be used.
@@ -336,9 +334,9 @@ export class Producer {
     );
     const done: Enqueued[] = [];
     while (done.length < jobs.length) {
-      const chunk = nextChunk(jobs, sizesWithGroup, done.length, maxEnqueue);
-      const chunkId = requestId === undefined ? this.#requestIds.next() : `${requestId}:${done.length}`;
-      const sent = await this.#sendChunk(queue, chunkId, chunk);
+      const { chunk, bytes } = nextChunk(jobs, sizesWithGroup, done.length, maxEnqueue);
+      const name = requestId === undefined ? undefined : `${requestId}:${done.length}`;
+      const sent = await this.#sendChunk(queue, chunk, bytes, name);
       if ("error" in sent) throw failure(queue.name, sent, done.length, chunk.length, jobs.length);
       const shown = sent.map((one, index) => (chunk[index]?.dedupe ? { ...one, id: shownId(one.id) } : one));
       done.push(...shown);
@@ -358,31 +356,20 @@ export class Producer {
     throw invalid("delayMs", jobs[index]?.delayMs, `for job ${index} of queue ${name}`, `${why}. ${what}`);
   }
 
-  /** Sends one request, up to {@linkcode TRIES} times. */
-  async #sendChunk(
-    queue: BrokerQueue,
-    requestId: string,
-    chunk: readonly NewJob[],
-  ): Promise<readonly Enqueued[] | Failure> {
-    const platform = this.#platform;
-    // Without dedupe, a second try could add the jobs again.
-    const tries = this.#broker.capabilities.has("dedupe") ? TRIES : 1;
-    let unchanged = true;
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        const sending = queue.enqueue(requestId, chunk);
-        return await withDeadline(platform, this.#requestTimeoutMs, this.#broker.name, "enqueue", sending);
-      } catch (error) {
-        // Adapters throw a RangeError for a job that they cannot take, before they send anything.
-        const isFinal = error instanceof BrokerRefusedError || error instanceof RangeError;
-        unchanged &&= isFinal || (error instanceof BrokerError && error.unchanged);
-        if (error instanceof BrokerError && error.overloaded) return { error, unchanged };
-        if (isFinal || attempt >= tries) return { error: asError(error), unchanged };
-        await new Promise<void>((resolve) => {
-          platform.setTimer(brokerBackoffMs(attempt, platform.random()), resolve);
-        });
-      }
+  /** Sends jobs that fit into one request. A call that its caller has named travels alone. */
+  async #sendChunk(queue: BrokerQueue, jobs: readonly NewJob[], bytes: number, name?: string): Promise<Sent> {
+    const [broker, platform] = [this.#broker, this.#platform];
+    const to = { broker, platform, queue, requestTimeoutMs: this.#requestTimeoutMs };
+    const request = { id: name ?? this.#requestIds.next(), jobs };
+    if (name !== undefined || !broker.capabilities.has("sharing"))
+      return withRetries(to, request, await sendOnce(to, request));
+    let shared = this.#shared.get(queue);
+    // On Workers a later call may belong to another invocation, so only calls that are made together share.
+    if (shared === undefined || (shared.hasBegun && platform.defer === undefined)) {
+      shared = new SharedRequests(to, this.#requestIds);
+      this.#shared.set(queue, shared);
     }
+    return shared.send(request, bytes);
   }
 }
 
@@ -454,13 +441,6 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
   }
 }
 
-/** Why a request's jobs are not known to be in the queue. */
-interface Failure {
-  readonly error: Error;
-  /** True if no try changed anything, so that none of the jobs is in the queue. */
-  readonly unchanged: boolean;
-}
-
 /** Returns the error for an enqueue that failed after `done` of `all` jobs, in a request of `sent` jobs. */
 function failure(
   queue: string,
@@ -484,13 +464,19 @@ function failure(
  * Returns the jobs of the next request: at most `most`, and at most {@linkcode MAX_REQUEST_BYTES}, but at
  * least one.
  */
-function nextChunk(jobs: readonly NewJob[], sizes: readonly number[], from: number, most: number): NewJob[] {
+function nextChunk(
+  jobs: readonly NewJob[],
+  sizes: readonly number[],
+  from: number,
+  most: number,
+): { readonly chunk: NewJob[]; readonly bytes: number } {
   let bytes = 0;
   let to = from;
   while (to < jobs.length && to - from < most) {
-    bytes += sizes[to] as number;
-    if (to > from && bytes > MAX_REQUEST_BYTES) break;
+    const size = sizes[to] as number;
+    if (to > from && bytes + size > MAX_REQUEST_BYTES) break;
+    bytes += size;
     to += 1;
   }
-  return jobs.slice(from, to);
+  return { chunk: jobs.slice(from, to), bytes };
 }

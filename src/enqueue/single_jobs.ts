@@ -5,7 +5,7 @@
  */
 
 import * as v from "valibot";
-import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
+import type { Broker, BrokerQueue, JobListener, JobState, PeekedJob, Watch } from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { readResult } from "../define/result.ts";
@@ -189,8 +189,10 @@ export class SingleJobs {
       purpose,
     );
     if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
+    const watch = async (listener: JobListener): Promise<Watch | undefined> =>
+      (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
     const job = await waitForEnd(
-      { broker: this.#broker, platform: this.#platform, id, timeoutMs, signal },
+      { broker: this.#broker, platform: this.#platform, id, timeoutMs, watch, signal },
       (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);

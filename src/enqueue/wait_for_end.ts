@@ -1,5 +1,5 @@
 /**
- * Polls a job until it has ended.
+ * Waits until a job has ended. The broker reports that where it can, and polling covers the rest.
  *
  * @module
  */
@@ -7,10 +7,13 @@ import type { Broker, JobState, PeekedJob } from "../broker.ts";
 import { BrokerError, BrokerRefusedError, ResultTimeoutError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
+import { JobChanges, type JobChangesOptions } from "./job_changes.ts";
 
 /** The first and the longest pause between two polls, in milliseconds. */
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;
+/** The same while the broker reports the job's end. */
+const SAFETY_PAUSE_MS = { first: 1_000, longest: 5_000 } as const;
 /** How long a job may take to appear, in milliseconds. Its enqueue may still be in flight. */
 const APPEARS_WITHIN_MS = 2_000;
 /** The share of an invocation's requests that one wait may use. */
@@ -23,6 +26,7 @@ interface Wait {
   readonly platform: Platform;
   readonly id: string;
   readonly timeoutMs: number;
+  readonly watch: JobChangesOptions["watch"];
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -32,6 +36,22 @@ interface Wait {
  * @throws {ResultTimeoutError} if it does not end in time.
  */
 export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | undefined> {
+  const { platform, watch, timeoutMs, signal } = wait;
+  const changes = new JobChanges({
+    platform,
+    watch,
+    signal,
+    endsOnly: true,
+    until: platform.now() + timeoutMs,
+  });
+  try {
+    return await poll(wait, find, changes);
+  } finally {
+    changes.close();
+  }
+}
+
+async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<PeekedJob | undefined> {
   const { broker, platform, id, timeoutMs, signal } = wait;
   const startedAt = platform.now();
   const leftMs = () => startedAt + timeoutMs - platform.now();
@@ -62,11 +82,14 @@ export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | un
       cause = error;
     }
     if (leftMs() <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });
-    await sleep(platform, Math.min(pauseMs, leftMs()), signal);
+    const isSafetyNet = changes.areReported && seen !== undefined && cause === undefined;
+    if (isSafetyNet) pauseMs = Math.max(pauseMs, SAFETY_PAUSE_MS.first);
+    await changes.wait(Math.min(pauseMs, leftMs()));
     // Where the platform limits requests, the remaining polls are spread over the remaining time.
     const usesRequests = broker.requests > requestsBefore;
     const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls - 1 : Infinity;
-    pauseMs = Math.min(pauseMs * 1.5, Math.max(LONGEST_PAUSE_MS, leftMs() / Math.max(1, pollsLeft)));
+    const longestMs = isSafetyNet ? SAFETY_PAUSE_MS.longest : LONGEST_PAUSE_MS;
+    pauseMs = Math.min(pauseMs * 1.5, Math.max(longestMs, leftMs() / Math.max(1, pollsLeft)));
   }
 }
 
@@ -80,17 +103,4 @@ export async function newest(find: Find, seen: PeekedJob | undefined): Promise<P
   }
   if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
   return (job.doneAt ?? job.diedAt ?? Infinity) <= seen.enqueuedAt ? undefined : job;
-}
-
-/** Resolves after this time, or when the signal is aborted. */
-export function sleep(platform: Platform, ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const end = () => {
-      cancel();
-      signal?.removeEventListener("abort", end);
-      resolve();
-    };
-    const cancel = platform.setTimer(signal?.aborted ? 0 : ms, end);
-    signal?.addEventListener("abort", end);
-  });
 }

@@ -1,23 +1,27 @@
 /**
- * Polls a job for one response. The response ends with the job, or before its invocation reaches a limit. In
+ * Follows a job for one response. The response ends with the job, or before its invocation reaches a limit. In
  * the second case, the browser connects again.
  *
  * @module
  */
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
-import { newest, sleep } from "../enqueue/wait_for_end.ts";
+import { JobChanges } from "../enqueue/job_changes.ts";
+import { newest } from "../enqueue/wait_for_end.ts";
 import { describeThrown } from "../errors.ts";
 import type { Platform } from "../platform.ts";
+import { sleep } from "../util/async.ts";
 import { waitingFor } from "../waits/details.ts";
 import { JobEvents, lastEvent } from "./events.ts";
-import { type Activity, pollInMs } from "./pace.ts";
+import { type Activity, leastPauseMs, pollInMs } from "./pace.ts";
 import type { Grant } from "./token.ts";
 
 /** How long the browser waits after a broken connection or a broker error, in milliseconds. */
 const RETRY_MS = 2_000;
 /** `Bun.serve` cuts a connection that is silent for ten seconds. */
 const KEEP_ALIVE_MS = 5_000;
+/** The time between two polls of a running job whose changes the broker reports, in milliseconds. */
+const SAFETY_MS = 5_000;
 /** How long after its token a job may appear, in milliseconds. Its enqueue may still be in flight. */
 const APPEARS_WITHIN_MS = 5_000;
 /** The share of each limit of the invocation that polls may use. The application may need the rest. */
@@ -40,24 +44,31 @@ export interface Following {
 /** Yields the text of the response. Never throws. */
 export async function* follow(following: Following): AsyncGenerator<string, void> {
   yield `retry: ${RETRY_MS}\n\n`;
+  const { log, platform, queue, grant, signal } = following;
+  const reports = new JobChanges({
+    platform,
+    watch: async (listener) => await queue.watchJob?.(grant.id, listener),
+    endsOnly: false,
+    until: platform.now() + Math.min(grant.expiresAt - platform.wallNow(), platform.limits.wallMs),
+    signal,
+  });
+  // A reader that hangs up leaves this generator suspended.
+  signal.addEventListener("abort", () => reports.close());
   try {
-    yield* poll(following);
+    yield* poll(following, reports);
   } catch (error) {
-    const { log, queue, signal } = following;
     if (signal.aborted) return;
     const fields = { queue: queue.name, error: describeThrown(error) };
     log?.("warn", "Could not read a job for its stream. The browser connects again", fields);
+  } finally {
+    reports.close();
   }
 }
 
-async function* poll({
-  broker,
-  platform,
-  queue,
-  grant,
-  lastEventId,
-  signal,
-}: Following): AsyncGenerator<string> {
+async function* poll(
+  { broker, platform, queue, grant, lastEventId, signal }: Following,
+  reports: JobChanges,
+): AsyncGenerator<string> {
   const { limits } = platform;
   const events = new JobEvents(lastEventId, platform.wallNow());
   const endsAt = Math.min(grant.expiresAt, platform.wallNow() + limits.wallMs * SHARE_OF_LIMITS);
@@ -87,14 +98,23 @@ async function* poll({
     cpuLeftMs -= POLL_CPU_MS + activity.size * CHARACTER_CPU_MS;
     if (cpuLeftMs <= 0 || broker.requests >= mostRequests || now + pauseMs >= endsAt)
       return yield `retry: ${pauseMs}\n\n`;
-    for (let leftMs = pauseMs; leftMs > 0 && !signal.aborted; leftMs -= KEEP_ALIVE_MS) {
+    // The saves of a running job are reported. Its next claim is not.
+    const isSafetyNet = reports.areReported && activity.kind === "running";
+    const polledAt = platform.now();
+    for (
+      let leftMs = isSafetyNet ? Math.min(SAFETY_MS, endsAt - now) : pauseMs;
+      leftMs > 0 && !signal.aborted;
+      leftMs -= KEEP_ALIVE_MS
+    ) {
       const ms = Math.min(leftMs, KEEP_ALIVE_MS);
       if (platform.now() + ms - sentAt > KEEP_ALIVE_MS) {
         yield ":\n\n";
         sentAt = platform.now();
       }
-      await sleep(platform, ms, signal);
+      if (await reports.wait(ms)) break;
     }
+    const restMs = polledAt + leastPauseMs(activity) - platform.now();
+    if (restMs > 0) await sleep(platform, restMs, signal);
   }
 }
 

@@ -35,8 +35,14 @@ export interface Activity {
 }
 
 /** Returns the time until the next poll, in whole milliseconds. `changedAt` is the time of the last event. */
-export function pollInMs({ kind, dueAt = Infinity, size }: Activity, changedAt: number, now: number): number {
+export function pollInMs(activity: Activity, changedAt: number, now: number): number {
+  const { kind, dueAt = Infinity } = activity;
   // The broker's clock may be behind, so that a job seems overdue.
   const pauseMs = Math.min((now - changedAt) * QUIET_SHARE, LONGEST_PAUSE_MS[kind], Math.abs(dueAt - now));
-  return Math.ceil(Math.max(LIVE_MS, size / READ_PER_MS, pauseMs));
+  return Math.ceil(Math.max(leastPauseMs(activity), pauseMs));
+}
+
+/** Returns the time between two polls that even a reported change does not shorten, in milliseconds. */
+export function leastPauseMs({ size }: Activity): number {
+  return Math.max(LIVE_MS, size / READ_PER_MS);
 }

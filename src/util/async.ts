@@ -34,6 +34,29 @@ export function withDeadline<T>(
   });
 }
 
+/**
+ * Resolves after this time, or when the signal is aborted.
+ *
+ * @param onStart receives a function that ends the sleep early.
+ */
+export function sleep(
+  platform: Platform,
+  ms: number,
+  signal?: AbortSignal,
+  onStart?: (end: () => void) => void,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel();
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = platform.setTimer(signal?.aborted ? 0 : ms, end);
+    signal?.addEventListener("abort", end);
+    onStart?.(end);
+  });
+}
+
 /** Resolves when `work` has resolved or rejected, or after `ms`. */
 export function settledWithin(platform: Platform, ms: number, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {

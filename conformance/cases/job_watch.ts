@@ -1,0 +1,84 @@
+import type { BrokerQueue, Settlement } from "../../src/broker.ts";
+import { same } from "../assert.ts";
+import type { CaseContext, ConformanceCase } from "../case.ts";
+import { ACK, DEAD, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
+
+const KEEP = { kind: "ack", keep: { forMs: 60_000, most: 10, result: "1" } } as const;
+
+/** Watches the job `a` through the second connection, makes a change, and waits for its report. */
+async function expectReport(
+  { until }: CaseContext,
+  other: BrokerQueue,
+  endsOnly: boolean,
+  what: string,
+  change: () => Promise<unknown>,
+): Promise<void> {
+  let isReported = false;
+  const watch = await other.watchJob!("a", { endsOnly, forMs: 60_000, onChange: () => (isReported = true) });
+  isReported = false;
+  await change();
+  await until(() => isReported, `the watch reports ${what}`);
+  await watch.close();
+  await watch.close();
+}
+
+function reportsCase(what: string, verdict: Settlement["verdict"], endsOnly: boolean): ConformanceCase {
+  return {
+    name: `watchJob: reports ${what}`,
+    needs: ["watchJob", "keepDone", "save", "append", "dedupe"],
+    async run(context) {
+      const { queue, other } = context;
+      await put(queue, job("a", { dedupe: true }));
+      const delivery = await takeOne(queue);
+      await expectReport(context, other, endsOnly, what, () => queue.settle([{ delivery, verdict }]));
+    },
+  };
+}
+
+export const jobWatchCases: readonly ConformanceCase[] = [
+  reportsCase("an ack", ACK, true),
+  reportsCase("an ack that keeps its job", KEEP, true),
+  reportsCase("a dead letter", DEAD, true),
+  reportsCase("a retry", RETRY, false),
+  reportsCase("a save", { kind: "save", saved: "1" }, false),
+  reportsCase("an append", { kind: "save", saved: "1", isAppended: true }, false),
+  {
+    name: "watchJob: reports a cancel",
+    needs: ["watchJob", "cancel", "dedupe"],
+    async run(context) {
+      const { queue, other } = context;
+      await put(queue, job("a", { dedupe: true }));
+      await expectReport(context, other, true, "the cancel", () => queue.cancel!("a"));
+    },
+  },
+  {
+    name: "watchJob: reports the end of a job that is enqueued later, and acked with others",
+    needs: ["watchJob", "keepDone", "dedupe"],
+    async run(context) {
+      const { queue, other } = context;
+      await expectReport(context, other, true, "the end", async () => {
+        await put(queue, "b", job("a", { dedupe: true }), "c");
+        await settle(queue, await take(queue), KEEP);
+      });
+    },
+  },
+  {
+    name: "watchJob: closing one of two watches of a job leaves the other",
+    needs: ["watchJob", "keepDone", "save", "dedupe"],
+    async run(context) {
+      const { queue, other } = context;
+      await put(queue, job("a", { dedupe: true }));
+      const delivery = await takeOne(queue);
+      let calls = 0;
+      await expectReport(context, other, false, "the save", async () => {
+        const watch = await other.watchJob!("a", { endsOnly: true, forMs: 1, onChange: () => (calls += 1) });
+        await watch.close();
+        calls = 0;
+        await context.passMs(5);
+        await queue.settle([{ delivery, verdict: { kind: "save", saved: "1" } }]);
+      });
+      await expectReport(context, other, true, "the end", () => settle(queue, [delivery], KEEP));
+      same(calls, 0, "the calls of the closed watch");
+    },
+  },
+];

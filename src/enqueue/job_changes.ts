@@ -1,0 +1,76 @@
+/**
+ * Ends the pause between two polls of a job when the broker reports a change.
+ *
+ * @module
+ */
+import type { JobListener, Watch } from "../broker.ts";
+import type { Platform } from "../platform.ts";
+import { ignoreRejection, sleep } from "../util/async.ts";
+
+/** The longest life of one watch, in milliseconds. Then the next one begins. */
+const LONGEST_WATCH_MS = 600_000;
+
+export interface JobChangesOptions {
+  readonly platform: Platform;
+  /** Resolves to undefined if the broker cannot watch jobs. */
+  readonly watch: (listener: JobListener) => Promise<Watch | undefined>;
+  readonly endsOnly: boolean;
+  /** When the caller stops waiting, on the platform's clock. */
+  readonly until: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Begins to watch with the first pause, so a job that has ended already needs no subscription. */
+export class JobChanges {
+  readonly #options: JobChangesOptions;
+  #watch: Watch | undefined;
+  #watchEndsAt = -Infinity;
+  #hasChanged = false;
+  #endPause: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(options: JobChangesOptions) {
+    this.#options = options;
+  }
+
+  /** True if the broker reports changes, so that polling is only a safety net. */
+  get areReported(): boolean {
+    return this.#watch !== undefined && this.#watch.isPolling?.() !== true;
+  }
+
+  /** Waits for this time at most. Returns true if the job may have changed since the last call returned. */
+  async wait(ms: number): Promise<boolean> {
+    const { platform, signal } = this.#options;
+    if (platform.now() >= this.#watchEndsAt) void this.#begin();
+    if (!this.#hasChanged) await sleep(platform, ms, signal, (end) => (this.#endPause = end));
+    const hasChanged = this.#hasChanged;
+    this.#hasChanged = false;
+    return hasChanged;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#use(undefined);
+  }
+
+  /** Never rejects: without a watch, the caller polls. */
+  async #begin(): Promise<void> {
+    const { platform, endsOnly, until } = this.#options;
+    const forMs = Math.ceil(Math.max(1, Math.min(LONGEST_WATCH_MS, until - platform.now())));
+    this.#watchEndsAt = platform.now() + forMs;
+    const onChange = (): void => {
+      this.#hasChanged = true;
+      this.#endPause?.();
+    };
+    const watch = await this.#options.watch({ endsOnly, forMs, onChange }).catch(() => undefined);
+    this.#use(watch);
+    if (this.#isClosed) this.#use(undefined);
+    // The job may have changed since the last poll.
+    else if (watch !== undefined) onChange();
+  }
+
+  #use(watch: Watch | undefined): void {
+    ignoreRejection(this.#watch?.close());
+    this.#watch = watch;
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Sends one enqueue request, and repeats it after a failure.
+ *
+ * @module
+ */
+import type { Broker, BrokerQueue, Enqueued, NewJob } from "../broker.ts";
+import { BrokerError, BrokerRefusedError } from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
+
+/** How often a request is sent before the producer gives up. The broker knows a repeated one by its id. */
+const TRIES = 3;
+/** The most bytes of bodies in one request, unless a single job has more. */
+export const MAX_REQUEST_BYTES = 1_000_000;
+
+export interface Destination {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly queue: BrokerQueue;
+  readonly requestTimeoutMs: number;
+}
+
+export interface EnqueueRequest {
+  readonly id: string;
+  readonly jobs: readonly NewJob[];
+}
+
+/** Why a request's jobs are not known to be in the queue. */
+export interface Failure {
+  readonly error: Error;
+  /** True if no try changed anything, so that none of the jobs is in the queue. */
+  readonly unchanged: boolean;
+  /** True if another try is of no use. */
+  readonly isFinal: boolean;
+}
+
+export type Sent = readonly Enqueued[] | Failure;
+
+/** Sends a request once. Never rejects. For `isShared`, see the port's `enqueue`. */
+export async function sendOnce(
+  to: Destination,
+  { id, jobs }: EnqueueRequest,
+  isShared = false,
+): Promise<Sent> {
+  const { broker, platform, queue, requestTimeoutMs } = to;
+  try {
+    const sending = isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
+    return await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", sending);
+  } catch (error) {
+    // Adapters throw a RangeError for a job that they cannot take, before they send anything.
+    const isRefused = error instanceof BrokerRefusedError || error instanceof RangeError;
+    const { unchanged = false, overloaded = false } = error instanceof BrokerError ? error : {};
+    // Without dedupe, a second try could add the jobs again.
+    const isFinal = isRefused || overloaded || !broker.capabilities.has("dedupe");
+    return { error: asError(error), unchanged: isRefused || unchanged, isFinal };
+  }
+}
+
+/** Returns the outcome of a request's first try, or else of its further ones. Never rejects. */
+export async function withRetries(
+  to: Destination,
+  request: EnqueueRequest,
+  first: Sent,
+  isShared = false,
+): Promise<Sent> {
+  let last = first;
+  for (let tries = 1; tries < TRIES && "error" in last && !last.isFinal; tries += 1) {
+    await sleep(to.platform, brokerBackoffMs(tries, to.platform.random()));
+    const next = await sendOnce(to, request, isShared);
+    last = "error" in next ? { ...next, unchanged: next.unchanged && last.unchanged } : next;
+  }
+  return last;
+}

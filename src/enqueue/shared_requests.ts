@@ -1,0 +1,149 @@
+/**
+ * Lets concurrent enqueues to a queue share requests. The rules:
+ *
+ * - Calls that are made together leave together. No timer waits for more.
+ * - While two requests are in flight, further calls wait and share the next one.
+ * - A call never overtakes an earlier one with the same key.
+ * - If the broker rejects a shared request, each call is sent on its own, so a bad job fails only its call.
+ *
+ * @module
+ */
+import type { NumberedIds } from "../util/numbered_ids.ts";
+import {
+  type Destination,
+  type EnqueueRequest,
+  MAX_REQUEST_BYTES,
+  type Sent,
+  sendOnce,
+  withRetries,
+} from "./requests.ts";
+
+/** With two, one request that hangs does not hold up later calls. */
+const MOST_IN_FLIGHT = 2;
+
+interface Call extends EnqueueRequest {
+  readonly bytes: number;
+  readonly keys: readonly string[];
+  readonly resolve: (sent: Sent) => void;
+}
+
+export class SharedRequests {
+  readonly #to: Destination;
+  readonly #ids: NumberedIds;
+  #waiting: Call[] = [];
+  /** The keys of the calls that have left and have no outcome yet. */
+  readonly #busyKeys = new Set<string>();
+  /** The number of first tries in flight. Repeated requests hold up only their keys. */
+  #inFlight = 0;
+  #isPlanned = false;
+  /** True once a request has left. */
+  hasBegun = false;
+
+  constructor(to: Destination, ids: NumberedIds) {
+    this.#to = to;
+    this.#ids = ids;
+  }
+
+  /** Sends jobs that fit into one request. Never rejects. */
+  send({ id, jobs }: EnqueueRequest, bytes: number): Promise<Sent> {
+    const keys = jobs.flatMap(({ key }) => key ?? []);
+    return new Promise((resolve) => {
+      this.#waiting.push({ id, jobs, bytes, keys, resolve });
+      this.#plan(this.#inFlight > 0);
+    });
+  }
+
+  /** @param isBusy true to collect the calls of this whole turn of the event loop. */
+  #plan(isBusy: boolean): void {
+    if (this.#isPlanned || this.#waiting.length === 0) return;
+    this.#isPlanned = true;
+    const flush = (): void => {
+      this.#isPlanned = false;
+      this.#flush(MOST_IN_FLIGHT);
+    };
+    const { defer } = this.#to.platform;
+    if (isBusy && defer !== undefined) defer(flush);
+    else void Promise.resolve().then(flush);
+  }
+
+  #flush(mostInFlight: number): void {
+    this.hasBegun = true;
+    while (this.#inFlight < mostInFlight) {
+      const calls = this.#take();
+      if (calls.length === 0) return;
+      void this.#carry(calls);
+    }
+  }
+
+  /** Removes the calls for the next request from those that wait. */
+  #take(): Call[] {
+    const taken: Call[] = [];
+    const left: Call[] = [];
+    const leftKeys = new Set<string>();
+    let jobs = 0;
+    let bytes = 0;
+    for (const call of this.#waiting) {
+      const fits =
+        jobs + call.jobs.length <= this.#to.queue.limits.maxEnqueue &&
+        bytes + call.bytes <= MAX_REQUEST_BYTES;
+      if ((fits || jobs === 0) && !call.keys.some((key) => this.#busyKeys.has(key) || leftKeys.has(key))) {
+        taken.push(call);
+        jobs += call.jobs.length;
+        bytes += call.bytes;
+      } else {
+        left.push(call);
+        for (const key of call.keys) leftKeys.add(key);
+      }
+    }
+    this.#waiting = left;
+    return taken;
+  }
+
+  async #carry(calls: readonly Call[]): Promise<void> {
+    const to = this.#to;
+    const isShared = calls.length > 1;
+    const request = isShared ? { id: this.#ids.next(), jobs: calls.flatMap(({ jobs }) => jobs) } : calls[0];
+    const keys = calls.flatMap((call) => call.keys);
+    const startedAt = to.platform.now();
+    for (const key of keys) this.#busyKeys.add(key);
+    this.#inFlight += 1;
+    // Even a lone call must not hold up later ones.
+    let sent = await sendOnce(to, request as EnqueueRequest, true);
+    this.#inFlight -= 1;
+    if ("error" in sent) {
+      // During an outage, calls must not wait for one timeout after the other.
+      this.#flush(Infinity);
+      sent = await withRetries(to, request as EnqueueRequest, sent, isShared);
+    }
+    const wasPrompt = to.platform.now() - startedAt < to.requestTimeoutMs;
+    if (isShared && "error" in sent && sent.unchanged && wasPrompt) await this.#sendEach(calls);
+    else resolveAll(calls, sent);
+    for (const key of keys) this.#busyKeys.delete(key);
+    // The callers that have their results now may call again in this turn.
+    this.#plan(true);
+  }
+
+  /** Gives each call one more try on its own, in order within each key. */
+  async #sendEach(calls: readonly Call[]): Promise<void> {
+    const lastOfKey = new Map<string, Promise<void>>();
+    for (const call of calls) {
+      const earlier = Promise.all(call.keys.map((key) => lastOfKey.get(key)));
+      const sending = earlier.then(async () => {
+        const sent = await sendOnce(this.#to, call);
+        const isUnclear = "error" in sent && !sent.unchanged;
+        call.resolve(isUnclear ? await withRetries(this.#to, call, sent) : sent);
+      });
+      for (const key of call.keys) lastOfKey.set(key, sending);
+    }
+    await Promise.all(lastOfKey.values());
+  }
+}
+
+/** Gives each call its part of a request's outcome. */
+function resolveAll(calls: readonly Call[], sent: Sent): void {
+  let at = 0;
+  for (const { jobs, resolve } of calls) {
+    resolve("error" in sent ? sent : sent.slice(at, at + jobs.length));
+    at += jobs.length;
+  }
+}

@@ -1,0 +1,36 @@
+/**
+ * The part of the port that notifies a caller who waits for one job.
+ *
+ * @module
+ */
+
+export interface JobListener {
+  /** True if only an ack, a dead letter and a cancel matter. Otherwise every verdict and save does too. */
+  readonly endsOnly: boolean;
+  /** How long the caller needs the watch at most, in whole milliseconds. The engine may forget it then. */
+  readonly forMs: number;
+  /** Never throws. */
+  readonly onChange: () => void;
+}
+
+/** A subscription to news of a queue or a job. */
+export interface Watch {
+  /** True while no notifications arrive. For a queue, a timer then calls `onWake` instead. */
+  isPolling?(): boolean;
+  /** Ends the subscription, without a call of `onEnd`. May be called twice. */
+  close(): Promise<void>;
+}
+
+export interface JobWatchMethods {
+  /**
+   * Calls `onChange` soon after a verdict, a save or `cancel` has changed a job with this id. The job need not
+   * exist yet. Resolves when each such change either shows in a later `find`, or is reported.
+   *
+   * Extra calls do no harm. The caller still polls now and then, for changes with other causes. If the
+   * subscription breaks, `isPolling` returns true.
+   *
+   * Jobs that nobody watches should cost nothing more. A watch that was closed must not keep a process alive for
+   * more than a second.
+   */
+  watchJob?(id: string, listener: JobListener): Promise<Watch>;
+}
