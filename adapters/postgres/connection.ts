@@ -1,4 +1,5 @@
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { JobSubscription } from "../kit/job_subscription.ts";
 import { isDirect, type Params, type PostgresListen, type Query, withNames } from "./client.ts";
 import { brokerError, sqlState } from "./errors.ts";
 import { Notifications, type Watcher } from "./notifications.ts";
@@ -69,6 +70,7 @@ export class Connection {
   readonly notifications: Notifications | undefined;
   readonly #options: ConnectionOptions;
   readonly #warnings = new Set<string>();
+  readonly #jobSubscriptions = new Map<string, JobSubscription>();
   #migrating: Promise<unknown> | undefined;
   /** True if the tables are known to exist. */
   #isReady = false;
@@ -149,6 +151,19 @@ export class Connection {
     return (this.notifications as Notifications).watch(watcher);
   }
 
+  /** Returns the subscription to the reports about a queue's jobs, if the client can listen. */
+  jobSubscription(queue: string): JobSubscription {
+    const ignore = (): void => {};
+    const subscription =
+      this.#jobSubscriptions.get(queue) ??
+      new JobSubscription((listeners, onEnd) => {
+        const onReport = (hash: string, hasEnded: boolean): void => listeners.notify(hash, hasEnded);
+        return this.watch({ queue, onWake: ignore, onCancel: ignore, onEnd, onReport });
+      });
+    this.#jobSubscriptions.set(queue, subscription);
+    return subscription;
+  }
+
   /** @throws {BrokerRefusedError} if the schema needs a newer Eddy, or texts would be refused. */
   checkServer({ version, installed, fsync, encoding }: ServerState, isNeon: boolean): void {
     this.isOutdated = installed === undefined;
@@ -194,6 +209,7 @@ export class Connection {
 
   async close(): Promise<void> {
     this.isClosed = true;
+    for (const subscription of this.#jobSubscriptions.values()) subscription.close();
     await this.notifications?.stop();
   }
 

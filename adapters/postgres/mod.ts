@@ -12,7 +12,8 @@
  * - `leases`: the places of the jobs that each claim took, and which of them were lost or cancelled.
  * - `groups`: unfinished groups, with their pending jobs.
  * - `records`: named texts, such as schedules.
- * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, and groups of version 3.
+ * - `seen`: ids of jobs and requests, against duplicates. Also the pace of each key, watches, and groups of
+ *   version 3.
  * - `history`: one row for each queue, with the entries of its history.
  * - `recent`: the deliveries that count for a queue's rate.
  * - `new_in_line`: keys whose new jobs the next claim has to call.
@@ -82,8 +83,6 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "signals",
   "commit",
 ]);
-/** Without notifications. */
-const QUIET: ReadonlySet<Capability> = new Set([...CAPABILITIES].filter((one) => one !== "wake"));
 
 /**
  * Keeps jobs in a Postgres database.
@@ -117,7 +116,11 @@ export class PostgresBroker implements Broker {
     checkFunction(WHAT, "onWarning", onWarning, "{ onWarning: (text) => console.warn(text) }");
     const query = queryOf(client);
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
-    this.#capabilities = listen === undefined ? QUIET : CAPABILITIES;
+    const capabilities = new Set(CAPABILITIES);
+    if (listen === undefined) capabilities.delete("wake");
+    // A single connection or a function may run a statement in its caller's transaction.
+    if (isOutsideTransaction(client)) capabilities.add("sharing");
+    this.#capabilities = capabilities;
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
     this.#connection = connection ?? new Connection({ query, isHttp, listen, schema, onWarning });

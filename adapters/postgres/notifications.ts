@@ -15,6 +15,8 @@ export interface Watcher {
   readonly onWake: () => void;
   readonly onEnd: (error: Error) => void;
   readonly onCancel: (jobId: string) => void;
+  /** Gets the reports that `sql/watches.ts` describes. Such a watcher ends the listening if it is the last. */
+  readonly onReport?: (hash: string, hasEnded: boolean) => void;
 }
 
 export interface NotificationsOptions {
@@ -58,7 +60,11 @@ export class Notifications {
       this.#watchers.delete(watcher);
       throw brokerError("watch", error);
     }
-    return () => void this.#watchers.delete(watcher);
+    return () => {
+      const wasLast = this.#watchers.delete(watcher) && this.#watchers.size === 0;
+      // A caller that only waited for a result may never close its broker.
+      if (wasLast && watcher.onReport) this.stop().catch(() => {});
+    };
   }
 
   /** Removes all watchers and stops listening. */
@@ -111,10 +117,11 @@ export class Notifications {
   #notify(payload: string): void {
     this.#hasHeard = true;
     this.#isHearing = true;
-    const [name, cancelled] = payload.split(" ");
-    for (const { queue, onWake, onCancel } of [...this.#watchers]) {
+    const [name, subject, hash = "", kind] = payload.split(" ");
+    for (const { queue, onWake, onCancel, onReport } of [...this.#watchers]) {
+      if (name === "" && queue === subject) onReport?.(hash, kind === "e");
       if (queue !== name) continue;
-      if (cancelled) onCancel(cancelled);
+      if (subject) onCancel(subject);
       else onWake();
     }
   }

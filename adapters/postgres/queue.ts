@@ -10,6 +10,7 @@ import type {
   ExchangeRequest,
   GroupChange,
   GroupQuery,
+  JobListener,
   JobState,
   MovedBatch,
   NewJob,
@@ -27,6 +28,7 @@ import type {
   SettleResult,
   SignalResult,
   StoredGroup,
+  Watch,
 } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { joinResults, splitAppends } from "../kit/appends.ts";
@@ -106,6 +108,7 @@ export class PostgresQueue implements BrokerQueue {
   /** The saved text of each delivery, if the schema cannot append. */
   readonly #saved = new WeakMap<Delivery, string>();
   readonly watch?: NonNullable<BrokerQueue["watch"]>;
+  readonly watchJob?: NonNullable<BrokerQueue["watchJob"]>;
 
   constructor(name: string, settings: QueueSettings, connection: Connection, opener: Opener) {
     this.name = name;
@@ -119,13 +122,24 @@ export class PostgresQueue implements BrokerQueue {
       const end = await connection.watch({ queue: name, onWake, onEnd, onCancel });
       return { isPolling: () => notifications.isPolling, close: async () => end() };
     };
+    this.watchJob = async (id: string, listener: JobListener): Promise<Watch> => {
+      if (connection.isBeforeVersion6) throw schemaTooOld("watch", "a watch");
+      const args = { id, endsOnly: listener.endsOnly, forMs: wholeMs(listener.forMs) };
+      const { reply: hash } = await this.#call<number>("watch", args, { name: "watch_job" });
+      const { isPolling, close } = await connection.jobSubscription(name).watch(String(hash), listener);
+      return { isPolling: () => isPolling() || notifications.isPolling, close };
+    };
   }
 
   async open(): Promise<void> {
     this.memo = await this.#opener.open(this.name, this.#settings);
   }
 
-  async enqueue(request: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
+  async enqueue(
+    request: string,
+    jobs: readonly NewJob[],
+    options?: { readonly isShared?: boolean | undefined },
+  ): Promise<readonly Enqueued[]> {
     const { dedupeWindowMs } = this.#settings;
     const bodies = new Bodies();
     const groups = jobs.flatMap(({ opens }) => (opens === undefined ? [] : groupRow(opens, bodies)));
@@ -133,6 +147,7 @@ export class PostgresQueue implements BrokerQueue {
     const args = {
       request,
       groups: groups.length > 0 ? groups : undefined,
+      isShared: (options?.isShared && jobs.some(({ dedupe }) => dedupe)) || undefined,
       commitsNow: !this.#connection.isWithin || undefined,
       rememberMs: wholeMs(Math.max(dedupeWindowMs, REMEMBER_REQUEST_MS)),
       jobs: bodies.add(jobs, dedupeWindowMs),

@@ -9,7 +9,8 @@ export interface WatchOptions {
   readonly channel: string;
   /** How long to wait for any sign of life before the connection is tested, in milliseconds. */
   readonly silenceMs: number;
-  readonly onWake: () => void;
+  /** Gets the message, or nothing if messages may have been missed. */
+  readonly onWake: (text?: string) => void;
   readonly onCancel: (jobId: string) => void;
   /** Called once if the subscription breaks after it was confirmed, but not when it is closed. */
   readonly onEnd: (error: BrokerError) => void;

@@ -1,3 +1,4 @@
+import { JobSubscription } from "../kit/job_subscription.ts";
 import type { RedisClient, Transport } from "./client.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
 
@@ -9,6 +10,7 @@ export class Connection {
   readonly #transport: Transport;
   readonly #warnings = new Set<string>();
   readonly #watches = new Set<() => void>();
+  readonly #jobSubscriptions = new Map<string, JobSubscription>();
 
   constructor(options: ResolvedRedisOptions, transport: Transport) {
     this.#transport = transport;
@@ -42,8 +44,26 @@ export class Connection {
     };
   }
 
+  /** Returns the subscription to the reports on a channel. `scripts/watched.ts` describes them. */
+  jobSubscription(channel: string, client: RedisClient): JobSubscription {
+    const subscription =
+      this.#jobSubscriptions.get(channel) ??
+      new JobSubscription((listeners, onEnd) =>
+        client.subscribe({
+          channel,
+          silenceMs: this.options.watchSilenceMs,
+          onWake: (text) => (text ? listeners.notify(text.slice(2), text[0] === "e") : listeners.notifyAll()),
+          onCancel: () => {},
+          onEnd,
+        }),
+      );
+    this.#jobSubscriptions.set(channel, subscription);
+    return subscription;
+  }
+
   close(): void {
     this.#isClosed = true;
+    for (const subscription of this.#jobSubscriptions.values()) subscription.close();
     for (const end of this.#watches) end();
     this.#watches.clear();
     this.#transport.close?.();

@@ -10,6 +10,7 @@ import type {
   ExchangeRequest,
   GroupChange,
   GroupQuery,
+  JobListener,
   JobState,
   MovedBatch,
   NewJob,
@@ -71,6 +72,7 @@ import {
   REDRIVE,
   SIZES,
   STAGE,
+  WATCH_JOB,
 } from "./scripts/mod.ts";
 import { searchById } from "./search.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
@@ -97,7 +99,7 @@ export class RedisQueue implements BrokerQueue {
   readonly #client: RedisClient;
   readonly #keys: string[];
   readonly #source: RedisSource | undefined;
-  readonly #channel: string;
+  readonly #prefix: string;
   readonly #permissions: PermissionCheck;
   /** The generation this handle saw; `''` before it saw any. A queue whose keys were lost begins another. */
   #generation = "";
@@ -122,7 +124,7 @@ export class RedisQueue implements BrokerQueue {
     const base = `${options.prefix}:{${name}}:`;
     this.#source = Object.hasOwn(options.sources, name) ? options.sources[name] : undefined;
     this.#keys = [`${base}queue`, ...(this.#source ? [this.#source.list] : [])];
-    this.#channel = `${base}wake`;
+    this.#prefix = base;
     this.#permissions = new PermissionCheck(options.url, options.token, this.#keys);
   }
 
@@ -211,7 +213,7 @@ export class RedisQueue implements BrokerQueue {
     onCancel: (jobId: string) => void = () => {},
   ): Promise<Watch> {
     const silenceMs = this.#connection.options.watchSilenceMs;
-    const options = { channel: this.#channel, silenceMs, onWake, onCancel, onEnd };
+    const options = { channel: `${this.#prefix}wake`, silenceMs, onWake: () => onWake(), onCancel, onEnd };
     const unsubscribe = await this.#client.subscribe(options);
     const unwatch = this.#source && watchSource(this.#client, this.#source.list, onWake);
     const close = () => {
@@ -224,6 +226,18 @@ export class RedisQueue implements BrokerQueue {
     }
     const end = this.#connection.keep(close);
     return { close: async () => end() };
+  }
+
+  async watchJob(id: string, listener: JobListener): Promise<Watch> {
+    const watch = await this.#connection
+      .jobSubscription(`${this.#prefix}jobs`, this.#client)
+      .watch(id, listener);
+    const args = [id, listener.endsOnly ? "e" : "s", String(listener.forMs)];
+    await this.#run("watch", WATCH_JOB, args).catch(async (error: unknown) => {
+      await watch.close();
+      throw error;
+    });
+    return watch;
   }
 
   async sizes(): Promise<QueueSizes> {

@@ -13,7 +13,7 @@ export const CANCELLED = "cancelled ";
 /** Passes a message of the queue's channel on to the worker. */
 export function deliver(text: string, watch: WatchOptions): void {
   if (text.startsWith(CANCELLED)) watch.onCancel(text.slice(CANCELLED.length));
-  else if (text !== PING) watch.onWake();
+  else if (text !== PING) watch.onWake(text);
 }
 
 /** How often an idle worker checks its source, in milliseconds. */

@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 310,
+  memory: 319,
   sqlite: 324,
-  redis: 324,
-  postgres: 324,
+  redis: 333,
+  postgres: 333,
   nats: 225,
   rabbitmq: 97,
 } as const;

@@ -233,8 +233,8 @@ begin
     _lease.n := nextval('eddy.places');
     if _queue.is_serial or _has_levels then
       _lease.places := eddy.take(_queue, _lease.n, _most, _bytes, _now);
-      select ${NEW_JOBS}, string_agg(body, ''), array_agg(hashtext(id)), count(*)
-      into jobs, bodies, _lease.id_hashes, _found from eddy.jobs j where place = any (_lease.places);
+      select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), array_agg(hashtext(id)), count(*)
+      into jobs, bodies, _lease.places, _lease.id_hashes, _found from eddy.jobs j where place = any (_lease.places);
     elsif _level is not null then
       if _queue.normal_passed + _queue.low_passed > 0 then
         update eddy.queues set normal_passed = 0, low_passed = 0 where n = _queue.n;

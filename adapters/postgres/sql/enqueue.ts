@@ -1,6 +1,9 @@
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 import { ADDING_LOCK } from "./floors.ts";
 
+/** How long an enqueue waits for a lock while other callers depend on it, in milliseconds. */
+const SHARED_WAIT_MS = 100;
+
 /** Adding jobs. */
 export const ENQUEUE = `
 -- Tests replace this function to let time pass.
@@ -96,6 +99,8 @@ declare
   _taken int[];
 begin
   ${COMMIT_DURABLY}
+  -- An open transaction may hold one of the ids.
+  if _args ? 'isShared' then perform set_config('lock_timeout', '${SHARED_WAIT_MS}', true); end if;
   insert into eddy.seen as s (queue, kind, id, until) values (_queue.n, 'request', _request, _now + (_args->>'rememberMs')::bigint)
   on conflict (queue, kind, id) do update set until = excluded.until, duplicates = null where s.until <= _now;
   if found then

@@ -18,6 +18,7 @@ import { SIGNAL_COLUMNS, SIGNALS } from "./signals.ts";
 import { TABLES, TABLES_4, UPGRADE_TO_4 } from "./tables.ts";
 import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
+import { WATCHES } from "./watches.ts";
 
 /** All tables that version 4 adds or changes. */
 const STEP_4 = [TABLES_4, GROUP_TABLES, HISTORY_TABLE, RECORD_TABLE].join("");
@@ -127,6 +128,7 @@ begin
     ${MOVING}
     ${HISTORY}
     ${RECORDS}
+    ${WATCHES}
     update eddy.version set n = ${VERSION};
   end if;
 end $eddy$`;

@@ -1,5 +1,6 @@
 import { COMMIT_DURABLY, PLANS } from "./constants.ts";
 import { HAS_MESSAGES } from "./messages.ts";
+import { hasWatches } from "./watches.ts";
 
 /** The whole saved text of the job `j`. */
 export const SAVED_TEXT =
@@ -58,6 +59,10 @@ begin
     from eddy.jobs where place = (p->>0)::bigint);
   if not _have_appends then
     update eddy.leases set has_appends = true where queue = _queue and id = any (_ids) and not has_appends;
+  end if;
+  if ${hasWatches("_queue")} then
+    perform eddy.report_held(_queue::int, p->>2, array_agg((p->>0)::bigint), false)
+    from jsonb_array_elements(_args->'parts') p group by p->>2;
   end if;
   reply := 'true';
 end $$;

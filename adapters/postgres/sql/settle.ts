@@ -3,6 +3,7 @@ import { HAS_GROUP_EVENTS, IS_MEMBER } from "./groups.ts";
 import { expiredIn } from "./kept.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 import { SWEEP_MS } from "./tidy.ts";
+import { hasWatches } from "./watches.ts";
 
 /** Verdicts, renewals, and the exchange that does everything in one request. */
 export const SETTLE = `
@@ -248,6 +249,11 @@ begin
       -- Follow-ups may have keys, or replace jobs.
       if _is_durable then _queue := eddy.catch_up(_queue, _now); end if;
     end if;
+  end if;
+  if coalesce(_lost, _settled) is not null and ${hasWatches("_queue.n")} then
+    perform eddy.report_held(_queue.n, a->>0, (a->>1)::bigint[], true) from jsonb_array_elements(_request->'acks') a;
+    perform eddy.report_held(_queue.n, v->>'lease', array_agg((v->>'place')::bigint), v->>'kind' in ('ack', 'dead'))
+    from jsonb_array_elements(_verdicts) v group by v->>'lease', v->>'kind' in ('ack', 'dead');
   end if;
   if ${HAS_GROUP_EVENTS} then
     perform eddy.update_groups(_now);

@@ -1,7 +1,8 @@
 import { lua } from "./lua.ts";
+import { REPORT } from "./watched.ts";
 
 /** The Lua code for dead letters and kept finished jobs. */
-export const ENDED = lua`
+export const ENDED = lua`${REPORT}
 -- Stores a dead letter. Its first line is 'diedAt|error'.
 local function add_dead(line, record)
   local number = places(state, 1)

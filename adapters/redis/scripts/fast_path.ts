@@ -59,7 +59,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
   local function ack()
     local id, size, names = unpack(ARGV, cursor + 1, cursor + 3)
     local key = lease_key(id)
-    if size == '0' or names ~= '0' or call('LINDEX', key, '0') ~= size then return false end
+    if size == '0' or names ~= '0' or state.watched or call('LINDEX', key, '0') ~= size then return false end
     call('SET', key, '', 'PX', '${REMEMBER_LEASE_MS}')
     settled[#settled + 1] = 'D'
     cursor = cursor + 3

@@ -37,6 +37,7 @@ local function cancel_job(job, absent)
     leave(state, record, job.key == DELAYED and 'delayed' or 'ready')
   end
   free_id(record, is_dead)
+  report(record, true)
   note_member(record, is_dead and 'discarded' or 'cancelled')
   tell_family(state, record, is_dead and 'discarded' or 'deleted', absent)
 end

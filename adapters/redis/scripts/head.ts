@@ -107,7 +107,7 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept')
+    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and format ~= '${FORMAT}' and format ~= '2' and format ~= '1' then
@@ -154,6 +154,8 @@ local function read_state(prefix)
     related = fields[22],
     -- See ids.ts.
     kept = fields[23],
+    -- See watched.ts.
+    watched = fields[24] and tonumber(string.match(fields[24], '^%d+')) > now and fields[24],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

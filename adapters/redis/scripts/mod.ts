@@ -19,3 +19,4 @@ export { QUEUE_RECORDS } from "./queue_records.ts";
 export { SEARCH } from "./search.ts";
 export { SIZES } from "./sizes.ts";
 export { SURVEY } from "./survey.ts";
+export { WATCH_JOB } from "./watched.ts";

@@ -185,6 +185,7 @@ local function settle_each(id, open, verdicts)
     -- A save whose follow-ups can never be added makes a dead letter. It is lost, so that the handler stops.
     local is_fatal = is_save and record ~= SETTLED and why_unreachable(verdict.follow_ups)
     letters = letters .. (record and not is_fatal and 'd' or 'l')
+    if state.watched and record then report(record, contains('akd', verdict.kind)) end
     if record == SETTLED then
       has_stopped = not is_save and stopped(id, slot) or has_stopped
     elseif record and is_save and not is_fatal then
@@ -207,6 +208,7 @@ end
 
 -- Acks all jobs of a lease without reading them.
 local function ack_all(id, size, names)
+  for _, record in ipairs(state.watched and call('LRANGE', lease_key(id), 1, -1) or {}) do report(record, true) end
   for _, name in ipairs(names) do
     if string.sub(name, 1, 1) == '|' then
       state.ended = state.ended or {}

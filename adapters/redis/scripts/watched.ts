@@ -1,0 +1,50 @@
+/**
+ * The Lua code that reports the changes of jobs that somebody waits for.
+ *
+ * The queue's field `watched` is the time when its last watch ends, then ` ID|KIND|UNTIL` for each watch. The
+ * kind is `e` if only the job's end matters, and otherwise `s`. An empty id stands for all jobs. Every script
+ * reads the field with the queue's state, so a queue without watches pays no command.
+ *
+ * A report is `e ID` or `s ID` on the channel `jobs`.
+ *
+ * @module
+ */
+import { HEAD } from "./head.ts";
+import { lua } from "./lua.ts";
+
+/** A field that has this many characters watches all jobs, instead of growing further. */
+const MOST_LENGTH = 4_000;
+
+/** Arguments: generation; the job's id; the kind; for how many milliseconds. Reply: `ok`. */
+export const WATCH_JOB =
+  HEAD +
+  lua`
+local id, kind, ends = arg(), arg(), now + arg()
+if not state.generation then return {'absent'} end
+local watched, entries = state.watched or '0', ''
+if #watched > ${MOST_LENGTH} then id = '' end
+for entry, other, other_kind, time in string.gmatch(watched, '( ([^|]*)|(.)|(%d+))') do
+  if other == id and other_kind == kind then ends = math.max(ends, tonumber(time))
+  elseif tonumber(time) > now then entries = entries .. entry end
+end
+local last = math.max(ends, tonumber(string.match(watched, '^%d+')))
+call('HSET', QUEUE, 'watched', whole(last) .. entries .. ' ' .. id .. '|' .. kind .. '|' .. whole(ends))
+return {'ok'}
+`;
+
+export const REPORT = lua`
+-- Reports a change of a job, if it is watched. An end also ends its watches. A lost report only delays a caller.
+local function report(record, is_end)
+  local watched = state.watched
+  local id = watched and id_of(record)
+  if not id then return end
+  local kind = is_end and '|' or '|s'
+  local is_named = contains(watched, ' ' .. id .. kind)
+  if not (is_named or contains(watched, ' ' .. kind)) then return end
+  try('PUBLISH', PREFIX .. 'jobs', (is_end and 'e ' or 's ') .. id)
+  if not (is_named and is_end) then return end
+  watched = string.gsub(watched, ' ([^|]*)|%S+', {[id] = ''})
+  state.watched = contains(watched, ' ') and watched
+  if state.watched then try('HSET', QUEUE, 'watched', watched) else try('HDEL', QUEUE, 'watched') end
+end
+`;
