@@ -15,6 +15,7 @@ import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { latency } from "./latency.ts";
 import { link } from "./link.ts";
+import { live } from "./live.ts";
 import { loopback } from "./loopback.ts";
 import { nats } from "./nats.ts";
 import { postgres } from "./postgres.ts";
@@ -32,6 +33,7 @@ export const BENCHES: readonly Bench[] = [
   tcp,
   postgres,
   steps,
+  live,
   endurance,
   nats,
   latency,

@@ -17,6 +17,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   tcp: 6,
   postgres: 10,
   steps: 12,
+  live: 20,
   endurance: 1,
   nats: 12,
   latency: 14,

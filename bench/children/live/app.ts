@@ -1,0 +1,31 @@
+/**
+ * An app that uses a queue, as `live.ts` measures it. Its worker runs in the same process.
+ *
+ * @module
+ */
+
+/**
+ * - `job`: a handler that does nothing. The job is deleted.
+ * - `result`: a handler that returns a number, which is kept.
+ * - `steps`: a workflow of three steps.
+ * - `children`: a workflow that runs {@linkcode CHILDREN} workflows of one step, one after another.
+ */
+export type Work = "job" | "result" | "steps" | "children";
+
+export const CONCURRENCY = 16;
+export const CHILDREN = 20;
+export const STEPS: readonly string[] = ["one", "two", "three"];
+
+export interface AppOptions {
+  readonly url: string;
+  readonly work: Work;
+  /** Called when a job is done. Without it, no worker runs. */
+  readonly onDone: (() => void) | undefined;
+}
+
+export interface App {
+  /** Resolves when the job is stored. */
+  enqueue(n: number): Promise<unknown>;
+  /** Enqueues a job, and resolves with its result. */
+  result?(n: number): Promise<unknown>;
+}
