@@ -7,6 +7,7 @@ import type {
   Enqueued,
   GroupChange,
   GroupQuery,
+  JobListener,
   JobState,
   MovedBatch,
   NewJob,
@@ -22,6 +23,7 @@ import type {
   SettleResult,
   SignalResult,
   StoredGroup,
+  Watch,
 } from "../../src/broker.ts";
 import { Admin } from "./admin.ts";
 import type { Api } from "./api.ts";
@@ -32,6 +34,7 @@ import { Provisioning } from "./provisioning.ts";
 import type { QueueState } from "./queue_state.ts";
 import { Settling } from "./settle.ts";
 import { Tracking } from "./tracking/tracking.ts";
+import { watchJob } from "./tracking/watch.ts";
 
 /** The most deliveries of one claim, and the most jobs of one enqueue. */
 const MOST_AT_ONCE = 1000;
@@ -159,6 +162,10 @@ export class NatsQueue implements BrokerQueue {
 
   async find(id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
     return this.#parts.tracking.singleJobs.find(await this.#api("find"), id, states);
+  }
+
+  async watchJob(id: string, listener: JobListener): Promise<Watch> {
+    return watchJob(this.#parts.queue, (await this.#api("watch")).session, id, listener);
   }
 
   async cancel(id: string): Promise<JobState | undefined> {

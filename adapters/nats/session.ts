@@ -58,6 +58,10 @@ export class Session {
   /** Timers for everything that waits for a response on this connection. They end with it. */
   readonly timer: SharedTimer;
   readonly inboxes: Inboxes;
+  /** Functions to call when the connection ends. Unlike those of `down`, they can be removed. */
+  readonly onDown: Set<() => void> = new Set();
+  /** The state subjects of the queues whose records this user may not subscribe to. */
+  readonly unwatchable: Set<string> = new Set();
   readonly #nc: NatsConnection;
   readonly #socket: SteadySocket;
   readonly #calls = new Set<Call>();
@@ -149,7 +153,7 @@ export class Session {
 
   /**
    * Calls `take` with each message to a subject. If the server does not permit the subject, the connection
-   * ends.
+   * ends, except for a subject of a queue's state.
    *
    * @throws {BrokerError} if the connection is over.
    */
@@ -232,13 +236,22 @@ export class Session {
     });
   }
 
+  /** Resolves once the server has read everything that was sent, or the connection is over. */
+  flush(): Promise<void> {
+    return new Promise((resolve) => {
+      const done = (): void => {
+        this.onDown.delete(done);
+        resolve();
+      };
+      this.onDown.add(done);
+      this.#nc.flush().then(done, done);
+    });
+  }
+
   /** Closes the connection once the server has read everything that was sent, or after `timeoutMs`. */
   async close(timeoutMs: number): Promise<void> {
     this.timer.setTimer(timeoutMs, () => this.kill());
-    void this.#nc.flush().then(
-      () => this.kill(),
-      () => this.kill(),
-    );
+    void this.flush().then(() => this.kill());
     await this.down;
   }
 
@@ -252,6 +265,7 @@ export class Session {
     this.#nc.close().catch(() => {});
     this.inboxes.close();
     this.timer.close();
+    for (const listener of this.onDown) listener();
   }
 
   /** Returns the error for a request whose connection died. */
@@ -301,6 +315,11 @@ export class Session {
           fail(denial(verb, denied, this.inbox));
       }
       if (denied.operation !== "subscription" && !VITAL.test(denied.subject)) continue;
+      const [state] = STATE.exec(denied.subject) ?? [];
+      if (state !== undefined) {
+        this.unwatchable.add(state);
+        continue;
+      }
       this.#denied = denied;
       this.kill();
     }
@@ -309,6 +328,8 @@ export class Session {
 
 /** The subjects of acks and pulls. */
 const VITAL = /^\$JS\.(ACK|API\.CONSUMER\.MSG\.NEXT)\./;
+/** The subject of a queue's state. Only watches of jobs subscribe below it, and their callers can poll. */
+const STATE = /^[^.]+\.state\.[^.]+/;
 
 /** The operation that the server did not permit. */
 interface Denied {

@@ -19,7 +19,7 @@ export const EXPECTED = {
   sqlite: 324,
   redis: 333,
   postgres: 333,
-  nats: 225,
+  nats: 233,
   rabbitmq: 97,
 } as const;
 

@@ -21,9 +21,9 @@ export const NATS_LACKS: Harness["lacks"] = {
   simulatedTime: "a real server's clock cannot be moved",
 };
 
-/** The cases that cancel jobs which have saved nothing, or expect them to get signals or messages. */
+/** The cases that cancel or watch jobs which have saved nothing, or expect them to get signals or messages. */
 const NEEDS_INDEX =
-  /^(cancel:|reused id: .* cancelled|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job))/;
+  /^(cancel:|reused id: .* cancelled|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job)|watchJob: reports (an ack$|a dead letter|a retry|a cancel))/;
 
 /** Runs all other cases with the default options. */
 export function natsEngine(

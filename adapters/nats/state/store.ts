@@ -283,8 +283,9 @@ export class StateStore {
       try {
         return await publishMessage(api, message);
       } catch (error) {
-        if (!(error instanceof StreamGoneError && isFirst)) throw error;
+        // While a client watches the key, a missing stream shows only as a timeout.
         this.#ensured = undefined;
+        if (!(error instanceof StreamGoneError && isFirst)) throw error;
       }
     }
   }
