@@ -25,7 +25,7 @@ async function expectReport(
 function reportsCase(what: string, verdict: Settlement["verdict"], endsOnly: boolean): ConformanceCase {
   return {
     name: `watchJob: reports ${what}`,
-    needs: ["watchJob", "keepDone", "save", "append", "dedupe"],
+    needs: ["watchJob", "keepDone", verdict.isAppended ? "append" : "save", "dedupe"],
     async run(context) {
       const { queue, other } = context;
       await put(queue, job("a", { dedupe: true }));
