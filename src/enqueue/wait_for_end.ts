@@ -10,8 +10,7 @@ import { withDeadline } from "../util/async.ts";
 import { JobChanges, type JobChangesOptions } from "./job_changes.ts";
 
 /** The first and the longest pause between two polls, in milliseconds. */
-const FIRST_PAUSE_MS = 20;
-const LONGEST_PAUSE_MS = 1_000;
+const PAUSE_MS = { first: 20, longest: 1_000 } as const;
 /** The same while the broker reports the job's end. */
 const SAFETY_PAUSE_MS = { first: 1_000, longest: 5_000 } as const;
 /** How long a job may take to appear, in milliseconds. Its enqueue may still be in flight. */
@@ -58,7 +57,7 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
   const requestsBefore = broker.requests;
   let seen: PeekedJob | undefined;
   let wasMissing = false;
-  let pauseMs = FIRST_PAUSE_MS;
+  let pauseMs = 0;
   for (let polls = 1; ; polls += 1) {
     signal?.throwIfAborted();
     let cause: BrokerError | undefined;
@@ -83,13 +82,12 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
     }
     if (leftMs() <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });
     const isSafetyNet = changes.areReported && seen !== undefined && cause === undefined;
-    if (isSafetyNet) pauseMs = Math.max(pauseMs, SAFETY_PAUSE_MS.first);
-    await changes.wait(Math.min(pauseMs, leftMs()));
+    const { first, longest } = isSafetyNet ? SAFETY_PAUSE_MS : PAUSE_MS;
     // Where the platform limits requests, the remaining polls are spread over the remaining time.
     const usesRequests = broker.requests > requestsBefore;
-    const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls - 1 : Infinity;
-    const longestMs = isSafetyNet ? SAFETY_PAUSE_MS.longest : LONGEST_PAUSE_MS;
-    pauseMs = Math.min(pauseMs * 1.5, Math.max(longestMs, leftMs() / Math.max(1, pollsLeft)));
+    const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls : Infinity;
+    pauseMs = Math.min(Math.max(first, pauseMs * 1.5), Math.max(longest, leftMs() / Math.max(1, pollsLeft)));
+    await changes.wait(Math.min(pauseMs, leftMs()));
   }
 }
 

@@ -111,7 +111,9 @@ async function* poll(
         yield ":\n\n";
         sentAt = platform.now();
       }
-      if (await reports.wait(ms)) break;
+      // A subscription is not worth its requests for a job that sleeps.
+      if (activity.kind === "sleeping") await sleep(platform, ms, signal);
+      else if (await reports.wait(ms)) break;
     }
     const restMs = polledAt + leastPauseMs(activity) - platform.now();
     if (restMs > 0) await sleep(platform, restMs, signal);

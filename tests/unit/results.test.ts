@@ -58,7 +58,12 @@ test.each([100, 5_000, 300_000])("a cancel after %i ms is reported within a seco
   }
 });
 
-test.each([30_000, 600_000])("a wait of %i ms fits into 50 requests", async (timeoutMs) => {
+test.each([
+  [30_000, "polls", 30],
+  [600_000, "polls", 30],
+  [30_000, "is notified", 5],
+  [600_000, "is notified", 30],
+])("a wait of %i ms that %s fits into 50 requests", async (timeoutMs, how, least) => {
   const limits = { requests: 50, wallMs: Infinity, cpuMs: Infinity, connections: 6 };
   const world = new World({ simulated: { limits } });
   const { platform } = world;
@@ -75,10 +80,10 @@ test.each([30_000, 600_000])("a wait of %i ms fits into 50 requests", async (tim
         broker.requests += 1;
         return queue.find!(...query);
       };
-      return { ...queue, find };
+      return { ...queue, find, watchJob: how === "polls" ? undefined : queue.watchJob };
     },
   };
   const waiting = new Producer({ broker, platform }).result(localApi(world).work, id, { timeoutMs });
   expect(await platform.run(caught(waiting))).toMatchObject({ code: "result-timeout" });
-  expect(broker.requests).toBeWithin(30, 42);
+  expect(broker.requests).toBeWithin(least, least + 12);
 });

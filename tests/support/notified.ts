@@ -1,0 +1,115 @@
+/** Tests that a caller on its own connection learns of a job's changes without polling. */
+import { expect, test } from "bun:test";
+import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import {
+  type Broker,
+  defineWorker,
+  PermanentError,
+  Producer,
+  type QueueHandler,
+  queue,
+  startWorker,
+  streamResponse,
+  streamToken,
+} from "../../src/mod.ts";
+import { until } from "./until.ts";
+
+const platform = bunPlatform();
+/** The polls of a quiet stream are more than 100 ms apart, so they never come. */
+const shortTimer = (ms: number, fn: () => void) => (ms > 100 ? () => {} : platform.setTimer(ms, fn));
+
+export function testNotifiedWaits(name: string, connect: () => Broker): void {
+  async function setUp(handler: QueueHandler) {
+    const [own, broker] = [connect(), connect()];
+    const worker = await startWorker(defineWorker({ queues: [handler], log: () => {} }), {
+      broker: own,
+      platform,
+    });
+    let finds = 0;
+    const counted: Broker = {
+      name: broker.name,
+      capabilities: broker.capabilities,
+      requests: 0,
+      close: () => broker.close(),
+      queue(...args) {
+        const opened = broker.queue(...args);
+        return Object.assign(Object.create(opened), {
+          find: (...query: [string]) => opened.find!(...query).finally(() => finds++),
+        });
+      },
+    };
+    return {
+      ports: { broker: counted, platform: { ...platform, setTimer: shortTimer } },
+      producer: new Producer({ broker: counted, platform: { ...platform, setTimer: () => () => {} } }),
+      /** Resolves after the first poll, and the one that follows the watch's start. */
+      waiting: () => until("the caller waits", () => finds >= 2),
+      async [Symbol.asyncDispose]() {
+        await worker.stop();
+        await Promise.all([own.close(), broker.close()]);
+      },
+    };
+  }
+
+  test.each(["done", "dead", "cancelled"])(`${name}: result learns that a job is %s`, async (end) => {
+    const go = Promise.withResolvers<void>();
+    const work = queue(`notified-${end}`).handle(
+      async () => {
+        await go.promise;
+        if (end === "dead") throw new PermanentError("no");
+        return 42;
+      },
+      { keepDone: {} },
+    );
+    await using app = await setUp(work);
+    const { id } = await app.producer.enqueue(work, null, { id: "a job" });
+    const result = app.producer.result(work, id).catch((error) => error.code);
+    await app.waiting();
+    if (end === "cancelled") await app.producer.cancel(work, id);
+    go.resolve();
+    expect(await result).toBe({ done: 42, dead: "job-failed", cancelled: "unknown-job" }[end]);
+  });
+
+  test(`${name}: 300 callers learn the results of their runs`, async () => {
+    const go = Promise.withResolvers<void>();
+    const work = queue<number>("notified-many").workflow(
+      (run) => run.step("wait", () => go.promise.then(() => run.body)),
+      { concurrency: 50 },
+    );
+    await using app = await setUp(work);
+    const numbers = Array.from({ length: 300 }, (_, n) => n);
+    const enqueued = await Promise.all(numbers.map((n) => app.producer.enqueue(work, n)));
+    const results = Promise.all(enqueued.map(({ id }) => app.producer.result(work, id)));
+    await app.waiting();
+    go.resolve();
+    expect(await results).toEqual(numbers);
+  });
+
+  test(`${name}: a stream learns of text and of the end`, async () => {
+    const [write, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const work = queue("notified-stream").handle(async (job) => {
+      await write.promise;
+      job.write("hello");
+      await end.promise;
+    });
+    await using app = await setUp(work);
+    const { id } = await app.producer.enqueue(work, null);
+    const secret = "signs-stream-tokens";
+    const token = await streamToken({ secret, platform }, work, id);
+    const { body } = await streamResponse(
+      { ...app.ports, secret },
+      new Request(`http://127.0.0.1/?token=${token}`),
+    );
+    let text = "";
+    const reading = (async () => {
+      for await (const bytes of body!) text += new TextDecoder().decode(bytes);
+    })();
+    await app.waiting();
+    await Bun.sleep(700);
+    write.resolve();
+    await until("the text arrives", () => text.includes('"hello"'));
+    await Bun.sleep(700);
+    end.resolve();
+    await reading;
+    expect(text).toContain("id: end");
+  });
+}
