@@ -9,6 +9,7 @@ import type {
   ExchangeRequest,
   GroupChange,
   GroupQuery,
+  JobListener,
   JobState,
   MovedBatch,
   NewJob,
@@ -30,6 +31,7 @@ import type {
 } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { messageForPending, shownPending } from "../kit/groups.ts";
+import { isEnd } from "../kit/job_listeners.ts";
 import { looseLimits } from "../kit/offers.ts";
 import { cancelJob } from "./cancel.ts";
 import { claimJobs } from "./claim.ts";
@@ -129,6 +131,8 @@ export class SqliteQueue implements BrokerQueue {
     const add = (tables: Tables, now: number) => enqueueJobs(tables, requestId, jobs, now, this.#windowMs);
     const { answers, isNews } = await this.#write("enqueue", add, true);
     if (isNews) this.#announce();
+    // Another process may end the job before the next comparison, which would then see no change.
+    for (const { id } of jobs) this.#watchers.jobs.notify(this.#number, id, true);
     return answers;
   }
 
@@ -171,6 +175,10 @@ export class SqliteQueue implements BrokerQueue {
     onCancel: (jobId: string) => void = () => {},
   ): Promise<Watch> {
     return this.#watchers.add({ queue: this.#number, onWake, onEnd, onCancel });
+  }
+
+  async watchJob(id: string, listener: JobListener): Promise<Watch> {
+    return this.#watchers.addForJob(this.#number, id, listener);
   }
 
   async sizes(): Promise<QueueSizes> {
@@ -242,7 +250,12 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async cancel(id: string): Promise<JobState | undefined> {
-    if (await this.#changePending("cancel", id)) return "delayed";
+    const state = (await this.#changePending("cancel", id)) ? "delayed" : await this.#cancelStored(id);
+    if (state !== undefined) this.#watchers.jobs.notify(this.#number, id, true);
+    return state;
+  }
+
+  async #cancelStored(id: string): Promise<JobState | undefined> {
     const found = await this.#withJob("cancel", id, ALL_STATES, (tables, found, now) => {
       cancelJob(tables, found, now);
       return found;
@@ -379,6 +392,8 @@ export class SqliteQueue implements BrokerQueue {
     };
     const { settled, renewed, history, claimed } = await this.#write(verb, run, addsJobs);
     for (const queue of settled.news) this.#watchers.announce(queue);
+    for (const { delivery, verdict } of request.settle)
+      this.#watchers.jobs.notify(this.#number, delivery.id, isEnd(verdict));
     if (this.#isLimited && request.settle.length > 0) this.#announce();
     return { settled: settled.results, renewed, claimed, ...(history && { history }) };
   }

@@ -1,8 +1,9 @@
-import type { Watch } from "../../src/broker.ts";
+import type { JobListener, Watch } from "../../src/broker.ts";
 import type { BrokerError } from "../../src/errors.ts";
 import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
 import type { SqlRow } from "./driver.ts";
+import { JobWatchers } from "./job_watchers.ts";
 import { roomOf } from "./limits.ts";
 import { Tables } from "./statements.ts";
 
@@ -25,6 +26,7 @@ interface Watcher {
  * not wake idle ones.
  */
 export class Watchers {
+  readonly jobs: JobWatchers;
   readonly #connection: Connection;
   readonly #wallNow: () => number;
   readonly #watchers = new Set<Watcher>();
@@ -41,6 +43,7 @@ export class Watchers {
   constructor(connection: Connection, wallNow: () => number) {
     this.#connection = connection;
     this.#wallNow = wallNow;
+    this.jobs = new JobWatchers(connection, wallNow);
   }
 
   add(watcher: Watcher): Promise<Watch> {
@@ -58,9 +61,18 @@ export class Watchers {
       close: async () => {
         this.#watchers.delete(watcher);
         if (!this.#watchesQueue(queue)) this.#forget(queue);
-        if (this.#watchers.size === 0) this.#stop();
+        this.#stopIfIdle();
       },
     };
+  }
+
+  addForJob(queue: number, id: string, listener: JobListener): Promise<Watch> {
+    return this.#connection.reading(() => {
+      this.#seenCommits ??= this.#connection.otherCommits();
+      const watch = this.jobs.add(queue, id, listener, () => this.#stopIfIdle());
+      this.#start();
+      return watch;
+    });
   }
 
   /** Call when jobs became ready through this connection. */
@@ -75,11 +87,12 @@ export class Watchers {
     if (this.#watchesQueue(queue)) this.#readState(queue);
   }
 
-  /** Ends all watches without calling them. */
+  /** Ends all watches, without a call of `onEnd`. */
   close(): void {
     this.#watchers.clear();
     this.#firstLater.clear();
     this.#heldNews.clear();
+    this.jobs.close();
     this.#stop();
   }
 
@@ -118,11 +131,12 @@ export class Watchers {
     void waiting.then(() => this.#start());
   }
 
-  #look(): void {
+  #look(isRepeated: boolean): void {
     const { waiting } = this.#connection;
     if (waiting !== undefined) return this.#lookAfter(waiting);
     try {
       const commits = this.#connection.otherCommits();
+      this.jobs.compare(commits, isRepeated);
       if (commits === this.#seenCommits) return;
       for (const queue of new Set([...this.#watchers].map((watcher) => watcher.queue))) {
         if (this.#hasWork(queue)) this.announce(queue);
@@ -167,11 +181,18 @@ export class Watchers {
     for (const watcher of watchers) watcher.onEnd(error);
   }
 
+  get #isIdle(): boolean {
+    return this.#watchers.size === 0 && this.jobs.isEmpty;
+  }
+
   #start(): void {
-    if (this.#watchers.size === 0 || this.#seenCommits === undefined || this.#stopChecks !== undefined)
-      return;
-    const check = () => this.#look();
-    this.#stopChecks = this.#connection.onOtherCommit(check) ?? poll(check);
+    if (this.#isIdle || this.#seenCommits === undefined || this.#stopChecks !== undefined) return;
+    this.#stopChecks =
+      this.#connection.onOtherCommit(() => this.#look(false)) ?? poll(() => this.#look(true));
+  }
+
+  #stopIfIdle(): void {
+    if (this.#isIdle) this.#stop();
   }
 
   #stop(): void {

@@ -16,7 +16,7 @@ import { NATS_LACKS } from "./nats_engine.ts";
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
   memory: 319,
-  sqlite: 324,
+  sqlite: 333,
   redis: 333,
   postgres: 333,
   nats: 233,

@@ -52,6 +52,19 @@ test("after a full disk or a busy file, the error says that the job is not in th
   expect(await (await scratch.queue()).sizes?.()).toMatchObject({ ready: 2 });
 });
 
+test("among concurrent enqueues, a job that does not fit fails only its own call", async () => {
+  const producer = new Producer({ broker: scratch.broker(database(30)), platform: bunPlatform() });
+  const work = queue<string>("work");
+  await producer.enqueue(work, "first");
+  limitPages();
+  const bodies = ["a", "x".repeat(500_000), "b"];
+  expect(await Promise.allSettled(bodies.map((body) => producer.enqueue(work, body)))).toMatchObject([
+    { status: "fulfilled" },
+    { status: "rejected", reason: { accepted: 0, uncertain: 0 } },
+    { status: "fulfilled" },
+  ]);
+});
+
 test("where the reserve cannot be made although the disk has room, jobs are enqueued without it", async () => {
   mkdirSync(`${scratch.file}-reserve`);
   const queue = await scratch.queue(database());
