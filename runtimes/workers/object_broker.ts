@@ -29,6 +29,7 @@ import {
   type QueueObjectStub,
   replyTo,
 } from "./object_protocol.ts";
+import { remoteWatchJob, WATCH_MS } from "./object_watch.ts";
 import type { ObjectNamespace } from "./types.ts";
 
 /** The most bytes of bodies that one claim returns. A response of an object may have 32 MB. */
@@ -109,7 +110,8 @@ export class DurableObjectBroker implements Broker {
     const name = isScratchName(queue) ? queue : this.#objectName(queue);
     const stub = namespace.get(namespace.idFromName(name)) as QueueObjectStub;
     this.#requests += 1;
-    return await replyTo(stub.eddy(call), verb, settings.requestTimeoutMs);
+    const timeoutMs = settings.requestTimeoutMs + (verb === "watchJob" ? WATCH_MS : 0);
+    return await replyTo(stub.eddy(call), verb, timeoutMs);
   }
 }
 
@@ -140,6 +142,7 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
         ? (await exchange({ settle, renew: [] })).settled
         : joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
     exchange,
+    watchJob: remoteWatchJob((args) => call("watchJob", args)),
   }));
 }
 

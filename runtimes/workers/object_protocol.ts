@@ -15,14 +15,14 @@ import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import type { BrokerLimits, QueueSettings } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 
-/** The verbs that an object accepts. A watch cannot outlast a call, and moving is not offered. */
+/** The verbs that an object accepts. It offers neither moving nor the watch of a whole queue. */
 export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter(
-  (method) => PURPOSE_OF[method] !== "watching" && PURPOSE_OF[method] !== "moving",
+  (method) => method !== "watch" && PURPOSE_OF[method] !== "moving",
 );
 
 export type ObjectVerb = QueueMethod;
 
-/** One call. Everything in it can be cloned. */
+/** One call. Everything in it can be cloned, except the functions of `watchJob`. */
 export interface ObjectCall {
   readonly queue: string;
   readonly settings: QueueSettings;
@@ -35,6 +35,8 @@ export interface ObjectFailure {
   readonly kind: "refused" | "failed" | "range";
   readonly verb: string;
   readonly message: string;
+  /** See `BrokerError`. An object of an earlier release leaves it out. */
+  readonly unchanged?: boolean;
 }
 
 export type ObjectAnswer =
@@ -73,9 +75,10 @@ export function objectLimits(leaseMs: number): BrokerLimits {
  * job's body.
  */
 export function failureOf(error: unknown, verb: string): ObjectFailure {
-  if (error instanceof BrokerRefusedError)
-    return { kind: "refused", verb: error.verb, message: error.message };
-  if (error instanceof BrokerError) return { kind: "failed", verb: error.verb, message: error.message };
+  if (error instanceof BrokerError) {
+    const kind = error instanceof BrokerRefusedError ? "refused" : "failed";
+    return { kind, verb: error.verb, message: error.message, unchanged: error.unchanged };
+  }
   if (error instanceof RangeError) return { kind: "range", verb, message: error.message };
   const name = error instanceof Error ? error.name : typeof error;
   return { kind: "failed", verb, message: `Cannot ${verb}: the queue's Durable Object failed with ${name}` };
@@ -85,7 +88,7 @@ export function failureOf(error: unknown, verb: string): ObjectFailure {
 export function errorOf(failure: ObjectFailure): Error {
   if (failure.kind === "range") return new RangeError(failure.message);
   const kind = failure.kind === "refused" ? BrokerRefusedError : BrokerError;
-  return new kind(OBJECT_BROKER, failure.verb, failure.message);
+  return new kind(OBJECT_BROKER, failure.verb, failure.message, { unchanged: failure.unchanged === true });
 }
 
 /**

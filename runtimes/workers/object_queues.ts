@@ -28,6 +28,7 @@ import type {
 } from "../../src/broker.ts";
 import { PARENT_HEADER } from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
+import { serveWatch, type WatchArguments } from "./object_watch.ts";
 import type { AlarmStorage } from "./types.ts";
 
 /** `dueAt` is when the first record is due, in Unix milliseconds. It is `Infinity` if none is. */
@@ -83,6 +84,8 @@ export class ObjectQueues {
           "Cannot call the queue's Durable Object: its verb is unknown; deploy the same version of Eddy everywhere",
         );
       const queue = await this.#open(call.queue, call.settings);
+      if (verb === "watchJob")
+        return { ok: true, value: await serveWatch(queue, call.args as WatchArguments) };
       const value = await (queue[verb] as (...args: unknown[]) => Promise<unknown>).apply(queue, [
         ...call.args,
       ]);

@@ -1,4 +1,4 @@
-import { Database } from "bun:sqlite";
+import { Database, SQLiteError } from "bun:sqlite";
 import type { SqlSource } from "../../../adapters/sqlite/driver.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
@@ -7,9 +7,14 @@ import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 export function objectStorage(): AlarmStorage {
   const db = new Database(":memory:");
   const exec: AlarmStorage["sql"]["exec"] = (query, ...bindings) => {
-    if (query.includes(";")) db.run(query);
-    const rows = query.includes(";") ? [] : db.query(query).all(...bindings);
-    return { toArray: () => rows as Record<string, unknown>[] };
+    try {
+      if (query.includes(";")) db.run(query);
+      const rows = query.includes(";") ? [] : db.query(query).all(...bindings);
+      return { toArray: () => rows as Record<string, unknown>[] };
+    } catch (error) {
+      // workerd has SQLite's code in the text.
+      throw error instanceof SQLiteError ? new Error(`${error.message}: ${error.code}`) : error;
+    }
   };
   return { sql: { exec }, transactionSync: (fn) => db.transaction(fn)() } as AlarmStorage;
 }
