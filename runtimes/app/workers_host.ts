@@ -1,5 +1,6 @@
 /**
- * `createJobs` on Cloudflare Workers. Each call has its own connection, because invocations cannot share one.
+ * `createJobs` on Cloudflare Workers. Invocations cannot share a connection, so only calls that are made
+ * together do.
  *
  * @module
  */
@@ -27,6 +28,12 @@ const BACKGROUND_MS = 25_000;
 /** The share of an invocation's requests for a drain in the background. The route has the rest. */
 const BACKGROUND_SHARE = 0.6;
 
+/** The producer calls of one synchronous run. */
+interface SharedCalls {
+  readonly producer: Promise<Producer>;
+  readonly calls: Promise<unknown>[];
+}
+
 const env = bindings as Variables;
 const ctx = { waitUntil };
 
@@ -47,17 +54,31 @@ export function workersHost(settings: Settings): Host {
     return withPorts((ports) => drain(definition(env), { ...given, ...ports, budget }));
   };
 
+  let shared: SharedCalls | undefined;
+  /** Opens a connection that closes when all of its calls have ended. */
+  const share = (): SharedCalls => {
+    // A later call may belong to another invocation.
+    queueMicrotask(() => (shared = undefined));
+    const calls: Promise<unknown>[] = [];
+    const { promise: producer, resolve, reject } = Promise.withResolvers<Producer>();
+    // Connecting takes at least that microtask, so the list is complete by then.
+    withPorts(async (ports) => {
+      resolve(new Producer(ports));
+      await Promise.allSettled(calls);
+      if (hasWorker) ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
+    }).catch(reject);
+    return { producer, calls };
+  };
+
   return {
     env,
     waitUntil: (work) => waitUntil(work),
-    produce: (work) =>
-      withPorts(async (ports) => {
-        try {
-          return await work(new Producer(ports));
-        } finally {
-          if (hasWorker) ports.platform.keepAlive(invocations.addSchedules(env, ports.platform));
-        }
-      }),
+    produce(work) {
+      shared ??= share();
+      const call = shared.producer.then(work);
+      shared.calls.push(call);
+      return call;
+    },
     withPorts,
     drain: drainNow,
     async drainInBackground(budget) {
