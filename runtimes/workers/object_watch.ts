@@ -24,7 +24,9 @@ export async function serveWatch(
   queue: BrokerQueue,
   [id, endsOnly, onChange, untilClosed]: WatchArguments,
 ): Promise<void> {
-  const listener = { endsOnly, forMs: WATCH_MS, onChange: () => ignoreRejection(onChange()) };
+  // A stub returns no real promise, and a listener must never throw.
+  const report = async (): Promise<void> => await onChange();
+  const listener = { endsOnly, forMs: WATCH_MS, onChange: () => ignoreRejection(report()) };
   const watch = await queue.watchJob?.(id, listener);
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   const timer = setTimeout(end, WATCH_MS);
