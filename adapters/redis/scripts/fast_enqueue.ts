@@ -37,13 +37,17 @@ if checks == '' and parts == 0 and state.counted and state.format == '${FORMAT}'
       local is_new = not id or call('SET', PREFIX .. 'id:' .. id, '1', 'NX')
       digits[#digits + 1] = is_new and '0' or '1'
       if is_new then records[#records + 1] = string.format('%012.0f', number + #records) .. at .. ARGV[i + 1] end
-      if is_new and id then ids[#ids + 1], taken[#taken + 1] = id, PREFIX .. 'id:' .. id end
+      if is_new and id then
+        ids[#ids + 1] = id
+        taken[#ids] = PREFIX .. 'id:' .. id
+      end
     end
     pushed = #records > 0 and call('RPUSH', ready(level), unpack(records))
     if state.kept and #ids > 0 then
       local done = {}
       for i, id in ipairs(ids) do
-        done[2 * i - 1], done[2 * i] = PREFIX .. 'done:' .. id, PREFIX .. 'ended:' .. id
+        done[2 * i - 1] = PREFIX .. 'done:' .. id
+        done[2 * i] = PREFIX .. 'ended:' .. id
       end
       if call('UNLINK', unpack(done)) > 0 then try('ZREM', DONE, unpack(ids)) end
     end
