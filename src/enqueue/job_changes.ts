@@ -28,6 +28,8 @@ export class JobChanges {
   #hasChanged = false;
   #endPause: (() => void) | undefined;
   #isClosed = false;
+  /** True once the broker has reported a change. */
+  hasReported = false;
 
   constructor(options: JobChangesOptions) {
     this.#options = options;
@@ -59,14 +61,19 @@ export class JobChanges {
     const forMs = Math.ceil(Math.max(1, Math.min(LONGEST_WATCH_MS, until - platform.now())));
     this.#watchEndsAt = platform.now() + forMs;
     const onChange = (): void => {
-      this.#hasChanged = true;
-      this.#endPause?.();
+      this.hasReported = true;
+      this.#wake();
     };
     const watch = await this.#options.watch({ endsOnly, forMs, onChange }).catch(() => undefined);
     this.#use(watch);
     if (this.#isClosed) this.#use(undefined);
     // The job may have changed since the last poll.
-    else if (watch !== undefined) onChange();
+    else if (watch !== undefined) this.#wake();
+  }
+
+  #wake(): void {
+    this.#hasChanged = true;
+    this.#endPause?.();
   }
 
   #use(watch: Watch | undefined): void {

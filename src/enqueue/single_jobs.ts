@@ -102,6 +102,7 @@ export class SingleJobs {
   readonly #platform: Platform;
   readonly #requestTimeoutMs: number;
   readonly #openQueue: (queue: QueueName) => Promise<BrokerQueue>;
+  readonly #busyQueues = new Set<string>();
 
   constructor(
     broker: Broker,
@@ -192,7 +193,16 @@ export class SingleJobs {
     const watch = async (listener: JobListener): Promise<Watch | undefined> =>
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
     const job = await waitForEnd(
-      { broker: this.#broker, platform: this.#platform, id, timeoutMs, watch, signal },
+      {
+        broker: this.#broker,
+        platform: this.#platform,
+        queue: queue.name,
+        id,
+        busyQueues: this.#busyQueues,
+        timeoutMs,
+        watch,
+        signal,
+      },
       (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);

@@ -23,7 +23,10 @@ type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
 interface Wait {
   readonly broker: Broker;
   readonly platform: Platform;
+  readonly queue: string;
   readonly id: string;
+  /** The queues whose last wait had to wait for a report. The next one probably does too. */
+  readonly busyQueues: Set<string>;
   readonly timeoutMs: number;
   readonly watch: JobChangesOptions["watch"];
   readonly signal?: AbortSignal | undefined;
@@ -44,8 +47,12 @@ export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | un
     until: platform.now() + timeoutMs,
   });
   try {
+    // This saves the poll before the watch.
+    if (wait.busyQueues.has(wait.queue)) await changes.wait(Math.min(PAUSE_MS.first, timeoutMs));
     return await poll(wait, find, changes);
   } finally {
+    if (changes.hasReported) wait.busyQueues.add(wait.queue);
+    else wait.busyQueues.delete(wait.queue);
     changes.close();
   }
 }

@@ -36,7 +36,7 @@ if checks == '' and parts == 0 and state.counted and state.format == '${FORMAT}'
       local id = ARGV[i] == '0u' and string.match(ARGV[i + 1], '^0|0|.|.|([^|]+)|')
       local is_new = not id or call('SET', PREFIX .. 'id:' .. id, '1', 'NX')
       digits[#digits + 1] = is_new and '0' or '1'
-      if is_new then records[#records + 1] = string.format('%012.0f', number + #records) .. at .. ARGV[i + 1] end
+      if is_new then records[#records + 1] = string.format('%012d', number + #records) .. at .. ARGV[i + 1] end
       if is_new and id then
         ids[#ids + 1] = id
         taken[#ids] = PREFIX .. 'id:' .. id

@@ -18,6 +18,9 @@
  */
 import { lua } from "./lua.ts";
 
+/** Captures the id of a record. */
+export const ID_PATTERN = "^%d+|%d+|%d+|.|.|.|([^|]+)|";
+
 /**
  * No pattern may run along a body, a result or a saved text: gopher-lua gives up after a million repetitions.
  * Search for the byte that ends the run instead.
@@ -26,7 +29,7 @@ export const RECORDS = lua`
 -- Reserves places in a queue, and returns the first.
 local function places(q, count) return must({'HINCRBY', q.prefix .. 'queue', 'place', count}) - count end
 local function place(number) return string.format('%012.0f', number) end
-local function id_of(record) return string.match(record, '^%d+|%d+|%d+|.|.|.|([^|]+)|') end
+local function id_of(record) return string.match(record, '${ID_PATTERN}') end
 local function level_of(record) return string.match(record, '^%d+|%d+|%d+|[01]|([012])|[tbxTX]|[^|]+|') end
 
 -- Returns the first line of a dead letter, and its record.

@@ -6,6 +6,7 @@ import { FOUND_JOBS } from "./found_jobs.ts";
 import { GROUPS } from "./groups.ts";
 import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
 import { lua } from "./lua.ts";
+import { ID_PATTERN } from "./records.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 import { SIGNAL_NAMES } from "./waits.ts";
@@ -16,6 +17,40 @@ import { SIGNAL_NAMES } from "./waits.ts";
  */
 const MOST_SEEN = 8_000;
 const MOST_SEEN_BYTES = 1_500_000;
+
+/** Finds most held and finished jobs before the script's libraries are defined. `fast_path.ts` says why. */
+const FAST_FIND = lua`
+local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
+local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
+local function wants(where) return contains(states, where) end
+local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
+
+local function held_job()
+  for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
+    for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
+      if string.match(record, '${ID_PATTERN}') == id then
+        return {key = lease_key(lease), lease = lease, index = slot, record = record}
+      end
+    end
+  end
+end
+
+-- True if no unfinished job holds the id.
+local holders
+local function is_id_free()
+  if holders == nil then holders = try('GET', PREFIX .. 'id:' .. id) end
+  return not error_in(holders) and (tonumber(holders) or 0) < 1
+end
+
+local held, has_no_end = deed == 'find' and held_job(), false
+if held and not state.appends then return found('held', held.record) end
+if deed == 'find' and not (held or state.grouped) and wants('done') and is_id_free() and
+  not call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1] then
+  local done = call('GET', PREFIX .. 'done:' .. id)
+  if done then return found('done', done) end
+  has_no_end = true
+end
+`;
 
 /**
  * Searches for one job by its id, and then finds, cancels, runs or signals it.
@@ -41,10 +76,6 @@ const MOST_SEEN_BYTES = 1_500_000;
 export const SEARCH = script(
   [APPENDED, ARRIVALS, LOOKUP, ENDED, ADD, GROUPS, SIGNAL_NAMES, FOUND_JOBS],
   lua`
-local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
-local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
-local function wants(where) return contains(states, where) end
-local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
 
@@ -71,17 +102,12 @@ local function act(where, job, text, due)
   return found(where, announce_messages())
 end
 
-for _, lease in ipairs(wants('held') and call('ZRANGE', LEASES, 0, -1) or {}) do
-  for slot, record in ipairs(try('LRANGE', lease_key(lease), 1, -1)) do
-    if id_of(record) == id then
-      local job = {key = lease_key(lease), lease = lease, index = slot, record = record}
-      return act('held', job, deed == 'find' and with_appended(lease, {record}, slot)[1])
-    end
-  end
-end
+if deed ~= 'find' then held = held_job() end
+if held then return act('held', held, deed == 'find' and with_appended(held.lease, {held.record}, held.index)[1]) end
 
 -- Returns the reply for a dead letter or a finished job with the id, if there is one.
 local function ended()
+  if has_no_end then return end
   for _, field in ipairs(wants('dead') and dead_fields(id) or {}) do
     local letter = call('HGET', DEAD, field)
     if letter then return act('dead', dead_job(field, letter), letter) end
@@ -90,9 +116,8 @@ local function ended()
   return done and found('done', deed == 'find' and done or 'ended')
 end
 -- If no unfinished job holds the id, an ended one saves the search.
-local holders = try('GET', id_key(state, id))
 local group = wants('delayed') and group_holding(id)
-local known = not group and not error_in(holders) and (tonumber(holders) or 0) < 1 and ended()
+local known = not group and is_id_free() and ended()
 if known then return known end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
@@ -157,4 +182,5 @@ if reply then return reply end
 if deed == 'signal' and call('EXISTS', PREFIX .. 'ended:' .. id) == 1 then return found('done', 'ended') end
 return {'ok', 0, 0}
 `,
+  FAST_FIND,
 );

@@ -21,14 +21,18 @@ export const WATCH_JOB =
   lua`
 local id, kind, ends = arg(), arg(), now + arg()
 if not state.generation then return {'absent'} end
-local watched, entries = state.watched or '0', ''
-if #watched > ${MOST_LENGTH} then id = '' end
-for entry, other, other_kind, time in string.gmatch(watched, '( ([^|]*)|(.)|(%d+))') do
-  if other == id and other_kind == kind then ends = math.max(ends, tonumber(time))
-  elseif tonumber(time) > now then entries = entries .. entry end
-end
-local last = math.max(ends, tonumber(string.match(watched, '^%d+')))
-call('HSET', QUEUE, 'watched', whole(last) .. entries .. ' ' .. id .. '|' .. kind .. '|' .. whole(ends))
+-- No end would delete this watch.
+if state.kept and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok'} end
+local last, entries = string.match(state.watched or '0', '^(%d+)()')
+entries = string.sub(state.watched or '', entries)
+if #entries > ${MOST_LENGTH} then id = '' end
+entries = string.gsub(entries, ' ([^|]*)|(.)|(%d+)', function(other, other_kind, time)
+  local is_same = other == id and other_kind == kind
+  if is_same then ends = math.max(ends, tonumber(time)) end
+  return (is_same or tonumber(time) <= now) and ''
+end)
+local entry = ' ' .. id .. '|' .. kind .. '|' .. whole(ends)
+call('HSET', QUEUE, 'watched', whole(math.max(ends, tonumber(last))) .. entries .. entry)
 return {'ok'}
 `;
 
