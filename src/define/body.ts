@@ -41,7 +41,8 @@ export function toText(body: RawBody): string {
 
 /** Returns the body's size in bytes. */
 export function byteLength(body: RawBody): number {
-  return toBytes(body).byteLength;
+  // Most bodies are ASCII, and need not be encoded to be measured.
+  return typeof body === "string" && !/[^\0-\x7f]/.test(body) ? body.length : toBytes(body).byteLength;
 }
 
 /** Joins pieces of `length` bytes in total. A single piece is returned as it is, without a copy. */

@@ -1,5 +1,4 @@
 import { MOST_SWEPT, NEVER } from "./constants.ts";
-import { IS_MEMBER } from "./groups.ts";
 import { WAITS_AS_UNIQUE } from "./ids.ts";
 
 /** By how much this transaction has changed the number of kept jobs, and not yet stored it. */
@@ -69,15 +68,21 @@ begin
   with done as (
     update eddy.jobs j set state = 'done', lease = null, turn = null, error = null, ended_at = _now,
       wait_names = null, children = null,
-      (place, due_at, result, saved) = (
+      (place, due_at, result, saved, dedupe_ms) = (
         select _first + at, _now + (_acks->at->'keep'->>'forMs')::bigint, _acks->at->'keep'->>'result',
-          coalesce(_acks->at->>'saved', j.saved)
+          coalesce(_acks->at->>'saved', case when _lease.has_appends then eddy.saved_text(j.place, j.saved) end,
+            j.saved),
+          case when j.dedupe_ms >= 0 then greatest(j.dedupe_ms, (_acks->at->>'keepIdMs')::bigint) else j.dedupe_ms end
         from (select array_position(_held, j.place) - 1 as at offset 0) a)
     where place = any (_held) and lease = _lease.n and state = 'held' returning place, id, signals, dedupe_ms
   )
   select coalesce(array_agg(place), '{}'), array_agg(id), array_agg(place) filter (where signals is not null),
     array_agg(id) filter (where dedupe_ms < 0)
   into _places, _ids, _signalled, _unique from done;
+  -- An ack that comes again must not touch the appends of another lease.
+  if _lease.has_appends and _places <> '{}' then
+    delete from eddy.appends where place = any (array(select _held[p - _first + 1] from unnest(_places) p));
+  end if;
   if _signalled is not null then
     update eddy.jobs set signals = null where place = any (_signalled);
     perform eddy.remember_ended(queue, id, _now) from eddy.jobs where place = any (_signalled);
@@ -94,30 +99,6 @@ begin
   end if;
   perform eddy.count_kept(cardinality(_places) - _replaced);
   return _places;
-end $$;
-
--- Applies verdicts lease by lease, if they all just keep their jobs. Returns false if any is left to do.
-create or replace function eddy.keep_all(_queue eddy.queues, _verdicts jsonb, _now bigint) returns boolean
-language plpgsql as $$
-declare
-  _left int := jsonb_array_length(_verdicts);
-  _group record;
-  _lease eddy.leases;
-  _places bigint[];
-begin
-  if exists (select from jsonb_array_elements(_verdicts) v
-    where v->'keep' is null or v - '{lease,place,kind,keep,saved}'::text[] <> '{}') then return false; end if;
-  for _group in select v->>'lease' as id, jsonb_agg(v order by n) as acks
-    from jsonb_array_elements(_verdicts) with ordinality a (v, n) group by 1 order by min(n)
-  loop
-    select * into _lease from eddy.leases where queue = _queue.n and id = _group.id for update;
-    exit when _lease.has_appends or jsonb_array_length(_group.acks) > 1024;
-    _places := eddy.keep(_lease, _group.acks, _now);
-    perform eddy.ended(_queue, j, _now, 'done') from eddy.jobs j
-    where place = any (_places) and (dedupe_ms >= 0 or key is not null or ${IS_MEMBER});
-    _left := _left - cardinality(_places);
-  end loop;
-  return _left = 0;
 end $$;
 
 -- Deletes kept jobs whose time is over, then the oldest beyond _most, which may be null. Stores the count.

@@ -18,19 +18,23 @@ begin
     from eddy.appends where place = _place);
 end $$;
 
-create or replace function eddy.save(_lease eddy.leases, _place bigint, _text text, _is_appended boolean)
+-- Saves a text for each of these jobs. Those in _appended add it to their text.
+create or replace function eddy.save_all(_lease eddy.leases, _places bigint[], _texts text[], _appended bigint[])
 returns void language plpgsql as $$
+declare _replaced bigint[];
 begin
-  if _is_appended then
-    insert into eddy.appends (place, n, part) select place, nextval('eddy.places'), _text
-    from eddy.jobs where place = _place and lease = _lease.n and state = 'held';
+  if _appended <> '{}' then
+    insert into eddy.appends (place, n, part) select place, nextval('eddy.places'), _texts[array_position(_places, place)]
+    from eddy.jobs where place = any (_appended) and lease = _lease.n and state = 'held';
     if not _lease.has_appends then
       update eddy.leases set has_appends = true where queue = _lease.queue and id = _lease.id;
     end if;
-  else
-    if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
-    update eddy.jobs set saved = greatest(saved collate "C", _text) where place = _place and lease = _lease.n;
   end if;
+  if cardinality(_appended) = cardinality(_places) then return; end if;
+  _replaced := case when _appended = '{}' then _places else array(select unnest(_places) except select unnest(_appended)) end;
+  if _lease.has_appends then perform eddy.join_appends(_lease, _replaced); end if;
+  update eddy.jobs set saved = greatest(saved collate "C", _texts[array_position(_places, place)])
+  where place = any (_replaced) and lease = _lease.n;
 end $$;
 
 -- A shortcut for an exchange that only appends. Returns false and changes nothing if there is more to do, or
@@ -71,10 +75,11 @@ end $$;
 create or replace function eddy.join_appends(_lease eddy.leases, _places bigint[]) returns void
 language plpgsql as $$
 begin
-  with joined as (
-    update eddy.jobs set saved = eddy.saved_text(place, saved)
-    where place = any (_places) and lease = _lease.n returning place
-  )
-  delete from eddy.appends where place = any (array(select place from joined));
+  with parts as (
+    delete from eddy.appends
+    where place = any (array(select place from eddy.jobs where place = any (_places) and lease = _lease.n)) returning *
+  ), texts as (select place, string_agg(part, '' order by n) as added from parts group by place)
+  update eddy.jobs j set saved = coalesce(saved, '') || (select added from texts where place = j.place)
+  where place = any (array(select place from texts));
 end $$;
 `;

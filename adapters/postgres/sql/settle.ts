@@ -95,7 +95,8 @@ begin
   select * into _lease from eddy.leases where queue = _queue.n and id = _verdict->>'lease' for update;
   if _lease.id is null or _place <> all (_lease.places) or _place = any (_lease.lost) then return false; end if;
   if _kind = 'save' then
-    perform eddy.save(_lease, _place, _verdict->>'saved', _verdict->'append' is not null);
+    perform eddy.save_all(_lease, array[_place], array[_verdict->>'saved'],
+      case when _verdict ? 'append' then array[_place] else '{}' end);
     if _verdict ?| '{writes,enqueue,messages}' then
       select id into _job.id from eddy.jobs where place = _place and lease = _lease.n and state = 'held';
       if not found then return null; end if;
@@ -106,7 +107,7 @@ begin
   if _lease.cancelled is not null then
     perform eddy.end_cancelled(_queue, _lease, array[_place], _now);
   end if;
-  if _lease.has_appends then perform eddy.join_appends(_lease, array[_place]); end if;
+  if _lease.has_appends and _keep is null then perform eddy.join_appends(_lease, array[_place]); end if;
   if _kind = 'ack' then select * into _job from eddy.jobs where place = _place and lease = _lease.n;
   else
     update eddy.jobs set lease = null, saved = coalesce(_verdict->>'saved', saved), error = _verdict->>'error'
@@ -152,6 +153,42 @@ begin
   end if;
   if _verdict ?| '{enqueue,messages}' then perform eddy.send(_queue, _job.id, _verdict, _bodies, _now); end if;
   return true;
+end $$;
+
+-- Applies saves and acks that keep their jobs, all of one lease, in a few statements. If it returns false, they
+-- have to be applied one by one.
+create or replace function eddy.settle_together(_queue eddy.queues, _id text, _verdicts jsonb, _now bigint)
+returns boolean language plpgsql as $$
+declare
+  _acks jsonb := jsonb_path_query_array(_verdicts, '$[*] ? (@.kind == "ack")');
+  _lease eddy.leases;
+  _places bigint[];
+  _texts text[];
+  _appended bigint[];
+  _is_plain boolean;
+begin
+  select * into _lease from eddy.leases where queue = _queue.n and id = _id for update;
+  if not found or jsonb_array_length(_acks) > 1024 then return false; end if;
+  if _acks <> _verdicts then
+    -- Each job has to be held, and may have one save before its ack.
+    select array_agg(place) filter (where kind = 'save'), array_agg(saved) filter (where kind = 'save'),
+      array_agg(place) filter (where append),
+      bool_and((before is null or (before, kind) = ('save', 'ack')) and (
+        select true from eddy.jobs j where j.place = v.place and lease = _lease.n and state = 'held') is true)
+    into _places, _texts, _appended, _is_plain from (
+      select *, lag(kind) over (partition by place order by ordinality) as before
+      from rows from (jsonb_to_recordset(_verdicts) as (place bigint, kind text, saved text, append boolean))
+        with ordinality
+    ) v;
+    if not _is_plain then return false; end if;
+    perform eddy.save_all(_lease, _places, _texts, coalesce(_appended, '{}'));
+    _lease.has_appends := _lease.has_appends or _appended is not null;
+  end if;
+  if _acks = '[]' then return true; end if;
+  _places := eddy.keep(_lease, _acks, _now);
+  perform eddy.ended(_queue, j, _now, 'done') from eddy.jobs j
+  where place = any (_places) and (dedupe_ms >= 0 or key is not null or ${IS_MEMBER});
+  return cardinality(_places) = jsonb_array_length(_acks);
 end $$;
 
 -- Adds the jobs of a verdict or a save, and posts its messages.
@@ -212,12 +249,15 @@ declare
   _has_writes boolean;
   _writes jsonb;
   _is_behind boolean;
+  _are_plain boolean;
+  _together text[] := '{}';
 begin
   if _verdicts is not null then
     select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'),
       bool_and(v->>'kind' = 'save' and not v ?| '{enqueue,messages}'), bool_or(v ? 'writes'),
-      bool_or(v ?| '{enqueue,writes}' or v->'saved' is not null and v->>'kind' <> 'ack')
-    into _most, _leases, _only_saves, _has_writes, _is_durable from jsonb_array_elements(_verdicts) v;
+      bool_or(v ?| '{enqueue,writes}' or v->'saved' is not null and v->>'kind' <> 'ack'),
+      bool_and((v->>'kind' = 'save' or v ? 'keep') and not v ?| '{enqueue,messages,writes,member}')
+    into _most, _leases, _only_saves, _has_writes, _is_durable, _are_plain from jsonb_array_elements(_verdicts) v;
   end if;
   -- Steps, records and follow-ups survive a crash of the server. If other verdicts are lost, their jobs run again.
   if _is_durable then ${COMMIT_DURABLY}
@@ -236,12 +276,20 @@ begin
     from jsonb_array_elements(_request->'acks') a;
   end if;
   if _verdicts is not null then
-    if _most is not null and eddy.keep_all(_queue, _verdicts, _now) then
+    if _are_plain and (_most is not null or jsonb_array_length(_verdicts) > 1) then
+      _together := array(select id from (
+        select v->>'lease' as id, jsonb_agg(v order by n) as verdicts
+        from jsonb_array_elements(_verdicts) with ordinality a (v, n) group by 1 order by min(n) offset 0
+      ) l where eddy.settle_together(_queue, id, verdicts, _now));
+    end if;
+    if _together @> _leases then
       _settled := to_json(array_fill(true, array[jsonb_array_length(_verdicts)]));
     else
       select json_agg(is_applied is not false), jsonb_agg(writes) filter (where is_applied and writes is not null)
       into _settled, _writes from (
-        select v->'writes', eddy.settle(_queue, v, _sent, _now) from jsonb_array_elements(_verdicts) v offset 0
+        select v->'writes',
+          case when v->>'lease' = any (_together) then true else eddy.settle(_queue, v, _sent, _now) end
+        from jsonb_array_elements(_verdicts) v offset 0
       ) s (writes, is_applied);
     end if;
     if not _only_saves then
@@ -264,8 +312,10 @@ begin
   end if;
   if ${HAS_MESSAGES} then
     -- Takes the locks that the rest of this request would wait for.
-    perform from eddy.leases where queue = _queue.n
-      and id = any (array(select jsonb_array_elements_text(_request->'renew'))) for update;
+    if _request ? 'renew' then
+      perform from eddy.leases where queue = _queue.n
+        and id = any (array(select jsonb_array_elements_text(_request->'renew'))) for update;
+    end if;
     if _request ?| '{claim,memo}' or _has_writes and not _queue.has_records then
       perform from eddy.queues where n = _queue.n for no key update;
     end if;
