@@ -203,7 +203,7 @@ begin
   if _job.state = 'delayed' then perform eddy.count_delayed(_queue.n, -1); end if;
   perform eddy.deleted(_queue, _job, _now);
   perform eddy.notify_family(_job, _answers);
-  perform eddy.report(_queue.n, hashtext(_job.id), true);
+  perform eddy.report(_queue.n, hashtext(_job.id), 'e');
   perform eddy.note_deleted(_job);
   perform eddy.update_groups(_now);
 end $$;

@@ -64,8 +64,8 @@ begin
   if not _have_appends then
     update eddy.leases set has_appends = true where queue = _queue and id = any (_ids) and not has_appends;
   end if;
-  if ${hasWatches("_queue")} then
-    perform eddy.report_held(_queue::int, p->>2, array_agg((p->>0)::bigint), false)
+  if ${hasWatches("_queue", "true")} then
+    perform eddy.report_held(_queue::int, p->>2, array_agg((p->>0)::bigint), 's')
     from jsonb_array_elements(_args->'parts') p group by p->>2;
   end if;
   reply := 'true';

@@ -298,10 +298,12 @@ begin
       if _is_durable then _queue := eddy.catch_up(_queue, _now); end if;
     end if;
   end if;
-  if coalesce(_lost, _settled) is not null and ${hasWatches("_queue.n")} then
-    perform eddy.report_held(_queue.n, a->>0, (a->>1)::bigint[], true) from jsonb_array_elements(_request->'acks') a;
-    perform eddy.report_held(_queue.n, v->>'lease', array_agg((v->>'place')::bigint), v->>'kind' in ('ack', 'dead'))
-    from jsonb_array_elements(_verdicts) v group by v->>'lease', v->>'kind' in ('ack', 'dead');
+  if coalesce(_lost, _settled) is not null and ${hasWatches("_queue.n", "_only_saves and _lost is null")} then
+    perform eddy.report_held(_queue.n, a->>0, (a->>1)::bigint[], 'e') from jsonb_array_elements(_request->'acks') a;
+    perform eddy.report_held(_queue.n, v->>'lease', array_agg((v->>'place')::bigint), kind)
+    from jsonb_array_elements(_verdicts) v,
+      lateral (select case when v->>'kind' in ('ack', 'dead') then 'e' else 's' end) k (kind)
+    group by v->>'lease', kind;
   end if;
   if ${HAS_GROUP_EVENTS} then
     perform eddy.update_groups(_now);

@@ -1,8 +1,8 @@
 /**
  * Reports the changes of jobs that somebody waits for. Other jobs send no notification.
  *
- * A watch is a row of `seen`. Its id is the hash of the job's id, because leases list those. `until` is the end
- * of the watch, and `n` the same for a watch that also wants saves and retries.
+ * A watch is a row of `seen` of the kind `watch e`. One that also wants saves and retries has a second row, of the
+ * kind `watch s`. Their id is the hash of the job's id, because leases list those.
  *
  * A report is ` QUEUE HASH e` for an end, and otherwise ` QUEUE HASH s`. Workers ignore it, because it begins
  * with an empty name.
@@ -11,9 +11,10 @@
  */
 import { PLANS } from "./constants.ts";
 
-/** Returns a condition that is true if a job of the queue with this number is watched. */
-export function hasWatches(queue: string): string {
-  return `exists (select from eddy.seen where queue = ${queue} and kind = 'watch')`;
+/** Returns a condition that is true if a job of a queue is watched. Both parameters are SQL. */
+export function hasWatches(queue: string, onlySaves: string): string {
+  return `exists (select from eddy.seen
+    where queue = ${queue} and kind = case when ${onlySaves} then 'watch s' else 'watch e' end)`;
 }
 
 export const WATCHES = `
@@ -29,30 +30,29 @@ begin
   reply := hashtext(_args->>'id');
   select * into strict _queue from eddy.queues where name = _name;
   perform set_config('synchronous_commit', 'off', true);
-  insert into eddy.seen as s (queue, kind, id, until, n)
-  values (_queue.n, 'watch', reply, _until, case when _args->'endsOnly' = 'true' then 0 else _until end)
-  on conflict (queue, kind, id) do update set until = greatest(s.until, _until), n = greatest(s.n, excluded.n);
+  insert into eddy.seen as s (queue, kind, id, until)
+  select _queue.n, kind, reply, _until from unnest('{watch e,watch s}'::text[]) kind
+  where kind = 'watch e' or _args->'endsOnly' = 'false'
+  on conflict (queue, kind, id) do update set until = greatest(s.until, _until);
   -- A verdict in flight cannot see the watch. This waits for it, so the caller's next find sees the verdict.
   _lease := (eddy.find_job(_queue, _args->>'id', '{held}', _now)).lease;
   perform from eddy.leases where queue = _queue.n and n = _lease and is_open for key share;
 end $$;
 
-create or replace function eddy.report(_queue int, _hash int, _is_end boolean) returns void
+create or replace function eddy.report(_queue int, _hash int, _kind text) returns void
 language plpgsql as $$
 begin
-  perform pg_notify('eddy_wake', concat_ws(' ', '', (select name from eddy.queues where queues.n = _queue), id,
-    case when _is_end then 'e' else 's' end))
-  from eddy.seen where queue = _queue and kind = 'watch' and id = _hash::text
-    and case when _is_end then until else n end > eddy.clock();
+  perform pg_notify('eddy_wake', concat_ws(' ', '', (select name from eddy.queues where queues.n = _queue), id, _kind))
+  from eddy.seen where queue = _queue and kind = 'watch ' || _kind and id = _hash::text and until > eddy.clock();
 end $$;
 
 -- Reports the jobs that a lease holds, or held, in these places.
-create or replace function eddy.report_held(_queue int, _lease text, _places bigint[], _is_end boolean)
+create or replace function eddy.report_held(_queue int, _lease text, _places bigint[], _kind text)
 returns void language plpgsql as $$
 begin
-  perform eddy.report(_queue, j.hash, _is_end)
+  perform eddy.report(_queue, j.hash, _kind)
   from eddy.leases l, unnest(l.places, l.id_hashes) j (place, hash)
   where l.queue = _queue and l.id = _lease and j.place = any (_places)
-    and (select true from eddy.seen where queue = _queue and kind = 'watch' and id = j.hash::text);
+    and (select true from eddy.seen where queue = _queue and kind = 'watch ' || _kind and id = j.hash::text);
 end $$;
 `;
