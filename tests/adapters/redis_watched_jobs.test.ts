@@ -24,16 +24,16 @@ async function commandsOf(work: () => Promise<unknown>) {
 
 test("only the watched job of a batch is reported, and its end deletes the watch", async () => {
   const queue = await redis.fresh();
-  const run = async () => {
-    await put(queue, ...idsOf("a", 20));
+  const run = async (prefix: string) => {
+    await put(queue, ...idsOf(prefix, 20));
     const held = await take(queue);
     return commandsOf(() => settle(queue, held, KEEP));
   };
-  await run();
-  const before = await run();
+  await run("b");
+  const before = await run("c");
   const watch = await queue.watchJob!("a7", { endsOnly: true, forMs: 60_000, onChange: () => {} });
-  expect(await run()).toEqual({ ...before, publish: 1, hdel: 1 });
-  expect(await run()).toEqual(before);
+  expect(await run("a")).toEqual({ ...before, publish: 1, hdel: 1 });
+  expect(await run("a")).toEqual(before);
   await watch.close();
 });
 

@@ -123,7 +123,7 @@ const COMMON =
   KEY_LINES +
   TURNS +
   exposing(["create", "recount"], RECOUNT) +
-  CHANGES;
+  exposing(["commit", "optional", "conclude", "prepare", "run"], CHANGES);
 
 /**
  * Returns a whole script.

@@ -5,7 +5,7 @@ import { ENDED } from "./ended.ts";
 import { FOUND_JOBS } from "./found_jobs.ts";
 import { GROUPS } from "./groups.ts";
 import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
-import { lua } from "./lua.ts";
+import { exposing, lua } from "./lua.ts";
 import { ID_PATTERN } from "./records.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
@@ -74,7 +74,16 @@ end
  * An unfinished job comes before a dead letter or a finished job with the same id.
  */
 export const SEARCH = script(
-  [APPENDED, ARRIVALS, LOOKUP, ENDED, ADD, GROUPS, SIGNAL_NAMES, FOUND_JOBS],
+  [
+    exposing(["with_appended"], APPENDED),
+    exposing(["undelay"], ARRIVALS),
+    LOOKUP,
+    exposing(["report", "revive", "dead_fields", "remove_dead"], ENDED),
+    ADD,
+    GROUPS,
+    SIGNAL_NAMES,
+    FOUND_JOBS,
+  ],
   lua`
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end

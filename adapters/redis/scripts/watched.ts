@@ -21,8 +21,8 @@ export const WATCH_JOB =
   lua`
 local id, kind, ends = arg(), arg(), now + arg()
 if not state.generation then return {'absent'} end
--- No end would delete this watch.
-if state.kept and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok'} end
+-- No end would delete this watch. Only with NewJob.unique can a newer job run beside the one that is done.
+if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok'} end
 local last, entries = string.match(state.watched or '0', '^(%d+)()')
 entries = string.sub(state.watched or '', entries)
 if #entries > ${MOST_LENGTH} then id = '' end
