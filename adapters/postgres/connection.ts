@@ -35,6 +35,9 @@ const VACUUM = `vacuum (skip_locked, index_cleanup on, truncate off)
   eddy.jobs, eddy.leases, eddy.seen, eddy.new_in_line, eddy.queues, eddy.inbox, eddy.appends, eddy.kept,
   eddy.messages, eddy.delay_counts`;
 
+/** Listeners under this name get the reports about all jobs of their queue. */
+export const ANY_JOB = "any";
+
 export interface ServerState {
   /** The oldest version whose workers can use the schema. */
   readonly version: number;
@@ -157,7 +160,9 @@ export class Connection {
     const subscription =
       this.#jobSubscriptions.get(queue) ??
       new JobSubscription((listeners, onEnd) => {
-        const onReport = (hash: string, hasEnded: boolean): void => listeners.notify(hash, hasEnded);
+        const onReport = (hash: string, hasEnded: boolean): void => {
+          for (const name of [hash, ANY_JOB]) listeners.notify(name, hasEnded);
+        };
         return this.watch({ queue, onWake: ignore, onCancel: ignore, onEnd, onReport });
       });
     this.#jobSubscriptions.set(queue, subscription);

@@ -12,6 +12,7 @@ import type {
   GroupQuery,
   JobListener,
   JobState,
+  JobWatch,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -28,7 +29,6 @@ import type {
   SettleResult,
   SignalResult,
   StoredGroup,
-  Watch,
 } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { joinResults, splitAppends } from "../kit/appends.ts";
@@ -36,7 +36,7 @@ import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { lowerCase } from "../kit/search.ts";
-import type { Connection } from "./connection.ts";
+import { ANY_JOB, type Connection } from "./connection.ts";
 import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
@@ -122,13 +122,30 @@ export class PostgresQueue implements BrokerQueue {
       const end = await connection.watch({ queue: name, onWake, onEnd, onCancel });
       return { isPolling: () => notifications.isPolling, close: async () => end() };
     };
-    this.watchJob = async (id: string, listener: JobListener): Promise<Watch> => {
-      if (connection.isBeforeVersion6) throw schemaTooOld("watch", "a watch");
+    this.watchJob = (id, listener) => this.#watchJob(id, listener);
+  }
+
+  async #watchJob(id: string, listener: JobListener): Promise<JobWatch> {
+    const connection = this.#connection;
+    if (connection.isBeforeVersion6) throw schemaTooOld("watch", "a watch");
+    const subscription = connection.jobSubscription(this.name);
+    // Only the reply says which reports are about this job, and one may overtake it.
+    let hadReport = false;
+    const early = await subscription.watch(ANY_JOB, { ...listener, onChange: () => (hadReport = true) });
+    try {
       const args = { id, endsOnly: listener.endsOnly, forMs: wholeMs(listener.forMs) };
-      const { reply: hash } = await this.#call<number>("watch", args, { name: "watch_job" });
-      const { isPolling, close } = await connection.jobSubscription(name).watch(String(hash), listener);
-      return { isPolling: () => isPolling() || notifications.isPolling, close };
-    };
+      const { reply } = await this.#call<{ hash: string; hasEnded: boolean }>("watch", args, {
+        name: "watch_job",
+      });
+      const { isPolling, close } = await subscription.watch(reply.hash, listener);
+      return {
+        isBeforeEnd: !reply.hasEnded && !hadReport,
+        isPolling: () => isPolling() || connection.notifications?.isPolling === true,
+        close,
+      };
+    } finally {
+      await early.close();
+    }
   }
 
   async open(): Promise<void> {

@@ -12,6 +12,7 @@ import type {
   GroupQuery,
   JobListener,
   JobState,
+  JobWatch,
   MovedBatch,
   NewJob,
   PeekedJob,
@@ -168,7 +169,7 @@ export class RedisQueue implements BrokerQueue {
     const reply = await this.#run("enqueue", ENQUEUE, [
       checks.join(" "),
       checks.length > 0 ? await this.#permissions.argument() : "",
-      crypto.randomUUID(),
+      this.#generation || crypto.randomUUID(),
       requestId,
       String(this.#settings.dedupeWindowMs),
       String(parts.length - 1),
@@ -181,7 +182,7 @@ export class RedisQueue implements BrokerQueue {
     this.#generation = generation;
     this.#isChecked = true;
     if (checks.length > 0) this.#permissions.pass();
-    this.#warnOfLoss(persistence);
+    if (persistence) this.#warnOfLoss(persistence);
     if (hasMessages(receivers)) await this.#deliver("enqueue", receivers);
     return jobs.map((job, at) => ({ id: job.id, duplicate: digits[at] === "1" }));
   }
@@ -228,16 +229,16 @@ export class RedisQueue implements BrokerQueue {
     return { close: async () => end() };
   }
 
-  async watchJob(id: string, listener: JobListener): Promise<Watch> {
+  async watchJob(id: string, listener: JobListener): Promise<JobWatch> {
     const watch = await this.#connection
       .jobSubscription(`${this.#prefix}jobs`, this.#client)
       .watch(id, listener);
     const args = [id, listener.endsOnly ? "e" : "s", String(listener.forMs)];
-    await this.#run("watch", WATCH_JOB, args).catch(async (error: unknown) => {
+    const [, hasEnded] = await this.#run("watch", WATCH_JOB, args).catch(async (error: unknown) => {
       await watch.close();
       throw error;
     });
-    return watch;
+    return { ...watch, isBeforeEnd: hasEnded === 0 };
   }
 
   async sizes(): Promise<QueueSizes> {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { JobListener, Watch } from "../broker.ts";
+import type { JobListener, JobWatch, Watch } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, sleep } from "../util/async.ts";
 
@@ -13,7 +13,7 @@ const LONGEST_WATCH_MS = 600_000;
 export interface JobChangesOptions {
   readonly platform: Platform;
   /** Resolves to undefined if the broker cannot watch jobs. */
-  readonly watch: (listener: JobListener) => Promise<Watch | undefined>;
+  readonly watch: (listener: JobListener) => Promise<JobWatch | undefined>;
   readonly endsOnly: boolean;
   /** When the caller stops waiting, on the platform's clock. */
   readonly until: number;
@@ -28,8 +28,6 @@ export class JobChanges {
   #hasChanged = false;
   #endPause: (() => void) | undefined;
   #isClosed = false;
-  /** True once the broker has reported a change. */
-  hasReported = false;
 
   constructor(options: JobChangesOptions) {
     this.#options = options;
@@ -61,19 +59,14 @@ export class JobChanges {
     const forMs = Math.ceil(Math.max(1, Math.min(LONGEST_WATCH_MS, until - platform.now())));
     this.#watchEndsAt = platform.now() + forMs;
     const onChange = (): void => {
-      this.hasReported = true;
-      this.#wake();
+      this.#hasChanged = true;
+      this.#endPause?.();
     };
     const watch = await this.#options.watch({ endsOnly, forMs, onChange }).catch(() => undefined);
     this.#use(watch);
     if (this.#isClosed) this.#use(undefined);
     // The job may have changed since the last poll.
-    else if (watch !== undefined) this.#wake();
-  }
-
-  #wake(): void {
-    this.#hasChanged = true;
-    this.#endPause?.();
+    else if (watch !== undefined && !(endsOnly && watch.isBeforeEnd)) onChange();
   }
 
   #use(watch: Watch | undefined): void {

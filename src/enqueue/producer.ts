@@ -342,6 +342,7 @@ export class Producer {
       done.push(...shown);
       warnOfOwnSuccessor(queue.name, chunk, shown);
     }
+    this.#jobs.enqueuedAt = this.#platform.now();
     return done;
   }
 

@@ -5,7 +5,7 @@
  */
 
 import * as v from "valibot";
-import type { Broker, BrokerQueue, JobListener, JobState, PeekedJob, Watch } from "../broker.ts";
+import type { Broker, BrokerQueue, JobListener, JobState, JobWatch, PeekedJob } from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { readResult } from "../define/result.ts";
@@ -94,6 +94,9 @@ const RESULT = options({
   signal: v.optional(SIGNAL),
 });
 
+/** A wait that begins this soon after an enqueue is probably for that job, in milliseconds. */
+const NEW_MS = 1;
+
 export const RESTART = options({ from: v.optional(v.string("the name of a call")) });
 
 /** Finds and changes single jobs. */
@@ -102,7 +105,8 @@ export class SingleJobs {
   readonly #platform: Platform;
   readonly #requestTimeoutMs: number;
   readonly #openQueue: (queue: QueueName) => Promise<BrokerQueue>;
-  readonly #busyQueues = new Set<string>();
+  /** When the producer last enqueued a job, on the platform's clock. */
+  enqueuedAt = -Infinity;
 
   constructor(
     broker: Broker,
@@ -190,19 +194,11 @@ export class SingleJobs {
       purpose,
     );
     if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
-    const watch = async (listener: JobListener): Promise<Watch | undefined> =>
+    const watch = async (listener: JobListener): Promise<JobWatch | undefined> =>
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
+    const watchesFirst = this.#platform.now() - this.enqueuedAt < NEW_MS;
     const job = await waitForEnd(
-      {
-        broker: this.#broker,
-        platform: this.#platform,
-        queue: queue.name,
-        id,
-        busyQueues: this.#busyQueues,
-        timeoutMs,
-        watch,
-        signal,
-      },
+      { broker: this.#broker, platform: this.#platform, id, timeoutMs, watch, watchesFirst, signal },
       (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);

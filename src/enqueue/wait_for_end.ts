@@ -23,10 +23,9 @@ type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
 interface Wait {
   readonly broker: Broker;
   readonly platform: Platform;
-  readonly queue: string;
   readonly id: string;
-  /** The queues whose last wait had to wait for a report. The next one probably does too. */
-  readonly busyQueues: Set<string>;
+  /** True to begin with the watch instead of a poll, because the job has hardly ended yet. */
+  readonly watchesFirst: boolean;
   readonly timeoutMs: number;
   readonly watch: JobChangesOptions["watch"];
   readonly signal?: AbortSignal | undefined;
@@ -47,12 +46,9 @@ export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | un
     until: platform.now() + timeoutMs,
   });
   try {
-    // This saves the poll before the watch.
-    if (wait.busyQueues.has(wait.queue)) await changes.wait(Math.min(PAUSE_MS.first, timeoutMs));
+    if (wait.watchesFirst) await changes.wait(Math.min(PAUSE_MS.first, timeoutMs));
     return await poll(wait, find, changes);
   } finally {
-    if (changes.hasReported) wait.busyQueues.add(wait.queue);
-    else wait.busyQueues.delete(wait.queue);
     changes.close();
   }
 }

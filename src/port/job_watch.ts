@@ -21,6 +21,11 @@ export interface Watch {
   close(): Promise<void>;
 }
 
+export interface JobWatch extends Watch {
+  /** True if the job was neither done nor a dead letter when the watch began. That saves the caller a `find`. */
+  readonly isBeforeEnd?: boolean | undefined;
+}
+
 export interface JobWatchMethods {
   /**
    * Calls `onChange` soon after a verdict, a save or `cancel` has changed a job with this id. The job need not
@@ -32,5 +37,5 @@ export interface JobWatchMethods {
    * Jobs that nobody watches should cost nothing more. A watch that was closed must not keep a process alive for
    * more than a second.
    */
-  watchJob?(id: string, listener: JobListener): Promise<Watch>;
+  watchJob?(id: string, listener: JobListener): Promise<JobWatch>;
 }

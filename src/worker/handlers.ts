@@ -241,7 +241,13 @@ export class HandlerRunner {
       const whole = withWork(this.#deps, ending, job, state.options.keepDone ?? job.keepDone);
       this.#finishJob(held, whole, now, ranMs, ending.outcome);
     }
-    this.#deps.changed(now);
+    if (this.#deps.context.isWorkflow && state.runs.size > 0) this.changedSoon();
+    else this.#deps.changed(now);
+  }
+
+  /** Lets the loop act in the next microtask, so that jobs that go on together share a request. */
+  changedSoon(): void {
+    void Promise.resolve().then(() => this.#deps.changed());
   }
 
   /** Reports a run's end to the budget. Returns how the budget cut it short, if it did. */

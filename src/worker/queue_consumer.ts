@@ -461,7 +461,8 @@ export class QueueConsumer {
     const { saves } = this.state;
     const dueAt = this.#deps.platform.now() + withinMs;
     saves.set(job, Math.min(saves.get(job) ?? NEVER, dueAt));
-    this.#deps.changed();
+    if (this.state.runs.size > 1) this.handlers.changedSoon();
+    else this.#deps.changed();
   }
 
   /** See {@linkcode JobContext.mayBeLost}. */

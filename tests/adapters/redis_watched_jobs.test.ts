@@ -75,5 +75,5 @@ test("a script that has its result ends without closing its broker", async () =>
     const { id } = await producer.enqueue(queue("script"), null);
     console.log(await producer.result(queue("script"), id, { timeoutMs: 300 }).catch((error) => error.code));`;
   const child = Bun.spawn([process.execPath, "--eval", script], { env: { URL: redis.server.url } });
-  expect([await child.stdout.text(), await child.exited]).toEqual(["result-timeout\n", 0]);
+  expect([await new Response(child.stdout).text(), await child.exited]).toEqual(["result-timeout\n", 0]);
 });

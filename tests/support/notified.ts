@@ -25,7 +25,7 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
       broker: own,
       platform,
     });
-    let finds = 0;
+    let watches = 0;
     const counted: Broker = {
       name: broker.name,
       capabilities: broker.capabilities,
@@ -34,15 +34,14 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
       queue(...args) {
         const opened = broker.queue(...args);
         return Object.assign(Object.create(opened), {
-          find: (...query: [string]) => opened.find!(...query).finally(() => finds++),
+          watchJob: (...args: [never, never]) => opened.watchJob!(...args).finally(() => watches++),
         });
       },
     };
     return {
       ports: { broker: counted, platform: { ...platform, setTimer: shortTimer } },
       producer: new Producer({ broker: counted, platform: { ...platform, setTimer: () => () => {} } }),
-      /** Resolves after the first poll, and the one that follows the watch's start. */
-      waiting: () => until("the caller waits", () => finds >= 2),
+      waiting: () => until("the caller waits", () => watches > 0),
       async [Symbol.asyncDispose]() {
         await worker.stop();
         await Promise.all([own.close(), broker.close()]);
@@ -62,6 +61,8 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
     );
     await using app = await setUp(work);
     const { id } = await app.producer.enqueue(work, null, { id: "a job" });
+    // A caller that has never seen its job polls until it appears.
+    if (end === "cancelled") await Bun.sleep(5);
     const result = app.producer.result(work, id).catch((error) => error.code);
     await app.waiting();
     if (end === "cancelled") await app.producer.cancel(work, id);

@@ -80,7 +80,8 @@ test.each([
         broker.requests += 1;
         return queue.find!(...query);
       };
-      return { ...queue, find, watchJob: how === "polls" ? undefined : queue.watchJob };
+      const { watchJob: _, ...withoutWatch } = queue;
+      return { ...(how === "polls" ? withoutWatch : queue), find };
     },
   };
   const waiting = new Producer({ broker, platform }).result(localApi(world).work, id, { timeoutMs });

@@ -18,25 +18,29 @@ export function hasWatches(queue: string, onlySaves: string): string {
 }
 
 export const WATCHES = `
--- Returns the hash by which reports name the job.
+-- Returns the hash by which reports name the job, and whether the job may have ended.
 create or replace function eddy.watch_job(_name text, _args jsonb, out reply text)
 language plpgsql ${PLANS} as $$
 declare
   _now bigint := eddy.clock();
   _until bigint := _now + (_args->>'forMs')::bigint;
   _queue eddy.queues;
-  _lease bigint;
+  _hash text := hashtext(_args->>'id');
+  _job eddy.jobs;
 begin
-  reply := hashtext(_args->>'id');
   select * into strict _queue from eddy.queues where name = _name;
   perform set_config('synchronous_commit', 'off', true);
   insert into eddy.seen as s (queue, kind, id, until)
-  select _queue.n, kind, reply, _until from unnest('{watch e,watch s}'::text[]) kind
+  select _queue.n, kind, _hash, _until from unnest('{watch e,watch s}'::text[]) kind
   where kind = 'watch e' or _args->'endsOnly' = 'false'
   on conflict (queue, kind, id) do update set until = greatest(s.until, _until);
-  -- A verdict in flight cannot see the watch. This waits for it, so the caller's next find sees the verdict.
-  _lease := (eddy.find_job(_queue, _args->>'id', '{held}', _now)).lease;
-  perform from eddy.leases where queue = _queue.n and n = _lease and is_open for key share;
+  _job := eddy.find_job(_queue, _args->>'id', '{held,ready,delayed}', _now);
+  if _job.lease is not null then
+    -- A verdict in flight cannot see the watch. This waits for it, so the caller's next find sees the verdict.
+    perform from eddy.leases where queue = _queue.n and n = _job.lease and is_open for key share;
+    select id into _job.id from eddy.jobs where place = _job.place and state = 'held';
+  end if;
+  reply := json_build_object('hash', _hash, 'hasEnded', _job.id is null);
 end $$;
 
 create or replace function eddy.report(_queue int, _hash int, _kind text) returns void

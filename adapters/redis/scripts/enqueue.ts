@@ -1,3 +1,4 @@
+import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { ADD } from "./add.ts";
 import { INFO, PERMISSIONS } from "./checks.ts";
 import { FAST_ENQUEUE } from "./fast_enqueue.ts";
@@ -41,9 +42,13 @@ return {'ok'}
  * duplicate. Then the section `persistence` of INFO after a check, and the queues with messages. If the check
  * failed: `unsafe`, the section `memory` of INFO, and the denied commands.
  */
-export const ENQUEUE = script(
-  [INFO, PERMISSIONS, ADD, GROUPS],
-  lua`
+export const ENQUEUE =
+  FAST_ENQUEUE +
+  script(
+    [INFO, PERMISSIONS, ADD, GROUPS],
+    lua`
+local checks, check_name, founding, request, window, parts =
+  arg(), arg(), arg(), arg(), arg(), tonumber(arg())
 change.brings_jobs = true
 local refusal = not state.generation and optional(function() create(state, founding) end)
 if refusal then return is_denied(refusal) and {'unsafe', '', 'HSET'} or {err = refusal} end
@@ -57,8 +62,9 @@ if contains(checks, 'eviction') then
 end
 local persistence = contains(checks, 'persistence') and info('persistence') or ''
 
+local request_key = PREFIX .. 'request:' .. request
 local function part_key(part) return PREFIX .. 'part:' .. request .. ':' .. part end
-if answer == nil then answer = call('GET', request_key) end
+local answer = call('GET', request_key)
 if not answer then
   local jobs = {}
   for part = 1, parts do
@@ -78,7 +84,7 @@ if not answer then
   local digits = add(state, jobs, window)
   if state.lines then open_up() end
   answer = contains(digits, '1') and digits or ''
-  set_for(remember_ms, request_key, answer)
+  set_for(whole(math.max(tonumber(window), ${REMEMBER_REQUEST_MS})), request_key, answer)
   state.news = contains(digits, '0') ~= nil
   conclude()
 end
@@ -86,5 +92,4 @@ end
 for part = 1, parts do try('UNLINK', part_key(part)) end
 return {'ok', state.generation, answer, persistence, announce_messages()}
 `,
-  FAST_ENQUEUE,
-);
+  );

@@ -1,8 +1,8 @@
 /**
  * The beginning of the enqueue script. It adds jobs that are ready, have no key, and have one priority.
  *
- * It runs before the script's functions are defined, for the reason in `fast_path.ts`. If Redis refuses a write,
- * it takes back the others, and the rest of the script begins again.
+ * It runs before the rest of the script is even defined, for the reason in `fast_path.ts`. If Redis refuses a
+ * write, it takes back the jobs, and the rest of the script begins anew.
  *
  * @module
  */
@@ -11,58 +11,68 @@ import { FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
 
 export const FAST_ENQUEUE = lua`
-local checks, check_name, founding, request, window, parts =
-  arg(), arg(), arg(), arg(), arg(), tonumber(arg())
-local request_key = PREFIX .. 'request:' .. request
-local remember_ms = whole(math.max(tonumber(window), ${REMEMBER_REQUEST_MS}))
--- The reply to an earlier copy of this request, false if there was none, or nil if that is not known yet.
-local answer
+do
+local call, args, queue = redis.call, ARGV, KEYS[1]
+-- The place of the first job. See head.ts and enqueue.ts for the arguments before it.
+local first = KEYS[2] and 10 or 8
+local level, largest = string.byte(args[first + 1], 5), 0
+local is_plain = args[first - 6] == '' and args[first - 1] == '0'
+for i = first, #args, 2 do
+  local record = args[i + 1]
+  is_plain = is_plain and (args[i] == '0' or args[i] == '0u') and string.byte(record, 5) == level
+  if #record > largest then largest = #record end
+end
 
-if checks == '' and parts == 0 and state.counted and state.format == '${FORMAT}' then
-  local level, at = string.sub(ARGV[cursor + 2], 5, 5), '|' .. whole(now) .. '|'
-  local is_plain, largest = true, 0
-  for i = cursor + 1, #ARGV, 2 do
-    is_plain = is_plain and (ARGV[i] == '0' or ARGV[i] == '0u' and window == state.window)
-      and string.sub(ARGV[i + 1], 5, 5) == level
-    largest = math.max(largest, #ARGV[i + 1])
-  end
-  local records, taken, pushed = {}, {}, nil
-  local function add()
-    answer = call('GET', request_key)
-    if answer then return end
-    local count, digits, ids = (#ARGV - cursor) / 2, {}, {}
-    local number = call('HINCRBY', QUEUE, 'place', count) - count
-    for i = cursor + 1, #ARGV, 2 do
-      local id = ARGV[i] == '0u' and string.match(ARGV[i + 1], '^0|0|.|.|([^|]+)|')
-      local is_new = not id or call('SET', PREFIX .. 'id:' .. id, '1', 'NX')
-      digits[#digits + 1] = is_new and '0' or '1'
-      if is_new then records[#records + 1] = string.format('%012d', number + #records) .. at .. ARGV[i + 1] end
-      if is_new and id then
-        ids[#ids + 1] = id
-        taken[#ids] = PREFIX .. 'id:' .. id
+if is_plain then
+  local prefix, window = string.sub(queue, 1, -6), args[first - 2]
+  local list, request = prefix .. 'ready:' .. string.char(level), prefix .. 'request:' .. args[first - 3]
+  local records, ids, is_pushed = {}, {}, false
+  -- Returns the digits of the reply, or nil if the queue needs the whole script.
+  local is_done, answer = pcall(function()
+    local format, generation, counted, known_size, known_window, kept =
+      unpack(call('HMGET', queue, 'format', 'generation', 'counted', 'largest', 'window', 'kept'))
+    if format ~= '${FORMAT}' or generation ~= args[1] or not counted then return end
+    local earlier = call('GET', request)
+    if earlier then return earlier end
+    local clock, count, added, digits = call('TIME'), (#args - first + 1) / 2, 0, {}
+    local at = string.format('|%s%03d|', clock[1], math.floor(clock[2] / 1000))
+    local number = call('HINCRBY', queue, 'place', count) - count
+    if number >= 1e12 then return end
+    for n = 1, count do
+      local record = args[first + 2 * n - 1]
+      local id = args[first + 2 * n - 2] == '0u' and string.match(record, '^0|0|.|.|([^|]+)|')
+      local is_new = not id or call('SET', prefix .. 'id:' .. id, '1', 'NX')
+      digits[n] = is_new and '0' or '1'
+      if is_new then
+        records[added + 1] = string.format('%012d', number + added) .. at .. record
+        added = added + 1
+        if id then ids[#ids + 1] = id end
       end
     end
-    pushed = #records > 0 and call('RPUSH', ready(level), unpack(records))
-    if state.kept and #ids > 0 then
-      local done = {}
+    if ids[1] and window ~= known_window then call('HSET', queue, 'window', window) end
+    largest = 12 + #at + largest
+    if largest > (tonumber(known_size) or 1) then call('HSET', queue, 'largest', largest) end
+    is_pushed = added > 0 and call('RPUSH', list, unpack(records))
+    digits = added < count and table.concat(digits) or ''
+    call('SET', request, digits, 'PX', tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}')
+    -- See forget_done.
+    if kept and ids[1] then
+      local keys = {}
       for i, id in ipairs(ids) do
-        done[2 * i - 1] = PREFIX .. 'done:' .. id
-        done[2 * i] = PREFIX .. 'ended:' .. id
+        keys[2 * i - 1] = prefix .. 'done:' .. id
+        keys[2 * i] = prefix .. 'ended:' .. id
       end
-      if call('UNLINK', unpack(done)) > 0 then try('ZREM', DONE, unpack(ids)) end
+      if call('UNLINK', unpack(keys)) > 0 then redis.pcall('ZREM', prefix .. 'done', unpack(ids)) end
     end
-    digits = #records < count and table.concat(digits) or ''
-    call('SET', request_key, digits, 'PX', remember_ms)
     return digits
+  end)
+  if is_done and answer then
+    if is_pushed then call('PUBLISH', prefix .. 'wake', '1') end
+    return {'ok', args[1], answer}
   end
-  if is_plain and 12 + #at + largest <= state.largest then
-    local is_done, digits = pcall(add)
-    if is_done and digits then
-      if pushed then call('PUBLISH', PREFIX .. 'wake', '1') end
-      return {'ok', state.generation, digits, '', {}}
-    end
-    if pushed then call('RPOP', ready(level), #records) end
-    if taken[1] then call('UNLINK', unpack(taken)) end
-  end
+  if is_pushed then call('RPOP', list, #records) end
+  for _, id in ipairs(ids) do call('UNLINK', prefix .. 'id:' .. id) end
+  if is_pushed then call('UNLINK', request) end
+end
 end
 `;

@@ -58,8 +58,10 @@ local function is_text(bytes)
   return true
 end
 
+local escape
+do
 local escapes
-local function escape(bytes)
+function escape(bytes)
   if not escapes then
     escapes = {['%'] = '%25'}
     for byte = 128, 255 do escapes[string.char(byte)] = string.format('%%%02x', byte) end
@@ -68,6 +70,7 @@ local function escape(bytes)
   if #bytes <= 1024 then return (string.gsub(bytes, '[%%\128-\255]', escapes)) end
   local half = math.floor(#bytes / 2)
   return escape(string.sub(bytes, 1, half)) .. escape(string.sub(bytes, half + 1))
+end
 end
 
 -- Updates the size of the largest record.

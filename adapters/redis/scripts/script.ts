@@ -123,7 +123,7 @@ const COMMON =
   KEY_LINES +
   TURNS +
   exposing(["create", "recount"], RECOUNT) +
-  exposing(["commit", "optional", "conclude", "prepare", "run"], CHANGES);
+  CHANGES;
 
 /**
  * Returns a whole script.

@@ -15,14 +15,15 @@ import { lua } from "./lua.ts";
 /** A field that has this many characters watches all jobs, instead of growing further. */
 const MOST_LENGTH = 4_000;
 
-/** Arguments: generation; the job's id; the kind; for how many milliseconds. Reply: `ok`. */
+/** Arguments: generation; the job's id; the kind; for how many milliseconds. Reply: `ok`, 1 if the job may have ended. */
 export const WATCH_JOB =
   HEAD +
   lua`
 local id, kind, ends = arg(), arg(), now + arg()
 if not state.generation then return {'absent'} end
 -- No end would delete this watch. Only with NewJob.unique can a newer job run beside the one that is done.
-if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok'} end
+if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok', 1} end
+local may_have_ended = state.keys == '2' or call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1]
 local last, entries = string.match(state.watched or '0', '^(%d+)()')
 entries = string.sub(state.watched or '', entries)
 if #entries > ${MOST_LENGTH} then id = '' end
@@ -33,7 +34,7 @@ entries = string.gsub(entries, ' ([^|]*)|(.)|(%d+)', function(other, other_kind,
 end)
 local entry = ' ' .. id .. '|' .. kind .. '|' .. whole(ends)
 call('HSET', QUEUE, 'watched', whole(math.max(ends, tonumber(last))) .. entries .. entry)
-return {'ok'}
+return {'ok', may_have_ended and 1 or 0}
 `;
 
 export const REPORT = lua`
