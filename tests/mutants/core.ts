@@ -574,17 +574,17 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-request-id-an-enqueue",
     loses: "an enqueue that is sent again counts once",
-    file: "src/enqueue/producer.ts",
-    search: "queue.enqueue(requestId, chunk)",
-    replace: "queue.enqueue(platform.randomId(), chunk)",
+    file: "src/enqueue/requests.ts",
+    search: "const next = await sendOnce(to, request, isShared);",
+    replace: "const next = await sendOnce(to, { ...request, id: to.platform.randomId() }, isShared);",
     tests: ["tests/unit/producer.test.ts"],
   },
   {
     name: "no-repeat-without-dedupe",
     loses: "where a second copy would count, nothing is enqueued again",
-    file: "src/enqueue/producer.ts",
-    search: `this.#broker.capabilities.has("dedupe") ? TRIES : 1;`,
-    replace: "TRIES;",
+    file: "src/enqueue/requests.ts",
+    search: `overloaded || !broker.capabilities.has("dedupe");`,
+    replace: "overloaded;",
     tests: ["tests/unit/producer.test.ts"],
   },
   {

@@ -34,8 +34,8 @@ export const HTTP: readonly Mutant[] = [
     name: "client-repeats-its-request",
     loses: "a call of the client adds its jobs once, also when a response was lost",
     file: "src/enqueue/producer.ts",
-    search: "requestId === undefined ? this.#requestIds.next()",
-    replace: 'requestId !== "" ? this.#requestIds.next()',
+    search: "id: name ?? this.#requestIds.next()",
+    replace: "id: this.#requestIds.next()",
     tests: ["tests/http/limits.test.ts"],
   },
   {

@@ -343,7 +343,7 @@ test("the adapter imports no runtime, so it loads without bun:sqlite", () => {
       /^(?:import|export|\}) .*?from "([^"]+)";$/gm,
     )) {
       expect({ file, from }).toEqual({ file, from: expect.stringMatching(/^(\.\.?\/|valibot$|devalue$)/) });
-      if (from !== "valibot") open.push(join(dirname(file), from));
+      if (from.startsWith(".")) open.push(join(dirname(file), from));
     }
   }
   expect(seen.size).toBeGreaterThan(10);

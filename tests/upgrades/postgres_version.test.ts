@@ -9,7 +9,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   3: "318988ee2271aae055f1cab3e611bcefbccbd40ce8129b76ccff5fb50a7f42fd",
   4: "23efcf63d2d27a633ab5e740c5413a0322026ee309d3b4b3ae1b23900a909781",
   5: "0eb756cd157cceb32caaf92cdd0fd4e40a03549688265e3d41eaa8c2198c9ad1",
-  6: "d385a7fe3c3a160fa32d1dfa9ab8bf1dbd917e8421fd513c9dcd44b981fe1982",
+  6: "9289aaccd40bef5b4b74ee25aa7215a7963a662d70ee0b965fc1eeb5c7e1c9b6",
 };
 
 test("the SQL does not change without a new version", () => {

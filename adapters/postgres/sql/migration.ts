@@ -109,6 +109,9 @@ begin
     ${STEP_5}
     ${shareTablesOf(STEP_5)}
   end if;
+  if _version < 6 then
+    drop function if exists eddy.keep_all, eddy.save;
+  end if;
   if _version < ${VERSION} then
     ${IDS}
     ${DELAYED}
