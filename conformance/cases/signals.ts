@@ -88,6 +88,24 @@ export const signalCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "signals: one that comes just before the wait wakes the watcher",
+    needs: ["signals", "wake"],
+    async run({ queue, other, until }) {
+      await put(queue, "a");
+      const held = await take(queue);
+      await other.signal!("a", "x", "1");
+      let wakes = 0;
+      const watch = await queue.watch!(
+        () => wakes++,
+        () => {},
+      );
+      await settle(queue, held, waitFor(["x"]));
+      await until(() => wakes > 0, "the watcher was woken");
+      same(ids(await take(queue)), ["a"], "the woken job");
+      await watch.close();
+    },
+  },
+  {
     name: "signals: a wait ends with its delay, and does not shorten a later one",
     needs: ["signals"],
     async run({ queue, shortMs, passShort }) {

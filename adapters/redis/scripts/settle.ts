@@ -107,6 +107,8 @@ local function begin_wait(record, delay, wait)
   for i = wait.seen + 1, #names do
     if is_listed(wait.names, names[i], '${ANY_SIGNAL}') then delay = 0 end
   end
+  -- The worker expects the job to wait, so it may not claim again by itself.
+  if delay == 0 then state.news = true end
   if children and children ~= '' then mark_related(state) end
   if wait.forgets ~= '' then signals = signals_after(wait, signals, names) end
   record = with_waits(record, {names = delay > 0 and wait.names or '', children = children, signals = signals})
