@@ -114,7 +114,7 @@ export function withNames<Row>(row: Row, names: readonly string[]): Row {
 }
 
 /** Returns the client below Drizzle, or else the client itself. */
-function driverOf(client: PostgresClient): unknown {
+export function driverOf(client: PostgresClient): unknown {
   return (client as { $client?: unknown }).$client ?? client;
 }
 
@@ -122,46 +122,4 @@ function driverOf(client: PostgresClient): unknown {
 export function isNeonOverHttp(client: PostgresClient): boolean {
   const driver = driverOf(client);
   return typeof driver === "function" && "query" in driver;
-}
-
-interface PgConnection {
-  on(event: string, call: (value: never) => void): unknown;
-  query(text: string): Promise<unknown>;
-  release(destroy: boolean): void;
-}
-
-/** Returns how to listen with this client, or `undefined` if it cannot. */
-export function listenOf(client: PostgresClient): PostgresListen | undefined {
-  const any = driverOf(client) as {
-    listen?(channel: string, onMessage: (payload: string) => void): Promise<unknown>;
-    connect?(): Promise<PgConnection>;
-    totalCount?: number;
-    options?: { max?: number };
-  };
-  if (typeof any.listen === "function") {
-    return async (channel, onMessage) => {
-      const listening = await any.listen?.(channel, onMessage);
-      return typeof listening === "function"
-        ? () => listening()
-        : () => (listening as { unlisten(): unknown }).unlisten();
-    };
-  }
-  // A pool of `pg`. Notifications need a connection of their own.
-  if (typeof any.connect !== "function" || typeof any.totalCount !== "number" || any.options?.max === 1)
-    return undefined;
-  return async (channel, onMessage, onEnd) => {
-    const connection = (await any.connect?.()) as PgConnection;
-    let isOver = false;
-    const end = (error?: Error) => {
-      if (isOver) return;
-      isOver = true;
-      connection.release(true);
-      if (error !== undefined) onEnd(error);
-    };
-    connection.on("notification", ({ payload = "" }: { payload?: string }) => onMessage(payload));
-    connection.on("error", end);
-    connection.on("end", () => end(new Error("the connection was closed")));
-    await connection.query(`listen "${channel}"`);
-    return () => end();
-  };
 }

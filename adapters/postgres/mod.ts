@@ -44,13 +44,13 @@ import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import {
   isNeonOverHttp,
   isOutsideTransaction,
-  listenOf,
   type PostgresClient,
   type PostgresListen,
   queryOf,
 } from "./client.ts";
 import { Connection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
+import { listenOf } from "./listen.ts";
 import { Opener } from "./opener.ts";
 import { PostgresQueue } from "./queue.ts";
 
@@ -95,6 +95,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
 export class PostgresBroker implements Broker {
   readonly name = "postgres";
   readonly #capabilities: ReadonlySet<Capability>;
+  readonly #withSharing: ReadonlySet<Capability>;
   readonly #connection: Connection;
   readonly #opener: Opener;
   readonly #options: PostgresBrokerOptions;
@@ -118,9 +119,8 @@ export class PostgresBroker implements Broker {
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
     const capabilities = new Set(CAPABILITIES);
     if (listen === undefined) capabilities.delete("wake");
-    // A single connection or a function may run a statement in its caller's transaction.
-    if (isOutsideTransaction(client)) capabilities.add("sharing");
     this.#capabilities = capabilities;
+    this.#withSharing = new Set([...capabilities, "sharing"]);
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
     this.#connection = connection ?? new Connection({ query, isHttp, listen, schema, onWarning });
@@ -129,9 +129,11 @@ export class PostgresBroker implements Broker {
 
   get capabilities(): ReadonlySet<Capability> {
     const { isOutdated, isBeforeVersion5, isBeforeVersion6 } = this.#connection;
-    if (!isBeforeVersion6) return this.#capabilities;
+    // Asked for each call, because a proxy may stand for its caller's transaction.
+    const all = isOutsideTransaction(this.#options.client) ? this.#withSharing : this.#capabilities;
+    if (!isBeforeVersion6) return all;
     const lacking = ["commit", isBeforeVersion5 && "signals", isOutdated && "groups"];
-    return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
+    return new Set([...all].filter((one) => !lacking.includes(one)));
   }
 
   get requests(): number {

@@ -1,5 +1,6 @@
 /** Shared enqueues keep out of transactions, and Postgres reports only the changes of watched jobs. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import pg from "pg";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { idsOf, put, settle, take } from "../../conformance/steps.ts";
@@ -27,6 +28,26 @@ test("only pools share requests, because other clients may be in a transaction",
   expect(clients.map(shares)).toEqual([true, true, false, false]);
   const broker = new PostgresBroker({ client: sql });
   expect(await sql.begin(async (tx) => broker.within(tx).capabilities.has("sharing"))).toBe(false);
+  await sql.end();
+});
+
+test("a client that stands for the caller's transaction shares nothing while there is one", async () => {
+  const sql = server.client(10);
+  const current = new AsyncLocalStorage<object>();
+  const client = new Proxy(sql, { get: (_, name) => Reflect.get(current.getStore() ?? sql, name) });
+  const producer = new Producer({ broker: new PostgresBroker({ client }), platform });
+  const work = queue("ambient");
+  await producer.enqueue(work, 0);
+  const rolledBack = sql.begin(async (tx) => {
+    await Promise.all([
+      current.run(tx, () => producer.enqueue(work, 1, { id: "inside" })),
+      producer.enqueue(work, 2, { id: "outside" }),
+    ]);
+    throw new Error("roll back");
+  });
+  await expect(rolledBack).rejects.toThrow("roll back");
+  const found = await Promise.all(["inside", "outside"].map((id) => producer.find(work, id)));
+  expect(found.map((job) => job?.id)).toEqual([undefined, "outside"]);
   await sql.end();
 });
 
@@ -69,6 +90,57 @@ test("only the watched job of a batch sends a notification", async () => {
   await until("all have arrived", () => payloads.includes("last"));
   expect(payloads).toEqual([expect.stringMatching(/^ batch -?\d+ e$/), "last"]);
   await watch.close();
+  await Promise.all([broker.close(), sql.end()]);
+});
+
+test("the brokers of a pool listen on one of its connections, each to its own schema", async () => {
+  const pool = new pg.Pool({ connectionString: server.url, max: 2 });
+  const settings = { leaseMs: 60_000, requestTimeoutMs: 30_000, dedupeWindowMs: 0 };
+  const brokers = ["eddy", "eddy", "other"].map((schema) => new PostgresBroker({ client: pool, schema }));
+  const queues = brokers.map((broker) => broker.queue("one-pool", settings));
+  const changes = [0, 0, 0];
+  for (const [at, opened] of queues.entries()) {
+    await opened.open();
+    await put(opened, `job${at}`);
+    await opened.watchJob!("job1", { endsOnly: true, forMs: 60_000, onChange: () => void changes[at]!++ });
+  }
+  await brokers[0]!.close();
+  await settle(queues[1]!, await take(queues[1]!), KEEP);
+  await until("the end is reported", () => changes[1] === 1);
+  expect(changes).toEqual([0, 1, 0]);
+  await Promise.all(brokers.map((broker) => broker.close()));
+  await pool.end();
+});
+
+test("a pool gets its connection back if the server refuses to listen", async () => {
+  const pool = new pg.Pool({ connectionString: server.url });
+  const opened = new PostgresBroker({ client: pool }).queue("refused", {
+    leaseMs: 60_000,
+    requestTimeoutMs: 30_000,
+    dedupeWindowMs: 0,
+  });
+  await opened.open();
+  // An aborted transaction refuses every statement.
+  const connection = await pool.connect();
+  await connection.query("begin; select 1/0").catch(() => {});
+  connection.release();
+  const ignore = () => {};
+  await expect(opened.watch!(ignore, ignore)).rejects.toThrow("Cannot watch");
+  expect(pool.totalCount).toBe(pool.idleCount);
+  await pool.end();
+});
+
+test("a watch ends when its client has reconnected, because notifications were lost meanwhile", async () => {
+  const [broker, sql] = [server.connect(), server.client()];
+  const opened = broker.queue("gap", { leaseMs: 60_000, requestTimeoutMs: 30_000, dedupeWindowMs: 0 });
+  await opened.open();
+  let ends = 0;
+  await opened.watch!(
+    () => {},
+    () => ends++,
+  );
+  await sql`select pg_terminate_backend(pid) from pg_stat_activity where query like 'listen %'`;
+  await until("the watcher is told", () => ends > 0);
   await Promise.all([broker.close(), sql.end()]);
 });
 
