@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { QueueRef } from "../../src/define/enqueue_options.ts";
+import type { GroupOptions, QueueRef } from "../../src/define/enqueue_options.ts";
+import { EncodedBody } from "../../src/enqueue/new_jobs.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import type { Host } from "./host.ts";
 
@@ -21,8 +22,10 @@ export function lazyProducer(
     .filter((name) => name !== "constructor")
     .map((name) => [
       name,
-      async (...args: unknown[]) => {
-        const result = await produce((producer) => Reflect.get(producer, name).apply(producer, args));
+      async (...given: unknown[]) => {
+        const args = snapshot(name, given);
+        const call = (producer: Producer) => Reflect.get(producer, name).apply(producer, args);
+        const result = await produce(call, name.startsWith("enqueue"));
         if (name === "enqueue" || name === "enqueueMany") onEnqueued(args[0] as QueueRef);
         return result;
       },
@@ -30,6 +33,39 @@ export function lazyProducer(
   return {
     ...Object.fromEntries(methods),
     with: (transaction) =>
-      lazyProducer((work) => produce((producer) => work(producer.with(transaction))), onEnqueued),
+      lazyProducer(
+        (work, isEnqueue) => produce((producer) => work(producer.with(transaction)), isEnqueue),
+        onEnqueued,
+      ),
   };
+}
+
+/** Returns arguments that stay as they are, even if the caller changes its objects while Eddy connects. */
+function snapshot(method: string, args: unknown[]): unknown[] {
+  const [queue, second, third] = args as [QueueRef, unknown, GroupOptions | undefined];
+  const jobOf = (to: QueueRef, job: unknown): unknown =>
+    isPlain(job) ? { ...copy(job), body: new EncodedBody(to, job.body) } : job;
+  try {
+    const options = isPlain(third) ? copy(third) : third;
+    if (method === "enqueue") return [queue, new EncodedBody(queue, second), options];
+    if (method !== "enqueueMany") return args;
+    const last = third?.whenDone;
+    const group =
+      last && isPlain(third)
+        ? { ...options, whenDone: { ...last, job: jobOf(last.queue, last.job) } }
+        : options;
+    return [queue, (second as unknown[]).map((job) => jobOf(queue, job)), group];
+  } catch {
+    // The producer says what is wrong with them.
+    return args;
+  }
+}
+
+/** A copy of any other object would lack what it inherits. */
+function isPlain(value: unknown): value is Record<string, unknown> {
+  return Object.getPrototypeOf(value ?? 0) === Object.prototype;
+}
+
+function copy(options: Record<string, unknown>): object {
+  return isPlain(options.headers) ? { ...options, headers: { ...options.headers } } : { ...options };
 }

@@ -26,6 +26,7 @@ export class Session {
   readonly #definition: () => WorkerDefinition;
   readonly #stop = new AbortController();
   readonly #drains = new Set<Promise<DrainReport>>();
+  readonly #enqueues = new Set<Promise<unknown>>();
   #starting: Promise<RunningWorker> | undefined;
 
   constructor(connection: Connection, platform: Platform, definition: () => WorkerDefinition) {
@@ -46,13 +47,17 @@ export class Session {
     return this.#stop.signal;
   }
 
-  async produce<T>(work: (producer: Producer) => Promise<T>): Promise<T> {
+  async produce<T>(work: (producer: Producer) => Promise<T>, isEnqueue: boolean): Promise<T> {
+    const call = work(this.producer);
+    if (isEnqueue) this.#enqueues.add(call);
     try {
-      return await work(this.producer);
+      return await call;
     } catch (error) {
       const cause = error instanceof EnqueueError ? error.cause : error;
       if (isEddyError(cause) && cause.code === "broker-refused") this.reopen();
       throw error;
+    } finally {
+      this.#enqueues.delete(call);
     }
   }
 
@@ -100,6 +105,7 @@ export class Session {
     const reason = "the jobs were closed";
     this.#stop.abort(reason);
     await Promise.allSettled([...this.#drains, stop(this.#starting, reason)]);
+    await Promise.allSettled(this.#enqueues);
     await this.#connection.release();
   }
 }

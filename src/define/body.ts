@@ -221,10 +221,14 @@ export function readBody({ codec, schema }: BodyRules, body: RawBody): ReadBody 
   }
 }
 
-/** Returns why an encoded body cannot be enqueued, or nothing if it can. */
-export async function faultOf(queue: BodyRules, body: RawBody): Promise<BodyFault | undefined> {
+/** Returns why an encoded body cannot be enqueued, or nothing if it can. Returns a promise if the schema does. */
+export function faultOf(
+  queue: BodyRules,
+  body: RawBody,
+): BodyFault | undefined | Promise<BodyFault | undefined> {
   try {
-    return (await readBody(queue, queue.codec === "json" ? withinDepth(toText(body)) : body)).fault;
+    const read = readBody(queue, queue.codec === "json" ? withinDepth(toText(body)) : body);
+    return isPromise(read) ? read.then(({ fault }) => fault) : read.fault;
   } catch (error) {
     return malformed(error);
   }

@@ -110,6 +110,18 @@ export interface Target {
 /** The queues whose bodies have had a warning. */
 const warned = new WeakSet<object>();
 
+/** A body that was encoded at its call, because the producer gets it only later. */
+export class EncodedBody {
+  readonly raw: RawBody;
+  warning: string | undefined;
+
+  /** @throws {TypeError} when the codec cannot hold the value. */
+  constructor({ codec }: QueueRef, value: unknown) {
+    const raw = encodeBody(codec, value, (text) => (this.warning = text));
+    this.raw = typeof raw === "string" ? raw : new Uint8Array(raw);
+  }
+}
+
 /** Returns the function that encodes bodies for a queue. */
 export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => RawBody {
   const warn = (text: string): void => {
@@ -117,7 +129,11 @@ export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => 
       ignoreRejection((target.log ?? target.platform.log)?.("warn", text, { queue: queue.name }));
     warned.add(queue);
   };
-  return (body) => encodeBody(queue.codec, body, warn);
+  return (body) => {
+    if (!(body instanceof EncodedBody)) return encodeBody(queue.codec, body, warn);
+    if (body.warning !== undefined) warn(body.warning);
+    return body.raw;
+  };
 }
 
 /**
@@ -259,7 +275,9 @@ export function assertQueue(queue: unknown): void {
 /** @throws {InvalidBodyError} when a body does not fit the queue's schema or codec. */
 export async function assertAllFit(queue: QueueRef, jobs: readonly NewJob[]): Promise<void> {
   for (const [index, { body }] of jobs.entries()) {
-    const fault = await faultOf(queue, body);
+    const checked = faultOf(queue, body);
+    // With an await for each job, a later and smaller call would overtake this one.
+    const fault = isPromise(checked) ? await checked : checked;
     if (fault !== undefined) throw invalidBody(queue.name, index, fault);
   }
 }

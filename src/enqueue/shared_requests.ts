@@ -12,6 +12,7 @@ import type { NumberedIds } from "../util/numbered_ids.ts";
 import {
   type Destination,
   type EnqueueRequest,
+  type Failure,
   MAX_REQUEST_BYTES,
   type Sent,
   sendOnce,
@@ -31,8 +32,8 @@ export class SharedRequests {
   readonly #to: Destination;
   readonly #ids: NumberedIds;
   #waiting: Call[] = [];
-  /** The keys of the calls that have left and have no outcome yet. */
-  readonly #busyKeys = new Set<string>();
+  /** For each key, its last call that has left and has no outcome yet. */
+  readonly #busyKeys = new Map<string, Call>();
   /** The number of first tries in flight. Repeated requests hold up only their keys. */
   #inFlight = 0;
   #isPlanned = false;
@@ -103,9 +104,8 @@ export class SharedRequests {
     const to = this.#to;
     const isShared = calls.length > 1;
     const request = isShared ? { id: this.#ids.next(), jobs: calls.flatMap(({ jobs }) => jobs) } : calls[0];
-    const keys = calls.flatMap((call) => call.keys);
     const startedAt = to.platform.now();
-    for (const key of keys) this.#busyKeys.add(key);
+    for (const call of calls) for (const key of call.keys) this.#busyKeys.set(key, call);
     this.#inFlight += 1;
     // Even a lone call must not hold up later ones.
     let sent = await sendOnce(to, request as EnqueueRequest, true);
@@ -115,35 +115,43 @@ export class SharedRequests {
       this.#flush(Infinity);
       sent = await withRetries(to, request as EnqueueRequest, sent, isShared);
     }
-    const wasPrompt = to.platform.now() - startedAt < to.requestTimeoutMs;
-    if (isShared && "error" in sent && sent.unchanged && wasPrompt) await this.#sendEach(calls);
-    else resolveAll(calls, sent);
-    for (const key of keys) this.#busyKeys.delete(key);
-    // The callers that have their results now may call again in this turn.
-    this.#plan(true);
+    if (isShared && "error" in sent && !this.#isOutage(sent, startedAt)) return this.#sendEach(calls);
+    let at = 0;
+    for (const call of calls) {
+      this.#end(call, "error" in sent ? sent : sent.slice(at, at + call.jobs.length));
+      at += call.jobs.length;
+    }
   }
 
   /** Gives each call one more try on its own, in order within each key. */
-  async #sendEach(calls: readonly Call[]): Promise<void> {
-    const lastOfKey = new Map<string, Promise<void>>();
+  #sendEach(calls: readonly Call[]): void {
+    /** Each resolves to the outage that its call has met, if any. */
+    const lastOfKey = new Map<string, Promise<Failure | undefined>>();
     for (const call of calls) {
       const earlier = Promise.all(call.keys.map((key) => lastOfKey.get(key)));
-      const sending = earlier.then(async () => {
-        const sent = await sendOnce(this.#to, call);
-        const isUnclear = "error" in sent && !sent.unchanged;
-        call.resolve(isUnclear ? await withRetries(this.#to, call, sent) : sent);
-      });
+      const sending = earlier.then((outages) => this.#sendAlone(call, outages.find(Boolean)));
       for (const key of call.keys) lastOfKey.set(key, sending);
     }
-    await Promise.all(lastOfKey.values());
   }
-}
 
-/** Gives each call its part of a request's outcome. */
-function resolveAll(calls: readonly Call[], sent: Sent): void {
-  let at = 0;
-  for (const { jobs, resolve } of calls) {
-    resolve("error" in sent ? sent : sent.slice(at, at + jobs.length));
-    at += jobs.length;
+  /** @param outage fails the call without a try, so that a key's calls do not time out one after the other. */
+  async #sendAlone(call: Call, outage: Failure | undefined): Promise<Failure | undefined> {
+    const startedAt = this.#to.platform.now();
+    let sent = outage ? { ...outage, unchanged: true } : await sendOnce(this.#to, call);
+    if ("error" in sent && !sent.unchanged) sent = await withRetries(this.#to, call, sent);
+    this.#end(call, sent);
+    return "error" in sent && this.#isOutage(sent, startedAt) ? sent : outage;
+  }
+
+  /** True unless the broker has promptly rejected the request. */
+  #isOutage({ unchanged }: Failure, startedAt: number): boolean {
+    return !unchanged || this.#to.platform.now() - startedAt >= this.#to.requestTimeoutMs;
+  }
+
+  #end(call: Call, sent: Sent): void {
+    call.resolve(sent);
+    for (const key of call.keys) if (this.#busyKeys.get(key) === call) this.#busyKeys.delete(key);
+    // The caller may call again in this turn.
+    this.#plan(true);
   }
 }

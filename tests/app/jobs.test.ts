@@ -4,7 +4,7 @@ import { afterEach, expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { BrokerError, createJobs, queue, TooLargeError } from "../../runtimes/app/mod.ts";
+import { BrokerError, createJobs, jobFor, queue, TooLargeError } from "../../runtimes/app/mod.ts";
 import { Refusal } from "../../src/http/request.ts";
 import { scratchJobs } from "./scratch.ts";
 
@@ -37,6 +37,36 @@ test("opens nothing before its first use, and connects again after close", async
   await close();
   expect(await drain()).toMatchObject({ acked: 1 });
   expect((await result(doubles, id)).toFixed()).toBe("42");
+});
+
+test("close waits for enqueues that nobody awaits", async () => {
+  const jobs = create({ queues: [doubles] });
+  const calls = Array.from({ length: 3_500 }, (_, n) => jobs.enqueue(numbers, n));
+  await jobs.close();
+  expect(await Promise.all(calls)).toHaveLength(3_500);
+});
+
+test("an enqueue stores what its arguments were at the call", async () => {
+  const [rows, files] = [queue<{ n: number }>("rows"), queue("files", { codec: "bytes" })];
+  const jobs = create({});
+  const [body, bytes, options] = [{ n: 1 }, new Uint8Array([1]), { id: "a", headers: { from: "a" } }];
+  const many = [{ body, id: "b" }];
+  const calls = [
+    jobs.enqueue(rows, body, options),
+    jobs.enqueueMany(rows, many),
+    jobs.enqueueMany(rows, [], { whenDone: jobFor(rows, body, { id: "c" }) }),
+    jobs.enqueue(files, bytes, options),
+  ];
+  [body.n, bytes[0], options.id, options.headers.from, many.length] = [2, 2, "z", "z", 0];
+  await Promise.all(calls);
+  expect(await Promise.all([..."abc"].map((id) => jobs.find(rows, id)))).toMatchObject([
+    { body: '{"n":1}', headers: { from: "a" } },
+    { body: '{"n":1}' },
+    { body: '{"n":1}' },
+  ]);
+  expect((await jobs.find(files, "a"))?.body).toEqual(new Uint8Array([1]));
+  await expect(jobs.enqueue(rows, undefined as never)).rejects.toMatchObject({ code: "invalid-body" });
+  await jobs.close();
 });
 
 test("a handler can use the object that it belongs to", async () => {

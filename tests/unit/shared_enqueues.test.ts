@@ -1,5 +1,6 @@
 /** Concurrent enqueues share requests, and each call keeps its own outcome. */
 import { describe, expect, test } from "bun:test";
+import * as v from "valibot";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { drain, ids } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
@@ -101,6 +102,18 @@ describe("requests", () => {
     expect(requests.map((bodies) => bodies.length)).toEqual([1_000, 1_000, 500, 2, 2, 1]);
   });
 
+  test("keep a key's order when a schema checks calls of different sizes", async () => {
+    const checked = queue("work", { codec: "text", body: v.string() });
+    const { producer, bodies } = setUp();
+    const send = (texts: string) =>
+      producer.enqueueMany(
+        checked,
+        [...texts].map((body) => ({ body, key: "k" })),
+      );
+    await Promise.all([send("abcdef"), producer.enqueue(checked, "g", { key: "k" }), send("hi")]);
+    expect((await bodies()).join("")).toBe("abcdefghi");
+  });
+
   test("are not shared on a broker that does not offer it", async () => {
     const { producer, requests } = setUp(undefined, { lacks: "sharing" });
     await Promise.all([..."ab"].map((body) => producer.enqueue(work, body)));
@@ -186,6 +199,29 @@ describe("failures", () => {
     await open();
     await Promise.all([first, second]);
     expect(await bodies()).toEqual(["c", "d", "a", "b"]);
+  });
+
+  test("a call that hangs on its own try does not hold up the keys that it shared a request with", async () => {
+    const { link, open } = gate();
+    const { producer, bodies } = setUp((sent, store) => {
+      if (!sent.includes("a")) return store();
+      return sent.length > 1 ? Promise.reject(new RangeError("it is locked")) : link(sent, store);
+    });
+    const first = producer.enqueue(work, "a", { key: "k" });
+    await producer.enqueue(work, "b", { key: "other" });
+    await producer.enqueue(work, "c", { key: "other" });
+    expect(await bodies()).toEqual(["b", "c"]);
+    await open();
+    await first;
+  });
+
+  test("when replies stop between the tries of a key's calls, the later ones fail without a try", async () => {
+    const { producer, requests } = setUp((sent) =>
+      Promise.reject(sent.length > 1 ? new RangeError("it is locked") : down(false)),
+    );
+    const calls = [..."abc"].map((body) => producer.enqueue(work, body, { key: "k" }));
+    expect(await outcomes(calls)).toMatchObject([{ uncertain: 1 }, { uncertain: 0 }, { uncertain: 0 }]);
+    expect(requests.slice(1).join("")).toBe("aaa");
   });
 
   test("order within a key holds when requests are slow, fail and lose replies", async () => {
