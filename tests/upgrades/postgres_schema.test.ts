@@ -88,6 +88,16 @@ describe.each(sized(["2f20e1ae"], COMMITS))("the schema of %s", (commit) => {
     expect(await definitions()).toEqual(fresh);
   });
 
+  test("is upgraded, and created anew, without a notice for the client to print", async () => {
+    const notices: unknown[] = [];
+    const client = postgres(server.url, { onnotice: ({ message }) => notices.push(message) });
+    await opened(new PostgresBroker({ client }));
+    await sql`drop schema eddy cascade`;
+    await opened(new PostgresBroker({ client }));
+    await client.end();
+    expect(notices).toEqual([]);
+  });
+
   test.each(["read committed", "serializable"] as const)(
     "is upgraded by many at once beside an old worker: %s",
     async (isolation) => {

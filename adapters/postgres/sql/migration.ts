@@ -109,8 +109,8 @@ begin
     ${STEP_5}
     ${shareTablesOf(STEP_5)}
   end if;
-  if _version < 6 then
-    drop function if exists eddy.keep_all, eddy.save;
+  if _version < 6 and to_regproc('eddy.keep_all') is not null then
+    drop function eddy.keep_all, eddy.save;
   end if;
   if _version < ${VERSION} then
     ${IDS}
