@@ -107,7 +107,7 @@ export function managedQueue(
 ): ManagedQueue {
   const able = <Args extends unknown[], Result>(what: string, method?: (...args: Args) => Promise<Result>) =>
     offered(broker, queue, what, method);
-  const target: ControlTarget = { queue, platform, isWorkflow };
+  const target: ControlTarget = { broker, queue, platform, isWorkflow };
   /** Returns the target if the broker has this method. */
   const having = (what: string, method?: (...args: never) => Promise<unknown>): ControlTarget => {
     able(what, method);

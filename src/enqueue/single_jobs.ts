@@ -172,7 +172,7 @@ export class SingleJobs {
   }
 
   #target(definition: QueueName, queue: BrokerQueue): ControlTarget {
-    return { queue, platform: this.#platform, isWorkflow: isWorkflow(definition) };
+    return { broker: this.#broker, queue, platform: this.#platform, isWorkflow: isWorkflow(definition) };
   }
 
   async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {

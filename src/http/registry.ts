@@ -102,7 +102,7 @@ export class QueueRegistry {
   async target(name: string): Promise<ControlTarget> {
     const known = this.#definition?.queues.find((one) => one.handler.queue.name === name);
     const isWorkflow = known && known.handler.workflow !== undefined;
-    return { queue: await this.open(name), platform: this.#platform, isWorkflow };
+    return { broker: this.broker, queue: await this.open(name), platform: this.#platform, isWorkflow };
   }
 
   /** True if {@linkcode QueueRegistry.open} would not ask the broker for this queue of the worker. */

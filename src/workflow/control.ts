@@ -3,7 +3,13 @@
  *
  * @module
  */
-import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  type JobState,
+  MOST_SIGNALS_LENGTH,
+  type PeekedJob,
+} from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
 import type { Control, ControlAction } from "../define/saved_run.ts";
@@ -17,7 +23,7 @@ import { didYouMean, isPlain } from "../util/validate.ts";
 import { type Signalled, sendSignal } from "../waits/signal.ts";
 import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
 import { Journal } from "./journal.ts";
-import { deletePages, JournalLostError } from "./pages.ts";
+import { deletePages, JournalLostError, lateWritesMs } from "./pages.ts";
 import { controlValue } from "./signals.ts";
 
 export interface RestartOptions {
@@ -26,6 +32,7 @@ export interface RestartOptions {
 }
 
 export interface ControlTarget {
+  readonly broker: Pick<Broker, "capabilities">;
   readonly queue: BrokerQueue;
   readonly platform: Pick<Platform, "randomId" | "wallNow">;
   /** Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is marked. */
@@ -133,7 +140,7 @@ export async function restartRun(
 }
 
 /** Deletes a job or a run in any state, with its values. Returns false if there is none. */
-export async function deleteJob({ queue }: ControlTarget, id: string): Promise<boolean> {
+export async function deleteJob({ broker, queue }: ControlTarget, id: string): Promise<boolean> {
   if (queue.find === undefined || queue.cancel === undefined)
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot find single jobs. Use another broker`,
@@ -148,7 +155,8 @@ export async function deleteJob({ queue }: ControlTarget, id: string): Promise<b
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
     );
-  if (run !== undefined && (pages || job.state === "held")) await deletePages(queue, run, pages);
+  if (run !== undefined && (pages || job.state === "held"))
+    await deletePages(queue, run, pages, { keepOwnerMs: lateWritesMs(broker) });
   return true;
 }
 

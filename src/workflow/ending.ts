@@ -14,6 +14,7 @@ import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
 import { withFailureJob } from "../worker/failure_jobs.ts";
 import { Journal } from "./journal.ts";
+import { lateWritesMs } from "./pages.ts";
 import type { Returned } from "./replay.ts";
 import { newControls, receivedBy, usedSignals } from "./signals.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
@@ -92,7 +93,7 @@ function rewound(run: RunState, from: number | undefined, forgets: string[]): Ve
 function begunAgain(run: RunState, body: string | undefined, since: number): Verdict {
   const { text, context, signals, now } = run;
   const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
-  text.clear(context.platform.randomId());
+  text.clear(context.platform.randomId(), lateWritesMs(context.broker));
   const journal = new Journal([], (entry) => text.add(entry));
   journal.add({ type: "begin", at: since, body });
   return suspended({ ...run, journal }, now, forgets);

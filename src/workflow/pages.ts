@@ -8,6 +8,7 @@
  * @module
  */
 import {
+  type Broker,
   type BrokerQueue,
   type Commit,
   MOST_RECORD_LENGTH,
@@ -32,6 +33,14 @@ export const OWNERS = { after: "run:owner:", before: "run:owner;" } as const;
 const PAGE_VERSION = "1";
 /** An owner first comes due after this time, in milliseconds. */
 export const FIRST_SWEEP_MS = 600_000;
+
+/**
+ * Returns how long an owner must outlast the use of its pages, in milliseconds. Without `atomic`, a worker that has
+ * lost the run may still add a page.
+ */
+export function lateWritesMs({ capabilities }: Pick<Broker, "capabilities">): number {
+  return capabilities.has("atomic") ? 0 : FIRST_SWEEP_MS;
+}
 
 /** The value of an owner record. */
 export interface Owner {
@@ -119,6 +128,12 @@ export async function readJournal(
   return { entries, pageBytes, partBytes };
 }
 
+interface DeleteOptions {
+  readonly send?: Send;
+  /** Above 0, the owner stays, and has a worker delete the pages again after this many milliseconds. */
+  readonly keepOwnerMs?: number;
+}
+
 /**
  * Deletes a run's pages, and then their owner. So a worker finds them again if this is interrupted.
  *
@@ -128,15 +143,14 @@ export async function deletePages(
   queue: Pick<BrokerQueue, "readRecords" | "writeRecords">,
   run: string,
   known = 0,
-  send: Send = (_, call) => call(),
+  { send = (_, call) => call(), keepOwnerMs = 0 }: DeleteOptions = {},
 ): Promise<void> {
   const remove = (records: readonly Omit<QueueRecord, "value">[]): Promise<boolean | undefined> => {
-    const writes = records.map(({ name, version }) => ({
-      name,
-      ifVersion: version,
-      version,
-      value: undefined,
-    }));
+    const writes = records.map(({ name, version }) =>
+      keepOwnerMs > 0 && name === ownerName(run)
+        ? ownerWrite({ name, version }, { at: 0 }, keepOwnerMs)
+        : { name, ifVersion: version, version, value: undefined },
+    );
     return send("writeRecords", async () => queue.writeRecords?.(writes, []));
   };
   const pages = Array.from({ length: known }, (_, n) => ({ name: pageName(run, n), version: PAGE_VERSION }));

@@ -42,7 +42,7 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
     const owner = readOwner(record);
     const run = record.name.slice(OWNERS.after.length);
     if (owner.job === undefined) {
-      await deletePages(queue, run, owner.pages, send);
+      await deletePages(queue, run, owner.pages, { send });
       continue;
     }
     const write = ownerWrite(record, ...(await review(deps, run, owner.job, owner)));

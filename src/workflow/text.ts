@@ -137,10 +137,10 @@ export class RunText {
     if (at !== undefined) this.#outputEdits.push([this.#change(), at]);
   }
 
-  /** Begins an empty journal. Call only just before a verdict. */
-  clear(run: string): void {
+  /** Begins an empty journal, and leaves the old pages to the sweeper. Call only just before a verdict. */
+  clear(run: string, sweepInMs: number): void {
     const { pages = 0, progress, group } = this.fields;
-    if (pages > 0) this.#writeOwner({ at: this.#deps.now(), pages }, 0);
+    if (pages > 0) this.#writeOwner({ at: this.#deps.now(), pages }, sweepInMs);
     this.#output.remove(() => true);
     // Versions begin again, so that they never outgrow their digits. A verdict replaces any text.
     this.fields = changeSaved({}, { run, progress, ...(group && { group }) });

@@ -22,10 +22,11 @@ async function holdsValue(run: Run): Promise<number> {
   return value.length;
 }
 
-async function begin(host: "worker" | "cron", hasSchedules: boolean) {
+async function begin(host: "worker" | "cron", hasSchedules: boolean, isAtomic = true) {
   const platform = new SimulatedPlatform();
   const engine = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
-  const jobs = new Producer({ broker: engine, platform });
+  const capabilities = new Set([...engine.capabilities].filter((name) => isAtomic || name !== "atomic"));
+  const jobs = new Producer({ broker: Object.assign(engine, { capabilities }), platform });
   const opened = engine.queue("runs", SETTINGS) as Required<BrokerQueue>;
   await opened.open();
   const runs = queue("runs").workflow(holdsValue, { keepDone: { forMs: 3 * HOUR } });
@@ -137,6 +138,18 @@ describe.each([
     await work(2 * MINUTE);
     const left = await opened.readRecords({ kind: "named", names: [first!.name] });
     expect([left.records.length, (await names()).length > 0]).toEqual([0, true]);
+  });
+
+  test.each(["delete", "run.continue"])("deletes a page that a lost commit writes after %s", async (how) => {
+    const { jobs, runs, opened, work, start } = await begin(host, hasSchedules, false);
+    await start();
+    const [page] = (await opened.readRecords({ kind: "range", after: "run:", before: "run;" })).records;
+    await (how === "delete" ? jobs.delete(runs, "r") : jobs.signal(runs, "r", "go", "again"));
+    await work(2 * MINUTE);
+    await opened.writeRecords([{ ...page!, ifVersion: undefined }], []);
+    const names = [page!.name, ownerName(page!.name.split(":")[1]!)];
+    await work(10 * MINUTE);
+    expect((await opened.readRecords({ kind: "named", names })).records.map(({ name }) => name)).toEqual([]);
   });
 
   test.each(["misses once", "fails", "misses during a move"])("keeps them if a lookup %s", async (fault) => {

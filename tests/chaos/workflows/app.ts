@@ -15,6 +15,7 @@ import {
   queue,
   type Step,
 } from "../../../src/mod.ts";
+import { OWNERS } from "../../../src/workflow/pages.ts";
 import { LEASE_MS } from "../settings.ts";
 
 export interface Order {
@@ -103,7 +104,7 @@ export function callsOf(producer: Producer, broker: Broker) {
     /** Returns the records, and the queues with jobs that have not ended. */
     async left() {
       const opened = await open(orders);
-      const records: { name: string; job?: string }[] = [];
+      const records: { name: string; run?: string; job?: string }[] = [];
       for (let hasMore = true; hasMore; ) {
         const page = await opened.readRecords!({
           kind: "range",
@@ -111,7 +112,11 @@ export function callsOf(producer: Producer, broker: Broker) {
           before: "~",
         });
         for (const { name, value } of page.records)
-          records.push(/^run:[^:]+$/.test(name) ? { name, job: JSON.parse(value).job } : { name });
+          records.push(
+            name.startsWith(OWNERS.after)
+              ? { name, run: name.slice(OWNERS.after.length), job: JSON.parse(value).job }
+              : { name },
+          );
         hasMore = page.hasMore;
       }
       const busy: string[] = [];

@@ -1,6 +1,7 @@
 /**
  * Runs workflows while workers and the server are killed and frozen. Checks that no run is lost or stranded, no
- * finished step repeats, no undo is skipped, `onFailure` comes once, and `delete` leaves no record.
+ * finished step repeats, no undo is skipped, `onFailure` comes once, and `delete` leaves no record
+ * that no worker would sweep.
  *
  * @module
  */
@@ -113,14 +114,17 @@ export async function runWorkflows(options: ChaosOptions): Promise<WorkflowRepor
     if (end) problems.push(...faultsOf(order, facts, end).map((fault) => `${id} ${order.role}: ${fault}`));
   }
   // A crash may interrupt a delete. The pages' owner must then be left too, because it has a worker delete them.
-  const owners = left.records.filter(({ job }) => deletedAmidFaults.has(job));
-  const strays = left.records.filter(({ name }) => !owners.some((owner) => name.startsWith(owner.name)));
+  const cut = left.records.filter(({ job }) => deletedAmidFaults.has(job));
+  // On NATS, each delete leaves an owner without a job, for the pages that a frozen worker writes late.
+  const late = left.records.filter(({ run, job }) => run && !job && options.adapter.startsWith("nats"));
+  const swept = new Set([...cut, ...late].map(({ run }) => run));
+  const strays = left.records.filter(({ name, run = name.split(":")[1] }) => !swept.has(run));
   problems.push(
     ...site.crashes(),
     ...left.busy.map((queue) => `stranded: ${queue}`),
     ...strays.map(({ name }) => `left behind: ${name}`),
   );
-  return { runs: runs.size, undos, cutDeletes: owners.length, ...counts, problems };
+  return { runs: runs.size, undos, cutDeletes: cut.length, ...counts, problems };
 }
 
 function* faultsOf({ role, padding }: Order, facts: Facts, end: Found): Generator<string> {
