@@ -173,6 +173,27 @@ for (const helper of ["a repeated call", "the sweeper"]) {
   });
 }
 
+test("a job that waits often leaves no message that could begin it again", async () => {
+  const writes = await dieAtEachWrite({
+    async prepare(queue) {
+      await put(queue, "a");
+      await settle(queue, await next(queue), waitFor(["0"]));
+    },
+    act: (dying) => dying.signal!("a", "0", "true"),
+    async recover(queue) {
+      await queue.signal!("a", "0", "true");
+      for (const seen of [1, 2, 3]) {
+        await settle(queue, await next(queue), waitFor([String(seen)], { seen }));
+        await queue.signal!("a", String(seen), "true");
+      }
+      await settle(queue, await next(queue), ACK);
+      await sweep(nats, queue.name);
+      expect(await counts(queue)).toMatchObject({ delayed: 0 });
+    },
+  });
+  expect(writes).toBe(4);
+}, 60_000);
+
 test("a worker saves nothing after a takeover, although its own clock says that the lease holds", async () => {
   const client = new DyingClient();
   const slow = await nats.open(nats.name(), { openWebSocket: client.openWebSocket });

@@ -132,6 +132,12 @@ export function arrived(record: JobRecord, message: Location): JobRecord {
   return { ...record, message, former: trailOf(record).slice(-MOST_FORMER), move: undefined };
 }
 
+/** Returns the parked message that the record forgets with its move. */
+export function leavingTrail(record: JobRecord): Location | undefined {
+  const oldest = record.move && trailOf(record).at(-MOST_FORMER - 1);
+  return oldest?.state === "ready" ? undefined : oldest;
+}
+
 /** Makes a delayed job or a dead letter ready. Returns other records as they are. */
 export function woken(record: JobRecord): JobRecord {
   const { state, turn, ties, move } = record;

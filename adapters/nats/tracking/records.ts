@@ -23,6 +23,7 @@ import {
   isSettling,
   type JobRecord,
   keyOf,
+  leavingTrail,
   withMessage,
   woken,
 } from "./record.ts";
@@ -105,6 +106,8 @@ export class JobRecords {
       if (outbox !== undefined) await this.#carryOut(api, { queue: name, key }, outbox);
       if (ending !== undefined)
         await this.#results.add(api, id, ending, (await this.#body(api, record, atHand)) ?? "");
+      // If a crash has left that message behind, it would outlast the tombstone and begin the job again.
+      await this.discard(api, record, leavingTrail(record));
       const copy = move && (await this.#copy(api, record, atHand));
       // Another client has finished the move, or the message was purged. The sweeper sees to the latter.
       if (move !== undefined && copy === undefined) return;
