@@ -27,6 +27,7 @@ export interface Destination {
 
 /**
  * @param failures a saved text to send along, if there is room for it.
+ * @param turn set if a record decides the move.
  * @throws {BrokerError} if the copy is too large. The delivery is then lost.
  */
 export function destinationOf(
@@ -34,12 +35,13 @@ export function destinationOf(
   { session, verb }: Api,
   held: Held,
   verdict: Verdict,
-  failures?: string,
+  { failures, turn }: { readonly failures?: string | undefined; readonly turn?: number },
 ): Destination {
   const { id, enqueuedAt } = held.delivery;
   const place = placeFor(queue, held, verdict);
   const headers: HeaderList = [
-    [H.messageId, `move:${nameOf(held)}`],
+    // A killed server may count a delivery twice. The record would then take an earlier, stale copy for its own.
+    [H.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
     [H.id, id],
     [H.uid, identifyDelivered(held.message).uid],
     [H.enqueuedAt, String(enqueuedAt)],
@@ -119,8 +121,8 @@ export function originOf({ headers }: StoredMessage): Pick<Location, "stream" | 
 }
 
 /**
- * Returns a name that no other delivery ever has, so the server stores a copy of this one only once. A stream
- * that was made anew counts from 1 again, so the name also holds the time.
+ * Returns a name for a delivery, so that the server stores its copy only once. A stream that was made anew counts
+ * from 1 again, so the name also holds the time.
  */
 function nameOf({ message: { info } }: Held): string {
   return `${info.stream}:${info.streamSequence}:${info.storedNs}:${info.delivered}`;

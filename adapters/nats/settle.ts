@@ -199,7 +199,9 @@ export class Settling {
     for (const [held, verdict] of [...rulings].sort(byPlace)) {
       const { body, saved } = held.message;
       try {
-        const { stream, subject, headers } = destinationOf(queue, api, held, verdict, verdict.saved ?? saved);
+        const { stream, subject, headers } = destinationOf(queue, api, held, verdict, {
+          failures: verdict.saved ?? saved,
+        });
         copies.push({ held, stream, subject, payload: body, headers: toNats(headers) });
       } catch (error) {
         failed ??= asError(error);

@@ -194,6 +194,29 @@ test("a job that waits often leaves no message that could begin it again", async
   expect(writes).toBe(4);
 }, 60_000);
 
+test.each(["release", "retry"] as const)(
+  "a job survives its first wait after a %s whose delivery the server has forgotten",
+  async (kind) => {
+    const client = new DyingClient();
+    const dying = await nats.open(nats.name(), { openWebSocket: client.openWebSocket });
+    await put(dying, "a");
+    const taken = await next(dying);
+    // The copy is stored, but the original gets no ack.
+    client.writesLeft = 1;
+    expect(await client.survives(settle(dying, taken, { kind, delayMs: 0 }))).toBe(false);
+    // A new consumer counts deliveries from 1, like a server that was killed before it stored them.
+    await nats.operator.api(`CONSUMER.DELETE.EDDY_JOBS_${dying.name}.eddy_normal`, {});
+    const queue = await nats.open(dying.name);
+    const twins = [...(await next(queue)), ...(await next(queue))];
+    // The original goes first. A released copy is delivered before it.
+    for (const delivery of kind === "release" ? twins.reverse() : twins)
+      await settle(queue, [delivery], waitFor(["go"]));
+    expect((await queue.find!("a"))?.state).toBe("delayed");
+    await queue.signal!("a", "go", "true");
+    expect(await next(queue)).toMatchObject([{ id: "a", signals: [["go", "true"]] }]);
+  },
+);
+
 test("a worker saves nothing after a takeover, although its own clock says that the lease holds", async () => {
   const client = new DyingClient();
   const slow = await nats.open(nats.name(), { openWebSocket: client.openWebSocket });

@@ -184,14 +184,15 @@ export class Holding {
     const wait = verdict.kind === "retry" ? verdict.wait : undefined;
     const isOver =
       verdict.kind === "retry" && wait !== undefined && isOverAlready(wait, record.signals ?? []);
-    const move = destinationOf(queue, api, held, isOver ? { ...verdict, delayMs: 0 } : verdict);
+    const turn = record.turn + 1;
+    const move = destinationOf(queue, api, held, isOver ? { ...verdict, delayMs: 0 } : verdict, { turn });
     const { state } = locationOf(queue.names, move.subject, 0);
     const awaited = state === "delayed" ? wait?.names : undefined;
     const keepIdMs = verdict.kind === "dead" ? verdict.keepIdMs : undefined;
     return {
       ...(wait === undefined ? next : withWait(next, wait)),
       state,
-      turn: record.turn + 1,
+      turn,
       move,
       awaited,
       idKeptUntil: keepIdMs && queue.clock.latest(queue.now()) + keepIdMs,
