@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { UNFINISHED } from "../../../adapters/kit/groups.ts";
 import {
   type Broker,
   defineWorker,
@@ -101,7 +102,10 @@ export function callsOf(producer: Producer, broker: Broker) {
       const done = run?.calls?.filter((call) => call.state === "done").map(({ name }) => name);
       return { status: run?.status ?? "lost", state, reason: run?.reason, done: done ?? [] };
     },
-    /** Returns the records, and the queues with jobs that have not ended. */
+    /**
+     * Returns the records, the queues that count jobs, and the jobs that have not ended. After a crash, NATS also counts
+     * old copies of a job until its sweeper comes.
+     */
     async left() {
       const opened = await open(orders);
       const records: { name: string; run?: string; job?: string }[] = [];
@@ -119,12 +123,17 @@ export function callsOf(producer: Producer, broker: Broker) {
           );
         hasMore = page.hasMore;
       }
-      const busy: string[] = [];
+      const [busy, unfinished] = [[] as string[], [] as string[]];
       for (const one of [orders, labels, alerts]) {
-        const { ready, delayed, held } = await (await open(one)).sizes!();
-        if (ready + delayed + held > 0) busy.push(`${one.name} ${JSON.stringify({ ready, delayed, held })}`);
+        const store = await open(one);
+        const { ready, delayed, held } = await store.sizes!();
+        if (ready + delayed + held === 0) continue;
+        busy.push(`${one.name} ${JSON.stringify({ ready, delayed, held })}`);
+        for (const state of UNFINISHED)
+          for (const { id } of await store.peek!(state, 100))
+            if (await store.find!(id, UNFINISHED)) unfinished.push(`${one.name} ${id}`);
       }
-      return { records, busy };
+      return { records, busy, unfinished };
     },
   };
 }

@@ -108,6 +108,7 @@ export async function runWorkflows(options: ChaosOptions): Promise<WorkflowRepor
   // This run has pages, and no fault disturbs its delete.
   await Promise.all([...playing, start({ role: "fails", padding: PAGED })]);
   const left = await until(calls.left, ({ busy }) => busy.length === 0);
+  const isNats = options.adapter === "nats";
   let undos = 0;
   for (const [id, { order, facts, end }] of runs) {
     undos += STEPS.filter((step) => facts.has(`undo ${step}`)).length;
@@ -116,12 +117,12 @@ export async function runWorkflows(options: ChaosOptions): Promise<WorkflowRepor
   // A crash may interrupt a delete. The pages' owner must then be left too, because it has a worker delete them.
   const cut = left.records.filter(({ job }) => deletedAmidFaults.has(job));
   // On NATS, each delete leaves an owner without a job, for the pages that a frozen worker writes late.
-  const late = left.records.filter(({ run, job }) => run && !job && options.adapter.startsWith("nats"));
+  const late = left.records.filter(({ run, job }) => run && !job && isNats);
   const swept = new Set([...cut, ...late].map(({ run }) => run));
   const strays = left.records.filter(({ name, run = name.split(":")[1] }) => !swept.has(run));
   problems.push(
     ...site.crashes(),
-    ...left.busy.map((queue) => `stranded: ${queue}`),
+    ...(isNats ? left.unfinished : left.busy).map((what) => `stranded: ${what}`),
     ...strays.map(({ name }) => `left behind: ${name}`),
   );
   return { runs: runs.size, undos, cutDeletes: cut.length, ...counts, problems };
