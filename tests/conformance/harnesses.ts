@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 319,
-  sqlite: 333,
-  redis: 333,
-  postgres: 333,
+  memory: 320,
+  sqlite: 334,
+  redis: 334,
+  postgres: 334,
   nats: 233,
   rabbitmq: 97,
 } as const;
