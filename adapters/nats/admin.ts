@@ -63,7 +63,9 @@ export class Admin {
     for (const consumer of consumers.all) {
       const info = infos.get(consumer);
       ready += info?.num_pending ?? subjects.get(consumer.subject) ?? 0;
-      held += info?.num_ack_pending ?? 0;
+      // A killed server may go on waiting for the acks of messages that are gone.
+      const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
+      held += Math.min(info?.num_ack_pending ?? 0, most);
     }
     const [dead, paused, oldestAt] = await Promise.all([
       api.streamInfo(names.dead),
