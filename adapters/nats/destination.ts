@@ -40,7 +40,8 @@ export function destinationOf(
   const { id, enqueuedAt } = held.delivery;
   const place = placeFor(queue, held, verdict);
   const headers: HeaderList = [
-    // A killed server may count a delivery twice. The record would then take an earlier, stale copy for its own.
+    // A killed server may count a delivery twice. The record would then take an earlier, stale copy
+    // for its own.
     [H.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
     [H.id, id],
     [H.uid, identifyDelivered(held.message).uid],

@@ -27,7 +27,8 @@
  *
  * **Locks.** Claims skip jobs that others are taking. Only a queue with rules, keys or several priorities is
  * locked as a whole while a claim runs. An enqueue takes no such lock, because its transaction may be long.
- * A queue with rules or keys is locked first, a lease before its jobs, and `records`, `kept` and `history` last.
+ * A queue with rules or keys is locked first, a lease before its jobs, and `records`, `kept` and
+ * `history` last.
  *
  * **Dead rows.** A finished job leaves dead rows behind, and claims would have to read past them. So workers
  * run a `VACUUM` once in about 30,000 jobs.

@@ -221,7 +221,9 @@ export function readBody({ codec, schema }: BodyRules, body: RawBody): ReadBody 
   }
 }
 
-/** Returns why an encoded body cannot be enqueued, or nothing if it can. Returns a promise if the schema does. */
+/**
+ * Returns why an encoded body cannot be enqueued, or nothing if it can. Returns a promise if the schema does.
+ */
 export function faultOf(
   queue: BodyRules,
   body: RawBody,

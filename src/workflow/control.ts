@@ -35,7 +35,10 @@ export interface ControlTarget {
   readonly broker: Pick<Broker, "capabilities">;
   readonly queue: BrokerQueue;
   readonly platform: Pick<Platform, "randomId" | "wallNow">;
-  /** Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is marked. */
+  /**
+   * Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is
+   * marked.
+   */
   readonly isWorkflow: boolean | undefined;
 }
 

@@ -2,7 +2,8 @@
  * The records that hold a journal once it has outgrown its job. Together its pages are one text, with an entry
  * on each line. Each page is written once.
  *
- * One more record names the job that owns the pages. It comes due from time to time, so that a worker can delete
+ * One more record names the job that owns the pages. It comes due from time to time, so that a
+ * worker can delete
  * the pages of a job that is gone.
  *
  * @module
