@@ -49,6 +49,7 @@ interface Run {
   readonly againMs: number;
   /** True if the next run has a higher attempt, as after a second delivery of the same copy. */
   readonly countsOn: boolean;
+  /** When the holder's ack was confirmed, if it was. This may be after the next run began. */
   readonly ackedMs: number | undefined;
   readonly wasLost: boolean;
   /** When its enqueue was confirmed, if it was. */
@@ -129,20 +130,27 @@ function runOf(first: Note, again: Note, notes: readonly Note[]): Run {
     fromMs: first.atMs,
     againMs: again.atMs,
     countsOn: again.attempt > first.attempt,
-    ackedMs: own.find(({ word, atMs }) => word === "ack" && atMs <= again.atMs)?.atMs,
+    ackedMs: own.find(({ word }) => word === "ack")?.atMs,
     wasLost: own.some(({ word }) => word === "lost"),
     acceptedMs: notes.find(({ word }) => word === "accepted")?.atMs,
   };
 }
 
 function causeOf(run: Run, troubles: readonly Trouble[], account: CauseAccount): string | undefined {
-  const { holder, fromMs, againMs, ackedMs } = run;
-  const { leaseMs, forgetsMs, sharesLock } = account;
+  const { againMs, ackedMs } = run;
+  const { forgetsMs } = account;
+  if (ackedMs === undefined) return lostLease(run, troubles, account);
+  const cause =
+    ackedMs <= againMs ? forgotten(ackedMs, run, troubles, forgetsMs) : lostLease(run, troubles, account);
+  return cause ?? handedOutAgain(ackedMs, run, troubles, forgetsMs) ?? twofold(run, troubles, account);
+}
+
+/** Returns why the holder no longer had the job when it ran again. */
+function lostLease(run: Run, troubles: readonly Trouble[], account: CauseAccount): string | undefined {
+  const { holder, fromMs, againMs } = run;
+  const { leaseMs, sharesLock } = account;
   const find = (whom: string, since: number, is: (kind: string) => boolean = () => true) =>
     troubles.find((one) => one.whom === whom && is(one.kind) && one.toMs >= since && one.fromMs <= againMs);
-  if (ackedMs !== undefined) {
-    return forgotten(ackedMs, run, troubles, forgetsMs) ?? twofold(run, troubles, account);
-  }
   if (find(holder, fromMs, (kind) => kind === KILLED) !== undefined) return "its holder was killed";
   // A running worker must have learned that its lease was lost: its verdict was refused or never sent.
   const diedLater = troubles.some(
@@ -183,8 +191,6 @@ function forgotten(
     // During its shutdown the server may also forget acks.
     const untilMs = ackedMs + (kind === KILLED ? forgetsMs : 0);
     if (endedMs >= ackedMs - ANSWER_MS && endedMs <= untilMs) return FORGOTTEN;
-    const wasHeld = endedMs >= fromMs - HANDED_OUT_MS && endedMs <= ackedMs;
-    if (kind === KILLED && wasHeld && endedMs <= fromMs + forgetsMs) return HANDED_OUT_AGAIN;
   }
   // An enqueue without a reply may be repeated until its producer dies. A restarted server only knows the ids
   // of jobs that it still has.
@@ -193,6 +199,25 @@ function forgotten(
     unansweredMs >= ackedMs &&
     ends.some(({ fromMs: endedMs }) => endedMs >= fromMs - NEAR_MS && endedMs <= unansweredMs);
   return isSentAgain ? ENQUEUED_AGAIN : undefined;
+}
+
+/** Returns why a job with a confirmed ack came again, if a killed server may have forgotten its delivery. */
+function handedOutAgain(
+  ackedMs: number,
+  { fromMs, againMs }: Run,
+  troubles: readonly Trouble[],
+  forgetsMs: number,
+): string | undefined {
+  if (forgetsMs === 0) return undefined;
+  const untilMs = Math.min(ackedMs, againMs, fromMs + forgetsMs);
+  const wasKilled = troubles.some(
+    (one) =>
+      one.whom === "server" &&
+      one.kind === KILLED &&
+      one.fromMs >= fromMs - HANDED_OUT_MS &&
+      one.fromMs <= untilMs,
+  );
+  return wasKilled ? HANDED_OUT_AGAIN : undefined;
 }
 
 /**

@@ -186,6 +186,18 @@ test("a run after a confirmed ack is explained if the server was killed soon aft
   expect(killedAt(9_000)).toBeUndefined();
 });
 
+test("a run before the first one's ack is explained if a killed server forgot that it had handed out the job", () => {
+  const ackedLater: readonly Line[] = [["ack", "job", 13_100]];
+  const killedAt = (ms: number, forgetsMs = 2_000, notes = ackedLater) =>
+    causeOf([[KILLED, "server", ms, ms + 500]], notes, { forgetsMs });
+  expect(killedAt(10_002)).toBe(HANDED_OUT_AGAIN);
+  expect(killedAt(10_002, 0)).toBeUndefined();
+  expect(killedAt(10_002, 2_000, [])).toBeUndefined();
+  expect(killedAt(12_500)).toBeUndefined();
+  expect(killedAt(13_050, 5_000)).toBeUndefined();
+  expect(killedAt(9_000)).toBeUndefined();
+});
+
 test("a run after a confirmed ack is explained by a copy, if moves create copies and a process was cut off", () => {
   const causes = (againMs: number, movesByCopy: boolean, killedMs: number, attempt = 1) =>
     explain({
