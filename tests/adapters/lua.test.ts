@@ -18,6 +18,7 @@ test.each([
   ["return string.match(ARGV[1], '|.*')", "Unbounded pattern"],
   ["return string.match(ARGV[1], '^[^\\n]*')", "Unbounded pattern"],
   ["return 1 -- one", "Give the comment its own line"],
+  [`return (function() ${"local a ".repeat(181)} end)()`, "Too many locals"],
   ["#!lua flags=allow-key-locking\nreturn 1", "Scripts take no flags"],
 ])("the linter objects to %j", (code, problem) => {
   expect(lintLua(code)).toEqual([expect.stringContaining(problem)]);

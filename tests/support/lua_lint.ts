@@ -28,6 +28,14 @@ export function lintLua(code: string): string[] {
   const lines = code.split("\n");
   const report = (node: Node, what: string) =>
     problems.push(`${what}: ${lines[(node.loc?.start.line ?? 1) - 1]}`);
+  const countLocals = (body: readonly Node[]) => {
+    let locals = 0;
+    for (const node of body) {
+      if (node.type === "LocalStatement") locals += node.variables.length;
+      if (node.type === "FunctionDeclaration") locals += 1;
+    }
+    if (locals > MOST_LOCALS) problems.push(`Too many locals: ${locals}`);
+  };
   const chunk = parse(code, {
     luaVersion: "5.1",
     scope: true,
@@ -37,17 +45,12 @@ export function lintLua(code: string): string[] {
       if (node.type === "AssignmentStatement" && node.init.length > 1) report(node, "Assign separately");
       if (node.type === "StringLiteral" && UNBOUNDED.test(node.raw)) report(node, "Unbounded pattern");
       if (node.type === "Comment") report(node, "Give the comment its own line");
+      if (node.type === "Chunk" || node.type === "FunctionDeclaration") countLocals(node.body);
     },
   });
   for (const name of (chunk as { globals?: Identifier[] }).globals ?? []) {
     if (!GLOBALS.has(name.name)) report(name, `Undefined name ${name.name}`);
   }
-  let locals = 0;
-  for (const node of chunk.body) {
-    if (node.type === "LocalStatement") locals += node.variables.length;
-    if (node.type === "FunctionDeclaration") locals += 1;
-  }
-  if (locals > MOST_LOCALS) problems.push(`Too many locals: ${locals}`);
   // With the flag allow-key-locking, Upstash would refuse the keys that scripts derive.
   if (code.startsWith("#!")) problems.push("Scripts take no flags");
   return problems;

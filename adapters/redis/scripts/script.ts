@@ -133,5 +133,8 @@ const COMMON =
  * @param fastPath code that may return the reply before any library is defined.
  */
 export function script(libraries: readonly string[], main: string, fastPath = ""): string {
-  return `${HEAD}${fastPath}${COMMON}${libraries.join("")}return run(function()${main}end)`;
+  const rest = `${COMMON}${libraries.join("")}return run(function()${main}end)`;
+  // To create a function, Lua searches the enclosing one's locals for each name that it uses, newest first.
+  // The names of the head are used most, and need no search from inside another function.
+  return `${HEAD}${fastPath}return (function()${rest} end)()`;
 }
