@@ -15,7 +15,13 @@ platform.onStop(() => {
 });
 await produce({
   settings,
-  put: (queue, jobs) => producer.enqueueMany(queue, jobs),
+  async put(queue, jobs) {
+    if (jobs.length % 2 === 1) return producer.enqueueMany(queue, jobs);
+    // The other batches are concurrent calls, which share requests. All end before any is repeated.
+    const calls = jobs.map(({ id, body }) => producer.enqueue(queue, body, { id }));
+    await Promise.allSettled(calls);
+    return Promise.all(calls);
+  },
   isStopping: () => stopping,
   poisonOneIn: 125,
 });
