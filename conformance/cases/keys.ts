@@ -1,4 +1,4 @@
-import type { BrokerQueue, Delivery } from "../../src/broker.ts";
+import type { BrokerQueue, Delivery, Enqueued } from "../../src/broker.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS } from "../case.ts";
 import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
@@ -275,6 +275,26 @@ export const uniqueCases: readonly ConformanceCase[] = [
         ["5"],
         "what runs",
       );
+    },
+  },
+  {
+    name: "jobs with one id have the same outcome in one enqueue as in one each",
+    needs: ["unique", "sharing"],
+    async run({ queue }) {
+      const kinds = [{}, { unique: "untilStarted" }, { unique: "latest" }] as const;
+      const orders = kinds.flatMap((a) => kinds.flatMap((b) => kinds.map((c) => [a, b, c])));
+      for (const [n, order] of orders.entries()) {
+        const jobs = (id: string) =>
+          order.map((kind, at) => job(id, { body: `${at}`, dedupe: true, ...kind }));
+        const outcome = async (added: readonly Enqueued[]) => ({
+          duplicates: added.map(({ duplicate }) => duplicate),
+          bodies: (await take(queue)).map(({ body }) => body),
+        });
+        const each: Enqueued[] = [];
+        for (const one of jobs(`each${n}`)) each.push(...(await put(queue, one)));
+        const expected = await outcome(each);
+        same(await outcome(await put(queue, ...jobs(`all${n}`))), expected, JSON.stringify(order));
+      }
     },
   },
   {

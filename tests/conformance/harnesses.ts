@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 320,
-  sqlite: 334,
-  redis: 334,
-  postgres: 334,
+  memory: 321,
+  sqlite: 335,
+  redis: 335,
+  postgres: 335,
   nats: 233,
   rabbitmq: 97,
 } as const;

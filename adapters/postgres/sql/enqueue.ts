@@ -43,9 +43,10 @@ begin
     if _job.latest and _job.id = _last.id and _last.dedupe = -1 then
       -- It replaces a job of the same enqueue, which has taken the id.
       _replaced := _replaced || _last.at;
-    elsif not (case when _job.dedupe >= 0 then eddy.take_id(_queue.n, _job.id, _now)
-      -- The jobs of this enqueue are not in the table yet.
-      else _job.id is distinct from _last.id and eddy.take_unique_id(_queue.n, _job.id, _job.latest, _now) end
+    -- The jobs of this enqueue are not in the table yet.
+    elsif (case when _job.id = _last.id then true
+      when _job.dedupe >= 0 then not eddy.take_id(_queue.n, _job.id, _now)
+      else not eddy.take_unique_id(_queue.n, _job.id, _job.latest, _now) end
     ) then
       _taken := _taken || _job.at;
       continue;
