@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { Verdict } from "../broker.ts";
+import { PARENT_HEADER, type Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../define/saved.ts";
@@ -296,7 +296,9 @@ export class HandlerRunner {
     const { delivery } = job;
     const { state, context } = this.#deps;
     // A run's verdict stores its last step, so it does not wait for another request.
-    state.addVerdict(job, verdict, context.isWorkflow ? now - state.options.settleWithinMs : now);
+    // Nor does that of a child whose parent waits, unless more jobs are in hand.
+    const isUrgent = context.isWorkflow || (state.waiting.length === 0 && PARENT_HEADER in delivery.headers);
+    state.addVerdict(job, verdict, isUrgent ? now - state.options.settleWithinMs : now);
     const event: Writable<Extract<QueueEvent, { type: "finished" }>> = {
       type: "finished",
       queue: this.#deps.state.name,
