@@ -177,6 +177,8 @@ export interface Broker extends SurveyMethods {
   readonly capabilities: ReadonlySet<Capability>;
   /** The number of HTTP requests so far. A drain's budget counts them. Always 0 if the engine needs none. */
   readonly requests: number;
+  /** True after `close`. A wait for a result then gives up. */
+  readonly isClosed?: boolean;
   /**
    * Returns a queue of this engine. Does no I/O.
    *

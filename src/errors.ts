@@ -276,7 +276,7 @@ export class ResultTimeoutError extends Error {
 
   constructor(jobId: string, timeoutMs: number, options?: ErrorOptions) {
     super(
-      `Job ${jobId} has no result after ${timeoutMs} ms. Wait longer, and check that its handler has the option keepDone`,
+      `Job ${jobId} has no result after ${timeoutMs} ms. Wait longer, and check that a worker or a drain runs its queue`,
       options,
     );
     this.jobId = jobId;

@@ -56,8 +56,8 @@ export interface Host extends Runner {
   withPorts<T>(
     work: (ports: Pick<DrainDeps, "broker" | "platform">, stopping?: AbortSignal) => Promise<T>,
   ): Promise<T>;
-  /** @param isEnqueue true if `close` must wait for the work. */
-  produce<T>(work: (producer: Producer) => Promise<T>, isEnqueue: boolean): Promise<T>;
+  /** @param onClose must make long work end soon, because `close` waits for it. */
+  produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T>;
   /** Returns the HTTP API with the dashboard's files. */
   api(tokens: Tokens): RouteHandler;
   /** Drains within the budget, by default for as long as the host allows after a response. */

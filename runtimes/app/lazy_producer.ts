@@ -6,6 +6,7 @@
 import type { GroupOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 import { EncodedBody } from "../../src/enqueue/new_jobs.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
+import { BrokerError } from "../../src/errors.ts";
 import type { Host } from "./host.ts";
 
 /** The methods of a {@linkcode Producer}. */
@@ -25,19 +26,40 @@ export function lazyProducer(
       async (...given: unknown[]) => {
         const args = snapshot(name, given);
         const call = (producer: Producer) => Reflect.get(producer, name).apply(producer, args);
-        const result = await produce(call, name.startsWith("enqueue"));
+        const result = await produce(call);
         if (name === "enqueue" || name === "enqueueMany") onEnqueued(args[0] as QueueRef);
         return result;
       },
     ]);
   return {
     ...Object.fromEntries(methods),
+    result: (...args: Parameters<Producer["result"]>) => resultUntilClose(produce, ...args),
     with: (transaction) =>
       lazyProducer(
-        (work, isEnqueue) => produce((producer) => work(producer.with(transaction)), isEnqueue),
+        (work, onClose) => produce((producer) => work(producer.with(transaction)), onClose),
         onEnqueued,
       ),
   };
+}
+
+/** Waits for a result. If the jobs are closed meanwhile, it looks once more, after their handlers have ended. */
+async function resultUntilClose(
+  produce: Host["produce"],
+  ...[queue, id, options = {}]: Parameters<Producer["result"]>
+): Promise<unknown> {
+  const stop = new AbortController();
+  const { signal = stop.signal } = options ?? {};
+  // The producer says what is wrong with other options.
+  const isValid = isPlain(options) && signal instanceof AbortSignal;
+  const given = isValid ? { ...options, signal: AbortSignal.any([signal, stop.signal]) } : options;
+  const wait = (producer: Producer): Promise<unknown> =>
+    producer.result(queue, id, given).catch(async (error: unknown) => {
+      if (!stop.signal.aborted || error !== stop.signal.reason) throw error;
+      const state = (await producer.find(queue, id))?.state;
+      if (state === "done" || state === "dead") return producer.result(queue, id);
+      throw new BrokerError("eddy", "result", `Cannot wait for job ${id}: the jobs were closed`);
+    });
+  return await produce(wait, () => stop.abort());
 }
 
 /** Returns arguments that stay as they are, even if the caller changes its objects while Eddy connects. */

@@ -50,7 +50,7 @@ export function processHost(settings: Settings): Host {
     },
     waitUntil,
     withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
-    produce: async (work, isEnqueue) => (await session()).produce(work, isEnqueue),
+    produce: async (work, onClose) => (await session()).produce(work, onClose),
     async drain(options = {}) {
       assertMayRunJobs();
       return (await session()).drain(options);

@@ -26,7 +26,8 @@ export class Session {
   readonly #definition: () => WorkerDefinition;
   readonly #stop = new AbortController();
   readonly #drains = new Set<Promise<DrainReport>>();
-  readonly #enqueues = new Set<Promise<unknown>>();
+  /** The producer's pending calls, each with its `onClose`. */
+  readonly #calls = new Map<Promise<unknown>, (() => void) | undefined>();
   #starting: Promise<RunningWorker> | undefined;
 
   constructor(connection: Connection, platform: Platform, definition: () => WorkerDefinition) {
@@ -47,9 +48,9 @@ export class Session {
     return this.#stop.signal;
   }
 
-  async produce<T>(work: (producer: Producer) => Promise<T>, isEnqueue: boolean): Promise<T> {
+  async produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T> {
     const call = work(this.producer);
-    if (isEnqueue) this.#enqueues.add(call);
+    this.#calls.set(call, onClose);
     try {
       return await call;
     } catch (error) {
@@ -57,7 +58,7 @@ export class Session {
       if (isEddyError(cause) && cause.code === "broker-refused") this.reopen();
       throw error;
     } finally {
-      this.#enqueues.delete(call);
+      this.#calls.delete(call);
     }
   }
 
@@ -105,7 +106,8 @@ export class Session {
     const reason = "the jobs were closed";
     this.#stop.abort(reason);
     await Promise.allSettled([...this.#drains, stop(this.#starting, reason)]);
-    await Promise.allSettled(this.#enqueues);
+    for (const onClose of this.#calls.values()) onClose?.();
+    await Promise.allSettled(this.#calls.keys());
     await this.#connection.release();
   }
 }

@@ -80,7 +80,8 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
       wasMissing = isMissing;
       if (isMissing) continue;
     } catch (error) {
-      if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
+      if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError || broker.isClosed)
+        throw error;
       cause = error;
     }
     if (leftMs() <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });

@@ -116,8 +116,7 @@ function refusalOf(error: Error): Refusal | undefined {
   if (error instanceof ResultLostError)
     return new Refusal(409, error.code, `The job is done. ${error.reason}`);
   if (error instanceof ResultTimeoutError) {
-    const message =
-      "The job has no result yet. Ask again, and check that its handler has the option keepDone";
+    const message = "The job has no result yet. Ask again, and check that a worker or a drain runs its queue";
     return new Refusal(504, error.code, message);
   }
   return error instanceof BrokerError || error instanceof EnqueueError ? brokerRefusal(error) : undefined;

@@ -46,6 +46,36 @@ test("close waits for enqueues that nobody awaits", async () => {
   expect(await Promise.all(calls)).toHaveLength(3_500);
 });
 
+test("close gives a pending result the value of a job that finishes meanwhile, and ends the other waits", async () => {
+  const started = Promise.withResolvers<void>();
+  const slow = queue("slow").handle(async () => {
+    started.resolve();
+    await Bun.sleep(100);
+    return 7;
+  }, kept);
+  const jobs = create({ queues: [slow] });
+  await jobs.start();
+  const results = [slow, numbers].map(async (to) => {
+    const { id } = await jobs.enqueue(to, 1);
+    return jobs.result(to, id, { timeoutMs: 3_000 }).catch((error) => error.message);
+  });
+  await started.promise;
+  await Bun.sleep(30);
+  await jobs.close();
+  expect(await Promise.all(results)).toEqual([7, expect.stringContaining("the jobs were closed")]);
+});
+
+test("a result still ends with the caller's signal, and refuses one that is none", async () => {
+  const jobs = create({});
+  const { id } = await jobs.enqueue(numbers, 1);
+  const stop = new AbortController();
+  const result = jobs.result(numbers, id, { signal: stop.signal }).catch((error) => error);
+  await Bun.sleep(30);
+  stop.abort("enough");
+  expect(await result).toBe("enough");
+  await expect(jobs.result(numbers, id, { signal: 1 as never })).rejects.toThrow("signal");
+});
+
 test("an enqueue stores what its arguments were at the call", async () => {
   const [rows, files] = [queue<{ n: number }>("rows"), queue("files", { codec: "bytes" })];
   const jobs = create({});
