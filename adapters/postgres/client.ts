@@ -94,6 +94,21 @@ export function isOutsideTransaction(client: PostgresClient): boolean {
   );
 }
 
+interface Globals {
+  readonly process?: {
+    getBuiltinModule?(name: "node:util"): { types: { isProxy(value: unknown): boolean } } | undefined;
+  };
+}
+
+/**
+ * True if the client sends a statement to the same place for every caller. A proxy may pick the transaction
+ * or the database of its caller. False if the runtime cannot tell.
+ */
+export function isSameForAllCallers(client: PostgresClient): boolean {
+  const isProxy = (globalThis as Globals).process?.getBuiltinModule?.("node:util")?.types.isProxy;
+  return isProxy !== undefined && ![client, driverOf(client)].some(isProxy) && isOutsideTransaction(client);
+}
+
 /**
  * True if a reply with the column `pid` shows that no pooler is in between. A pooler gives its clients a
  * made-up process id. Only `postgres` reveals the id that it was given.

@@ -52,6 +52,8 @@ export interface ConnectionOptions {
   /** True if each statement is an HTTP request. */
   readonly isHttp: boolean;
   readonly listen: PostgresListen | undefined;
+  /** False while listening would leave no connection for statements. */
+  readonly hasRoom: () => boolean;
   readonly schema: string;
   readonly onWarning: (text: string) => void;
   /** The broker's own connection, if `query` runs statements within a caller's transaction. */
@@ -159,7 +161,10 @@ export class Connection {
     const ignore = (): void => {};
     const subscription =
       this.#jobSubscriptions.get(queue) ??
-      new JobSubscription((listeners, onEnd) => {
+      new JobSubscription(async (listeners, onEnd) => {
+        // The caller polls instead.
+        if (!this.#options.hasRoom())
+          throw new BrokerError("postgres", "watch", "Cannot watch: the pool has no connection to spare");
         const onReport = (hash: string, hasEnded: boolean): void => {
           for (const name of [hash, ANY_JOB]) listeners.notify(name, hasEnded);
         };

@@ -18,6 +18,7 @@ interface Driver {
   unsafe?: unknown;
   connect?(): Promise<PgConnection>;
   totalCount?: number;
+  idleCount?: number;
   options?: { max?: number };
 }
 
@@ -35,6 +36,14 @@ export function listenOf(client: PostgresClient): PostgresListen | undefined {
   if (driver.options?.max === 1) return undefined;
   return (channel, onMessage, onEnd) =>
     (pools.get(driver) ?? new PoolListeners(driver)).add({ channel, onMessage, onEnd });
+}
+
+/** False if listening would take the last free connection of a `pg` pool. */
+export function hasRoomToListen(client: PostgresClient): boolean {
+  const driver = driverOf(client) as Driver;
+  const { totalCount, idleCount = 0, options } = driver;
+  if (typeof totalCount !== "number" || pools.has(driver)) return true;
+  return (options?.max ?? Infinity) - totalCount + idleCount > 1;
 }
 
 function ownListen(driver: Driver): PostgresListen {

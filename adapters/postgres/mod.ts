@@ -45,13 +45,14 @@ import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import {
   isNeonOverHttp,
   isOutsideTransaction,
+  isSameForAllCallers,
   type PostgresClient,
   type PostgresListen,
   queryOf,
 } from "./client.ts";
 import { Connection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
-import { listenOf } from "./listen.ts";
+import { hasRoomToListen, listenOf } from "./listen.ts";
 import { Opener } from "./opener.ts";
 import { PostgresQueue } from "./queue.ts";
 
@@ -96,7 +97,6 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
 export class PostgresBroker implements Broker {
   readonly name = "postgres";
   readonly #capabilities: ReadonlySet<Capability>;
-  readonly #withSharing: ReadonlySet<Capability>;
   readonly #connection: Connection;
   readonly #opener: Opener;
   readonly #options: PostgresBrokerOptions;
@@ -120,21 +120,20 @@ export class PostgresBroker implements Broker {
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
     const capabilities = new Set(CAPABILITIES);
     if (listen === undefined) capabilities.delete("wake");
+    if (isSameForAllCallers(client)) capabilities.add("sharing");
     this.#capabilities = capabilities;
-    this.#withSharing = new Set([...capabilities, "sharing"]);
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
-    this.#connection = connection ?? new Connection({ query, isHttp, listen, schema, onWarning });
+    const hasRoom = () => options.listen !== undefined || hasRoomToListen(client);
+    this.#connection = connection ?? new Connection({ query, isHttp, listen, hasRoom, schema, onWarning });
     this.#opener = new Opener(this.#connection);
   }
 
   get capabilities(): ReadonlySet<Capability> {
     const { isOutdated, isBeforeVersion5, isBeforeVersion6 } = this.#connection;
-    // Asked for each call, because a proxy may stand for its caller's transaction.
-    const all = isOutsideTransaction(this.#options.client) ? this.#withSharing : this.#capabilities;
-    if (!isBeforeVersion6) return all;
+    if (!isBeforeVersion6) return this.#capabilities;
     const lacking = ["commit", isBeforeVersion5 && "signals", isOutdated && "groups"];
-    return new Set([...all].filter((one) => !lacking.includes(one)));
+    return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
   }
 
   get requests(): number {

@@ -31,7 +31,7 @@ test("only pools share requests, because other clients may be in a transaction",
   await sql.end();
 });
 
-test("a client that stands for the caller's transaction shares nothing while there is one", async () => {
+test("a client that stands for the caller's transaction shares nothing", async () => {
   const sql = server.client(10);
   const current = new AsyncLocalStorage<object>();
   const client = new Proxy(sql, { get: (_, name) => Reflect.get(current.getStore() ?? sql, name) });
@@ -49,6 +49,58 @@ test("a client that stands for the caller's transaction shares nothing while the
   const found = await Promise.all(["inside", "outside"].map((id) => producer.find(work, id)));
   expect(found.map((job) => job?.id)).toEqual([undefined, "outside"]);
   await sql.end();
+});
+
+test("a proxy that picks the caller's database stores each job there", async () => {
+  const tenants = ["tenant_a", "tenant_b"];
+  const sql = server.client();
+  for (const name of tenants) await sql.unsafe(`create database ${name}`);
+  const pools = tenants.map((name) => new pg.Pool({ connectionString: server.url.replace(/\w+$/, name) }));
+  const readers = pools.map((client) => new Producer({ broker: new PostgresBroker({ client }), platform }));
+  const work = queue("tenants");
+  for (const reader of readers) await reader.enqueue(work, 0);
+  const current = new AsyncLocalStorage<pg.Pool>();
+  const client = new Proxy(pools[0]!, {
+    get(first, name) {
+      const pool = current.getStore() ?? first;
+      const value = Reflect.get(pool, name);
+      return typeof value === "function" ? value.bind(pool) : value;
+    },
+  });
+  const producer = new Producer({ broker: new PostgresBroker({ client }), platform });
+  await Promise.all(
+    pools.map((pool, n) => current.run(pool, () => producer.enqueue(work, n, { id: `${n}` }))),
+  );
+  const found = await Promise.all(readers.flatMap((reader) => ["0", "1"].map((id) => reader.find(work, id))));
+  expect(found.map((job) => job?.id)).toEqual(["0", undefined, undefined, "1"]);
+  await Promise.all([sql, ...pools].map((one) => one.end()));
+});
+
+test("a wait for a result leaves a pool its last free connection", async () => {
+  const pool = new pg.Pool({ connectionString: server.url, max: 2 });
+  const producer = new Producer({ broker: new PostgresBroker({ client: pool }), platform });
+  const held = await pool.connect();
+  const { id } = await producer.enqueue(queue("last"), null);
+  const result = producer.result(queue("last"), id);
+  const broker = server.connect();
+  const opened = broker.queue("last", { leaseMs: 60_000, requestTimeoutMs: 30_000, dedupeWindowMs: 0 });
+  await opened.open();
+  await Bun.sleep(200);
+  expect((await pool.query("select 1 n")).rows).toEqual([{ n: 1 }]);
+  await settle(opened, await take(opened), KEEP);
+  expect(await result).toBeNull();
+  held.release();
+  await Promise.all([broker.close(), pool.end()]);
+});
+
+test("a wait for a result ends with an error after its broker was closed", async () => {
+  const broker = server.connect();
+  const producer = new Producer({ broker, platform });
+  const { id } = await producer.enqueue(queue("closed"), null);
+  const result = producer.result(queue("closed"), id, { timeoutMs: 8_000 }).catch((error) => error.message);
+  await Bun.sleep(50);
+  await broker.close();
+  expect(await result).toContain("the broker is closed");
 });
 
 test("calls do not wait for one whose id an open transaction holds", async () => {
