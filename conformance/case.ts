@@ -40,6 +40,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "groups",
   "history",
   "rate",
+  "sharing",
   "signals",
   "watchJob",
   "writeRecords",
