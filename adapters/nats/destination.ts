@@ -27,7 +27,7 @@ export interface Destination {
 
 /**
  * @param failures a saved text to send along, if there is room for it.
- * @param turn set if a record decides the move.
+ * @param turn the turn of the job's record, if it has one.
  * @throws {BrokerError} if the copy is too large. The delivery is then lost.
  */
 export function destinationOf(
@@ -40,8 +40,8 @@ export function destinationOf(
   const { id, enqueuedAt } = held.delivery;
   const place = placeFor(queue, held, verdict);
   const headers: HeaderList = [
-    // A killed server may count a delivery twice. The record would then take an earlier, stale copy
-    // for its own.
+    // A killed server may give two deliveries the same count. Without the turn, it would drop the second copy
+    // as a duplicate.
     [H.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
     [H.id, id],
     [H.uid, identifyDelivered(held.message).uid],
@@ -122,8 +122,8 @@ export function originOf({ headers }: StoredMessage): Pick<Location, "stream" | 
 }
 
 /**
- * Returns a name for a delivery, so that the server stores its copy only once. A stream that was made anew counts
- * from 1 again, so the name also holds the time.
+ * Returns a name for a delivery, so that the server stores its copy only once. A recreated stream counts from
+ * 1 again, so the name also holds the time.
  */
 function nameOf({ message: { info } }: Held): string {
   return `${info.stream}:${info.streamSequence}:${info.storedNs}:${info.delivered}`;

@@ -53,7 +53,7 @@ export interface ConnectionOptions {
   readonly isHttp: boolean;
   readonly listen: PostgresListen | undefined;
   /** False while listening would leave no connection for statements. */
-  readonly hasRoom: () => boolean;
+  readonly hasSpareConnection: () => boolean;
   readonly schema: string;
   readonly onWarning: (text: string) => void;
   /** The broker's own connection, if `query` runs statements within a caller's transaction. */
@@ -163,7 +163,7 @@ export class Connection {
       this.#jobSubscriptions.get(queue) ??
       new JobSubscription(async (listeners, onEnd) => {
         // The caller polls instead.
-        if (!this.#options.hasRoom())
+        if (!this.#options.hasSpareConnection())
           throw new BrokerError("postgres", "watch", "Cannot watch: the pool has no connection to spare");
         const onReport = (hash: string, hasEnded: boolean): void => {
           for (const name of [hash, ANY_JOB]) listeners.notify(name, hasEnded);

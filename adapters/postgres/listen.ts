@@ -39,7 +39,7 @@ export function listenOf(client: PostgresClient): PostgresListen | undefined {
 }
 
 /** False if listening would take the last free connection of a `pg` pool. */
-export function hasRoomToListen(client: PostgresClient): boolean {
+export function hasSpareConnection(client: PostgresClient): boolean {
   const driver = driverOf(client) as Driver;
   const { totalCount, idleCount = 0, options } = driver;
   if (typeof totalCount !== "number" || pools.has(driver)) return true;

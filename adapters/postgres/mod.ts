@@ -52,7 +52,7 @@ import {
 } from "./client.ts";
 import { Connection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
-import { hasRoomToListen, listenOf } from "./listen.ts";
+import { hasSpareConnection, listenOf } from "./listen.ts";
 import { Opener } from "./opener.ts";
 import { PostgresQueue } from "./queue.ts";
 
@@ -124,8 +124,16 @@ export class PostgresBroker implements Broker {
     this.#capabilities = capabilities;
     this.#options = options;
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
-    const hasRoom = () => options.listen !== undefined || hasRoomToListen(client);
-    this.#connection = connection ?? new Connection({ query, isHttp, listen, hasRoom, schema, onWarning });
+    this.#connection =
+      connection ??
+      new Connection({
+        query,
+        isHttp,
+        listen,
+        hasSpareConnection: () => options.listen !== undefined || hasSpareConnection(client),
+        schema,
+        onWarning,
+      });
     this.#opener = new Opener(this.#connection);
   }
 

@@ -56,7 +56,7 @@ export interface Host extends Runner {
   withPorts<T>(
     work: (ports: Pick<DrainDeps, "broker" | "platform">, stopping?: AbortSignal) => Promise<T>,
   ): Promise<T>;
-  /** @param onClose must make long work end soon, because `close` waits for it. */
+  /** @param onClose called by `close` to interrupt the work. `close` then waits for the work to end. */
   produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T>;
   /** Returns the HTTP API with the dashboard's files. */
   api(tokens: Tokens): RouteHandler;

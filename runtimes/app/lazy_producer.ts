@@ -42,14 +42,14 @@ export function lazyProducer(
   };
 }
 
-/** Waits for a result. If the jobs are closed meanwhile, it looks once more, after their handlers have ended. */
+/** Waits for a result. After `close` has stopped the worker, it polls once more and then gives up. */
 async function resultUntilClose(
   produce: Host["produce"],
   ...[queue, id, options = {}]: Parameters<Producer["result"]>
 ): Promise<unknown> {
   const stop = new AbortController();
   const { signal = stop.signal } = options ?? {};
-  // The producer says what is wrong with other options.
+  // Invalid options are passed on unchanged, so that the producer reports them.
   const isValid = isPlain(options) && signal instanceof AbortSignal;
   const given = isValid ? { ...options, signal: AbortSignal.any([signal, stop.signal]) } : options;
   const wait = (producer: Producer): Promise<unknown> =>

@@ -36,8 +36,8 @@ const PAGE_VERSION = "1";
 export const FIRST_SWEEP_MS = 600_000;
 
 /**
- * Returns how long an owner must outlast the use of its pages, in milliseconds. Without `atomic`, a worker that has
- * lost the run may still add a page.
+ * Returns how long an owner must outlast the use of its pages, in milliseconds. Without `atomic`, a worker
+ * that has lost the run may still add a page.
  */
 export function lateWritesMs({ capabilities }: Pick<Broker, "capabilities">): number {
   return capabilities.has("atomic") ? 0 : FIRST_SWEEP_MS;

@@ -134,7 +134,7 @@ const COMMON =
  */
 export function script(libraries: readonly string[], main: string, fastPath = ""): string {
   const rest = `${COMMON}${libraries.join("")}return run(function()${main}end)`;
-  // To create a function, Lua searches the enclosing one's locals for each name that it uses, newest first.
-  // The names of the head are used most, and need no search from inside another function.
+  // The wrapper makes the libraries faster to define. Lua finds a closure's variables by a linear search of
+  // the locals, and inside the wrapper those of the head are upvalues, which need no search.
   return `${HEAD}${fastPath}return (function()${rest} end)()`;
 }
