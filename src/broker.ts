@@ -24,7 +24,7 @@ import type { Commit } from "./port/commit.ts";
 import type { GroupMethods, MemberAck, NewGroup } from "./port/groups.ts";
 import type { HistoryReply, HistoryRequest } from "./port/history.ts";
 import type { JobWatchMethods, Watch } from "./port/job_watch.ts";
-import type { RecordMethods, RecordSummary } from "./port/records.ts";
+import type { QueueRecord, RecordMethods, RecordSummary } from "./port/records.ts";
 import type { QueueRules } from "./port/rules.ts";
 import type { Signal, SignalMethods, Wait } from "./port/signals.ts";
 import type { SurveyMethods } from "./port/survey.ts";
@@ -244,6 +244,13 @@ export interface NewJob {
   readonly saved?: string | undefined;
   /** A group to store in the same step. Its first member brings it. Needs `groups`. */
   readonly opens?: NewGroup | undefined;
+  /**
+   * New records of the job's queue, without a due time. They are stored in the same step, if and only if the job
+   * is added. Needs `commit`.
+   *
+   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave them behind.
+   */
+  readonly records?: readonly QueueRecord[] | undefined;
 }
 
 /** The outcome for one job of an enqueue. */
@@ -550,7 +557,7 @@ export interface PeekedJob {
  * `diedAt` is a dead letter.
  */
 export interface MovedJob
-  extends Omit<NewJob, "delayMs">,
+  extends Omit<NewJob, "delayMs" | "records">,
     Pick<PeekedJob, "attempts" | "enqueuedAt" | "dueAt" | "error" | "diedAt" | "signals"> {
   /** The job's last wait, as far as that still applies. Left out if both lists would be empty. */
   readonly wait?: Omit<Wait, "seen"> | undefined;

@@ -76,6 +76,8 @@ export interface JobDetails
   readonly result?: unknown;
   /** Why that value could not be kept. */
   readonly resultLost?: string;
+  /** Unset if it has none. */
+  readonly tags?: readonly string[];
   /** Set for the run of a workflow. */
   readonly run?: RunDetails;
 }

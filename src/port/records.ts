@@ -27,8 +27,16 @@ export interface QueueRecord {
 export type RecordQuery =
   /** The records with these names, in any order. The reply has all that exist. */
   | { readonly kind: "named"; readonly names: readonly string[] }
-  /** The records whose names lie strictly between these two, in the order of their bytes. */
-  | { readonly kind: "range"; readonly after: string; readonly before: string }
+  /**
+   * The records whose names lie strictly between these two, in the order of their bytes. With `commit`, at most
+   * `limit` of them.
+   */
+  | {
+      readonly kind: "range";
+      readonly after: string;
+      readonly before: string;
+      readonly limit?: number | undefined;
+    }
   /** The records that are due, earliest first. They stay due until they are written. */
   | { readonly kind: "due" };
 

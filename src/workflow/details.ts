@@ -27,6 +27,32 @@ export type RunStatus =
   | "failed"
   | "cancelled";
 
+/** One attempt of a step. */
+export interface AttemptDetails {
+  readonly at: number;
+  /** Unset while it runs. */
+  readonly endedAt?: number | undefined;
+  readonly error?: string | undefined;
+  /** True if a stop, a cancel or a lost race has ended it. It does not count as an attempt. */
+  readonly isInterrupted?: true | undefined;
+}
+
+/** A line of `run.log`. */
+export interface LogLine {
+  readonly at: number;
+  readonly level: "info" | "warn" | "error";
+  /** The message, and then its fields as JSON. */
+  readonly text: string;
+  /** The name of the step that wrote it. */
+  readonly step?: string | undefined;
+}
+
+/** A change from outside, as the run has carried it out. */
+export interface RunEvent {
+  readonly at: number;
+  readonly type: "cancelled" | "paused" | "resumed" | "restarted" | "woken";
+}
+
 /** Times are Unix milliseconds. */
 export interface CallDetails {
   /** Repeated names are numbered, as in `send #2`. An undo is named `undo charge`. */
@@ -40,7 +66,13 @@ export interface CallDetails {
   readonly attempts?: number | undefined;
   /** When an open call's sleep, timeout or backoff ends. */
   readonly until?: number | undefined;
+  /** Each attempt of a step, also those before a redrive. Oldest first. */
+  readonly history?: readonly AttemptDetails[] | undefined;
   readonly value?: unknown;
+  /** True if the step hides its value. */
+  readonly isHidden?: true | undefined;
+  /** The stack of a failed step's error. */
+  readonly stack?: string | undefined;
   /** The error of a failed call, or that of an open step's last attempt. */
   readonly error?: PlainError | undefined;
   readonly child?: JobRef | undefined;
@@ -52,6 +84,9 @@ export interface RunDetails {
   readonly reason?: string | undefined;
   /** In the order in which they were made. Unset in lists of jobs. */
   readonly calls?: readonly CallDetails[] | undefined;
+  /** These two are set with `calls`, and are in order. */
+  readonly log?: readonly LogLine[] | undefined;
+  readonly events?: readonly RunEvent[] | undefined;
 }
 
 export const JOURNAL_LOST = "the store has lost a part of its journal";
