@@ -9,21 +9,31 @@ import {
   MOST_RECORDS_LENGTH,
   type QueueRecord,
   type RecordPage,
+  type RecordQuery,
   type RecordSummary,
   type RecordWrite,
 } from "../../src/broker.ts";
 
 /** Returns as many of these records as fit into a page. */
-export function pageOf(names: readonly string[], read: (name: string) => QueueRecord): RecordPage {
+export function pageOf(
+  names: readonly string[],
+  read: (name: string) => QueueRecord,
+  limit: number = MOST_RECORDS,
+): RecordPage {
   const records: QueueRecord[] = [];
   let length = 0;
   for (const name of names) {
-    if (records.length === MOST_RECORDS || length >= MOST_RECORDS_LENGTH) break;
+    if (records.length === limit || length >= MOST_RECORDS_LENGTH) break;
     const record = read(name);
     records.push(record);
     length += record.value.length;
   }
   return { records, hasMore: records.length < names.length };
+}
+
+/** Returns the most records that the page for a range or for the due records may have. */
+export function limitOf(query: RecordQuery): number {
+  return Math.min((query.kind === "range" && query.limit) || MOST_RECORDS, MOST_RECORDS);
 }
 
 /** Returns the summary for a claim. `dueInMs` may be negative or `Infinity`. */

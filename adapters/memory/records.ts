@@ -6,7 +6,7 @@ import {
   type RecordSummary,
   type RecordWrite,
 } from "../../src/broker.ts";
-import { pageOf, summaryOf } from "../kit/records.ts";
+import { limitOf, pageOf, summaryOf } from "../kit/records.ts";
 
 interface Entry {
   readonly record: QueueRecord;
@@ -31,7 +31,7 @@ export class Records {
       query.kind === "range"
         ? all.filter((name) => name > query.after && name < query.before).sort()
         : all.filter((name) => entry(name).dueAt <= now).sort((a, b) => entry(a).dueAt - entry(b).dueAt);
-    return pageOf(names, (name) => entry(name).record);
+    return pageOf(names, (name) => entry(name).record, limitOf(query));
   }
 
   write(writes: readonly RecordWrite[], now: number): boolean {

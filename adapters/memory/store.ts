@@ -446,6 +446,7 @@ export class QueueStore {
       diedAt: 0,
       saved: job.saved,
     };
+    if (job.records !== undefined) this.records.put(job.records, at.now);
     this.#index.add(added);
     this.#ids.hold(added);
     if (job.delayMs > 0) this.#delayed.push(added);

@@ -92,6 +92,8 @@ function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boo
     key ?? null,
     place?.turn ?? null,
   );
+  for (const { name, version, value } of job.records ?? [])
+    sql.records.put.run(queue, name, version, null, value);
   return true;
 }
 

@@ -27,8 +27,7 @@ const SUMMARY = `json_array(
 const STATEMENTS = {
   get: "SELECT version, value FROM eddy_records WHERE queue = ? AND name = ?",
   version: "SELECT version FROM eddy_records WHERE queue = ? AND name = ?",
-  range: `SELECT name FROM eddy_records WHERE queue = ? AND name > ? AND name < ?
-    ORDER BY name LIMIT ${MOST_RECORDS + 1}`,
+  range: "SELECT name FROM eddy_records WHERE queue = ? AND name > ? AND name < ? ORDER BY name LIMIT ?",
   due: `SELECT name FROM eddy_records INDEXED BY eddy_records_due WHERE queue = ? AND due_at <= ?
     ORDER BY due_at LIMIT ${MOST_RECORDS + 1}`,
   put: "INSERT OR REPLACE INTO eddy_records (queue, name, version, due_at, value) VALUES (?, ?, ?, ?, ?)",

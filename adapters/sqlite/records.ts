@@ -4,7 +4,7 @@
  * @module
  */
 import type { QueueRecord, RecordPage, RecordQuery, RecordSummary, RecordWrite } from "../../src/broker.ts";
-import { pageOf, summaryOf } from "../kit/records.ts";
+import { limitOf, pageOf, summaryOf } from "../kit/records.ts";
 import type { Tables } from "./statements.ts";
 
 export function readRecords({ sql, queue }: Tables, query: RecordQuery, now: number): RecordPage {
@@ -14,12 +14,13 @@ export function readRecords({ sql, queue }: Tables, query: RecordQuery, now: num
   };
   if (query.kind === "named")
     return { records: query.names.flatMap((name) => read(name) ?? []), hasMore: false };
+  const limit = limitOf(query);
   const rows =
     query.kind === "due"
       ? sql.records.due.all(queue, now)
-      : sql.records.range.all(queue, query.after, query.before);
+      : sql.records.range.all(queue, query.after, query.before, limit + 1);
   const names = rows.map(({ name }) => String(name));
-  return pageOf(names, (name) => read(name) as QueueRecord);
+  return pageOf(names, (name) => read(name) as QueueRecord, limit);
 }
 
 /** Returns false, and writes nothing, if a record has another version. */

@@ -9,7 +9,9 @@ import {
   type Commit,
   type FollowUp,
   MOST_RECORD_LENGTH,
+  MOST_RECORDS,
   MOST_SIGNALS_LENGTH,
+  type NewJob,
   type Settlement,
   type Verdict,
 } from "../../src/broker.ts";
@@ -22,6 +24,8 @@ import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, t
 const SAVE = { kind: "save", saved: "1" } as const;
 const KINDS: readonly Settlement["verdict"][] = [SAVE, ACK, RETRY, DEAD, RELEASE];
 const KEEP = { kind: "ack", keep: { forMs: LONG_MS, most: 10 } } as const satisfies Verdict;
+const RANGE = { kind: "range", after: "r:", before: "r;" } as const;
+const TEXT = '"€\n\\| '.repeat(500);
 
 /** Returns a commit that writes the record `name`, adds the job `name` to a queue, and answers its job `p`. */
 function commitOf(name: string, target: BrokerQueue): Commit<FollowUp> {
@@ -35,6 +39,16 @@ function commitOf(name: string, target: BrokerQueue): Commit<FollowUp> {
 async function valuesOf(queue: BrokerQueue, ...names: string[]): Promise<(string | undefined)[]> {
   const page = await queue.readRecords?.({ kind: "named", names });
   return names.map((name) => page?.records.find((one) => one.name === name)?.value);
+}
+
+async function namesOf(queue: BrokerQueue): Promise<string[] | undefined> {
+  return (await queue.readRecords?.(RANGE))?.records.map(({ name }) => name);
+}
+
+/** Returns a job with the records `r:NAME:1`, which is empty, and `r:NAME:2`. */
+function withRecords(id: string, name: string, more: Partial<NewJob> = {}): NewJob {
+  const records = ["", TEXT].map((value, at) => ({ name: `r:${name}:${at + 1}`, version: "1", value }));
+  return job(id, { dedupe: true, records, ...more });
 }
 
 async function isTaken(queue: BrokerQueue, id: string): Promise<boolean | undefined> {
@@ -124,6 +138,76 @@ export const commitCases: readonly ConformanceCase[] = [
       const deletions = names.map((name) => ({ name, ifVersion: "1", version: "2", value: undefined }));
       same(await other.writeRecords?.(deletions, []), true, "the deletion");
       same((await queue.readRecords?.(range))?.records, [], "the records after it");
+    },
+  },
+  {
+    name: "commit: an enqueue stores the records of the jobs that it adds, and only once",
+    needs: ["commit"],
+    async run({ queue, other }) {
+      const jobs = [
+        withRecords("a", "a"),
+        withRecords("a", "copy"),
+        withRecords("b", "b", { dedupe: false }),
+      ];
+      await queue.enqueue("first", jobs);
+      same(await namesOf(other), ["r:a:1", "r:a:2", "r:b:1", "r:b:2"], "the records");
+      same(await valuesOf(other, "r:a:1", "r:a:2"), ["", TEXT], "their values");
+      const writes = [
+        { name: "r:a:1", version: "2", value: undefined },
+        { name: "r:a:2", version: "2", value: "" },
+      ];
+      await other.settle([{ delivery: await takeOne(other), verdict: { ...SAVE, writes } }]);
+      const deletion = { name: "r:b:1", ifVersion: "1", version: "2", value: undefined };
+      same(await other.writeRecords?.([deletion], []), true, "a write with the version of the job's record");
+      await queue.enqueue("first", jobs);
+      await put(queue, withRecords("a", "a"), withRecords("c", "c", { delayMs: LONG_MS }));
+      same(await namesOf(other), ["r:a:2", "r:b:2", "r:c:1", "r:c:2"], "after a repeat and a duplicate");
+      same(await valuesOf(other, "r:a:1", "r:a:2"), [undefined, ""], "the changed records");
+    },
+  },
+  {
+    name: "commit: the jobs of a save and of each verdict bring their records, also to another queue",
+    needs: ["commit"],
+    async run({ open }) {
+      for (const verdict of KINDS) {
+        const [{ queue, other }, { queue: theirs }] = [await open(), await open()];
+        await put(queue, "a");
+        await put(theirs, job("taken", { dedupe: true }));
+        const enqueue = [
+          { queue: queue.name, job: withRecords("x", "own"), dedupeWindowMs: LONG_MS },
+          { queue: theirs.name, job: withRecords("taken", "taken"), dedupeWindowMs: LONG_MS },
+          { queue: theirs.name, job: withRecords("x", "x"), dedupeWindowMs: LONG_MS },
+        ];
+        const settlement = { delivery: await takeOne(queue), verdict: { ...verdict, enqueue } };
+        await queue.settle([settlement]);
+        same(await namesOf(other), ["r:own:1", "r:own:2"], `the own records of ${verdict.kind}`);
+        same(await valuesOf(theirs, "r:x:1", "r:x:2"), ["", TEXT], `the other records of ${verdict.kind}`);
+        await theirs.writeRecords?.([{ name: "r:x:1", ifVersion: "1", version: "2", value: undefined }], []);
+        await queue.settle([settlement]);
+        same(await namesOf(theirs), ["r:x:2"], `the records after a repeated ${verdict.kind}`);
+      }
+    },
+  },
+  {
+    name: "commit: one enqueue stores thousands of records, and a range returns as many as its limit",
+    needs: ["commit"],
+    async run({ queue, other }) {
+      const names = idsOf("r:", 3_000).sort();
+      const jobs = idsOf("j", 200).map((id, at) => {
+        const own = names.slice(at * 15, at * 15 + 15);
+        return job(id, { records: own.map((name) => ({ name, version: "1", value: "" })) });
+      });
+      await put(queue, ...jobs);
+      for (const [start, limit, hasMore] of [
+        [0, 1, true],
+        [0, MOST_RECORDS, true],
+        [2_990, 9, true],
+        [2_990, 11, false],
+      ] as const) {
+        const page = await other.readRecords?.({ ...RANGE, after: names[start - 1] ?? "r:", limit });
+        const found = [page?.records.map(({ name }) => name), page?.hasMore];
+        same(found, [names.slice(start, start + limit), hasMore], `${limit} from ${start} on`);
+      }
     },
   },
   {

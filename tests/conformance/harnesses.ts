@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 321,
-  sqlite: 335,
-  redis: 335,
-  postgres: 335,
-  nats: 233,
+  memory: 324,
+  sqlite: 338,
+  redis: 338,
+  postgres: 338,
+  nats: 236,
   rabbitmq: 97,
 } as const;
 
