@@ -32,7 +32,7 @@ export class Bodies {
   readonly #parts: Uint8Array[] = [];
   #size = 0;
 
-  /** Returns jobs as the type `new_job` of the database. */
+  /** Returns jobs as the type `new_job` of the database, with their records. */
   add(jobs: readonly NewJob[], windowMs: number): object[] {
     return jobs.map((job, at) => {
       const { id, body, key, saved, unique } = job;
@@ -55,6 +55,7 @@ export class Bodies {
         latest: unique && unique === "latest",
         key,
         saved,
+        records: job.records,
         is_text: typeof body === "string",
         start,
         size: part.length,

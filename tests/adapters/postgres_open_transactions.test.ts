@@ -65,6 +65,36 @@ describe.each(["commit", "rollback"])("a transaction that ends with %s", (end) =
     }
   }
 
+  test("stores the records of its job only with a commit, and blocks no other records", async () => {
+    const queue = await open();
+    const record = (name: string) => ({ name, version: "1", value: "" });
+    const bringing = (id: string) => job(id, { dedupe: true, records: [record(id)] });
+    const names = async () =>
+      (await queue.readRecords!({ kind: "range", after: "", before: "~" })).records.map(({ name }) => name);
+    await during(queue, [bringing("within")], async () => {
+      await put(queue, bringing("beside"));
+      await settle(queue, await take(queue), { ...ACK, writes: [record("committed")] });
+      await queue.writeRecords!([{ ...record("written"), ifVersion: undefined }], []);
+      expect(await names()).toEqual(["beside", "committed", "written"]);
+    });
+    expect(await names()).toEqual(["beside", "committed", ...ifCommitted("within"), "written"]);
+  });
+
+  test("lets a follow-up with its id wait, together with the records", async () => {
+    const queue = await open();
+    await put(queue, "parent");
+    const child = job("child", { dedupe: true, records: [{ name: "r", version: "1", value: "" }] });
+    const count = async () => (await queue.readRecords!({ kind: "named", names: ["r"] })).records.length;
+    await during(queue, [job("child", { dedupe: true })], async () => {
+      const enqueue = [{ queue: queue.name, job: child, dedupeWindowMs: 0 }];
+      await settle(queue, await take(queue), { ...ACK, enqueue });
+      expect(await count()).toBe(0);
+    });
+    await sql`update eddy.inbox set due_at = 1 where queue = ${queue.name}`;
+    expect(ids(await take(queue))).toEqual(["child"]);
+    expect(await count()).toBe(end === "commit" ? 0 : 1);
+  });
+
   test("with the id of a kept job forgets that one only with a commit, and locks nothing", async () => {
     const queue = await open();
     const keep = { kind: "ack", keep: { forMs: 600_000, most: 9 } } as const;

@@ -65,6 +65,12 @@ begin
     case when dedupe < 0 then _place + at end
   from unnest(_new) where at <> all (_taken || _replaced);
   if not found then return _taken; end if;
+  if _jobs @? '$[*].records' then
+    insert into eddy.records (queue, name, version, value)
+    select _queue.n, r.* from jsonb_array_elements(_jobs) j,
+      jsonb_to_recordset(j->'records') r (name text, version text, value text)
+    where (j->>'at')::int <> all (_taken) on conflict do nothing;
+  end if;
   if cardinality(_new) > 1 or (_new[1]).delay > 0 then
     perform eddy.count_delayed(_queue.n, count(*)) from unnest(_new)
     where delay > 0 and at <> all (_taken || _replaced);

@@ -24,17 +24,18 @@ declare
   _queue int := (select n from eddy.queues where name = _name);
   _now bigint := eddy.clock();
   _kind text := _query->>'kind';
+  _most int := least((_query->>'limit')::int, ${MOST_RECORDS});
   _names text[];
 begin
   if _kind = 'named' then
     _names := array(select jsonb_array_elements_text(_query->'names'));
   elsif _kind = 'due' then
     _names := array(select name from eddy.records where queue = _queue and due_at <= _now
-      order by due_at limit ${MOST_RECORDS + 1});
+      order by due_at limit _most + 1);
   else
     _names := array(select name from eddy.records
       where queue = _queue and name > _query->>'after' and name < _query->>'before'
-      order by name limit ${MOST_RECORDS + 1});
+      order by name limit _most + 1);
   end if;
   select json_build_object('hasMore', _kind <> 'named' and count(*) < cardinality(_names), 'records',
     coalesce(json_agg(json_build_object('name', name, 'version', version, 'value', value) order by at), '[]'))
@@ -42,7 +43,7 @@ begin
     select r.*, at, sum(octet_length(value)) over (order by at) - octet_length(value) as start
     from unnest(_names) with ordinality wanted (name, at),
       lateral (select * from eddy.records where queue = _queue and name = wanted.name limit 1) r
-  ) page where _kind = 'named' or at <= ${MOST_RECORDS} and start < ${MOST_RECORDS_LENGTH};
+  ) page where _kind = 'named' or at <= _most and start < ${MOST_RECORDS_LENGTH};
 end $$;
 
 -- Locks records in the order of their names. Call it after everything that may wait for a job, a lease or an id.
