@@ -10,7 +10,7 @@ import { writeCounts } from "../../src/groups/headers.ts";
 import { newRecord } from "./record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */
-export const OVERHEAD_BYTES = 66_000;
+export const OVERHEAD_BYTES = 67_000;
 /** The same for an exchange, which has a longer script and may carry a summary of the history. */
 export const EXCHANGE_OVERHEAD_BYTES = 130_000;
 /** A character takes at most six bytes in JSON, as in `\u0000`. */
@@ -25,7 +25,9 @@ const UNIQUE_MARKS = { untilStarted: "w", latest: "l" } as const;
 export function jobArgs(job: NewJob): [string, string] {
   const unique = job.dedupe ? (job.unique === undefined ? "u" : UNIQUE_MARKS[job.unique]) : "";
   const child = PARENT_HEADER in job.headers ? "c" : "";
-  return [`${Math.ceil(job.delayMs)}${unique}${job.key === undefined ? "" : "="}${child}`, newRecord(job)];
+  const marks = `${unique}${job.key === undefined ? "" : "="}${child}`;
+  const texts = job.records?.flatMap(({ name, version, value }) => [name, `${version}|${value}`]);
+  return [`${Math.ceil(job.delayMs)}${marks}${texts ? JSON.stringify(texts) : ""}`, newRecord(job)];
 }
 
 /** Returns a group as `open_group` in `scripts/groups.ts` takes it. */
@@ -62,7 +64,7 @@ export function splitIntoParts(jobs: readonly NewJob[], maxRequestBytes: number)
     }
     const [when, record] = jobArgs(job);
     args.push(when, record);
-    characters += record.length + 40;
+    characters += when.length + record.length + 40;
   }
   if (characters * MAX_BYTES_PER_CHARACTER <= maxBytes) return [args];
 
@@ -71,7 +73,7 @@ export function splitIntoParts(jobs: readonly NewJob[], maxRequestBytes: number)
   let partBytes = 0;
   for (let at = 0; at < args.length; at += 2) {
     const [delay, record] = [args[at] as string, args[at + 1] as string];
-    const bytes = encoder.encode(JSON.stringify(record)).byteLength + delay.length + 8;
+    const bytes = encoder.encode(JSON.stringify(delay + record)).byteLength + 8;
     if (part.length > 0 && partBytes + bytes > maxBytes) {
       parts.push(part);
       part = [];

@@ -11,12 +11,12 @@ import type {
   RecordQuery,
   RecordWrite,
 } from "../../src/broker.ts";
-import { summaryOf } from "../kit/records.ts";
+import { limitOf, summaryOf } from "../kit/records.ts";
 import { jobArgs } from "./enqueue_parts.ts";
 
 export function queryArgs(query: RecordQuery): string[] {
   if (query.kind === "named") return ["named", ...query.names];
-  return query.kind === "range" ? ["range", query.after, query.before] : ["due"];
+  return [query.kind, String(limitOf(query)), ...(query.kind === "range" ? [query.after, query.before] : [])];
 }
 
 export function textAndDelay({ version, value, dueInMs }: Omit<RecordWrite, "ifVersion">): [string, string] {

@@ -15,7 +15,12 @@ type Verdict = Settlement["verdict"];
 const WEEK = 7 * 86_400_000;
 const SAVE = { kind: "save", saved: "step", isAppended: true } as const;
 const KEEP = { kind: "ack", keep: { forMs: WEEK, most: 10 } } as const;
-const CHILD = { queue: "other", job: job("child", { dedupe: true }), dedupeWindowMs: WEEK };
+const recordsOf = (id: string) => [1, 2].map((n) => ({ name: `${id}:${n}`, version: "1", value: "" }));
+const CHILD = {
+  queue: "other",
+  job: job("child", { dedupe: true, records: recordsOf("child") }),
+  dedupeWindowMs: WEEK,
+};
 const write = (name: string, value?: string, dueInMs?: number) => ({ name, version: "1", value, dueInMs });
 
 /** Returns two empty queues, of which the first holds the job "a". */
@@ -56,10 +61,11 @@ test.each<Verdict>([SAVE, { ...DEAD, keepIdMs: WEEK }, waitFor([ANY_SIGNAL])])(
       upstash.refuse(undefined);
       const { state, saved } = (await queue.find("a")) ?? {};
       const due = (await queue.readRecords({ kind: "due" })).records.length;
-      return { count, outcome: [state, saved, await records(), due, ids(await take(other))] };
+      const brought = (await other.readRecords({ kind: "named", names: ["child:1"] })).records.length;
+      return { count, outcome: [state, saved, await records(), due, ids(await take(other)), brought] };
     }
     const [all, nothing] = [await play(), await play(undefined, false)];
-    expect(all.outcome.slice(1)).toEqual(["step", ["new=1"], 1, ["child"]]);
+    expect(all.outcome.slice(1)).toEqual(["step", ["new=1"], 1, ["child"], 1]);
     for (let nth = 1; nth <= all.count; nth++)
       for (const kind of ["once", "full"] as const)
         expect([all.outcome, nothing.outcome]).toContainEqual((await play({ kind, nth })).outcome);
@@ -118,7 +124,7 @@ test("a wait forgets every other one of thousands of signals", async () => {
   expect((await signalsOf(queue, "a")).map(([name]) => name)).toEqual(names.filter((_, n) => n % 2 === 1));
 });
 
-test("keeping an id and forgetting signals cost no command, and records cost four", async () => {
+test("keeping an id and forgetting signals cost no command, and records cost three", async () => {
   async function cost(verdict: Verdict): Promise<number> {
     const { queue, send } = await open();
     await queue.signal("a", "x", "1");
@@ -128,5 +134,47 @@ test("keeping an id and forgetting signals cost no command, and records cost fou
   const forgetting = waitFor([ANY_SIGNAL], { seen: 1, forgets: ["x"], keepsChildren: true });
   expect(await cost(forgetting)).toBe(await cost(waitFor(["y"], { seen: 1 })));
   for (const end of [KEEP, DEAD]) expect(await cost({ ...end, keepIdMs: WEEK })).toBe(await cost(end));
-  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y", "1")] })).toBe((await cost(SAVE)) + 4);
+  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y", "1")] })).toBe((await cost(SAVE)) + 3);
+  expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y")] })).toBe((await cost(SAVE)) + 5);
+});
+
+test.each([0, WEEK])("the records of jobs with a delay of %d cost two commands in all", async (delayMs) => {
+  async function cost(hasRecords: boolean): Promise<number> {
+    const { queue } = await open();
+    const jobs = ["b", "c"].map((id) =>
+      job(id, { delayMs, records: hasRecords ? recordsOf(id) : undefined }),
+    );
+    return commandsOf(() => put(queue, ...jobs));
+  }
+  expect(await cost(true)).toBe((await cost(false)) + 2);
+});
+
+test.each([0, WEEK])(
+  "a refused write leaves a job with a delay of %d and its records, or neither",
+  async (delayMs) => {
+    async function play(refusal?: Refusal) {
+      const { queue, records } = await open();
+      upstash.refuse(refusal);
+      await put(queue, job("b", { delayMs, dedupe: true, records: recordsOf("b") })).catch(() => {});
+      const count = upstash.writes;
+      upstash.refuse(undefined);
+      const names = await redis.server.command("ZCARD", "eddy:{main}:records:names");
+      const texts = await redis.server.command("HLEN", "eddy:{main}:records");
+      const expected = (await queue.find("b")) ? [["b:1=", "b:2="], 2, 2] : [[], 0, 0];
+      expect<unknown>([await records(), names, texts]).toEqual(expected);
+      return count;
+    }
+    for (let nth = await play(); nth > 0; nth--)
+      for (const kind of ["once", "full"] as const) await play({ kind, nth });
+  },
+);
+
+test("an enqueue in several parts stores the records of all", async () => {
+  const { queue, records } = await open({ maxRequestBytes: 200_000 });
+  const value = "€".repeat(3_000);
+  const jobs = Array.from({ length: 50 }, (_, n) =>
+    job(`j${n}`, { records: [{ name: `r${n}`, version: "1", value }] }),
+  );
+  await put(queue, ...jobs);
+  expect(await records()).toHaveLength(50);
 });

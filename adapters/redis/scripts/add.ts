@@ -7,6 +7,7 @@ import { SENDING } from "./sending.ts";
  * Each job is a pair: its delay in milliseconds with some marks, and its record without place and time. The
  * first mark is `u` if the id must be unique until the job has ended, `w` if only while it waits, and `l` if
  * the job also replaces the one that waits. Then comes `=` if the job has a key, and `c` if it is a child.
+ * Last come its `NewJob.records`, if any, as a JSON array of names and texts. See `queue_records.ts`.
  */
 const ADDING = lua`
 -- Raises q.keys, which says what features the queue's jobs use.
@@ -67,6 +68,31 @@ local function expect_jobs(q, jobs)
   load(q, keys)
 end
 
+-- Cuts the JSON off the jobs' marks. Returns it by the positions of the jobs.
+local function cut_texts(jobs)
+  local texts = {}
+  for i = 1, #jobs, 2 do
+    local at = contains(jobs[i], '[')
+    if at then
+      texts[i] = string.sub(jobs[i], at)
+      jobs[i] = string.sub(jobs[i], 1, at - 1)
+    end
+  end
+  return texts
+end
+
+-- Stores pairs of a new name and its text.
+local function add_texts(q, texts)
+  local key, names, scored = q.prefix .. 'records', {}, {}
+  for i = 1, #texts, 2 do
+    names[#names + 1] = texts[i]
+    add_pair(scored, 0, texts[i])
+  end
+  zadd(key .. ':names', scored)
+  in_parts(on_undo, 'HDEL', key, names)
+  in_parts(must, 'HSET', key, texts)
+end
+
 -- Returns a digit for each job, 1 for a duplicate. For may_jump see to_ready.
 local function add(q, jobs, window, may_jump)
   local number, at = places(q, #jobs / 2), whole(now)
@@ -83,6 +109,7 @@ local function add(q, jobs, window, may_jump)
     return call('EXISTS', id_key(q, id)) == 0
   end
 
+  local brought, texts = cut_texts(jobs), {}
   expect_jobs(q, jobs)
   for i = 1, #jobs, 2 do
     local delay, unique, keyed = string.match(jobs[i], '^([%d.e+]+)([uwl]?)(=?)c?$')
@@ -92,6 +119,9 @@ local function add(q, jobs, window, may_jump)
     if is_new then
       number = number + 1
       if unique ~= '' then chosen[#chosen + 1] = id_of(record) end
+      if brought[i] then
+        for _, item in ipairs(cjson.decode(brought[i])) do texts[#texts + 1] = item end
+      end
       largest = math.max(largest, #record)
       if delay ~= '0' then
         add_pair(later, whole(now + delay), record)
@@ -103,6 +133,7 @@ local function add(q, jobs, window, may_jump)
     end
   end
   flush()
+  add_texts(q, texts)
   measure(q, largest)
   forget_done(q, chosen)
   return table.concat(digits)

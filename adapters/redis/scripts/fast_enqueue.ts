@@ -9,6 +9,7 @@
 import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
+import { MOST_ITEMS } from "./writes.ts";
 
 export const FAST_ENQUEUE = lua`
 do
@@ -18,15 +19,21 @@ local first = KEYS[2] and 10 or 8
 local level, largest = string.byte(args[first + 1], 5), 0
 local is_plain = args[first - 6] == '' and args[first - 1] == '0'
 for i = first, #args, 2 do
-  local record = args[i + 1]
-  is_plain = is_plain and (args[i] == '0' or args[i] == '0u') and string.byte(record, 5) == level
+  local when, record = args[i], args[i + 1]
+  is_plain = is_plain and (when == '0' or when == '0u' or string.find(when, '^0u?%[')) and
+    string.byte(record, 5) == level
   if #record > largest then largest = #record end
 end
 
 if is_plain then
   local prefix, window = string.sub(queue, 1, -6), args[first - 2]
   local list, request = prefix .. 'ready:' .. string.char(level), prefix .. 'request:' .. args[first - 3]
-  local records, ids, is_pushed = {}, {}, false
+  local records, ids, texts, names, scored, is_pushed = {}, {}, {}, {}, {}, false
+  local function in_parts(send, command, key, items)
+    for at = 1, #items, ${MOST_ITEMS} do
+      send(command, prefix .. key, unpack(items, at, math.min(at + ${MOST_ITEMS - 1}, #items)))
+    end
+  end
   -- Returns the digits of the reply, or nil if the queue needs the whole script.
   local is_done, answer = pcall(function()
     local format, generation, counted, known_size, known_window, kept =
@@ -39,19 +46,29 @@ if is_plain then
     local number = call('HINCRBY', queue, 'place', count) - count
     if number >= 1e12 then return end
     for n = 1, count do
-      local record = args[first + 2 * n - 1]
-      local id = args[first + 2 * n - 2] == '0u' and string.match(record, '^0|0|.|.|([^|]+)|')
+      local when, record = args[first + 2 * n - 2], args[first + 2 * n - 1]
+      local id = string.byte(when, 2) == ${"u".charCodeAt(0)} and string.match(record, '^0|0|.|.|([^|]+)|')
       local is_new = not id or call('SET', prefix .. 'id:' .. id, '1', 'NX')
       digits[n] = is_new and '0' or '1'
       if is_new then
         records[added + 1] = string.format('%012d', number + added) .. at .. record
         added = added + 1
         if id then ids[#ids + 1] = id end
+        if #when > 2 then
+          for _, item in ipairs(cjson.decode(string.sub(when, id and 3 or 2))) do texts[#texts + 1] = item end
+        end
       end
     end
     if ids[1] and window ~= known_window then call('HSET', queue, 'window', window) end
     largest = 12 + #at + largest
     if largest > (tonumber(known_size) or 1) then call('HSET', queue, 'largest', largest) end
+    for i = 1, #texts, 2 do
+      names[#names + 1] = texts[i]
+      scored[i] = 0
+      scored[i + 1] = texts[i]
+    end
+    in_parts(call, 'ZADD', 'records:names', scored)
+    in_parts(call, 'HSET', 'records', texts)
     is_pushed = added > 0 and call('RPUSH', list, unpack(records))
     digits = added < count and table.concat(digits) or ''
     call('SET', request, digits, 'PX', tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}')
@@ -73,6 +90,8 @@ if is_plain then
   if is_pushed then call('RPOP', list, #records) end
   for _, id in ipairs(ids) do call('UNLINK', prefix .. 'id:' .. id) end
   if is_pushed then call('UNLINK', request) end
+  in_parts(redis.pcall, 'HDEL', 'records', names)
+  in_parts(redis.pcall, 'ZREM', 'records:names', names)
 end
 end
 `;

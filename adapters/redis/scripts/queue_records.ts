@@ -16,8 +16,8 @@ import { script } from "./script.ts";
 
 /**
  * Arguments: generation, and then one of these:
- * - `named` and the names; `range` and its two ends; `due`. Reply: `ok`, pairs of a name and its text, and 1
- *   if there are more.
+ * - `named` and the names; `range`, the limit and its two ends; `due` and the limit. Reply: `ok`, pairs of a
+ *   name and its text, and 1 if there are more.
  * - `write`; the dedupe window; the number of writes; for each its name, expected version, text and delay,
  *   with `''` for none; the jobs, as `add` takes them. Reply: `ok`, and 1 if it was written.
  */
@@ -26,8 +26,8 @@ export const QUEUE_RECORDS = script(
   lua`
 local TEXTS, NAMES, DUE = PREFIX .. 'records', PREFIX .. 'records:names', PREFIX .. 'records:due'
 
-local function read_page(names, most_bytes)
-  local found, bytes, at, count = {}, 0, 0, math.min(#names, ${MOST_RECORDS})
+local function read_page(names, most, most_bytes)
+  local found, bytes, at, count = {}, 0, 0, math.min(#names, most)
   while at < count and bytes < most_bytes do
     -- Few at first, because they may be large.
     local last = math.min(count, at + math.min(at + 8, 128))
@@ -50,12 +50,12 @@ local function other_args()
 end
 
 local kind = arg()
-if kind == 'named' then return read_page(other_args(), math.huge) end
+if kind == 'named' then return read_page(other_args(), ${MOST_RECORDS}, math.huge) end
 if kind ~= 'write' then
-  local most = ${MOST_RECORDS + 1}
-  local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now), 'LIMIT', 0, most)
-    or call('ZRANGEBYLEX', NAMES, '(' .. arg(), '(' .. arg(), 'LIMIT', 0, most)
-  return read_page(names, ${MOST_RECORDS_LENGTH})
+  local most = tonumber(arg())
+  local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now), 'LIMIT', 0, most + 1)
+    or call('ZRANGEBYLEX', NAMES, '(' .. arg(), '(' .. arg(), 'LIMIT', 0, most + 1)
+  return read_page(names, most, ${MOST_RECORDS_LENGTH})
 end
 
 local window, expected, new = arg(), {}, {names = {}, texts = {}, times = {}}

@@ -20,10 +20,11 @@ end
 -- Returns the records with these names, as a batch.
 local function read_batch(names)
   local batch = {names = names, texts = {}, times = {}}
-  local times = read_many('ZMSCORE', PREFIX .. 'records:due', names)
+  local has_times = string.find(state.records or '', '^[^|]')
+  local times = has_times and read_many('ZMSCORE', PREFIX .. 'records:due', names) or {}
   for i, text in ipairs(read_many('HMGET', PREFIX .. 'records', names)) do
     batch.texts[names[i]] = text
-    batch.times[names[i]] = times[i]
+    batch.times[names[i]] = times[i] or false
   end
   return batch
 end

@@ -20,7 +20,7 @@ import { lua } from "./lua.ts";
 import { FORGET_OUTLOOK } from "./survey.ts";
 
 /** The most items in one command. The stack of gopher-lua holds 5,120 values. Even, so pairs stay whole. */
-const MOST_ITEMS = 1024;
+export const MOST_ITEMS = 1024;
 
 export const WRITES = lua`
 ${FORGET_OUTLOOK}
