@@ -1,7 +1,7 @@
 /** The records that commits write: their fence, their two places, and their cost. */
 import { expect, test } from "bun:test";
 import { waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, idsOf, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import {
   ANY_SIGNAL,
   type BrokerQueue,
@@ -12,7 +12,7 @@ import {
 import { eventually } from "../support/eventually.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 import { DyingClient } from "../support/nats_state.ts";
-import { gated, tapped } from "../support/nats_tap.ts";
+import { gated, Operator, tapped } from "../support/nats_tap.ts";
 
 const nats = natsForFile();
 
@@ -141,4 +141,43 @@ test("earlier records and answers add nothing to a save, or to a read of schedul
   await costAfter(2);
   expect(await costAfter(3)).toBeLessThan(first + 400);
   expect(sent).not.toContain("schedule");
+});
+
+test("deletes of records without a due time do not write the root, and leave no subject", async () => {
+  let sent = "";
+  const queue = await nats.open(nats.name(), { openWebSocket: tapped((text) => (sent += text)) });
+  const records = idsOf("list:", 1_001).map((name) => ({ name, version: "1", value: "" }));
+  await queue.writeRecords!([{ ...write("owner", "", 600_000), ifVersion: undefined }], []);
+  await put(queue, job("a", { records }));
+  const delivery = await next(queue);
+  sent = "";
+  await save(queue, delivery, "1", [write("list:1"), write("list:absent")]);
+  const deletions = records.slice(1).map(({ name }) => ({ ...write(name), ifVersion: "1" }));
+  expect(await queue.writeRecords!(deletions, [])).toBe(true);
+  expect(sent).not.toMatch(/PUB \S+shared\.records /);
+  expect(await read(queue, ALL)).toEqual(["owner="]);
+  const [, stream] = /STREAM\.MSG\.DELETE\.(\S+)/.exec(sent)!;
+  const operator = await Operator.connect(nats.server.url);
+  const info = JSON.stringify(await operator.api(`STREAM.INFO.${stream}`, { subjects_filter: ">" }));
+  await operator.close();
+  expect(info).toContain("shared.records");
+  expect(info).not.toContain("_list");
+});
+
+test("the copy of a request that loses a race does not remove the records of the other", async () => {
+  const [stalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const open = gated(async (text) => {
+    if (!text.includes("req:same")) return;
+    stalled.resolve();
+    await resumed.promise;
+  });
+  const slow = await nats.open(nats.name(), { openWebSocket: open });
+  const queue = await nats.open(slow.name);
+  const jobs = [job("a", { records: [{ name: "list:a", version: "1", value: "x" }] })];
+  const losing = slow.enqueue("same", jobs);
+  await stalled.promise;
+  await queue.enqueue("same", jobs);
+  resumed.resolve();
+  await losing;
+  expect(await read(queue, ALL)).toEqual(["list:a=x"]);
 });

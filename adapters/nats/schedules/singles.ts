@@ -1,6 +1,6 @@
 /**
- * The records that commits write without a due time. Each has its own subject, so its cost does not depend on
- * the others. It hides a record of the root that has its name.
+ * The records without a due time that commits write, or that new jobs bring. Each has its own subject, so its
+ * cost does not depend on the others. It hides a record of the root that has its name.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { Api } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import { fromToken, toToken } from "../names.ts";
 import type { QueueState } from "../queue_state.ts";
-import type { Entry } from "../state/store.ts";
+import type { Entry, StateStore } from "../state/store.ts";
 
 /** The key of the first characters of all their names. Other names, like those of schedules, need no lookup. */
 const INITIALS = "initials";
@@ -87,10 +87,7 @@ export async function putSingles(
 ): Promise<QueueRecord[]> {
   if (records.length === 0) return [];
   const stopped: QueueRecord[] = [];
-  const listing = store.update<string[]>(api, INITIALS, (known = []) => {
-    const all = new Set([...known, ...records.map(({ name }) => name.charAt(0))]);
-    return all.size > known.length ? [...all] : undefined;
-  });
+  const listing = listInitials(store, api, records);
   const writing = records.map((record) => {
     const put = async (old: unknown): Promise<QueueRecord | undefined> => {
       if (old === undefined || (await fence())) return record;
@@ -101,6 +98,30 @@ export async function putSingles(
   });
   await allEnded<unknown>([listing, ...writing]);
   return stopped;
+}
+
+/**
+ * Writes the records that do not exist, and returns the entry for each of these objects. The others are
+ * written again unchanged, so that a concurrent copy of the request cannot remove them by its entries.
+ */
+export async function addSingles(
+  store: StateStore,
+  api: Api,
+  records: readonly QueueRecord[],
+): Promise<Map<QueueRecord | undefined, Entry<QueueRecord> | undefined>> {
+  if (records.length === 0) return new Map();
+  const writing = records.map((record) =>
+    store.update<QueueRecord>(api, keyOf(record.name.split(":")), (old) => old ?? record, null),
+  );
+  await allEnded<unknown>([listInitials(store, api, records), ...writing]);
+  return new Map((await Promise.all(writing)).map((entry) => [entry?.value, entry]));
+}
+
+function listInitials(store: StateStore, api: Api, records: readonly QueueRecord[]): Promise<unknown> {
+  return store.update<string[]>(api, INITIALS, (known = []) => {
+    const all = new Set([...known, ...records.map(({ name }) => name.charAt(0))]);
+    return all.size > known.length ? [...all] : undefined;
+  });
 }
 
 /** Each part of a name is a token, so that the server can list a range. A token must not be empty. */

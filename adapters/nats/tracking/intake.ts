@@ -13,6 +13,7 @@ import { type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue
 import { identifyStored, locationOf, newUid } from "../identity.ts";
 import type { Provisioning } from "../provisioning.ts";
 import type { QueueState } from "../queue_state.ts";
+import { addSingles } from "../schedules/singles.ts";
 import type { StoredEntry } from "../state/store.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
@@ -50,10 +51,10 @@ export class Intake {
 
   async enqueue(requestId: string, jobs: readonly NewJob[], timeoutMs: number): Promise<readonly Enqueued[]> {
     const named = outgoing(requestId, jobs);
-    const hasTracked = jobs.some((job) => this.#tracks(job));
-    if (hasTracked || jobs.some(({ dedupe }) => dedupe)) {
+    const hasState = jobs.some((job) => this.#tracks(job) || job.records !== undefined);
+    if (hasState || jobs.some(({ dedupe }) => dedupe)) {
       const api = await this.#queue.api("enqueue", timeoutMs);
-      if (hasTracked || (await this.#takenIds.mayExist(api))) return this.add(api, named);
+      if (hasState || (await this.#takenIds.mayExist(api))) return this.add(api, named);
     }
     const placed = await publishJobs(this.#queue, this.#provisioning, named, timeoutMs);
     return placed.map(({ id, duplicate }) => ({ id, duplicate }));
@@ -82,7 +83,7 @@ export class Intake {
     };
     if (asked.length > 0 && (await this.#takenIds.mayExist(api))) await allEnded(asked.map(readOlder));
     const others = jobs.filter((one) => !duplicates.has(one));
-    const placed = await publishJobs(this.#queue, this.#provisioning, others, api.timeoutMs);
+    const placed = await this.#publish(api, others);
     const added = new Map(others.map((one, at) => [one, placed[at]?.duplicate ? undefined : placed[at]]));
     await allEnded(jobs.map((one) => (one.isTracked ? this.#track(api, one, added.get(one)) : undefined)));
     await allEnded(
@@ -91,6 +92,19 @@ export class Intake {
       ),
     );
     return jobs.map((one) => ({ id: one.job.id, duplicate: added.get(one) === undefined }));
+  }
+
+  /** Writes the jobs' `records` first. Removes those again that it wrote for a duplicate or a repeat. */
+  async #publish(api: Api, jobs: readonly NamedJob[]): Promise<readonly Placed[]> {
+    const { store } = this.#queue;
+    const records = jobs.flatMap(({ job }) => job.records ?? []);
+    const written = await this.#provisioning.withStreams(() => addSingles(store, api, records));
+    const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
+    const unused = jobs.flatMap(({ job }, at) => (placed[at]?.ack.duplicate && job.records) || []);
+    await allEnded(
+      unused.flatMap((record) => written.get(record) ?? []).map((entry) => store.remove(api, entry)),
+    );
+    return placed;
   }
 
   #tracks(job: NewJob): boolean {
