@@ -83,6 +83,7 @@ export {
 export type { Exact, JobResult, Returning } from "./define/result_type.ts";
 export type { RaceWinner, Run, RunStepOptions, Step } from "./define/run.ts";
 export type { JobNote } from "./define/saved.ts";
+export { type Status, statusOf } from "./define/status.ts";
 export type { StepResult } from "./define/step_result.ts";
 export type { InvokeOptions, StepOptions, WaitOptions } from "./define/wait_options.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
@@ -123,6 +124,8 @@ export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
+export type { BulkOptions, ListOptions, RunQuery } from "./run_list/runs.ts";
+export type { BulkAction, BulkRefusal, BulkResult, ListedRun, RunFilter, RunPage } from "./run_list/types.ts";
 export { type StreamOptions, streamResponse } from "./streams/response.ts";
 export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
 export type { Duration } from "./util/duration.ts";
@@ -134,4 +137,11 @@ export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";
-export type { CallDetails, RunDetails, RunStatus } from "./workflow/details.ts";
+export type {
+  AttemptDetails,
+  CallDetails,
+  LogLine,
+  RunDetails,
+  RunEvent,
+  RunStatus,
+} from "./workflow/details.ts";

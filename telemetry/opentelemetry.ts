@@ -12,11 +12,13 @@
  */
 import {
   type Attributes,
+  type Context,
   context,
   type Link,
   propagation,
   type Span,
   SpanKind,
+  type SpanOptions,
   SpanStatusCode,
   trace,
 } from "@opentelemetry/api";
@@ -31,6 +33,7 @@ import {
   type QueueRef,
   type RawBody,
 } from "../src/mod.ts";
+import { type StepWrapper, wrapSteps } from "../src/workflow/step_wrappers.ts";
 
 export { measureWorker } from "./metrics.ts";
 
@@ -41,17 +44,18 @@ export class TracingProducer extends Producer {
     jobs: readonly JobToEnqueue<NoInfer<Input>>[],
     group?: GroupOptions,
   ): Promise<readonly Enqueued[]> {
-    return sending(queue.name, jobs, (traced) => super.enqueueMany(queue, traced, group));
+    return sending(queue.name, jobs, (all) => super.enqueueMany(queue, all, group));
   }
 
   override enqueueRaw(queue: QueueRef, jobs: readonly JobToEnqueue<RawBody>[]): Promise<readonly Enqueued[]> {
-    return sending(queue.name, jobs, (traced) => super.enqueueRaw(queue, traced));
+    return sending(queue.name, jobs, (all) => super.enqueueRaw(queue, all));
   }
 }
 
 /**
  * Makes a span for each call of a handler, as the worker's option `around`. It continues the trace of the
- * enqueue. The span of a batch has links to the traces of its jobs instead.
+ * enqueue. The span of a batch has links to the traces of its jobs instead. In a workflow, each attempt of a
+ * step is a span too.
  */
 export const traceHandlers: Around = (run, jobs) => {
   const [job] = jobs;
@@ -61,8 +65,23 @@ export const traceHandlers: Around = (run, jobs) => {
     : { "messaging.batch.message_count": jobs.length };
   const parent = isSingle ? sentBy(job) : context.active();
   const links = isSingle ? [] : jobs.flatMap(linkTo);
-  return inSpan("process", job.queue, { kind: SpanKind.CONSUMER, attributes, links }, parent, run);
+  return inSpan("process", job.queue, { kind: SpanKind.CONSUMER, attributes, links }, parent, () => {
+    wrapSteps(job, stepSpans(job, context.active()));
+    return run();
+  });
 };
+
+function stepSpans({ queue, id }: Job, parent: Context): StepWrapper {
+  return (run, { name, isUndo, attempt }) => {
+    const attributes = {
+      "messaging.destination.name": queue,
+      "messaging.message.id": id,
+      "eddy.step.name": name,
+      "eddy.step.attempt": attempt,
+    };
+    return traced(`${isUndo ? "undo" : "step"} ${name}`, { attributes }, parent, run);
+  };
+}
 
 /**
  * Returns headers that carry the current trace on. A handler gives them to the jobs that it enqueues:
@@ -80,7 +99,7 @@ export function traceHeaders(): Record<string, string> {
 function sending<J extends JobToEnqueue<unknown>, T>(
   queue: string,
   jobs: readonly J[],
-  send: (traced: readonly J[]) => Promise<T>,
+  send: (all: readonly J[]) => Promise<T>,
 ): Promise<T> {
   const attributes = jobs.length === 1 ? {} : { "messaging.batch.message_count": jobs.length };
   return inSpan("send", queue, { kind: SpanKind.PRODUCER, attributes }, context.active(), () => {
@@ -93,7 +112,7 @@ function inSpan<T>(
   operation: "send" | "process",
   queue: string,
   options: { readonly kind: SpanKind; readonly attributes: Attributes; readonly links?: Link[] },
-  parent: ReturnType<typeof context.active>,
+  parent: Context,
   run: () => Promise<T>,
 ): Promise<T> {
   const attributes: Attributes = {
@@ -103,8 +122,11 @@ function inSpan<T>(
     "messaging.destination.name": queue,
     ...options.attributes,
   };
-  const tracer = trace.getTracer("eddy");
-  return tracer.startActiveSpan(`${operation} ${queue}`, { ...options, attributes }, parent, async (span) => {
+  return traced(`${operation} ${queue}`, { ...options, attributes }, parent, run);
+}
+
+function traced<T>(name: string, options: SpanOptions, parent: Context, run: () => T): Promise<Awaited<T>> {
+  return trace.getTracer("eddy").startActiveSpan(name, options, parent, async (span): Promise<Awaited<T>> => {
     try {
       return await run();
     } catch (error) {
@@ -124,7 +146,7 @@ function failed(span: Span, error: unknown): void {
 }
 
 /** Returns the context in which a job was enqueued. */
-function sentBy({ headers }: Job): ReturnType<typeof context.active> {
+function sentBy({ headers }: Job): Context {
   return propagation.extract(context.active(), headers);
 }
 

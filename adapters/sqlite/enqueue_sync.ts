@@ -33,7 +33,7 @@ export interface ObjectStorageWithAlarm extends ObjectStorage {
 
 const TARGET = {
   broker: { name: "sqlite", capabilities: ALL_BUT_WAITS },
-  platform: { randomId: () => crypto.randomUUID() },
+  platform: { randomId: () => crypto.randomUUID(), wallNow: () => Date.now() },
   log: (_level: string, message: string, fields: object) => console.warn(message, fields),
 };
 

@@ -26,6 +26,7 @@ import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { offered } from "../queues.ts";
 import type { FamilyMove } from "./families.ts";
+import { withListings } from "./listings.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
 
 /** The most jobs that travel together. */
@@ -82,7 +83,8 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     try {
       await groups.copyFor(batch.jobs);
       await families.prepareFor(source, jobs);
-      moved += await withPages(move, platform, jobs, () => moveIn({ id: batch.id, jobs: jobs.map(compact) }));
+      const arrive = (): Promise<number> => moveIn({ id: batch.id, jobs: jobs.map(compact) });
+      moved += await withPages(move, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
       io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);

@@ -29,7 +29,7 @@ import {
   signalJob,
 } from "../../src/workflow/control.ts";
 import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
-import { sweepGone } from "../../src/workflow/sweep.ts";
+import { afterClear } from "../../src/workflow/sweep.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
@@ -142,7 +142,7 @@ export function managedQueue(
       const clear = able("clear", queue.clear);
       await rescueSchedules(queue, platform, states);
       const cleared = await clear(states);
-      if (cleared > 0) await sweepGone(queue);
+      if (cleared > 0) await afterClear(target, states);
       return cleared;
     },
     pause(forMs) {

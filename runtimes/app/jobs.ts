@@ -8,9 +8,10 @@ import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
+import type { RunQuery } from "../../src/run_list/runs.ts";
 import { streamResponse } from "../../src/streams/response.ts";
 import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
-import { options, validate, whole } from "../../src/util/validate.ts";
+import { isRecord, options, validate, whole } from "../../src/util/validate.ts";
 import { consoleLog } from "../console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";
@@ -54,9 +55,17 @@ export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOpti
     if (found !== undefined) return found;
     throw new InvalidOptionError("Streams need a secret. Set EDDY_TOKEN, or pass streamSecret to createJobs");
   };
+  const producer = lazyProducer(host.produce, unlistedHandlerCheck(worker));
+  const withWorkflows = <Query extends RunQuery>(query: Query): Query => {
+    if (!isRecord(query) || "queue" in query) return query;
+    const queue = worker().queues.flatMap(({ handler }) => (handler.workflow ? handler.queue : []));
+    return queue.length > 0 ? { queue, ...query } : query;
+  };
   return {
     kind: "eddy-jobs",
-    ...lazyProducer(host.produce, unlistedHandlerCheck(worker)),
+    ...producer,
+    list: async (query = {}) => producer.list(withWorkflows(query)),
+    bulk: async (action, query, options) => producer.bulk(action, withWorkflows(query), options),
     drain,
     scheduled,
     start,

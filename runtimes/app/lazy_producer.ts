@@ -89,5 +89,10 @@ function isPlain(value: unknown): value is Record<string, unknown> {
 }
 
 function copy(options: Record<string, unknown>): object {
-  return isPlain(options.headers) ? { ...options, headers: { ...options.headers } } : { ...options };
+  const { headers, tags } = options;
+  return {
+    ...options,
+    ...(isPlain(headers) && { headers: { ...headers } }),
+    ...(Array.isArray(tags) && { tags: [...tags] }),
+  };
 }

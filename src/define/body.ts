@@ -13,6 +13,7 @@ import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
 import { checkJsonBody } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
+import { copyOf } from "./workflow.ts";
 
 /** How a queue's bodies are read: as JSON values, as text, or as plain bytes. */
 export type Codec = "json" | "text" | "bytes";
@@ -265,7 +266,7 @@ function mismatch(reason: string, issues: readonly BodyIssue[] = []): BodyFault 
  * not decide the same way twice.
  */
 export function withoutSchema<Queue extends BodyRules>(queue: Queue): Queue {
-  return { ...queue, schema: queue.schema && ANY_BODY };
+  return copyOf<BodyRules>(queue, { schema: queue.schema && ANY_BODY }) as Queue;
 }
 
 const ANY_BODY: StandardSchema = {

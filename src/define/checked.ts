@@ -25,7 +25,12 @@ export const CHILD_HEADER = "eddy_child";
 /** The producer knew that the job is a run. So anybody who cancels it leaves a record. */
 export const RUN_HEADER = "eddy_run";
 
-const MARKS = [CHECKED_HEADER, UNIQUE_HEADER, CHILD_HEADER, RUN_HEADER];
+/** The producer has listed the run, at this time and with this count. See `run_list/entries.ts`. */
+export const LISTED_HEADER = "eddy_listed";
+/** The run's tags, stored like ids, with a space between them. */
+export const TAGS_HEADER = "eddy_tags";
+
+const MARKS = [CHECKED_HEADER, UNIQUE_HEADER, CHILD_HEADER, RUN_HEADER, LISTED_HEADER, TAGS_HEADER];
 
 export function withoutMark(headers: Headers): Headers {
   if (!MARKS.some((mark) => mark in headers)) return headers;

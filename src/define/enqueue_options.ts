@@ -42,6 +42,8 @@ export interface EnqueueOptions {
    * `limits.perKey` of the handler can limit them, or run them in strict order. Any text that can be an id.
    */
   readonly key?: string | undefined;
+  /** Up to ten texts by which `list` finds this run, such as `"customer:42"`. Only for workflows. */
+  readonly tags?: readonly string[] | undefined;
   /** `delayMs` as a duration, such as `"90s"`, `"1h30m"` or `"3 days"`. */
   readonly delay?: Duration | undefined;
   /** `expiresMs` as a duration. */

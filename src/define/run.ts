@@ -32,6 +32,8 @@ export interface RunStepOptions<T = unknown> extends StepOptions {
    * workflow's attempts and timeout.
    */
   readonly undo?: ((value: T, step: Step) => unknown) | undefined;
+  /** True to keep the step's value out of `find`, the dashboard and `eddy job`. The journal still has it. */
+  readonly hidden?: boolean | undefined;
 }
 
 /** The winner of a race between named calls. */
@@ -41,7 +43,9 @@ export type RaceWinner<Calls> = {
 
 export interface Run<Body = unknown, Input = Body>
   extends Pick<Job<Body>, "id" | "queue" | "body" | "key" | "headers" | "enqueuedAt" | "group"> {
-  /** Writes each line once. A replay writes nothing. */
+  /** The tags that it was enqueued with. */
+  readonly tags: readonly string[];
+  /** Writes each line once, to the worker's log and, except for `debug`, to the run's page. */
   readonly log: Log;
   /**
    * Runs a function until it succeeds or has no attempt left, and stores its value.

@@ -7,6 +7,7 @@
 import type { JobRef } from "../broker.ts";
 import type { PlainError } from "../errors.ts";
 import type { ChildFailure, WaitKind } from "./saved_waits.ts";
+import type { Status } from "./status.ts";
 
 /** An `undo` is a call that Eddy makes. The function makes the others. */
 export type CallKind = "step" | "sleep" | "signal" | "child" | "enqueue" | "undo";
@@ -29,6 +30,8 @@ export interface Control {
   readonly action: ControlAction;
   /** The number of the call that a restart begins with. Default: an empty journal. */
   readonly from?: number | undefined;
+  /** The time at which a restarted run is listed. */
+  readonly listedAt?: number | undefined;
 }
 
 /** Why a run does not go on. */
@@ -51,6 +54,8 @@ export interface CallEntry {
   /** The queue of a child. */
   readonly queue?: string | undefined;
   readonly hasUndo?: true | undefined;
+  /** True if lookups leave out the step's value. */
+  readonly isHidden?: true | undefined;
   /** The step that an undo takes back. */
   readonly of?: number | undefined;
   /** The number of restarts before the call. It is a part of the idempotency key. */
@@ -62,6 +67,13 @@ export type Entry =
   | ({ readonly at: number } & (
       | { readonly type: "begin" /** Set after `run.continue`. */; readonly body?: string | undefined }
       | { readonly type: "change"; readonly name: string }
+      /** A line of `run.log`, with the number of the step that wrote it. It has no part in a replay. */
+      | {
+          readonly type: "log";
+          readonly level: "info" | "warn" | "error";
+          readonly text: string;
+          readonly step?: number | undefined;
+        }
       /** An attempt is about to begin, or a child is enqueued. */
       | { readonly type: "start"; readonly call: number; readonly id?: string }
       /** An attempt has ended without an outcome. It counts if it has an error. */
@@ -101,7 +113,21 @@ export interface OpenWait {
   readonly child?: JobRef;
 }
 
+/** What the list of runs says about a run. See `run_list/entries.ts`. */
+export interface Listing {
+  readonly place: string;
+  readonly version: number;
+  readonly state: Status;
+  readonly changedAt: number;
+  readonly step?: string | undefined;
+  readonly error?: string | undefined;
+  /** When the record of a run that is done or cancelled expires. */
+  readonly expiresAt?: number | undefined;
+}
+
 export interface SavedRun {
+  /** As a worker has last written it. */
+  readonly listing?: Listing | undefined;
   /** Names the journal. It is new after `run.continue`. */
   readonly run?: string | undefined;
   /** The journal's first entries. */

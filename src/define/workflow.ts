@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import { type Duration, durationMs } from "../util/duration.ts";
-import { callable, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
+import { callable, flag, invalid, isRecord, options, validate, validateValue } from "../util/validate.ts";
 import type { QueueName } from "./enqueue_options.ts";
 import type { HandlerOptionsInput } from "./handler_durations.ts";
 import { type ResolvedOptions, resolveStepOptions } from "./options.ts";
@@ -54,7 +54,13 @@ const WEEK_MS = 7 * 86_400_000;
 const MOST_CRASHES = 10;
 
 const ANY = v.optional(v.unknown());
-const STEP = options({ maxAttempts: ANY, backoff: ANY, timeout: ANY, undo: v.optional(callable()) });
+const STEP = options({
+  maxAttempts: ANY,
+  backoff: ANY,
+  timeout: ANY,
+  undo: v.optional(callable()),
+  hidden: v.optional(flag),
+});
 
 /** The queues that were given a workflow in this process. */
 const workflows = new WeakSet<object>();
@@ -63,6 +69,13 @@ const workflows = new WeakSet<object>();
 export function isWorkflow(queue: Pick<QueueName, "name">): boolean | undefined {
   if ("callback" in queue) return "workflow" in queue;
   return workflows.has(queue) || undefined;
+}
+
+/** Returns a copy of a queue, which counts as a workflow if the queue does. */
+export function copyOf<Queue extends object>(queue: Queue, changes: Partial<Queue>): Queue {
+  const copy = { ...queue, ...changes };
+  if (workflows.has(queue)) workflows.add(copy);
+  return copy;
 }
 
 /** Returns a workflow, and the options of the handler that carries it out. */

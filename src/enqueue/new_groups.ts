@@ -66,7 +66,7 @@ export async function planEnqueue(
   if (size === 0) return { queue: whenDone.queue, jobs: [job] };
 
   const { name, dedupeWindowMs } = whenDone.queue;
-  const pending = toSavedFollowUp({ queue: name, job, dedupeWindowMs });
+  const pending = toSavedFollowUp({ queue: name, job: { ...job, records: undefined }, dedupeWindowMs });
   assertCanGroup(target, queue.name, members, pending);
   const group = { id, ...policy, counts: { ...NO_MEMBERS, size }, whenDone: pending };
   return { queue, jobs: storesGroups ? storing(queue.name, members, group) : carrying(members, group) };

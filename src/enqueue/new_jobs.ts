@@ -25,6 +25,7 @@ import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError 
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
+import { listedJob } from "../run_list/entries.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { invalid, isRecord, oneOf, options, validate, whole } from "../util/validate.ts";
@@ -78,11 +79,14 @@ export const ID = v.pipe(
   ),
 );
 
+const TAGS_HELP = "a list of at most 10 texts";
+
 /** Schemas of the options that every job can have. */
 export const JOB_OPTIONS = {
   id: v.optional(ID),
   unique: v.optional(oneOf(["untilDone", "untilStarted", "latest"])),
   key: v.optional(ID),
+  tags: v.optional(v.pipe(v.array(ID, TAGS_HELP), v.maxLength(10, TAGS_HELP))),
   delayMs: v.optional(whole(0, undefined, "whole milliseconds")),
   expiresMs: v.optional(whole(1, undefined, "whole milliseconds")),
   priority: v.optional(oneOf(["high", "normal", "low"])),
@@ -102,7 +106,7 @@ export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): bool
 /** The broker that the jobs are for, and the source of their ids. */
 export interface Target {
   readonly broker: Pick<Broker, "name" | "capabilities">;
-  readonly platform: Pick<Platform, "randomId" | "log">;
+  readonly platform: Pick<Platform, "randomId" | "wallNow" | "log">;
   /** Default: the platform's. */
   readonly log?: LogSink | undefined;
 }
@@ -151,7 +155,7 @@ export function toNewJobs(
 ): NewJob[] {
   assertQueue(queue);
   const { name } = queue;
-  const isRun = isWorkflow(queue);
+  const kind = isWorkflow(queue);
   if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
   return jobs.map((job, index) => {
     const purpose = `for job ${index} of queue ${name}`;
@@ -159,12 +163,18 @@ export function toNewJobs(
       id,
       unique = "untilDone",
       key,
+      tags = [],
       body,
       headers = {},
       priority = "normal",
       delayMs = 0,
       expiresMs,
     } = validate(JOB, inMilliseconds(job, JOB_DURATIONS, purpose), purpose);
+    const isRun = kind || tags.length > 0;
+    if (tags.length > 0) {
+      if (kind === false) throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
+      mustSupport(broker, "commit", "tags", purpose);
+    }
     if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);
     if (unique !== "untilDone") {
       mustSupport(broker, "unique", "unique", purpose);
@@ -184,7 +194,7 @@ export function toNewJobs(
     const checked = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
     const mark = isRun ? RUN_HEADER : unique === "untilDone" ? undefined : UNIQUE_HEADER;
     const all = mark === undefined ? checked : { ...checked, [mark]: "1" };
-    return {
+    const made: NewJob = {
       id: id === undefined ? platform.randomId() : storedId(id),
       body: typeof raw === "string" ? raw : copied(raw, purpose),
       headers: expiresMs === undefined ? all : { ...all, [EXPIRES_HEADER]: String(expiresMs) },
@@ -194,6 +204,9 @@ export function toNewJobs(
       ...(unique !== "untilDone" && { unique }),
       ...(key !== undefined && { key: storedId(key) }),
     };
+    return isRun && broker.capabilities.has("commit")
+      ? listedJob(name, made, tags, platform.wallNow())
+      : made;
   });
 }
 
@@ -260,9 +273,10 @@ export function mustSupport(
   );
 }
 
-/** Returns how much a job adds to a request, in characters: its body and what it carries for its group. */
-export function jobSize({ body, saved, opens }: NewJob): number {
-  return body.length + (saved?.length ?? 0) + (opens === undefined ? 0 : JSON.stringify(opens).length);
+/** Returns how much a job adds to a request, in characters: its body, its group and its records. */
+export function jobSize({ body, saved, opens, records }: NewJob): number {
+  const carried = (opens ?? records) ? JSON.stringify([opens, records]).length : 0;
+  return body.length + (saved?.length ?? 0) + carried;
 }
 
 /** @throws {InvalidOptionError} unless this is a queue's definition. */

@@ -26,6 +26,8 @@ import {
 } from "../groups/lookup.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "../run_list/runs.ts";
+import type { BulkAction, BulkResult, RunPage } from "../run_list/types.ts";
 import { withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
@@ -190,7 +192,10 @@ export class Producer {
     const target =
       requestId === undefined
         ? this.#target
-        : { broker: this.#broker, platform: { randomId: repeatableIds(requestId) } };
+        : {
+            broker: this.#broker,
+            platform: { randomId: repeatableIds(requestId), wallNow: () => this.#platform.wallNow() },
+          };
     const newJobs = toNewJobs(target, queue, jobs, (body, purpose) => {
       if (body instanceof Uint8Array) return body;
       if (typeof body === "string") return wellFormed(body);
@@ -266,6 +271,29 @@ export class Producer {
    */
   delete(queue: QueueName, id: string): Promise<boolean> {
     return this.#jobs.delete(queue, id);
+  }
+
+  /**
+   * Returns a page of runs, newest first. Go on while it has a `cursor`: on Cloudflare Workers, a page can be
+   * short before the end.
+   *
+   * @example
+   * ```ts
+   * const { runs, cursor } = await jobs.list({ tag: "customer:42", state: "failed" });
+   * ```
+   */
+  list(options: ListOptions = {}): Promise<RunPage> {
+    return listPage(this.#jobs.targets, options);
+  }
+
+  /**
+   * Cancels, pauses, resumes, redrives or restarts all runs that match, as far as their state allows it. If the
+   * call is interrupted, repeat it. A restart needs `until`, so that no run is restarted twice.
+   *
+   * @throws {InvalidOptionError} when the query selects all runs, or has a field that is undefined.
+   */
+  bulk(action: BulkAction, query: RunQuery, options: BulkOptions = {}): Promise<BulkResult> {
+    return actOnAll(this.#jobs.targets, action, query, options);
   }
 
   /** Returns a run's journal as plain JSON, for `replay` of `eddy/testing`. Undefined if it has none. */

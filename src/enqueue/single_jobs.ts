@@ -6,10 +6,12 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobListener, JobState, JobWatch, PeekedJob } from "../broker.ts";
-import { RUN_HEADER } from "../define/checked.ts";
+import { RUN_HEADER, TAGS_HEADER } from "../define/checked.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
+import { queue as defineQueue } from "../define/queue.ts";
 import { readResult } from "../define/result.ts";
 import { hasJobSteps, type JobNote, readSaved } from "../define/saved.ts";
+import type { Entry } from "../define/saved_run.ts";
 import { decodeValue } from "../define/values.ts";
 import { isWorkflow } from "../define/workflow.ts";
 import {
@@ -24,6 +26,9 @@ import {
 import { type GroupTies, shownHeaders, tiesOf } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { tagsOf } from "../run_list/entries.ts";
+import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
+import type { OpenTargets } from "../run_list/runs.ts";
 import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
@@ -44,12 +49,12 @@ import {
   unbegun,
 } from "../workflow/control.ts";
 import {
-  callsOf,
   entriesOf,
   JOURNAL_LOST,
   type RunDetails,
   type RunStatus,
   runOf,
+  timelineOf,
 } from "../workflow/details.ts";
 import { Journal } from "../workflow/journal.ts";
 import { JournalLostError } from "../workflow/pages.ts";
@@ -173,6 +178,21 @@ export class SingleJobs {
     return await deleteJob(this.#target(queue, await this.#openQueue(queue)), id);
   }
 
+  /** Opens these queues, or all of the broker. Leaves out those that do not exist. */
+  readonly targets: OpenTargets = async (named) => {
+    assertHasWorkflows(this.#broker);
+    const queues = named ?? (await allQueueNames(this.#broker)).map((name) => defineQueue(name));
+    const opening = [...new Map(queues.map((one) => [one.name, one])).values()].map(async (one) => {
+      try {
+        return [this.#target(one, await this.#openQueue(one))];
+      } catch (error) {
+        if (error instanceof QueueAbsentError) return [];
+        throw error;
+      }
+    });
+    return (await Promise.all(opening)).flat();
+  };
+
   #target(definition: QueueName, queue: BrokerQueue): ControlTarget {
     return { broker: this.#broker, queue, platform: this.#platform, isWorkflow: isWorkflow(definition) };
   }
@@ -242,21 +262,23 @@ export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun =
   const run =
     details.run ?? ((isRun || RUN_HEADER in job.headers) && !hasJobSteps(job) ? unbegun(job) : undefined);
   if (run === undefined) return brief;
-  let journal: Journal;
+  let entries: readonly Entry[];
   try {
-    journal = new Journal(await entriesOf(queue, readSaved(job.saved)));
+    entries = await entriesOf(queue, readSaved(job.saved));
   } catch (error) {
     if (!(error instanceof JournalLostError)) throw error;
     const lost = brief.resultLost && { resultLost: "The store has lost it" };
     return { ...details, ...lost, run: { ...run, reason: run.reason ?? JOURNAL_LOST } };
   }
-  const calls = callsOf(journal);
+  const journal = new Journal(entries);
+  const timeline = timelineOf(entries, journal);
+  const { calls } = timeline;
   const steps = calls.filter(({ kind, state }) => kind === "step" && state === "done");
   const children = calls.flatMap(({ child }) => child ?? []);
   const last = journal.entries.at(-1);
   return {
     ...details,
-    run: { ...run, calls },
+    run: { ...run, ...timeline },
     steps: Object.fromEntries(steps.map(({ name, value }) => [name, value])),
     ...(details.waitingFor && { waitingFor: waitsOf([...journal.open]) }),
     ...(children.length > 0 && { children }),
@@ -290,6 +312,7 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
     steps,
     notes,
     ...(run && { run }),
+    ...(TAGS_HEADER in job.headers && { tags: tagsOf(job) }),
     ...(progress === undefined ? {} : { progress }),
     ...(known === undefined || isDone ? {} : { failure: known }),
     ...(failures.length === 0 ? {} : { failures }),

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Broker, BrokerQueue, Overdue, QueueSizes } from "../broker.ts";
-import { isOwner } from "../workflow/sweep.ts";
+import { isOfRuns } from "../workflow/sweep.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
 
 /** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
@@ -44,9 +44,9 @@ export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<Que
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
   const { history, ...reading } = overview;
   if ((reading.recordOverdueMs ?? 0) >= UNDRAINED_MS) {
-    // Nobody waits for the sweep of a run's pages.
+    // Nobody waits for a sweep of the records of runs.
     const due = await queue.readRecords?.({ kind: "due" });
-    if (due?.hasMore === false && due.records.every(isOwner)) reading.recordOverdueMs = undefined;
+    if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
   }
   return { ...reading, stored: readEntries(history) };
 }

@@ -40,6 +40,7 @@ import { METRICS_TYPE, metricsOf } from "./monitoring.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
+import { runRoutes } from "./runs.ts";
 import { scheduleRoutes } from "./schedules.ts";
 import { signalRoute } from "./signals.ts";
 import { streamRoute, streamTokenRoute } from "./streams.ts";
@@ -153,6 +154,7 @@ export function createApp(options: AppOptions): Hono {
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));
+  app.route("/v1", runRoutes(registry));
   app.route("/v1", signalRoute(registry));
   app.route("/v1", streamTokenRoute(registry, signer));
   app.route("/v1", groupRoutes(registry));

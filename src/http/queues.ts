@@ -25,7 +25,7 @@ import type { RunningWorker } from "../worker/worker.ts";
 import type { ControlTarget } from "../workflow/control.ts";
 import { type RunDetails, runOf } from "../workflow/details.ts";
 import { MOST_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../workflow/redrive.ts";
-import { sweepGone } from "../workflow/sweep.ts";
+import { afterClear } from "../workflow/sweep.ts";
 import { assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -179,11 +179,12 @@ export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): H
 
   routes.post("/queues/:queue/clear", async (c) => {
     assertNoParameters(c, IN_BODY);
-    const queue = await registry.open(c.req.param("queue"));
+    const target = await registry.target(c.req.param("queue"));
+    const { queue } = target;
     const { states } = await jsonOptionsOf(c.req.raw, CLEAR);
     await rescueSchedules(queue, platform, states);
     const cleared = await supported(queue, "clear", queue.clear)(states);
-    if (cleared > 0) await sweepGone(queue);
+    if (cleared > 0) await afterClear(target, states);
     return c.json({ queue: queue.name, cleared });
   });
 

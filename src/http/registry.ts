@@ -9,6 +9,7 @@ import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts
 import type { WorkerDefinition } from "../define/worker.ts";
 import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
+import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
 import type { ControlTarget } from "../workflow/control.ts";
 import { type OtherQueue, OtherQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
@@ -103,6 +104,18 @@ export class QueueRegistry {
     const known = this.#definition?.queues.find((one) => one.handler.queue.name === name);
     const isWorkflow = known && known.handler.workflow !== undefined;
     return { broker: this.broker, queue: await this.open(name), platform: this.#platform, isWorkflow };
+  }
+
+  /** Returns the named queue, or else all that may have a workflow. */
+  async workflows(named: string | undefined): Promise<ControlTarget[]> {
+    assertHasWorkflows(this.broker);
+    const own = this.#definition?.queues.flatMap(({ handler }) =>
+      handler.workflow ? handler.queue.name : [],
+    );
+    const others = async (): Promise<readonly string[]> =>
+      own ? (await this.others()).map(({ queue }) => queue.name) : allQueueNames(this.broker);
+    const names = named === undefined ? [...(own ?? []), ...(await others())] : [named];
+    return Promise.all(names.map((name) => this.target(name)));
   }
 
   /** True if {@linkcode QueueRegistry.open} would not ask the broker for this queue of the worker. */

@@ -195,6 +195,7 @@ export const JOB_HEADERS = options({
   "eddy-priority": JOB_OPTIONS.priority,
   "eddy-key": JOB_OPTIONS.key,
   "eddy-unique": JOB_OPTIONS.unique,
+  "eddy-tags": v.optional(v.string()),
 });
 const JOB_HEADERS_AS_SENT = v.pipe(
   v.record(v.string(), v.string()),
@@ -211,10 +212,10 @@ const OWN_HEADERS = v.record(
     "printable ASCII text of at most 4,000 characters",
   ),
 );
-const ALL_HEADERS = options({ headers: JOB_OPTIONS.headers });
+const LISTS = options({ tags: JOB_OPTIONS.tags, headers: JOB_OPTIONS.headers });
 
 /** Says how a job's options are given. */
-export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique and ${HEADER_PREFIX}NAME`;
+export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and ${HEADER_PREFIX}NAME`;
 
 /**
  * Returns a job's options from the headers that begin with `eddy-`. Refuses unknown ones, which would be
@@ -236,10 +237,24 @@ export function jobOptionsOf(headers: Headers): EnqueueOptions {
     priority: given["eddy-priority"],
     key: given["eddy-key"],
     unique,
-    ...checked(ALL_HEADERS, {
+    ...checked(LISTS, {
+      tags: given["eddy-tags"]?.split(",").map(decodedTag),
       headers: Object.fromEntries(own.map(([name, value]) => [name.slice(HEADER_PREFIX.length), value])),
     }),
   };
+}
+
+function decodedTag(text: string): string {
+  try {
+    if (/^[ -~]*$/.test(text)) return decodeURIComponent(text.trim());
+  } catch {
+    // The refusal follows.
+  }
+  throw new Refusal(
+    400,
+    "invalid-option",
+    "Invalid eddy-tags: expected percent-encoded texts, with commas between",
+  );
 }
 
 /** A request with options in JSON may have at most so many bytes. */

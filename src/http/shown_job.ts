@@ -66,7 +66,7 @@ export function withoutData({ result: _result, progress: _progress, notes: _note
     steps: onlyNames(job.steps),
     signals: signals && onlyNames(signals),
     failure: failure && { ...failure, error: undefined },
-    run: run && { ...run, calls },
+    run: run && { ...run, calls, log: undefined },
   };
 }
 

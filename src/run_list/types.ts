@@ -14,7 +14,7 @@ export interface RunFilter {
   readonly key?: string | undefined;
   /** The call that the run has failed in, is blocked at, or retries. */
   readonly step?: string | undefined;
-  /** An error's first line. Its numbers are ignored, because ids and times differ. */
+  /** An error's first line. Words with digits are ignored, because ids and times differ. */
   readonly error?: string | undefined;
   /** Only runs that were enqueued or restarted at this time or later. */
   readonly since?: number | undefined;
@@ -77,14 +77,16 @@ export interface BulkPage extends BulkResult {
 
 /** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */
 export interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
-  /** The first line of the error, with `…` for each number. */
+  /** The first line of the error, with `…` for each word that has a digit. */
   readonly error: string;
   readonly count: number;
 }
 
-/** Returns an error's first line, with `…` for each number. */
+/** Returns the beginning of an error's first line, with `…` for each word that has a digit. */
 export function withoutNumbers(error: string): string {
-  return (error.split("\n", 1)[0] as string).replace(/\d+/g, "…");
+  return (error.split("\n", 1)[0] as string)
+    .replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word))
+    .slice(0, 120);
 }
 
 /** Groups the runs that have an error. The largest group comes first. */

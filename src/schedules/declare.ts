@@ -7,7 +7,7 @@
 import * as v from "valibot";
 import { isQueueName, type NewJob } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
-import { withoutMark } from "../define/checked.ts";
+import { LISTED_HEADER, withoutMark } from "../define/checked.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
 import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
@@ -187,7 +187,9 @@ export async function toTemplate(
   if (cron !== undefined && isAmbiguous(cron))
     ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];
-  const { priority, key, headers } = example;
+  const { priority, key } = example;
+  // A worker lists each run at its own time.
+  const { [LISTED_HEADER]: _, ...headers } = example.headers;
   const skipsOverlap = overlap === "skip" || undefined;
   const fixed = { name, every, cron, timeZone, missed, priority, key, skipsOverlap };
   const version = hashOf(JSON.stringify([fixed, withoutMark(headers)]), toBytes(example.body));

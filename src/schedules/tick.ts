@@ -6,7 +6,7 @@
  */
 import { MAIN_RECORD, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
-import { isOwner } from "../workflow/sweep.ts";
+import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
 import { type Entry, readEntry, toDueJob } from "./entry.ts";
 import { type Change, MOST_LENGTH, type ScheduleStore } from "./store.ts";
@@ -33,7 +33,7 @@ export async function tickAll(store: ScheduleStore, log: ScheduleLog, sweep: Swe
     // Lazily, so that only the jobs of one batch are in memory.
     const ticks = page.records
       .values()
-      .filter((record) => !isOwner(record))
+      .filter((record) => !isOfRuns(record))
       .map((record) => tickOf(store, record, log));
     for (const batch of store.batches(ticks)) if (!(await writeTicks(store, batch, log))) return;
     hasMore = (await sweep(page)) && page.hasMore;

@@ -23,6 +23,7 @@ import { reportSkipped } from "../job_steps/steps/skipped.ts";
 import type { Steps } from "../job_steps/steps/steps.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { tagsOf } from "../run_list/entries.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import type { Duration } from "../util/duration.ts";
@@ -110,6 +111,9 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   }
   get headers(): Readonly<Record<string, string>> {
     return shownHeaders(this.#delivery.headers);
+  }
+  get tags(): readonly string[] {
+    return tagsOf(this.#delivery);
   }
   get group(): Job["group"] {
     return tiesOf(this.#delivery.headers).group;
@@ -348,7 +352,12 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   ): Promise<readonly string[]> {
     this.#mustSupport("followUps", "job.enqueue");
     this.#assertInTime("job.enqueue");
-    const target = { broker: this.#context.broker, platform: enqueuer, log: this.#context.log };
+    const { broker, platform, log } = this.#context;
+    const target = {
+      broker,
+      platform: { randomId: enqueuer.randomId, wallNow: () => platform.wallNow() },
+      log,
+    };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;
     if (name !== this.queue) this.#mustSupport("otherQueues", `job.enqueue to queue ${name}`);

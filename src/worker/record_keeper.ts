@@ -8,7 +8,7 @@ import type { BrokerQueue, RecordPage, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
 import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
 import type { Send } from "../workflow/pages.ts";
-import { isOwner, sweepDue } from "../workflow/sweep.ts";
+import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
 
 export const UNKNOWN_SCHEDULE =
   "The queue has a schedule, but this worker has none. Pass schedules: schedules() to defineWorker, or remove it with `eddy schedules`";
@@ -53,7 +53,7 @@ export class RecordKeeper implements ScheduleKeeper {
     void this.work(host, async () => {
       const due = await this.send("readRecords", () => this.#queue.readRecords({ kind: "due" }));
       await this.sweep(due);
-      if (due.records.length === 0 || due.records.some(isOwner)) return;
+      if (due.records.length === 0 || due.records.some(isOfRuns)) return;
       this.retryAt = platform.now() + UNKNOWN_PAUSE_MS;
       ignoreRejection(log?.("error", UNKNOWN_SCHEDULE, { queue: this.#queue.name }));
     });

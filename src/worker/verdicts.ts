@@ -20,6 +20,7 @@ import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
+import { withListing } from "../run_list/commits.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent, withMessages } from "../waits/answers.ts";
 import { controlsIn } from "../workflow/signals.ts";
@@ -96,16 +97,27 @@ export function verdictOf(outcome: Outcome, context: VerdictContext): Verdict {
  * keeps finished jobs, its result. Otherwise it is what the handler saved, and why it failed.
  */
 export function withWork(
-  {
-    platform,
-    state,
-    context,
-  }: { readonly platform: Platform; readonly state: QueueState; readonly context: JobContext },
-  { verdict: own, outcome, isWhole }: Ending,
+  deps: WorkDeps,
+  ending: Ending,
   job: ActiveJob,
   keepDone?: Required<KeepDoneOptions>,
 ): Verdict {
-  if (isWhole) return own;
+  if (ending.isWhole) return ending.verdict;
+  return withListing(deps.context, job.delivery, withOwnWork(deps, ending, job, keepDone));
+}
+
+interface WorkDeps {
+  readonly platform: Platform;
+  readonly state: QueueState;
+  readonly context: JobContext;
+}
+
+function withOwnWork(
+  { platform, state, context }: WorkDeps,
+  { verdict: own, outcome }: Ending,
+  job: ActiveJob,
+  keepDone: Required<KeepDoneOptions> | undefined,
+): Verdict {
   const fields = own.kind === "dead" ? fieldsOf(own.error, outcome) : undefined;
   const answered = withAnswer(own, job, outcome, platform, fields);
   const verdict = fields

@@ -15,6 +15,7 @@ import { retryDelay } from "../worker/backoff.ts";
 import type { JobSpending } from "../worker/job_budget.ts";
 import { isPermanent } from "../worker/permanent_errors.ts";
 import type { Call, Journal } from "./journal.ts";
+import type { StepWrapper } from "./step_wrappers.ts";
 
 export interface StepWork {
   readonly work: (step: Step) => unknown;
@@ -27,6 +28,7 @@ export interface AttemptsDeps {
   readonly journal: Journal;
   readonly log: Log;
   readonly spending: JobSpending | undefined;
+  readonly around: StepWrapper | undefined;
   /** Begins the idempotency keys. */
   readonly runId: string;
   /** Resolves when the broker has the journal as it is now. Rejects if the run is interrupted first. */
@@ -123,7 +125,7 @@ export class Attempts {
   }
 
   #begin(attempt: Attempt, work: StepWork["work"]): unknown {
-    const { platform, runId } = this.#deps;
+    const { platform, runId, around } = this.#deps;
     const { call, controller, settings } = attempt;
     attempt.hasBegun = true;
     attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => {
@@ -142,7 +144,11 @@ export class Attempts {
         return controller.signal;
       },
     };
-    return platform.asyncContext ? platform.asyncContext.run(attempt, () => work(step)) : work(step);
+    const run = (): unknown =>
+      platform.asyncContext ? platform.asyncContext.run(attempt, () => work(step)) : work(step);
+    return around
+      ? around(run, { name: call.name, isUndo: call.kind === "undo", attempt: step.attempt })
+      : run();
   }
 
   #end(attempt: Attempt, end: End): void {

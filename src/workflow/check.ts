@@ -12,6 +12,7 @@ import { decodeValue, encodeValue } from "../define/values.ts";
 import { shownHeaders, tiesOf } from "../groups/headers.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { tagsOf } from "../run_list/entries.ts";
 import { entriesOf } from "./details.ts";
 import { Journal } from "./journal.ts";
 import { plan } from "./plan.ts";
@@ -27,7 +28,14 @@ export interface SavedJournal extends Omit<RunFields, "body"> {
 }
 
 /** A replay refuses no option of a job, because its run has got past that. */
-const ANY_OPTION: ReadonlySet<Capability> = new Set(["dedupe", "unique", "keys", "delay", "priority"]);
+const ANY_OPTION: ReadonlySet<Capability> = new Set([
+  "dedupe",
+  "unique",
+  "keys",
+  "delay",
+  "priority",
+  "commit",
+]);
 
 /** Returns undefined for a job that has no journal. */
 export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<SavedJournal | undefined> {
@@ -37,6 +45,7 @@ export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Sav
     id: shownId(job.id),
     queue: queue.name,
     key: job.key && shownId(job.key),
+    tags: tagsOf(job),
     headers: shownHeaders(job.headers),
     enqueuedAt: job.enqueuedAt,
     group: tiesOf(job.headers).group,
@@ -79,7 +88,11 @@ export async function misfitOf(
   });
   const host = {
     queue: queue as QueueRef,
-    target: { broker: { name: "replay", capabilities: ANY_OPTION }, platform, log: ignore },
+    target: {
+      broker: { name: "replay", capabilities: ANY_OPTION },
+      platform: { randomId: () => platform.randomId(), wallNow: now },
+      log: ignore,
+    },
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     now,
     progress: ignore,

@@ -12,13 +12,16 @@ import {
 } from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
-import type { Control, ControlAction } from "../define/saved_run.ts";
+import type { Control, ControlAction, Listing } from "../define/saved_run.ts";
+import { statusOf } from "../define/status.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { newest } from "../enqueue/wait_for_end.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { listAsReady, placeOf } from "../run_list/changes.ts";
+import { whileUnlisting } from "../run_list/removal.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
 import { type Signalled, sendSignal } from "../waits/signal.ts";
 import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
@@ -32,14 +35,16 @@ export interface RestartOptions {
 }
 
 export interface ControlTarget {
-  readonly broker: Pick<Broker, "capabilities">;
+  readonly broker: Broker;
   readonly queue: BrokerQueue;
-  readonly platform: Pick<Platform, "randomId" | "wallNow">;
+  readonly platform: Pick<Platform, "randomId" | "wallNow" | "limits">;
   /**
    * Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is
    * marked.
    */
   readonly isWorkflow: boolean | undefined;
+  /** Set if the caller means the run that the list has shown, and no other with its id. */
+  readonly listed?: Listing | undefined;
 }
 
 interface FoundRun extends RunDetails {
@@ -55,6 +60,8 @@ export interface ChangedJob {
   readonly run?: RunStatus | undefined;
 }
 
+const WAITING: readonly RunStatus[] = ["sleeping", "waiting", "retrying"];
+
 /** Deletes a plain job, and asks a run to end. A run that has ended stays as it is. */
 export async function cancelJob(target: ControlTarget, id: string): Promise<ChangedJob> {
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
@@ -64,11 +71,11 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
     const result = await request(target, id, "cancel");
     if (result === "ended") return { was: "done" };
     // No signal ends the delay that a run was enqueued with.
-    if (result === "delivered" && run.status === "queued" && changed.was === "delayed")
+    if (result === "delivered" && !hasBegun(run) && changed.was === "delayed")
       await target.queue.runNow?.(run.job.id);
     if (result === "delivered") return changed;
     // The run has left this store meanwhile.
-    if (run.status !== "queued") return { was: undefined };
+    if (hasBegun(run)) return { was: undefined };
   }
   // A run that waits for its group takes no signal, and has nothing to undo.
   return { was: await target.queue.cancel?.(storedId(id)) };
@@ -77,9 +84,21 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
 export async function runJobNow(target: ControlTarget, id: string): Promise<ChangedJob> {
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
   if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.reason);
-  if (run?.status !== "waiting") return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
+  if (run?.status === "failed") return { was: await redrive(target, run.job), run: run.status };
+  if (run === undefined || !WAITING.includes(run.status))
+    return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
   await request(target, id, "now");
   return { was: run.job.state, run: run.status };
+}
+
+async function redrive({ queue, platform }: ControlTarget, job: PeekedJob): Promise<JobState | undefined> {
+  const was = await queue.runNow?.(job.id);
+  if (was === "dead") await listAsReady(queue, [job], platform.wallNow());
+  return was;
+}
+
+function hasBegun({ saved }: FoundRun): boolean {
+  return saved.run !== undefined;
 }
 
 /** Sends a user's signal. For a run, it can hold any value, and has the time at which it was sent. */
@@ -95,34 +114,39 @@ export function signalJob(
 
 /** Returns the status that the run had. So do the next two functions. */
 export async function pauseRun(target: ControlTarget, id: string): Promise<RunStatus> {
-  const { status, job } = await mustFindRun(target, id, "pause");
+  const { status, job, saved } = await mustFindRun(target, id, "pause");
   const hasEnded = job.state === "done" || job.state === "dead";
   if (!hasEnded && (await request(target, id, "pause")) === "delivered") return status;
-  throw new RunRefusedError(id, "pause", status === "queued" ? "it waits for its group" : "it has ended");
+  throw new RunRefusedError(id, "pause", hasEnded || saved.run ? "it has ended" : "it waits for its group");
 }
 
 export async function resumeRun(target: ControlTarget, id: string): Promise<RunStatus> {
   const { status, reason, job } = await mustFindRun(target, id, "resume");
   if (job.state === "done") throw new RunRefusedError(id, "resume", `it is ${status}. Use restart`);
   if (status !== "failed") await request(target, id, "resume");
-  else if (reason === undefined) await target.queue.runNow?.(job.id);
+  else if (reason === undefined) await redrive(target, job);
   else throw notResumable(id, reason);
   return status;
 }
 
+/** @param notBefore is the earliest time at which the run is listed from now on, in Unix milliseconds. */
 export async function restartRun(
   target: ControlTarget,
   id: string,
   { from }: RestartOptions,
+  notBefore = 0,
 ): Promise<RunStatus> {
-  const { queue } = target;
+  const { queue, platform, listed } = target;
   const { status, job, saved } = await mustFindRun(target, id, "restart");
+  if (listed && listed.version !== saved.listing?.version)
+    throw new RunRefusedError(id, "restart", "it has changed meanwhile");
   if (job.state !== "done" && status !== "failed" && status !== "blocked")
     throw new RunRefusedError(id, "restart", `it is ${status}. Cancel it first`);
   const control: Control = {
     // The same for a repeated call, which thus restarts the run only once.
     id: `~restart~${saved.run}~${saved.version}`,
     action: "restart",
+    listedAt: Math.max(notBefore, Math.floor(platform.wallNow())),
     from:
       from === undefined
         ? undefined
@@ -135,29 +159,33 @@ export async function restartRun(
     await queue.enqueue(control.id, [
       { id: job.id, body, headers, priority, key, delayMs: 0, dedupe: false, saved: text },
     ]);
+    await listAsReady(queue, [job], platform.wallNow());
   } else {
     await send(queue, id, control);
-    if (job.state === "dead") await queue.runNow?.(job.id);
+    if (job.state === "dead") await redrive(target, job);
   }
   return status;
 }
 
 /** Deletes a job or a run in any state, with its values. Returns false if there is none. */
-export async function deleteJob({ broker, queue }: ControlTarget, id: string): Promise<boolean> {
+export async function deleteJob(target: ControlTarget, id: string): Promise<boolean> {
+  const { broker, queue } = target;
   if (queue.find === undefined || queue.cancel === undefined)
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot find single jobs. Use another broker`,
     );
   const job = await queue.find(storedId(id));
   if (job === undefined) return false;
-  if (job.state !== "done") await queue.cancel(job.id);
-  const { run, pages } = readSaved(job.saved);
-  // A restarted run also has the record of its earlier end. And a job may have ended just now.
-  if (queue.forget !== undefined) await queue.forget(job.id);
-  else if (job.state === "done")
+  if (job.state === "done" && queue.forget === undefined)
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
     );
+  await whileUnlisting(target, job, async () => {
+    if (job.state !== "done") await queue.cancel?.(job.id);
+    // A restarted run also has the record of its earlier end. And a job may have ended just now.
+    await queue.forget?.(job.id);
+  });
+  const { run, pages } = readSaved(job.saved);
   if (run !== undefined && (pages || job.state === "held"))
     await deletePages(queue, run, pages, { keepOwnerMs: lateWritesMs(broker) });
   return true;
@@ -192,8 +220,13 @@ function numberOf({ calls, failedUndos }: Journal, id: string, from: string): nu
   );
 }
 
-async function findRun({ queue, isWorkflow }: ControlTarget, id: string): Promise<FoundRun | undefined> {
+async function findRun(
+  { queue, isWorkflow, listed }: ControlTarget,
+  id: string,
+): Promise<FoundRun | undefined> {
   const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
+  if (job && listed && listed.place !== (placeOf(queue.name, job) ?? listed.place))
+    throw new RunRefusedError(id, "change", "it was restarted, or another run has its id");
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);
   const run = runOf(job, saved) ?? (isWorkflow || RUN_HEADER in job.headers ? unbegun(job) : undefined);
@@ -202,7 +235,7 @@ async function findRun({ queue, isWorkflow }: ControlTarget, id: string): Promis
 
 /** Returns the details of a run that has no journal. */
 export function unbegun({ state }: Pick<PeekedJob, "state">): RunDetails {
-  return { status: state === "dead" ? "failed" : state === "done" ? "done" : "queued" };
+  return { status: statusOf({ state }) };
 }
 
 async function mustFindRun(target: ControlTarget, id: string, verb: string): Promise<FoundRun> {

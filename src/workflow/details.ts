@@ -6,26 +6,15 @@
 import type { BrokerQueue, JobRef, PeekedJob, RecordPage } from "../broker.ts";
 import type { Saved } from "../define/saved.ts";
 import type { CallKind, Entry } from "../define/saved_run.ts";
+import { type Status, statusOf } from "../define/status.ts";
 import { decodeValue } from "../define/values.ts";
 import type { PlainError } from "../errors.ts";
 import { errorOfChild } from "../waits/answers.ts";
 import { type Call, hasFailed, isStep, type Journal } from "./journal.ts";
 import { readJournal } from "./pages.ts";
 
-/**
- * - `queued`: no worker has begun it.
- * - `waiting`: it sleeps, or waits for a signal, a child or the next attempt of a step.
- * - `blocked`: the code does not fit its journal, or has broken a rule. It is tried again from time to time.
- */
-export type RunStatus =
-  | "queued"
-  | "running"
-  | "waiting"
-  | "paused"
-  | "blocked"
-  | "done"
-  | "failed"
-  | "cancelled";
+/** `define/status.ts` describes each. */
+export type RunStatus = Status;
 
 /** One attempt of a step. */
 export interface AttemptDetails {
@@ -89,6 +78,16 @@ export interface RunDetails {
   readonly events?: readonly RunEvent[] | undefined;
 }
 
+type Timeline = { readonly [Field in "calls" | "log" | "events"]: NonNullable<RunDetails[Field]> };
+
+const EVENTS = {
+  cancel: "cancelled",
+  pause: "paused",
+  resume: "resumed",
+  restart: "restarted",
+  now: "woken",
+} as const;
+
 export const JOURNAL_LOST = "the store has lost a part of its journal";
 
 /** Returns undefined for a job that no workflow has had. */
@@ -98,7 +97,7 @@ export function runOf({ state }: Pick<PeekedJob, "state">, saved: Saved): RunDet
   if (state === "dead") return { status: "failed", ...(stored === "failed" && reason && { reason }) };
   if (state === "done") return { status: stored === "cancelled" ? stored : "done" };
   if (stored === "blocked") return { status: stored, reason };
-  return { status: stored === "paused" ? stored : state === "delayed" ? "waiting" : "running" };
+  return { status: stored === "paused" ? stored : statusOf({ state, waitingFor: saved.awaits }) };
 }
 
 /** Returns all entries of a run. A large journal takes a request for each 3 MB. */
@@ -106,26 +105,61 @@ export async function entriesOf(queue: BrokerQueue, saved: Saved): Promise<reado
   return (await readJournal(saved, (query) => queue.readRecords?.(query) as Promise<RecordPage>)).entries;
 }
 
-export function callsOf({ calls }: Journal): CallDetails[] {
-  return calls.map((call) => {
-    const { label: name, kind, at, outcome, queue = "", id, failures } = call;
-    const state = outcome ? (hasFailed(call) ? "failed" : "done") : call.isClosed ? "closed" : "open";
-    const error = errorOf(call);
-    return {
-      name,
-      kind,
-      state,
-      at,
-      ...(outcome && { endedAt: outcome.at }),
-      ...(isStep(call) && { attempts: failures + (outcome || call.isStarted ? 1 : 0) }),
-      ...(state === "open" &&
-        !(isStep(call) && call.isStarted) &&
-        call.dueAt !== undefined && { until: call.dueAt }),
-      ...(outcome?.value !== undefined && { value: decodeValue(outcome.value) }),
-      ...(error && { error }),
-      ...(id !== undefined && { child: { queue, id } }),
-    };
-  });
+/** Returns the calls that count, with all attempts, log lines and events that a run's entries have. */
+export function timelineOf(entries: readonly Entry[], { calls }: Journal): Timeline {
+  const attempts: AttemptDetails[][] = [];
+  const events: RunEvent[] = [];
+  let lines: (Entry & { readonly type: "log" })[] = [];
+  for (const entry of entries) {
+    const { at } = entry;
+    const own = "call" in entry ? attempts[entry.call] : undefined;
+    const last = own?.at(-1);
+    if (entry.type === "call") attempts.push([]);
+    else if (entry.type === "start") own?.push({ at });
+    else if (entry.type === "log") lines.push(entry);
+    else if (entry.type === "control") events.push({ at, type: EVENTS[entry.action] });
+    else if (entry.type === "rewind") {
+      const { from } = entry;
+      if (from === undefined) events.push({ at, type: "resumed" });
+      else attempts.length = from;
+      // The numbers of these calls are used again.
+      lines = lines.map((line) =>
+        (line.step ?? -1) >= attempts.length ? { ...line, step: undefined } : line,
+      );
+    } else if ((entry.type === "stop" || entry.type === "end") && last && last.endedAt === undefined) {
+      const error =
+        entry.type === "stop" ? entry.error : entry.error && `${entry.error.name}: ${entry.error.message}`;
+      const isInterrupted = (entry.type === "stop" && error === undefined) || undefined;
+      own?.splice(-1, 1, { ...last, endedAt: at, error, isInterrupted });
+    }
+  }
+  return {
+    calls: calls.map((call) => callOf(call, attempts[call.number])),
+    log: lines.map(({ at, level, text, step }) => ({ at, level, text, step: calls[step ?? -1]?.label })),
+    events,
+  };
+}
+
+function callOf(call: Call, history: readonly AttemptDetails[] | undefined): CallDetails {
+  const { label: name, kind, at, outcome, queue = "", id, failures, isHidden, closedAt } = call;
+  const state = outcome ? (hasFailed(call) ? "failed" : "done") : closedAt === undefined ? "open" : "closed";
+  const error = errorOf(call);
+  const endedAt = outcome?.at ?? closedAt;
+  return {
+    name,
+    kind,
+    state,
+    at,
+    ...(endedAt !== undefined && { endedAt }),
+    ...(isStep(call) && { attempts: failures + (outcome || call.isStarted ? 1 : 0), history }),
+    ...(state === "open" &&
+      !(isStep(call) && call.isStarted) &&
+      call.dueAt !== undefined && { until: call.dueAt }),
+    ...(isHidden ? { isHidden } : outcome?.value !== undefined && { value: decodeValue(outcome.value) }),
+    ...(error && { error }),
+    ...(outcome?.stack && { stack: outcome.stack }),
+    ...(id !== undefined && { child: { queue, id } }),
+  };
 }
 
 function errorOf({ outcome, lastError, queue = "", id = "" }: Call): PlainError | undefined {

@@ -8,7 +8,8 @@ import type { Delivery, Signal, Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import type { Log } from "../define/log.ts";
 import { readSaved } from "../define/saved.ts";
-import type { CallOutcome, Entry } from "../define/saved_run.ts";
+import type { CallOutcome, Entry, Listing } from "../define/saved_run.ts";
+import type { Status } from "../define/status.ts";
 import { decodeValue } from "../define/values.ts";
 import type { Workflow } from "../define/workflow.ts";
 import { hasExpired } from "../enqueue/new_jobs.ts";
@@ -23,8 +24,10 @@ import type { JobContext } from "../worker/job_context.ts";
 import type { Outcome } from "../worker/outcome.ts";
 import { Attempts, type StepWork } from "./attempts.ts";
 import { keptResult } from "./child_results.ts";
+import type { LogLine } from "./details.ts";
 import { finished, redriven, restarted } from "./ending.ts";
 import { type Call, isStep, Journal } from "./journal.ts";
+import { LOG_IS_FULL, MOST_LOG_LENGTH, recordingLog } from "./log.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
 import { JournalLostError, readJournal } from "./pages.ts";
 import { type Command, EXPIRED, plan } from "./plan.ts";
@@ -32,6 +35,7 @@ import { Replay } from "./replay.ts";
 import type { RunFields } from "./run.ts";
 import { controlValue } from "./signals.ts";
 import { quietOn, startFunction } from "./start.ts";
+import { stepWrapperOf } from "./step_wrappers.ts";
 import { RunStore } from "./store.ts";
 import {
   block,
@@ -88,7 +92,9 @@ export class Execution implements Engine {
     this.#job = job;
     this.#context = context;
     this.#workflow = workflow;
-    this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake);
+    this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake, (state) =>
+      this.#causeOf(state),
+    );
     this.#signals = job.delivery.signals ?? [];
     this.#signalsAt = job.claimedAt;
     this.#refreshAt = job.claimedAt + context.signalPollMs();
@@ -167,7 +173,7 @@ export class Execution implements Engine {
     const host = {
       queue: queue as QueueRef,
       target: { broker, platform, log },
-      log: this.#job.log,
+      log: recordingLog(this.#job.log, (level, text) => this.#log(level, text)),
       now: () => this.#now,
       progress: (value: unknown) => this.#progress(value),
       write: (text: string) => this.#write(text),
@@ -191,6 +197,7 @@ export class Execution implements Engine {
       journal,
       log,
       spending,
+      around: stepWrapperOf(this.#job),
       runId,
       stored: () => work.stored(),
       hasRoomFor: (value) => work.text.hasRoomFor(value),
@@ -216,7 +223,7 @@ export class Execution implements Engine {
     const isFailure = entry.type === "stop" || (entry.type === "end" && entry.error !== undefined);
     if (isFailure) text.removeOutput(([, , step]) => step === String(entry.call));
     if (entry.type === "start") setStatus(text, "running");
-    this.work.recorded();
+    if (entry.type !== "log") this.work.recorded();
   }
 
   /** Ends the delivery without the journal. With a reason, the run is blocked. */
@@ -303,7 +310,10 @@ export class Execution implements Engine {
         );
         break;
       case "restart":
-        this.#ending = goingOn((run) => restarted(run, command.control));
+        this.#ending = goingOn((run) => {
+          this.work.restartedAt = command.control.listedAt;
+          return restarted(run, command.control);
+        });
         break;
       case "redrive":
         this.#ending = redriven(this.#run);
@@ -444,6 +454,26 @@ export class Execution implements Engine {
     if (this.#ending !== undefined) return;
     this.work.text.set({ progress: JSON.parse(json) });
     this.#job.save(PAUSE_MS, true);
+  }
+
+  #log(level: LogLine["level"], line: string): void {
+    const journal = this.#journal;
+    if (this.#ending !== undefined || journal.logLength > MOST_LOG_LENGTH) return;
+    journal.add({ type: "log", at: this.#now, level, text: line, step: this.#attempts.current?.call.number });
+    if (journal.logLength > MOST_LOG_LENGTH) journal.add({ type: "log", at: this.#now, ...LOG_IS_FULL });
+    this.#job.save(PAUSE_MS, true);
+  }
+
+  #causeOf(state: Status): Pick<Listing, "step" | "error"> | undefined {
+    if (state === "blocked")
+      return { step: this.#replay.blockedAt?.label, error: this.work.text.fields.reason };
+    const { halt, failedUndos, open } = this.#journal;
+    if (state === "failed") {
+      const [undo] = failedUndos;
+      return { step: undo?.label ?? halt?.step, error: (undo?.outcome?.error ?? halt?.error)?.message };
+    }
+    const call = state === "retrying" ? [...open].find(({ lastError }) => lastError) : undefined;
+    return call && { step: call.label, error: call.lastError?.replace(/^\w*Error: /, "") };
   }
 
   #write(text: string): void {

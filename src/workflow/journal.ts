@@ -17,6 +17,7 @@ export interface Call extends CallEntry {
   /** True if a crash, a timeout or an interruption has ended one of its attempts, and it has no outcome yet. */
   isCut: boolean;
   isClosed: boolean;
+  closedAt?: number | undefined;
   /** The number of attempts that have failed. */
   failures: number;
   lastError?: string | undefined;
@@ -30,6 +31,9 @@ export interface ScriptLine {
   readonly type: "call" | "end";
   readonly call: Call;
 }
+
+/** The characters that a stored log line adds to its text. */
+const LOG_OVERHEAD = 60;
 
 export class Journal {
   /** The entries that count. A `rewind` removes some. */
@@ -55,6 +59,8 @@ export class Journal {
   /** When the run began, or was last restarted. */
   since = 0;
   round = 0;
+  /** The characters that its log lines take. */
+  logLength = 0;
   #counts = new Map<string, number>();
   readonly #onAdd: (entry: Entry) => void;
 
@@ -101,6 +107,10 @@ export class Journal {
 
   #apply(entry: Entry): void {
     if (entry.type === "rewind") return this.#rewind(entry.from, entry.at);
+    if (entry.type === "log") {
+      this.logLength += entry.text.length + LOG_OVERHEAD;
+      return;
+    }
     this.entries.push(entry);
     const call = ("call" in entry ? this.calls[entry.call] : undefined) as Call;
     switch (entry.type) {
@@ -137,6 +147,7 @@ export class Journal {
         return;
       case "close":
         call.isClosed = true;
+        call.closedAt = entry.at;
         return void this.open.delete(call);
       case "control":
         this.controls.add(entry.id);

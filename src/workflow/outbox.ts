@@ -10,6 +10,7 @@ import type { QueueRef } from "../define/enqueue_options.ts";
 import { assertAllFit, jobSize } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { withHeader } from "../groups/headers.ts";
+import { withEntry } from "../run_list/entries.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Call } from "./journal.ts";
 import { controlValue } from "./signals.ts";
@@ -60,12 +61,14 @@ export class Outbox {
     const { queue, job } = planned;
     const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
     const { name, dedupeWindowMs } = queue;
+    const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, "1");
+    const sent = kind === "child" ? withEntry(name, child) : job;
     this.#jobs.push({
       queue: name,
-      job: kind === "child" ? withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, "1") : job,
+      job: sent,
       dedupeWindowMs,
     });
-    this.#size += jobSize(job);
+    this.#size += jobSize(sent);
     this.needsVerdict ||= !isRepeatable(planned);
   }
 

@@ -7,6 +7,7 @@
 import type { BrokerQueue, PeekedJob } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
+import { listAsReady } from "../run_list/changes.ts";
 import type { ControlTarget } from "./control.ts";
 import { type RunDetails, runOf } from "./details.ts";
 
@@ -58,15 +59,19 @@ export async function redriveOldest(
     const asked = 2 * refused.length + PAGE;
     const jobs = await peek(asked);
     const fresh = jobs.filter(({ id }) => !seen.has(id));
-    const ids: string[] = [];
+    const chosen: PeekedJob[] = [];
     for (const job of fresh) {
-      if (redriven + ids.length >= limit) break;
+      if (redriven + chosen.length >= limit) break;
       const reason = runIn(job)?.reason;
       seen.add(job.id);
-      if (reason === undefined) ids.push(job.id);
+      if (reason === undefined) chosen.push(job);
       else refused.push({ id: shownId(job.id), reason });
     }
-    while (ids.length > 0) redriven += await redrive({ ids: ids.splice(0, PAGE), limit: limit - redriven });
+    while (chosen.length > 0) {
+      const some = chosen.splice(0, PAGE);
+      redriven += await redrive({ ids: some.map(({ id }) => id), limit: limit - redriven });
+      await listAsReady(target.queue, some, target.platform.wallNow());
+    }
     hasMore = fresh.length > 0 && jobs.length === asked;
   }
   return { redriven, ...(refused.length > 0 && { refused }) };
@@ -96,6 +101,7 @@ export async function redriveByIds(
     const count = await redrive({ ids: [stored], limit: MOST_REDRIVEN });
     done.redriven += count;
     if (count === 0) done.absent.push(id);
+    else if (job) await listAsReady(target.queue, [job], target.platform.wallNow());
   }
   return done;
 }

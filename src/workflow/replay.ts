@@ -35,7 +35,7 @@ export interface CallWork {
   readonly job?: PlannedJob;
 }
 
-export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
+export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo" | "isHidden">;
 
 interface MadeCall extends CallWork, PromiseWithResolvers<unknown> {
   /** Its place among the outcomes that the function has got. */
@@ -49,6 +49,8 @@ export type Returned = { readonly value: unknown } | { readonly next: PlannedJob
 
 export class Replay implements FunctionState {
   blocked: string | undefined;
+  /** The call of the journal that the function does not fit. */
+  blockedAt: Call | undefined;
   halt: Halt | undefined;
   returned: Returned | undefined;
   readonly losers = new Set<Call>();
@@ -249,6 +251,7 @@ export class Replay implements FunctionState {
       script.slice(this.#position).find(({ type }) => type === "call") ?? (this.#next as ScriptLine);
     const recorded = `${line.type === "end" ? "the end of " : ""}${describe(line.call)}`;
     const when = line === this.#next ? "here" : "later";
+    if (this.blocked === undefined) this.blockedAt = line.call;
     this.blocked ??= `The code does not fit the journal: it ${what}, and the journal has ${recorded} ${when}. Roll back, or use run.changed`;
   }
 }

@@ -24,6 +24,7 @@ const WAIT_FIELDS: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeout"])
 const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof InvokeOptions>([
   "timeout",
   "key",
+  "tags",
   "priority",
   "headers",
   "delay",
@@ -34,7 +35,10 @@ const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof InvokeOptions>([
 /** The latest time that a `Date` can hold. */
 const LATEST = 8.64e15;
 
-export type RunFields = Pick<Run, "id" | "queue" | "body" | "key" | "headers" | "enqueuedAt" | "group">;
+export type RunFields = Pick<
+  Run,
+  "id" | "queue" | "body" | "key" | "tags" | "headers" | "enqueuedAt" | "group"
+>;
 
 export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
   readonly queue: QueueRef;
@@ -73,7 +77,11 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw invalid("work", work, purpose, "expected a function, such as () => send()");
       const settings = options === undefined ? workflow.steps : resolveStep(options, workflow.steps, purpose);
       const undo = options?.undo;
-      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings, undo } });
+      const isHidden = options?.hidden || undefined;
+      return replay.call(
+        { kind: "step", name, hasUndo: undo && true, isHidden },
+        { step: { work, settings, undo } },
+      );
     },
     sleep(name: string, duration: Duration | Date): Promise<unknown> {
       return replay.call({

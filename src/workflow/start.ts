@@ -21,7 +21,7 @@ export async function startFunction(
   host: RunHost,
   isFirstTime: boolean,
 ): Promise<void> {
-  const { id, queue, key, headers, enqueuedAt, group, delivery } = job;
+  const { id, queue, key, tags, headers, enqueuedAt, group, delivery } = job;
   const raw = journal.body === undefined ? delivery.body : (decodeValue(journal.body) as RawBody);
   const read = await readBody(host.queue, raw);
   if (read.fault !== undefined) {
@@ -29,7 +29,7 @@ export async function startFunction(
     return;
   }
   const run = createRun(
-    { id, queue, body: read.value, key, headers, enqueuedAt, group },
+    { id, queue, body: read.value, key, tags, headers, enqueuedAt, group },
     workflow,
     replay,
     host,

@@ -3,13 +3,21 @@
  *
  * @module
  */
-import type { Delivery, Verdict } from "../broker.ts";
+import type { Delivery, JobState, Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Saved } from "../define/saved.ts";
+import type { Listing } from "../define/saved_run.ts";
+import type { Status } from "../define/status.ts";
+import { relisted } from "../run_list/commits.ts";
 import type { PendingSave, Work } from "../worker/engine.ts";
 import type { JobContext } from "../worker/job_context.ts";
+import { runOf } from "./details.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
+
+type CauseOf = (state: Status) => Pick<Listing, "step" | "error"> | undefined;
+
+const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delayed" } as const;
 
 export class RunStore implements Work {
   readonly text: RunText;
@@ -21,12 +29,21 @@ export class RunStore implements Work {
   #sent = 0;
   #confirmed = 0;
   #waiting: (PromiseWithResolvers<void> & { readonly version: number })[] = [];
+  /** Set by a restart: the time at which the run is listed from now on. */
+  restartedAt: number | undefined;
+  readonly #context: JobContext;
+  readonly #causeOf: CauseOf;
   readonly #delivery: Delivery;
   readonly #wake: () => void;
 
-  /** @param wake is called when the broker has confirmed a save. */
-  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void) {
+  /**
+   * @param wake is called when the broker has confirmed a save.
+   * @param causeOf returns the step and the error that a run in this state is listed with.
+   */
+  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void, causeOf: CauseOf) {
     const { broker, platform, maxJobBytes } = context;
+    this.#context = context;
+    this.#causeOf = causeOf;
     this.#delivery = delivery;
     this.#wake = wake;
     this.outbox = new Outbox(context, delivery);
@@ -70,6 +87,7 @@ export class RunStore implements Work {
 
   nextSave(): PendingSave {
     this.#forgiveCrashes();
+    this.#relist("held");
     const verdict = { kind: "save", ...this.text.changes(), ...this.outbox.contents(true) } as const;
     this.#sent = this.text.version;
     return { verdict, version: this.#sent };
@@ -90,6 +108,8 @@ export class RunStore implements Work {
     // A redrive starts the broker's count again.
     if (verdict.kind !== "dead") this.#forgiveCrashes();
     else if (this.text.fields.freeAttempts) this.text.set({ freeAttempts: 0 });
+    // A run that goes on at once stays listed as running.
+    this.#relist(verdict.kind === "retry" && verdict.delayMs === 0 ? "held" : STATE_AFTER[verdict.kind]);
     const { enqueue = [], messages = [] } = this.outbox.contents(false);
     return {
       ...verdict,
@@ -97,6 +117,16 @@ export class RunStore implements Work {
       ...(enqueue.length > 0 && { enqueue: [...enqueue, ...(verdict.enqueue ?? [])] }),
       ...(messages.length > 0 && { messages: [...messages, ...(verdict.messages ?? [])] }),
     };
+  }
+
+  #relist(jobState: JobState): void {
+    const { text, restartedAt } = this;
+    const state = runOf({ state: jobState }, text.fields)?.status;
+    const change = state && { state, ...this.#causeOf(state), restartedAt };
+    const next = change && relisted(this.#context, this.#delivery, text.fields.listing, change);
+    if (next === undefined) return;
+    text.set({ listing: next.listing });
+    for (const write of next.writes) text.put(write);
   }
 
   /** The broker counts each crash as an attempt of the job. Only those since the last save count for a run. */

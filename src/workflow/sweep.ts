@@ -6,8 +6,18 @@
  *
  * @module
  */
-import { type BrokerQueue, hasRecords, type QueueRecord, type RecordPage } from "../broker.ts";
+import {
+  type BrokerQueue,
+  type ClearedState,
+  hasRecords,
+  type QueueRecord,
+  type RecordPage,
+} from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
+import { DUE } from "../run_list/entries.ts";
+import { unlistCleared } from "../run_list/removal.ts";
+import { sweepList } from "../run_list/sweep.ts";
+import type { ControlTarget } from "./control.ts";
 import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, type Send } from "./pages.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
@@ -25,14 +35,17 @@ export interface SweepDeps {
   readonly keepDoneMs: number | undefined;
 }
 
-export function isOwner({ name }: QueueRecord): boolean {
-  return name.startsWith(OWNERS.after);
+/** True for a due record that belongs to runs, and not to a schedule. */
+export function isOfRuns({ name }: QueueRecord): boolean {
+  return name.startsWith(OWNERS.after) || name.startsWith(DUE);
 }
 
-/** Handles some of the owners among due records. Returns false if another worker is doing the same. */
+/** Handles some of the due records of runs. Returns false if another worker is doing the same. */
 export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage): Promise<boolean> {
   const { queue, send } = deps;
-  const owners = records.filter(isOwner);
+  const owners = records.filter(({ name }) => name.startsWith(OWNERS.after));
+  const ofList = records.find(({ name }) => name.startsWith(DUE));
+  if (ofList !== undefined) await sweepList(deps, ofList);
   if (hasMore && owners.length > MOST_OWNERS) {
     // So many owners may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
@@ -74,7 +87,13 @@ async function review(
   ];
 }
 
-/** Call after jobs were deleted in bulk. Has the queue's workers look for the jobs of all pages now. */
+/** Call after the jobs of these states were cleared. */
+export async function afterClear(target: ControlTarget, states: readonly ClearedState[]): Promise<void> {
+  await sweepGone(target.queue);
+  await unlistCleared(target, states);
+}
+
+/** Has the queue's workers look for the jobs of all pages now. */
 export async function sweepGone(queue: BrokerQueue): Promise<void> {
   // Without an index, each lookup would search the queue. The owners come due by themselves.
   if (!hasRecords(queue) || queue.lacksJobIndex) return;

@@ -139,11 +139,11 @@ export class RunText {
 
   /** Begins an empty journal, and leaves the old pages to the sweeper. Call only just before a verdict. */
   clear(run: string, sweepInMs: number): void {
-    const { pages = 0, progress, group } = this.fields;
+    const { pages = 0, progress, group, listing } = this.fields;
     if (pages > 0) this.#writeOwner({ at: this.#deps.now(), pages }, sweepInMs);
     this.#output.remove(() => true);
     // Versions begin again, so that they never outgrow their digits. A verdict replaces any text.
-    this.fields = changeSaved({}, { run, progress, ...(group && { group }) });
+    this.fields = changeSaved({}, { run, progress, listing, ...(group && { group }) });
     [this.#inline, this.#inlineLength, this.#unpaged, this.bytes] = [[], 0, "", 0];
     this.#confirmed = 0;
     this.#mustRewrite = true;
@@ -151,9 +151,14 @@ export class RunText {
 
   #writeOwner(owner: Owner, dueInMs: number): void {
     const name = ownerName(this.fields.run as string);
-    this.#writes = this.#writes.filter(([, write]) => write.name !== name);
     const version = owner.job === undefined ? "gone" : "new";
-    this.#writes.push([this.#change(), { name, version, value: JSON.stringify(owner), dueInMs }]);
+    this.put({ name, version, value: JSON.stringify(owner), dueInMs });
+  }
+
+  /** Has a record written with the next changes. */
+  put(write: Write): void {
+    this.#writes = this.#writes.filter(([, { name }]) => name !== write.name);
+    this.#writes.push([this.#change(), write]);
   }
 
   #cutPages(): void {

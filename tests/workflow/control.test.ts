@@ -32,7 +32,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
 
   test("a run that is cancelled before it begins runs nothing, and has a record", async () => {
     const one = await app(host, threeSteps);
-    expect((await one.find()).run?.status).toBe("queued");
+    expect((await one.find()).run?.status).toBe("ready");
     await one.jobs.cancel(one.runs, "r");
     expect([(await one.after()).run?.status, one.seen]).toEqual(["cancelled", []]);
   });

@@ -23,7 +23,9 @@ import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { METRICS } from "../../src/http/monitoring.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
+import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
 import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
+import { ACTS_ON } from "../../src/run_list/types.ts";
 import type { ErrorCode } from "./errors.ts";
 import * as response from "./responses.ts";
 
@@ -203,6 +205,29 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     responses: { 200: response.CHANGED_RUN },
     errors: ["not-supported", "run-refused"],
   },
+  "GET /v1/runs": {
+    id: "listRuns",
+    tag: "Jobs",
+    summary: "Lists the runs of all workflows, newest first",
+    description: "A page can be short before the end. Go on while it has a `cursor`.",
+    parameters: LIST_RUNS,
+    responses: { 200: response.RUNS },
+    errors: ["not-supported", "unknown-queue"],
+  },
+  ...Object.fromEntries(
+    Object.entries(ACTS_ON).map(([action, states]): [string, Operation] => [
+      `POST /v1/runs/${action}`,
+      {
+        id: `${action}Runs`,
+        tag: "Jobs",
+        summary: `Applies \`${action}\` to the next runs that match a filter`,
+        description: `It leaves out runs that are not ${states.join(" or ")}. Repeat it while it returns a \`cursor\`.`,
+        options: ACT_ON_RUNS,
+        responses: { 200: response.CHANGED_RUNS },
+        errors: ["not-supported", "unknown-queue"],
+      },
+    ]),
+  ),
   "POST /v1/queues/{queue}/jobs/{id}/delete": {
     id: "deleteJob",
     tag: "Jobs",

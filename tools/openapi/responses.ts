@@ -16,6 +16,7 @@ import type {
   Rate,
 } from "../../src/broker.ts";
 import type { JobNote } from "../../src/define/saved.ts";
+import { STATUSES } from "../../src/define/status.ts";
 import { FINDING_STATUSES, type Finding } from "../../src/diagnostics.ts";
 import type { DoctorReport } from "../../src/doctor/doctor.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
@@ -27,12 +28,19 @@ import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
 import type { ListedJob, QueueReport } from "../../src/http/queues.ts";
+import type { BulkPage, BulkRefusal, ListedRun, RunPage } from "../../src/run_list/types.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { JobWait } from "../../src/waits/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
-import type { CallDetails, RunDetails } from "../../src/workflow/details.ts";
+import type {
+  AttemptDetails,
+  CallDetails,
+  LogLine,
+  RunDetails,
+  RunEvent,
+} from "../../src/workflow/details.ts";
 import type { Redriven, RefusedRun } from "../../src/workflow/redrive.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
@@ -148,16 +156,8 @@ const PLAIN_ERROR = described(
   v.record(v.string(), v.unknown()),
   "The `name`, the `message` and the other fields of an error",
 ) as v.GenericSchema<unknown, PlainError>;
-const RUN_STATUS = v.picklist([
-  "queued",
-  "running",
-  "waiting",
-  "paused",
-  "blocked",
-  "done",
-  "failed",
-  "cancelled",
-]);
+const RUN_STATUS = v.picklist(STATUSES);
+const mark = v.optional(v.literal(true));
 const CALL = shape<CallDetails>({
   name: described(text, "Repeated names are numbered, as in `send #2`"),
   kind: v.picklist(["step", "sleep", "signal", "child", "enqueue", "undo"]),
@@ -166,7 +166,19 @@ const CALL = shape<CallDetails>({
   endedAt: v.optional(time),
   attempts: v.optional(count),
   until: v.optional(time),
+  history: v.optional(
+    v.array(
+      shape<AttemptDetails>({
+        at: time,
+        endedAt: v.optional(time),
+        error: v.optional(text),
+        isInterrupted: mark,
+      }),
+    ),
+  ),
   value: described(v.optional(v.unknown()), "A large value is replaced by its size"),
+  isHidden: mark,
+  stack: v.optional(text),
   error: v.optional(PLAIN_ERROR),
   child: v.optional(JOB_REF),
 });
@@ -175,6 +187,24 @@ const RUN = shape<RunDetails>({
   reason: v.optional(described(text, "Why it is blocked, or why it cannot be resumed")),
   calls: v.optional(
     described(v.array(CALL), "Left out in lists, and for a large journal without `calls=true`"),
+  ),
+  log: v.optional(
+    v.array(
+      shape<LogLine>({
+        at: time,
+        level: v.picklist(["info", "warn", "error"]),
+        text,
+        step: v.optional(text),
+      }),
+    ),
+  ),
+  events: v.optional(
+    v.array(
+      shape<RunEvent>({
+        at: time,
+        type: v.picklist(["cancelled", "paused", "resumed", "restarted", "woken"]),
+      }),
+    ),
   ),
 });
 
@@ -238,6 +268,7 @@ export const GROUPS = v.object({ queue: text, groups: v.array(GROUP) });
 const JOB = shape<Omit<JobDetails, "body"> & ShownBody>({
   queue: text,
   ...job,
+  tags: v.optional(v.array(text)),
   parent: v.optional(described(JOB_REF, "The job that invoked this one")),
   children: v.optional(described(v.array(JOB_REF), "The jobs that this one has invoked")),
   signals: v.optional(described(v.record(v.string(), v.unknown()), "The values of its signals, by name")),
@@ -429,11 +460,34 @@ export const CHANGED_RUN = v.object({
   id: text,
   was: described(RUN_STATUS, "The status that the run had"),
 });
+const runCursor = v.optional(described(text, "Present if more runs may match. Send it with the same filter"));
+export const RUNS = shape<RunPage>({
+  runs: v.array(
+    shape<ListedRun>({
+      queue: text,
+      id: text,
+      state: RUN_STATUS,
+      enqueuedAt: time,
+      changedAt: time,
+      tags: v.array(text),
+      key: v.optional(text),
+      step: v.optional(described(text, "The call that it has failed in, is blocked at, or retries")),
+      error: v.optional(text),
+    }),
+  ),
+  cursor: runCursor,
+});
+export const CHANGED_RUNS = shape<BulkPage>({
+  changed: count,
+  refused: v.array(shape<BulkRefusal>({ queue: text, id: text, reason: text })),
+  cursor: runCursor,
+});
 export const DELETED_JOB = v.object({ queue: text, id: text, deleted: v.literal(true) });
 export const JOURNAL = shape<Omit<SavedJournal, "entries"> & { readonly entries: readonly unknown[] }>({
   queue: text,
   id: text,
   key: v.optional(text),
+  tags: v.array(text),
   headers,
   enqueuedAt: time,
   group: v.optional(shape<GroupCounts>(members)),

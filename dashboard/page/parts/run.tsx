@@ -64,7 +64,7 @@ export function RunActions({
   const hasEnded = state === "done" || state === "dead";
   const canResume = status === "paused" || status === "blocked" || (status === "failed" && !reason);
   const isDelayed =
-    status === "queued"
+    status === "delayed"
       ? state === "delayed"
       : status === "waiting" && waitingFor.some(({ kind }) => kind === "sleep" || kind === "retry");
   return (

@@ -9,6 +9,7 @@ import type { EnqueueOptions, QueueRef } from "../../define/enqueue_options.ts";
 import type { SavedChild, SavedWait } from "../../define/saved_waits.ts";
 import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../enqueue/new_jobs.ts";
 import { withHeader } from "../../groups/headers.ts";
+import { withEntry } from "../../run_list/entries.ts";
 import { hashOf } from "../../util/hash.ts";
 import { invalid } from "../../util/validate.ts";
 import { isResult, readAnswer } from "../../waits/answers.ts";
@@ -77,7 +78,8 @@ export class Children {
       );
     const start = `${name}\n${queue.name}\n`;
     const input = typeof job.body === "string" ? hashOf(start + job.body) : hashOf(start, job.body);
-    return { queue, input, job: withHeader(job, PARENT_HEADER, `${context.queue.name}|${delivery.id}`) };
+    const child = withHeader(job, PARENT_HEADER, `${context.queue.name}|${delivery.id}`);
+    return { queue, input, job: withEntry(queue.name, child) };
   }
 
   /** Call for each child. Returns true if children of one name have another order than in an earlier run. */

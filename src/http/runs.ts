@@ -1,0 +1,55 @@
+/**
+ * Lists the runs of all workflows, and acts on those that match a filter.
+ *
+ * @module
+ */
+import { Hono } from "hono/tiny";
+import * as v from "valibot";
+import { InvalidOptionError } from "../errors.ts";
+import { actOnRuns } from "../run_list/bulk.ts";
+import { CURSOR, FILTER, listRuns } from "../run_list/list.ts";
+import { ACTS_ON, type BulkAction } from "../run_list/types.ts";
+import { options, wholeText } from "../util/validate.ts";
+import type { QueueRegistry } from "./registry.ts";
+import {
+  assertNoParameters,
+  CHANGE,
+  jsonOptionsOf,
+  parametersOf,
+  READ,
+  Refusal,
+  refuseOtherMethods,
+} from "./request.ts";
+
+const TIME = v.optional(wholeText(0, undefined, "Unix milliseconds"));
+export const LIST_RUNS = options({
+  ...FILTER,
+  since: TIME,
+  until: TIME,
+  limit: v.optional(wholeText(1, 1_000), "50"),
+  cursor: CURSOR,
+});
+export const ACT_ON_RUNS = options({ ...FILTER, cursor: CURSOR });
+
+export function runRoutes(registry: QueueRegistry): Hono {
+  const routes = new Hono();
+  routes.get("/runs", async (c) => {
+    const { limit, cursor, ...filter } = parametersOf(c, LIST_RUNS);
+    return c.json(await listRuns(await registry.workflows(filter.queue), filter, { limit, cursor }));
+  });
+  refuseOtherMethods(routes, "/runs", READ);
+
+  for (const action of Object.keys(ACTS_ON) as BulkAction[]) {
+    routes.post(`/runs/${action}`, async (c) => {
+      assertNoParameters(c, "The filter is JSON in the request's body");
+      const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, ACT_ON_RUNS);
+      const targets = await registry.workflows(filter.queue);
+      const page = await actOnRuns(targets, action, filter, { limit: 50, cursor }).catch((error) => {
+        throw error instanceof InvalidOptionError ? new Refusal(400, error.code, error.message) : error;
+      });
+      return c.json(page);
+    });
+    refuseOtherMethods(routes, `/runs/${action}`, CHANGE);
+  }
+  return routes;
+}

@@ -1,0 +1,78 @@
+/**
+ * Cancels, pauses, resumes or restarts the runs that match a filter, a page at a time.
+ *
+ * @module
+ */
+import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { type ControlTarget, cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
+import { unlist } from "./changes.ts";
+import { type Found, findRuns, type PageRequest } from "./list.ts";
+import { ACTS_ON, type BulkAction, type BulkPage, type BulkRefusal, type RunFilter } from "./types.ts";
+
+/** How far the clocks of a caller and of the producers may differ, in milliseconds. */
+const CLOCK_SLACK_MS = 60_000;
+/** The number of runs that are changed at the same time. */
+const AT_ONCE = 8;
+/** A run takes up to four requests. The rest is for the list. */
+const REQUESTS_PER_RUN = 7;
+
+/** @throws {InvalidOptionError} if the filter is empty, or a restart could not be repeated safely. */
+export async function actOnRuns(
+  targets: readonly ControlTarget[],
+  action: BulkAction,
+  filter: RunFilter,
+  page: PageRequest,
+): Promise<BulkPage> {
+  const { state, until } = filter;
+  const states = ACTS_ON[action];
+  const refuse = (why: string): never => {
+    throw new InvalidOptionError(`Cannot ${action} these runs: ${why}`);
+  };
+  if (Object.values({ ...filter, queue: undefined }).every((value) => value === undefined))
+    refuse("the filter selects all runs. If you mean that, set until");
+  if (state !== undefined && !states.includes(state))
+    refuse(`their state must be one of ${states.join(", ")}`);
+  if (
+    action === "restart" &&
+    (until ?? Infinity) > (targets[0]?.platform.wallNow() ?? 8.64e15) + CLOCK_SLACK_MS
+  )
+    refuse("set until to now or earlier. Repeating the call with that time then restarts no run twice");
+  const affordable = Math.floor((targets[0]?.platform.limits.requests ?? Infinity) / REQUESTS_PER_RUN);
+  const limit = Math.max(1, Math.min(page.limit, affordable));
+  const isWanted = ({ state }: Found["entry"]): boolean => states.includes(state);
+  const { found, cursor } = await findRuns(targets, filter, { ...page, limit }, isWanted);
+  const refused: BulkRefusal[] = [];
+  for (let from = 0; from < found.length; from += AT_ONCE) {
+    const some = found.slice(from, from + AT_ONCE);
+    const outcomes = await Promise.allSettled(some.map((run) => act(action, run, until)));
+    for (const [index, outcome] of outcomes.entries()) {
+      const { target, entry } = some[index] as Found;
+      if (outcome.status === "rejected")
+        refused.push({
+          queue: target.queue.name,
+          id: entry.id,
+          reason: await reasonOf(outcome.reason, { target, entry }),
+        });
+    }
+  }
+  return { changed: found.length - refused.length, refused, ...(cursor && { cursor }) };
+}
+
+async function act(action: BulkAction, { target: given, entry }: Found, until = 0): Promise<void> {
+  const target = { ...given, listed: entry };
+  const { id } = entry;
+  if (action === "restart") return void (await restartRun(target, id, {}, until));
+  if (action !== "cancel") return void (await (action === "pause" ? pauseRun : resumeRun)(target, id));
+  const { was } = await cancelJob(target, id);
+  if (was === undefined) throw new UnknownJobError(target.queue.name, id);
+  if (was === "done" || was === "dead") throw new RunRefusedError(id, action, "it has ended");
+}
+
+/** Throws errors that are not about this one run. */
+async function reasonOf(error: unknown, { target, entry }: Found): Promise<string> {
+  if (error instanceof RunRefusedError || error instanceof TooLargeError)
+    return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
+  if (!(error instanceof UnknownJobError)) throw error;
+  await unlist(target.queue, [entry]);
+  return "it is gone";
+}

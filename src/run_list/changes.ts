@@ -1,0 +1,94 @@
+/**
+ * Changes the index from outside a run. Each change checks the entry's version, so that a worker's newer one stays.
+ *
+ * @module
+ */
+import { type BrokerQueue, type Delivery, MOST_RECORDS, type RecordWrite } from "../broker.ts";
+import { LISTED_HEADER } from "../define/checked.ts";
+import { readSaved } from "../define/saved.ts";
+import { BrokerError } from "../errors.ts";
+import type { Send } from "../workflow/pages.ts";
+import { ALL, entryOf, firstPlace, type ListedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
+import { entriesAt } from "./list.ts";
+
+/** The records of this many runs fit into one request. */
+export const RUNS_PER_WRITE: number = MOST_RECORDS / 20;
+
+type StoredJob = ListedJob & Pick<Delivery, "saved" | "enqueuedAt">;
+
+export const directly: Send = (_, call) => call();
+
+/** Returns undefined for a job that has never been listed. */
+export function placeOf(queue: string, job: StoredJob): string | undefined {
+  const place = job.saved?.includes('"listing":') ? readSaved(job.saved).listing?.place : undefined;
+  return place ?? (LISTED_HEADER in job.headers ? firstPlace(queue, job, job.enqueuedAt) : undefined);
+}
+
+/**
+ * Lists ended runs as ready, after they were redriven or restarted. Gives up if the broker fails, because their
+ * worker lists them anyway.
+ */
+export async function listAsReady(
+  queue: BrokerQueue,
+  jobs: readonly StoredJob[],
+  now: number,
+): Promise<void> {
+  const all = jobs.flatMap((job) => {
+    const { listing } = readSaved(job.saved);
+    return listing ? entryOf(job, listing) : [];
+  });
+  const writesFor = (entry: RunEntry): RecordWrite[] => {
+    const cleared = { step: undefined, error: undefined, expiresAt: undefined };
+    // A worker writes only whole versions.
+    const ready = { ...entry, ...cleared, state: "ready", version: entry.version + 0.5 } as const;
+    const [from, to] = [recordsOf(entry), recordsOf({ ...ready, changedAt: Math.floor(now) })];
+    return [...new Set([...from, ...to].map(({ name }) => name))].flatMap((name) => {
+      const [old, next] = [from, to].map((records) => records.find((record) => record.name === name));
+      if (old?.version === next?.version) return [];
+      return { name, ifVersion: old?.version, version: next?.version ?? "1", value: next?.value };
+    });
+  };
+  try {
+    while (all.length > 0) {
+      let entries = all.splice(0, 4 * RUNS_PER_WRITE);
+      while (entries.length > 0 && !(await queue.writeRecords?.(entries.flatMap(writesFor), []))) {
+        const stored = await entriesAt(
+          queue,
+          entries.map(({ place }) => place),
+        );
+        const versions = new Map(stored.map(({ place, version }) => [place, version]));
+        const left = entries.filter(({ place, version }) => versions.get(place) === version);
+        entries = left.length < entries.length ? left : [];
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof BrokerError)) throw error;
+  }
+}
+
+/**
+ * Deletes up to `RUNS_PER_WRITE` entries with their pointers, and the records in `others`. Returns false, and
+ * deletes nothing, if one has changed.
+ */
+export async function unlist(
+  queue: BrokerQueue,
+  entries: readonly RunEntry[],
+  others: readonly string[] = [],
+  send = directly,
+): Promise<boolean> {
+  const names = [...new Set([...others, ...entries.flatMap(namesOf)])];
+  const page = await send("readRecords", async () => queue.readRecords?.({ kind: "named", names }));
+  const versions = new Map(entries.map(({ place, version }) => [ALL + place, String(version)]));
+  // Entries come last, so that they still lead to their pointers if an engine stops halfway.
+  const writes = (page?.records ?? [])
+    .toSorted((a, b) => Number(versions.has(a.name)) - Number(versions.has(b.name)))
+    .map(({ name, version }) => ({
+      name,
+      ifVersion: versions.get(name) ?? version,
+      version,
+      value: undefined,
+    }));
+  return (
+    writes.length === 0 || send("writeRecords", async () => (await queue.writeRecords?.(writes, [])) === true)
+  );
+}

@@ -1,0 +1,98 @@
+/**
+ * The changes of the index that travel with a worker's saves and verdicts. So a run and its entry change together.
+ *
+ * @module
+ */
+import type { Delivery, Verdict } from "../broker.ts";
+import { LISTED_HEADER, TAGS_HEADER } from "../define/checked.ts";
+import { changeSaved, readSaved } from "../define/saved.ts";
+import type { Listing } from "../define/saved_run.ts";
+import { ignoreRejection } from "../util/async.ts";
+import type { JobContext } from "../worker/job_context.ts";
+import type { Write } from "../workflow/pages.ts";
+import { DUE, entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
+
+const MOST_ERROR_LENGTH = 200;
+const MINUTE_MS = 60_000;
+
+export interface Change extends Pick<Listing, "state" | "step" | "error"> {
+  /** Set after a restart. The run then moves to this time. */
+  readonly restartedAt?: number | undefined;
+}
+
+/** The minute in which each queue's worker has last asked for a sweep. */
+const askedIn = new WeakMap<object, number>();
+
+/**
+ * Returns a run's new listing with the writes that lead there, or undefined if nothing has changed.
+ *
+ * @param old is undefined until a worker has listed the run.
+ */
+export function relisted(
+  context: JobContext,
+  delivery: Delivery,
+  old: Listing | undefined,
+  { state, step, error: text, restartedAt }: Change,
+): { readonly listing: Listing; readonly writes: Write[] } | undefined {
+  const now = Math.floor(context.platform.wallNow());
+  const before = old ?? unlisted(context, delivery);
+  const place =
+    restartedAt === undefined ? before.place : placeAt(context.queue.name, delivery.id, restartedAt);
+  const error = text?.split("\n", 1)[0]?.slice(0, MOST_ERROR_LENGTH).toWellFormed();
+  // Others change or delete the entry of a run that has not begun or has ended.
+  const isKnown = old !== undefined && !hasEnded(old.state);
+  if (isKnown && old.place === place && old.state === state && old.step === step && old.error === error)
+    return undefined;
+  const keep = state === "done" || state === "cancelled" ? context.options.keepDone : undefined;
+  const expiresAt = keep && Math.min(now + keep.forMs, 1e14);
+  const listing = { place, version: before.version + 1, state, changedAt: now, step, error, expiresAt };
+  const [from, to] = [entryOf(delivery, before), recordsOf(entryOf(delivery, listing))];
+  const had = isKnown ? recordsOf(from).map(({ name }) => name) : namesOf(from);
+  const writes: Write[] = [
+    ...to.filter(({ name, value }) => !isKnown || value !== "" || !had.includes(name)),
+    ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
+  ];
+  const minute = Math.floor(now / MINUTE_MS);
+  if (keep && askedIn.get(context) !== minute) {
+    askedIn.set(context, minute);
+    writes.push(sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined));
+  }
+  return { listing, writes };
+}
+
+/** Returns the record that has a worker sweep the ended runs at the end of the hour that includes `at`. */
+export function sweepAt(
+  at: number,
+  now: number,
+  periodMs = 60 * MINUTE_MS,
+): Write & { readonly value: string } {
+  const dueAt = (Math.floor(at / periodMs) + 1) * periodMs;
+  return { name: DUE + dueAt, version: "1", value: "", dueInMs: Math.max(0, Math.ceil(dueAt - now)) };
+}
+
+/** Adds the change of the index to a verdict that no workflow has made, such as that for an invalid body. */
+export function withListing(context: JobContext, delivery: Delivery, verdict: Verdict): Verdict {
+  const { isWorkflow, broker, queue, log } = context;
+  if (!isWorkflow && !(LISTED_HEADER in delivery.headers && broker.capabilities.has("commit")))
+    return verdict;
+  if (verdict.kind !== "ack" && verdict.kind !== "dead") return verdict;
+  if (!isWorkflow) {
+    const message = "The job has tags, but the list of runs drops it, because its queue has a plain handler";
+    if (TAGS_HEADER in delivery.headers) ignoreRejection(log?.("warn", message, { queue: queue.name }));
+    return { ...verdict, writes: namesOf(entryOf(delivery, unlisted(context, delivery))).map(deletion) };
+  }
+  const saved = readSaved(verdict.saved ?? delivery.saved);
+  const change: Change =
+    verdict.kind === "dead" ? { state: "failed", error: verdict.error } : { state: "done" };
+  const { listing, writes } = relisted(context, delivery, saved.listing, change) ?? {};
+  return { ...verdict, writes, saved: JSON.stringify(changeSaved(saved, { listing })) };
+}
+
+function unlisted({ queue }: JobContext, delivery: Delivery): Listing {
+  const place = firstPlace(queue.name, delivery, delivery.enqueuedAt);
+  return { place, version: 0, state: "ready", changedAt: 0 };
+}
+
+function deletion(name: string): Write {
+  return { name, version: "1", value: undefined };
+}

@@ -1,0 +1,86 @@
+/**
+ * Takes runs out of the index when a caller deletes them. A due record comes first, so that a worker finishes the
+ * work if the caller is interrupted.
+ *
+ * @module
+ */
+import { type BrokerQueue, type ClearedState, hasRecords, type PeekedJob } from "../broker.ts";
+import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
+import { BrokerError } from "../errors.ts";
+import { waitingFor } from "../waits/details.ts";
+import type { ControlTarget } from "../workflow/control.ts";
+import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
+import { directly, placeOf, unlist } from "./changes.ts";
+import { DUE, LAST } from "./entries.ts";
+import { entriesAt, scan } from "./list.ts";
+import { type Check, sweepList } from "./sweep.ts";
+
+/** A caller sweeps this many rounds itself, and leaves the rest to workers. */
+const OWN_ROUNDS = 20;
+
+/** Calls `remove`, which deletes the job, and then deletes its entry. */
+export async function whileUnlisting(
+  target: ControlTarget,
+  job: PeekedJob,
+  remove: () => Promise<void>,
+): Promise<void> {
+  const { queue, broker } = target;
+  const place = hasRecords(queue) ? placeOf(queue.name, job) : undefined;
+  if (place === undefined) return remove();
+  const name = await addCheck(target, { after: place.slice(0, -1), before: `${place}0` }, FIRST_SWEEP_MS);
+  await remove();
+  await unlist(queue, await entriesAt(queue, [place]), lateWritesMs(broker) > 0 ? [] : [name]);
+  // The broker has deleted the children that the run waited for.
+  for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
+    const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
+    await opened.open();
+    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [{ only: "children" }]);
+  }
+}
+
+/** Call after the jobs of these states were cleared. */
+export function unlistCleared(target: ControlTarget, states: readonly ClearedState[]): Promise<void> {
+  const checks = new Set(states.map((state) => CHECK_OF[state]));
+  return unlistGone(target, [...checks]);
+}
+
+const UNFINISHED: Check = { only: "unfinished" };
+const CHECK_OF = {
+  ready: UNFINISHED,
+  delayed: UNFINISHED,
+  dead: { only: "failed" },
+  done: undefined,
+} as const;
+
+/** Removes the runs that these checks find gone. Undefined stands for the runs that are done or cancelled. */
+export async function unlistGone(
+  target: ControlTarget,
+  checks: readonly (Check | undefined)[],
+): Promise<void> {
+  const queue = target.queue as Required<BrokerQueue>;
+  if (target.isWorkflow === false || !target.broker.capabilities.has("commit") || !hasRecords(queue)) return;
+  if ((await scan(queue, [], { after: "", before: LAST, limit: 1 })).entries.length === 0) return;
+  const names: string[] = [];
+  for (const check of checks) names.push(await addCheck(target, check, 0));
+  try {
+    for (let round = 0; round < OWN_ROUNDS; round += 1) {
+      const { records } = await queue.readRecords({ kind: "named", names });
+      if (records.length === 0) return;
+      for (const record of records)
+        await sweepList({ queue, send: directly, now: target.platform.wallNow() }, record);
+    }
+  } catch (error) {
+    if (!(error instanceof BrokerError)) throw error;
+  }
+}
+
+async function addCheck(
+  { queue, platform }: ControlTarget,
+  check: Check | undefined,
+  dueInMs: number,
+): Promise<string> {
+  const name = `${DUE}-${platform.randomId()}`;
+  const value = JSON.stringify(check) ?? "";
+  await queue.writeRecords?.([{ name, ifVersion: undefined, version: "1", value, dueInMs }], []);
+  return name;
+}
