@@ -465,7 +465,7 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
     if (running === undefined) continue;
     warned.add(queue);
     return running.log.warn(
-      `An enqueue with this job's id was a duplicate, because the job still runs. If it was to be the job's successor, give it an id of its own, such as ${id}:2`,
+      `An enqueue was a duplicate, because this job has its id and still runs. That is fine for a repeated request. A handler that enqueues its next job needs another id, such as ${id}:2`,
     );
   }
 }

@@ -137,12 +137,19 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     const write = (level: LogLevel) => (message: string, fields?: Record<string, unknown>) => {
       try {
         const own = { queue: this.queue, job: this.id, attempt: this.attempt };
-        ignoreRejection(this.#context.log?.(level, message, { ...own, ...fields }));
+        const shown = level === "info" && this.#isRepeating ? "debug" : level;
+        ignoreRejection(this.#context.log?.(shown, message, { ...own, ...fields }));
       } catch {
         // A log that fails must not cost the job.
       }
     };
     return { debug: write("debug"), info: write("info"), warn: write("warn"), error: write("error") };
+  }
+
+  /** True outside steps, while the handler repeats what it did before a wait. */
+  get #isRepeating(): boolean {
+    if (!hasWaited(this.#delivery) || this.steps?.enqueuingScope.key !== undefined) return false;
+    return this.work.isReturning(this.#followUps?.lastStep ?? 0);
   }
 
   async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {

@@ -251,11 +251,16 @@ export class SavedWork implements Work {
     return (this.#saved.longRuns ?? 0) > 0;
   }
 
-  /** True if a handler that is on its way back to a wait has written this note before. */
+  /** True if the handler is on its way back to the wait that has woken it. */
+  isReturning(lastStep: number): boolean {
+    if (this.#saved.suspension === undefined) return false;
+    return lastStep <= (this.earlierSteps(undefined).at(-1)?.[1].order ?? 0);
+  }
+
+  /** True if such a handler has written this note before. */
   repeatsNote(text: string, lastStep: number): boolean {
-    const { suspension, notes = [] } = this.#saved;
-    if (suspension === undefined || lastStep > (this.earlierSteps(undefined).at(-1)?.[1].order ?? 0))
-      return false;
+    const { notes = [] } = this.#saved;
+    if (!this.isReturning(lastStep)) return false;
     return notes.length === MOST_NOTES || notes.some((note) => note.text === text.slice(0, MOST_NOTE_LENGTH));
   }
 

@@ -18,6 +18,7 @@ import { sweepDue } from "../../src/workflow/sweep.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
+import { assertIndexFits, indexOf } from "../workflow/run_index.ts";
 import { eddy, scratch } from "./process.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 600_000 };
@@ -122,19 +123,23 @@ test.each([
   await add("parent", SIZES.small, "small");
   const ids = all.map(({ id }) => id);
   const idsOf = (kind: string) => all.filter((one) => one.kind === kind).map(({ id }) => id);
-  await from.reach(ids, (id) => (idsOf("failed").includes(id) ? "failed" : "waiting"));
+  await from.reach(ids, (id) => ["failed", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting");
   state.isChanged = true;
   for (const id of idsOf("paused")) await from.jobs.pause(runs, id);
   for (const id of idsOf("blocked")) await from.jobs.signal(runs, id, "go", 1);
   const statusOf = (id: string) =>
-    ["failed", "paused", "blocked"].find((kind) => idsOf(kind).includes(id)) ?? "waiting";
+    ["failed", "paused", "blocked", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting";
   await from.sweep();
   await from.reach(ids, statusOf);
 
+  const listed = await from.jobs.list({ queue: [runs, children] });
+  expect(listed.runs.length).toBe(ids.length + 2);
   expect((await world.move(runs.name)).err).toContain("Move them in one command");
   expect((await to.opened.sizes()).delayed).toBe(0);
   expect(await world.move(runs.name, children.name)).toMatchObject({ code: 0, err: "" });
   expect(await from.stored()).toBe(0);
+  expect(await to.jobs.list({ queue: [runs, children] })).toEqual(listed);
+  for (const { name } of [runs, children]) expect(await indexOf(from.broker, name)).toEqual([]);
   await to.sweep();
   for (const id of idsOf("paused")) expect((await to.jobs.find(runs, id))?.run?.status).toBe("paused");
 
@@ -152,6 +157,7 @@ test.each([
   await to.reach(ids, () => "done");
   for (const { id, sizes } of all) expect((await to.jobs.find(runs, id))?.result).toEqual([...sizes]);
   expect(steps).toEqual([...new Set(steps)]);
+  await assertIndexFits(to.broker, runs.name);
 
   await to.opened.clear(["done"]);
   await to.sweep();
@@ -185,6 +191,7 @@ test("a run keeps its pages if the command ends at any request, and both brokers
     for (const name of ["go", "end"]) await to.jobs.signal(runs, "r", name, 1);
     await to.reach(["r"], () => "done");
     expect([steps.length, await from.stored()]).toEqual([SIZES.paged.length + 1, 0]);
+    for (const { broker } of [from, to]) await assertIndexFits(broker, runs.name);
   }
 });
 

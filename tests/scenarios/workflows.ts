@@ -10,6 +10,8 @@ import { untilIn, untilTrue } from "./waits.ts";
 /** Returns a text that differs for each number. */
 const textOf = (n: number, length: number) => `${n};`.repeat(length / 2).slice(0, length);
 
+const pause = () => new Promise((resolve) => setTimeout(resolve, 300));
+
 export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
   {
     name: "a parent reads a child's result that is too large for an answer",
@@ -104,6 +106,37 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
       ],
       dead: [{ attempts: 1, error: 'Step "car" failed: PermanentError: no car' }],
       results: { "T-2": null },
+    },
+  },
+  {
+    name: "a customer's failed runs are found by tag, and resumed together",
+    app: ({ record }) => {
+      let isFixed = false;
+      const invoices = queue<number>("run-invoices").workflow((run) =>
+        run.step("invoice", () => {
+          if (!isFixed) throw new PermanentError(`no address for ${run.body}`);
+          return run.body;
+        }),
+      );
+      return {
+        queues: [invoices],
+        async start(producer) {
+          const list = async (query: object) => (await producer.list({ queue: invoices, ...query })).runs;
+          const jobs = [1, 2, 3].map((body) => ({ id: `I-${body}`, body, tags: [`customer:${body % 2}`] }));
+          await producer.enqueueMany(invoices, jobs);
+          record((await list({ tag: "customer:1" })).map(({ id }) => id));
+          while ((await list({ state: "failed" })).length < 3) await pause();
+          record((await list({ tag: "customer:0" })).map(({ id, step, error }) => [id, step, error]));
+          isFixed = true;
+          await producer.delete(invoices, "I-2");
+          record(await producer.bulk("resume", { queue: invoices, step: "invoice" }));
+          record((await list({ state: "failed" })).length);
+        },
+      };
+    },
+    expected: {
+      recorded: [["I-3", "I-1"], [["I-2", "invoice", "no address for 2"]], { changed: 2, refused: [] }, 0],
+      results: { "I-1": 1, "I-3": 3 },
     },
   },
   {

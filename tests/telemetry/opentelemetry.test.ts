@@ -9,7 +9,7 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from "@opentelemetry/sdk-trace-base";
-import { defineWorker, queue } from "../../src/mod.ts";
+import { type Around, defineWorker, queue } from "../../src/mod.ts";
 import { TracingProducer, traceHandlers, traceHeaders } from "../../telemetry/opentelemetry.ts";
 import { World } from "../support/world.ts";
 
@@ -111,4 +111,39 @@ test("a batch has links to the traces of its jobs", async () => {
   await producer.enqueueMany(images, [{ body: 3 }, { body: 4 }]);
   const counts = spans("send images").map(({ attributes }) => attributes["messaging.batch.message_count"]);
   expect(counts).toEqual([undefined, undefined, 2]);
+});
+
+test("each attempt of a step is a span in its run's trace, and a replay adds none", async () => {
+  const world = new World();
+  const producer = new TracingProducer({ broker: world.broker.engine, platform: world.platform });
+  const orders = queue("orders").workflow(async (run) => {
+    const charge = () => trace.getTracer("app").startActiveSpan("request", (span) => span.end());
+    await run.step("charge", charge, { undo: () => {} });
+    await run.sleep("rest", 50);
+    await run.step("ship", () => Promise.reject(new TypeError("no van")), {
+      maxAttempts: 2,
+      backoff: () => 10,
+    });
+  });
+  await producer.enqueue(orders, null, { id: "o" });
+  const around: Around = (run, jobs) => traceHandlers(() => run(), jobs);
+  const running = await world.startDefinition(defineWorker({ queues: [orders], around }));
+  await world.untilEmpty("orders");
+  await world.platform.run(running.stop());
+
+  const all = exporter.getFinishedSpans();
+  const parentOf = ({ parentSpanContext }: ReadableSpan) =>
+    all.find((span) => span.spanContext().spanId === parentSpanContext?.spanId)?.name;
+  expect(
+    all
+      .filter(({ kind }) => kind === SpanKind.INTERNAL)
+      .map((span) => [span.name, parentOf(span), span.attributes["eddy.step.attempt"], span.status.message]),
+  ).toEqual([
+    ["request", "step charge", undefined, undefined],
+    ["step charge", "process orders", 1, undefined],
+    ["step ship", "process orders", 1, "no van"],
+    ["step ship", "process orders", 2, "no van"],
+    ["undo charge", "process orders", 1, undefined],
+  ]);
+  expect(new Set(all.map((span) => span.spanContext().traceId)).size).toBe(1);
 });

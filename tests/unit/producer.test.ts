@@ -140,7 +140,7 @@ describe("an id chosen by the caller", () => {
     expect(lines).toEqual([
       [
         "warn",
-        "An enqueue with this job's id was a duplicate, because the job still runs. If it was to be the job's successor, give it an id of its own, such as sync:2",
+        "An enqueue was a duplicate, because this job has its id and still runs. That is fine for a repeated request. A handler that enqueues its next job needs another id, such as sync:2",
         { queue: "chain", job: "sync", attempt: 1 },
       ],
     ]);

@@ -283,3 +283,21 @@ test("a signal that cannot be kept is refused", async () => {
   for (const name of "abcd") await signal(name, "x".repeat(60_000));
   await expect(signal("e", "x".repeat(60_000))).rejects.toThrow("the job's signals");
 });
+
+test("info lines that a handler repeats on its way back to a wait become debug lines", async () => {
+  const lines: string[] = [];
+  const one = await flow("worker", async (job) => {
+    job.log.info("top");
+    await job.step("a", () => job.log.info("in a"));
+    job.log.info("between");
+    await job.sleep("rest", "1h");
+    job.log.info("after");
+  });
+  const log = (level: string, message: string) => void lines.push(`${level} ${message}`);
+  const deps = { broker: one.broker, platform: one.platform, log };
+  for (const _ of [1, 2]) {
+    await one.platform.run(drain(one.worker, deps));
+    await one.platform.pass(3_600_000);
+  }
+  expect(lines).toEqual(["info top", "info in a", "info between", "debug top", "debug between", "info after"]);
+});

@@ -39,7 +39,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
 
   test("a finished run restarts once, from a step or from its beginning, with new idempotency keys", async () => {
     const one = await app(host, threeSteps);
-    await expect(one.jobs.restart(one.runs, "r")).rejects.toThrow("it is queued. Cancel it first");
+    await expect(one.jobs.restart(one.runs, "r")).rejects.toThrow("it is ready. Cancel it first");
     await one.after();
     await Promise.all([1, 2].map(() => one.jobs.restart(one.runs, "r", { from: "b" })));
     await one.after();
@@ -109,6 +109,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
       true,
       false,
     ]);
+    await one.after("1h");
     expect(await records()).toEqual([]);
     expect((await one.jobs.enqueue(one.runs, null, { id: "r" })).duplicate).toBe(false);
   });

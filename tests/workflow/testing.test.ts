@@ -113,7 +113,7 @@ test("runOnce runs a workflow until it ends or waits", async () => {
     state: "retry",
     error: { message: expect.stringContaining("busy") },
     waitingFor: [{ kind: "retry", name: "charge" }],
-    run: { status: "waiting" },
+    run: { status: "retrying" },
   });
 });
 

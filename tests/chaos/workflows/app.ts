@@ -7,6 +7,7 @@
  * @module
  */
 import { UNFINISHED } from "../../../adapters/kit/groups.ts";
+import type { BrokerQueue } from "../../../src/broker.ts";
 import {
   type Broker,
   defineWorker,
@@ -16,6 +17,9 @@ import {
   queue,
   type Step,
 } from "../../../src/mod.ts";
+import { directly } from "../../../src/run_list/changes.ts";
+import { DUE, LAST } from "../../../src/run_list/entries.ts";
+import { sweepList } from "../../../src/run_list/sweep.ts";
 import { OWNERS } from "../../../src/workflow/pages.ts";
 import { LEASE_MS } from "../settings.ts";
 
@@ -108,6 +112,11 @@ export function callsOf(producer: Producer, broker: Broker) {
      */
     async left() {
       const opened = await open(orders);
+      // Does now what workers would do for the list in the next hours.
+      const sweep = { queue: opened as Required<BrokerQueue>, send: directly, now: Date.now() };
+      const due = async () =>
+        (await opened.readRecords!({ kind: "range", after: DUE, before: DUE + LAST })).records;
+      for (let round = 0; round < 3; round += 1) for (const one of await due()) await sweepList(sweep, one);
       const records: { name: string; run?: string; job?: string }[] = [];
       for (let hasMore = true; hasMore; ) {
         const page = await opened.readRecords!({

@@ -17,6 +17,7 @@ import {
   type Run,
   startWorker,
 } from "../../../src/mod.ts";
+import { assertIndexFits } from "../run_index.ts";
 import { type Effects, interpret } from "./interpreter.ts";
 import { Ledger } from "./ledger.ts";
 import { Link, type LinkFault } from "./link.ts";
@@ -93,6 +94,7 @@ export class World {
         cause: error,
       });
     });
+    for (const { name } of [runs, children]) await assertIndexFits(this.engine, name);
   }
 
   async find() {
