@@ -246,7 +246,7 @@ export interface NewJob {
   readonly opens?: NewGroup | undefined;
   /**
    * New records of the job's queue, without a due time. They are stored in the same step, if and only if the job
-   * is added. Needs `commit`.
+   * is added. `find` then finds the job. Needs `commit`.
    *
    * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave them behind.
    */

@@ -15,6 +15,7 @@ import { growth } from "./growth.ts";
 import { idle } from "./idle.ts";
 import { latency } from "./latency.ts";
 import { link } from "./link.ts";
+import { list } from "./list.ts";
 import { live } from "./live.ts";
 import { loopback } from "./loopback.ts";
 import { nats } from "./nats.ts";
@@ -39,6 +40,7 @@ export const BENCHES: readonly Bench[] = [
   latency,
   idle,
   depth,
+  list,
   growth,
   fleet,
   core,

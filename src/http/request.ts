@@ -188,6 +188,7 @@ export function assertNoParameters(c: Context, instead = "Leave it out"): void {
 }
 
 const HEADER_PREFIX = "eddy-header-";
+const TAGS_HELP = "percent-encoded texts, with commas between them";
 export const JOB_HEADERS = options({
   "eddy-id": JOB_OPTIONS.id,
   "eddy-delay-ms": v.optional(wholeText(0, undefined, "whole milliseconds")),
@@ -195,7 +196,7 @@ export const JOB_HEADERS = options({
   "eddy-priority": JOB_OPTIONS.priority,
   "eddy-key": JOB_OPTIONS.key,
   "eddy-unique": JOB_OPTIONS.unique,
-  "eddy-tags": v.optional(v.string()),
+  "eddy-tags": v.optional(v.pipe(v.string(TAGS_HELP), v.regex(/^[ -~]+$/, TAGS_HELP))),
 });
 const JOB_HEADERS_AS_SENT = v.pipe(
   v.record(v.string(), v.string()),
@@ -246,15 +247,10 @@ export function jobOptionsOf(headers: Headers): EnqueueOptions {
 
 function decodedTag(text: string): string {
   try {
-    if (/^[ -~]*$/.test(text)) return decodeURIComponent(text.trim());
+    return decodeURIComponent(text.trim());
   } catch {
-    // The refusal follows.
+    throw new Refusal(400, "invalid-option", `Invalid eddy-tags: expected ${TAGS_HELP}`);
   }
-  throw new Refusal(
-    400,
-    "invalid-option",
-    "Invalid eddy-tags: expected percent-encoded texts, with commas between",
-  );
 }
 
 /** A request with options in JSON may have at most so many bytes. */

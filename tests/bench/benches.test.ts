@@ -23,6 +23,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   latency: 14,
   idle: 6,
   depth: 15,
+  list: 12,
   growth: 12,
   fleet: 8,
   core: 10,

@@ -1,6 +1,7 @@
 /** Lists runs over HTTP, and acts on a filter. */
 import { describe, expect, test } from "bun:test";
 import { createApp } from "../../src/http/mod.ts";
+import type { ListedRun } from "../../src/mod.ts";
 import { app, fail } from "../workflow/app.ts";
 import { assertIndexFits } from "../workflow/run_index.ts";
 import { ask, expectRefusal, post } from "./fixture.ts";
@@ -24,7 +25,8 @@ async function served(isKnown = true) {
       runs,
       Array.from({ length: count }, (_, n) => ({ id: body + n, body, ...more })),
     );
-  const listed = async (query = "") => (await ask(api, `/v1/runs?limit=1000&${query}`)).json.runs;
+  const listed = async (query = "") =>
+    (await ask(api, `/v1/runs?limit=1000&${query}`)).json.runs as ListedRun[];
   return { ...made, api, read, add, listed };
 }
 
@@ -53,7 +55,7 @@ describe.each([true, false])("when the API knows the handler: %p", (isKnown) => 
     await work();
     await add(3, "new");
     await post(api, "/v1/queues/runs/clear", JSON.stringify({ states }));
-    expect(new Set((await listed()).map(({ state }: { state: string }) => state))).toEqual(new Set(left));
+    expect(new Set((await listed()).map(({ state }): string => state))).toEqual(new Set(left));
     await after();
     await assertIndexFits(broker, "runs");
   });
@@ -85,12 +87,7 @@ test("every way to enqueue takes tags, and lists the run at once", async () => {
   await send("1", { "eddy-tags": "customer:42, a%2Cb%20%C3%BC" });
   await send("2\n", { "content-type": "application/x-ndjson" });
   await post(api, "/v1/queues/runs/batch", '{"jobs":[{"body":3,"tags":["x"]}]}');
-  expect((await listed()).map(({ tags }: { tags: string[] }) => tags)).toEqual([
-    ["x"],
-    [],
-    ["customer:42", "a,b ü"],
-    [],
-  ]);
+  expect((await listed()).map(({ tags }) => tags)).toEqual([["x"], [], ["customer:42", "a,b ü"], []]);
   for (const tags of ["a,,b", "100%", "ü"])
     expectRefusal(await send("1", { "eddy-tags": tags }), 400, "invalid-option");
 });
@@ -100,7 +97,10 @@ test("the read token sees the list and the timeline, but no value and no log lin
   await add(1, "fails");
   await work();
   const [list, job] = [await read("/v1/runs?state=failed"), await read("/v1/queues/runs/jobs/fails0")];
-  expect([list.json.runs[0].step, job.json.run.calls[1].history.length]).toEqual(["invoice", 1]);
+  expect([list.json, job.json]).toMatchObject([
+    { runs: [{ step: "invoice" }] },
+    { run: { calls: [{ name: "charge" }, { history: [{ error: "Error: no VAT" }] }] } },
+  ]);
   expect(JSON.stringify([list.json, job.json])).not.toContain("hush");
   expect((await read("/v1/runs/cancel", "POST")).status).toBe(403);
 });

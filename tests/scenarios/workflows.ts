@@ -131,12 +131,20 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
           await producer.delete(invoices, "I-2");
           record(await producer.bulk("resume", { queue: invoices, step: "invoice" }));
           record((await list({ state: "failed" })).length);
+          await producer.enqueue(invoices, 4, { id: "I-4", tags: ["later"], delay: "1 day" });
+          record(await producer.bulk("cancel", { queue: invoices, tag: "later" }));
         },
       };
     },
     expected: {
-      recorded: [["I-3", "I-1"], [["I-2", "invoice", "no address for 2"]], { changed: 2, refused: [] }, 0],
-      results: { "I-1": 1, "I-3": 3 },
+      recorded: [
+        ["I-3", "I-1"],
+        [["I-2", "invoice", "no address for 2"]],
+        { changed: 2, refused: [] },
+        0,
+        { changed: 1, refused: [] },
+      ],
+      results: { "I-1": 1, "I-3": 3, "I-4": null },
     },
   },
   {

@@ -294,10 +294,17 @@ test("info lines that a handler repeats on its way back to a wait become debug l
     job.log.info("after");
   });
   const log = (level: string, message: string) => void lines.push(`${level} ${message}`);
-  const deps = { broker: one.broker, platform: one.platform, log };
+  const deps = { broker: one.broker, platform: one.platform };
   for (const _ of [1, 2]) {
-    await one.platform.run(drain(one.worker, deps));
+    await one.platform.run(drain({ ...one.worker, log }, deps));
     await one.platform.pass(3_600_000);
   }
-  expect(lines).toEqual(["info top", "info in a", "info between", "debug top", "debug between", "info after"]);
+  expect(lines).toEqual([
+    "info top",
+    "info in a",
+    "info between",
+    "debug top",
+    "debug between",
+    "info after",
+  ]);
 });

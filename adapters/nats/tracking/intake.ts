@@ -51,10 +51,10 @@ export class Intake {
 
   async enqueue(requestId: string, jobs: readonly NewJob[], timeoutMs: number): Promise<readonly Enqueued[]> {
     const named = outgoing(requestId, jobs);
-    const hasState = jobs.some((job) => this.#tracks(job) || job.records !== undefined);
-    if (hasState || jobs.some(({ dedupe }) => dedupe)) {
+    const hasTracked = jobs.some((job) => this.#tracks(job));
+    if (hasTracked || jobs.some(({ dedupe }) => dedupe)) {
       const api = await this.#queue.api("enqueue", timeoutMs);
-      if (hasState || (await this.#takenIds.mayExist(api))) return this.add(api, named);
+      if (hasTracked || (await this.#takenIds.mayExist(api))) return this.add(api, named);
     }
     const placed = await publishJobs(this.#queue, this.#provisioning, named, timeoutMs);
     return placed.map(({ id, duplicate }) => ({ id, duplicate }));
@@ -108,7 +108,7 @@ export class Intake {
   }
 
   #tracks(job: NewJob): boolean {
-    return this.#queue.options.index || job.saved !== undefined || hasTies(job);
+    return this.#queue.options.index || (job.saved ?? job.records) !== undefined || hasTies(job);
   }
 
   /** Stores the data that must be there when a worker gets the job. */
