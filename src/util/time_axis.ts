@@ -51,8 +51,15 @@ export function timeAxis(work: readonly Span[], waits: readonly Span[]): TimeAxi
     // Pauses under a second are shortened too, but are not worth a mark.
     cuts: cuts.filter(({ ms }) => ms >= 1000).map(({ from, to }) => ({ from, to })),
     place(time) {
-      const part = placed.findLast(({ from }) => from <= time);
-      if (part === undefined) return 0;
+      // A binary search for the last part that begins by this time. A run may have 25,000 calls.
+      let [low, high] = [0, placed.length];
+      while (high - low > 1) {
+        const middle = (low + high) >> 1;
+        if ((times[middle] as number) <= time) low = middle;
+        else high = middle;
+      }
+      const part = placed[low];
+      if (part === undefined || time < part.from) return 0;
       return Math.min(1, (part.start + ((time - part.from) / part.ms) * part.width) / total);
     },
   };
