@@ -38,3 +38,12 @@ export function shownDuration(ms: number): string {
   const [name, size] = UNITS.find(([, size]) => ms >= size) ?? UNITS[4];
   return `${Math.floor(ms / size).toLocaleString("en")}${name}`;
 }
+
+/** Returns a duration more exactly than {@linkcode shownDuration}: `120ms`, `2.5s`, `1h30m`. */
+export function measuredDuration(ms: number): string {
+  if (ms < 60_000) return ms < 1_000 ? shownDuration(ms) : `${Math.floor(ms / 100) / 10}s`;
+  const index = UNITS.findIndex(([, size]) => ms >= size);
+  const [[, size], [name, smaller]] = [UNITS[index]!, UNITS[index + 1]!];
+  const rest = Math.floor((ms % size) / smaller);
+  return `${shownDuration(ms)}${rest === 0 ? "" : `${rest}${name}`}`;
+}

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { fileURLToPath } from "node:url";
 import { jsonLine, jsonValue } from "../runtimes/console_log.ts";
 import type { LogLevel, LogSink } from "../src/define/log.ts";
 import { printable } from "./printable.ts";
+import { isOwnFrame } from "./stack_trace.ts";
 
 const RANK: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
@@ -19,9 +19,6 @@ export interface LogOptions {
   /** Unix milliseconds. */
   readonly wallNow: () => number;
 }
-
-/** Eddy's own code, which stacks leave out. */
-const OWN_CODE = fileURLToPath(new URL("../src/", import.meta.url));
 
 /**
  * Returns a sink that prints one line for each entry, even if its texts contain line breaks. Only stacks get
@@ -52,13 +49,8 @@ function stackLines(stack: unknown, error: unknown): string[] {
   const [text = ""] = stack.split("\n    at ", 1);
   // The entry's text may also have the error's cause.
   const isKnown = typeof error === "string" && error.startsWith(text);
-  const lines = withoutOwnCode(isKnown ? stack.slice(text.length) : stack).map((line) => line.trim());
-  return lines.filter((line) => line !== "").map((line) => `    ${line}`);
-}
-
-/** Returns the lines of a stack without those in Eddy's own code. */
-export function withoutOwnCode(stack: string): string[] {
-  return stack.split("\n").filter((line) => !line.includes(OWN_CODE));
+  const lines = (isKnown ? stack.slice(text.length) : stack).split("\n").map((line) => line.trim());
+  return lines.filter((line) => line !== "" && !isOwnFrame(line)).map((line) => `    ${line}`);
 }
 
 function fieldText(value: unknown): string {

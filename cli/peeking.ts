@@ -5,11 +5,12 @@
  */
 
 import { type JobState, PARENT_HEADER } from "../src/broker.ts";
+import { statusOf } from "../src/define/status.ts";
 import { shownId } from "../src/names.ts";
 import { parentOf } from "../src/waits/answers.ts";
-import { printable, shownMoment } from "./printable.ts";
+import { printable, printableJson, shownMoment } from "./printable.ts";
 import type { AtQueue } from "./queue_command.ts";
-import { shownReason } from "./runs.ts";
+import { shownAttempts, shownReason, shownState } from "./states.ts";
 import type { ListEntry } from "./store/store.ts";
 import { shownJobRef, shownWaits } from "./waits.ts";
 
@@ -38,7 +39,7 @@ export async function peekAt(
   const jobs = await queue.peek(state, limit, options);
   for (const job of jobs) {
     if (json) {
-      io.out(JSON.stringify(job));
+      io.out(printableJson(job));
       continue;
     }
     io.out(printable(`${job.id}  ${detailsOf(job, maxAttempts)}`));
@@ -47,7 +48,7 @@ export async function peekAt(
     if (body !== undefined) io.out(`  ${printable(String(body))}`);
   }
   if (jobs.length === 0 && !json) {
-    const none = state === "dead" ? "No dead letters" : `No ${state} jobs`;
+    const none = state === "dead" ? "No dead letters" : `No ${shownState(state)} jobs`;
     io.out(search ? `${none} with this text in their id, key or error` : none);
   }
   return 0;
@@ -64,11 +65,10 @@ function detailsOf(job: ListEntry, maxAttempts: number | undefined): string {
   const [wait] = shownWaits(job);
   const { waitCount = 0 } = job;
   const more = waitCount > 1 ? ` and ${waitCount - 1} more` : "";
+  const attempts = shownAttempts(job, maxAttempts);
   const parts = [
-    // Each step of a run has its own attempts.
-    job.run
-      ? `run ${job.run.status}`
-      : `attempts ${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`,
+    ...(job.run ? [`run ${job.run.status}`] : wait === undefined ? [] : [statusOf(job)]),
+    ...(attempts === undefined ? [] : [`attempts ${attempts}`]),
     ...(job.priority === "normal" ? [] : [`priority ${job.priority}`]),
     ...(job.key === undefined ? [] : [`key ${job.key}`]),
     ...(headers.length === 0 ? [] : [`headers ${headers.join(" ")}`]),

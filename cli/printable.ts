@@ -21,6 +21,22 @@ function escaped(char: string): string {
   return code.length > 2 ? `\\u${code.padStart(4, "0")}` : `\\x${code.padStart(2, "0")}`;
 }
 
+/** Returns a text as one word for a POSIX shell. Characters that cannot be printed are written as bytes. */
+export function shellWord(text: string): string {
+  if (/^[\w@%+:,./-][\w@%+:,./=-]*$/.test(text)) return text;
+  if (printable(text) === text && !text.includes("\t")) return `'${text.replaceAll("'", "'\\''")}'`;
+  const bytes = Array.from(new TextEncoder().encode(text), (byte) => {
+    const char = String.fromCharCode(byte);
+    return /[\w ]/.test(char) ? char : `\\${byte.toString(8).padStart(3, "0")}`;
+  });
+  return `$'${bytes.join("")}'`;
+}
+
+/** Returns the first 100 characters of a value or an error. */
+export function shortened(text: string): string {
+  return text.length > 100 ? `${text.slice(0, 100).toWellFormed()}…` : text;
+}
+
 /** Returns a number with its noun: `1 job`, `2 jobs`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;

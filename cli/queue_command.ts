@@ -18,6 +18,7 @@ import {
 } from "./command.ts";
 import { type Flags, type ParsedArgs, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";
+import { printable, printableJson } from "./printable.ts";
 import { showingProgress } from "./progress.ts";
 import type { ManagedQueue } from "./store/store.ts";
 import { withStore } from "./store/with_store.ts";
@@ -117,6 +118,6 @@ function atQueue(
     platform,
     showingProgress: (work, left, limit = Number.POSITIVE_INFINITY) =>
       showingProgress(work, { io, platform, queue, left, limit }),
-    print: (text, fields) => io.out(json ? JSON.stringify({ queue: queue.name, ...fields }) : text),
+    print: (text, fields) => io.out(json ? printableJson({ queue: queue.name, ...fields }) : printable(text)),
   };
 }

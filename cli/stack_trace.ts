@@ -3,6 +3,28 @@
  *
  * @module
  */
+import { fileURLToPath } from "node:url";
+import { counted } from "./printable.ts";
+
+/** Eddy's own code. A worker on another machine has it in its own package. */
+const OWN_CODE = [fileURLToPath(new URL("../src/", import.meta.url)), "/node_modules/eddy/"];
+
+export function isOwnFrame(line: string): boolean {
+  return /^\s*at /.test(line) && OWN_CODE.some((path) => line.includes(path));
+}
+
+/** Returns the lines of a stack, with one line for each series of Eddy's own frames. */
+export function foldedStack(stack: string): string[] {
+  const lines: string[] = [];
+  let folded = 0;
+  for (const line of stack.split("\n")) {
+    // The runtime's frames between them belong to the series.
+    folded = isOwnFrame(line) || (folded > 0 && /\((node|native):/.test(line)) ? folded + 1 : 0;
+    if (folded > 1) lines.pop();
+    lines.push(folded === 0 ? line : `    … ${counted(folded, "frame")} in Eddy`);
+  }
+  return lines;
+}
 
 /** The most places that are shown. */
 const PLACES = 5;

@@ -1,5 +1,6 @@
 import { changedFrom, ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { shownState } from "../states.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,
@@ -17,7 +18,7 @@ it is. \`delete\` discards it.`,
     const { run } = changed;
     const text = run
       ? `Asked to cancel ${id}, which was ${run}. A worker undoes its steps`
-      : `Cancelled ${id}, which was ${was}`;
+      : `Cancelled ${id}, which was ${shownState(was)}`;
     print(text, { id, was, run });
     return 0;
   },

@@ -1,8 +1,10 @@
 import { UsageError } from "../flags.ts";
 import { counted } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { shownState } from "../states.ts";
 
 const STATES = ["ready", "delayed", "dead", "done"] as const;
+const NAMES = STATES.map(shownState);
 
 export default defineQueueCommand({
   name: "clear",
@@ -10,13 +12,21 @@ export default defineQueueCommand({
   summary: "Delete all jobs of a state",
   about:
     "Deleted jobs cannot be restored, and the steps of a run are not undone. Running jobs are not affected.",
-  flags: { state: { kind: "list", value: STATES.join("|"), of: STATES, help: "the jobs to delete" } },
+  flags: {
+    state: {
+      kind: "list",
+      value: NAMES.join("|"),
+      of: NAMES,
+      aliases: { dead: "failed" },
+      help: "the jobs to delete",
+    },
+  },
   check({ flags }) {
     if (flags.state.length > 0) return;
-    throw new UsageError(`Missing --state: expected one of ${STATES.join(", ")}`);
+    throw new UsageError(`Missing --state: expected one of ${NAMES.join(", ")}`);
   },
   async run({ queue, showingProgress, print }, { flags }) {
-    const states = STATES.filter((state) => flags.state.includes(state));
+    const states = STATES.filter((state) => flags.state.includes(shownState(state)));
     const cleared = await showingProgress(
       () => queue.clear(states),
       (sizes) => states.reduce((sum, state) => sum + (state === "done" ? 0 : sizes[state]), 0),

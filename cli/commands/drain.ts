@@ -211,13 +211,13 @@ const WHY = {
 const ENDS = {
   acked: "done",
   retried: "to be tried again",
-  dead: "dead",
+  dead: "failed",
   released: "returned to the queue",
   cancelled: "cancelled",
   lost: "lost to another worker",
 } as const;
 
-/** Returns the report as text: `Ran 3 jobs in 35 ms: 2 done, 1 dead. No ready jobs are left`. */
+/** Returns the report as text: `Ran 3 jobs in 35 ms: 2 done, 1 failed. No ready jobs are left`. */
 export function readable(report: DrainReport): string {
   const { jobs, abandoned, requests, ms, stopped } = report;
   const ends = (Object.keys(ENDS) as (keyof typeof ENDS)[])
@@ -237,7 +237,7 @@ function left(report: DrainReport): string {
   const parts = [
     [report.leftReady, "ready"],
     [report.leftDelayed, "delayed"],
-    [report.leftHeld, "held by workers"],
+    [report.leftHeld, "running"],
   ]
     .filter(([count]) => (count ?? 0) !== 0)
     .map(([count, state]) => `${count} ${state}`);

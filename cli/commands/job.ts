@@ -4,17 +4,19 @@
  * @module
  */
 
+import { statusOf } from "../../src/define/status.ts";
 import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
 import { shownDuration } from "../duration.ts";
 import { CommandError } from "../flags.ts";
-import { withoutOwnCode } from "../log.ts";
+import { journalLines } from "../journal.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
 import { PEEK_FLAGS } from "../peeking.ts";
-import { printable, shownMoment } from "../printable.ts";
+import { printable, printableJson, shownMoment } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { shownCalls, shownReason } from "../runs.ts";
+import { foldedStack } from "../stack_trace.ts";
+import { shownAttempts, shownReason } from "../states.ts";
 import { dueAtOf, shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
@@ -22,7 +24,10 @@ export default defineQueueCommand({
   name: "job",
   summary: "Show what became of a job",
   about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done
-is only there if its handler has the option keepDone. The run of a workflow also has its status and its last calls.`,
+is only there if its handler has the option keepDone.
+
+For the run of a workflow it also shows the journal: each call with its start, duration, and value or error. In the bars, █ is
+work, ─ is a wait, and ┄ is a wait that is drawn shorter than it was.`,
   flags: {
     bodies: PEEK_FLAGS.bodies,
     journal: { kind: "switch", help: "print only the run's journal as JSON, with its body and all values" },
@@ -33,13 +38,13 @@ is only there if its handler has the option keepDone. The run of a workflow also
       const journal = await queue.journal(id);
       if (journal === undefined)
         throw new CommandError(`Queue ${queue.name} has no run "${id}" that has begun`);
-      io.out(JSON.stringify(journal));
+      io.out(printableJson(journal));
       return 0;
     }
     const job = await queue.job(id, flags.bodies);
     if (job === undefined) throw noSuchJob(queue.name, id);
     if (flags.json) {
-      io.out(JSON.stringify(job));
+      io.out(printableJson(job));
       return 0;
     }
     const body = job.body ?? job.bodyBase64;
@@ -73,17 +78,15 @@ export function rowsOf(
   const json = (value: unknown) => (value === undefined ? [] : [JSON.stringify(value)]);
   const byName = (values: object) =>
     Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
+  const attempts = shownAttempts(job, maxAttempts);
+  const failedStep = job.state === "dead" && failure?.step !== undefined ? ` in step "${failure.step}"` : "";
   return [
     ["id", job.id],
-    // The job of a cancelled run has the state done, and each step has its own attempts.
-    ...(run
-      ? [["status", run.status, ...(run.reason ? [shownReason(run)] : [])]]
-      : [
-          ["state", job.state],
-          ["attempts", `${job.attempts}${maxAttempts === undefined ? "" : ` of ${maxAttempts}`}`],
-        ]),
+    ["state", statusOf(job) + failedStep, ...(run?.reason ? [shownReason(run)] : [])],
+    ["attempts", ...(attempts === undefined ? [] : [attempts])],
     ["priority", job.priority],
     ["key", ...(job.key === undefined ? [] : [job.key])],
+    ["tags", ...(job.tags ?? [])],
     ["member of", ...group(job.memberOf)],
     ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
     ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
@@ -96,7 +99,7 @@ export function rowsOf(
     ["died", ...when(job.diedAt)],
     [run ? "ended" : "done", ...when(job.doneAt)],
     ["progress", ...json(progress)],
-    run ? ["calls", ...shownCalls(run.calls ?? [])] : ["steps", ...byName(job.steps)],
+    run ? ["journal", ...journalLines(run, now, failure?.stack)] : ["steps", ...byName(job.steps)],
     ["notes", ...notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
     ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
     ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
@@ -107,7 +110,7 @@ export function rowsOf(
 function failureLines({ attempt, at, message, stack, step }: JobFailure, now: number): string[] {
   // The stack begins with the message.
   const place = step === undefined ? "" : `step "${step}", `;
-  return [`${place}attempt ${attempt}, ${fromNow(at, now)}`, ...withoutOwnCode(stack ?? message)];
+  return [`${place}attempt ${attempt}, ${fromNow(at, now)}`, ...foldedStack(stack ?? message)];
 }
 
 /** Returns a time as a reader thinks of it: `5m ago`, `in 2h`. */

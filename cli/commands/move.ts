@@ -207,6 +207,6 @@ function readable({ queue, moved, duplicates, held, schedules }: Result): string
     ...(duplicates > 0
       ? [`${duplicates.toLocaleString("en")} dropped, because the new broker has jobs with their ids`]
       : []),
-    ...(held > 0 ? [`Workers still hold ${counted(held, "job")} at the old broker`] : []),
+    ...(held > 0 ? [`${counted(held, "job")} still running at the old broker`] : []),
   ].join(". ");
 }

@@ -3,22 +3,24 @@
  *
  * @module
  */
-import type { JobState } from "../../src/broker.ts";
 import { PEEK_FLAGS, peekAt } from "../peeking.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { STATE_ALIASES, storedState } from "../states.ts";
 
 export default defineQueueCommand({
   name: "peek",
   summary: "Show jobs without claiming them",
-  about: "The job that would be claimed first comes first.",
+  about:
+    "The job that would be claimed first comes first. Jobs that sleep, wait or retry are among the delayed ones.",
   flags: {
     state: {
       kind: "choice",
-      of: ["ready", "delayed", "held", "dead", "done"],
+      of: ["ready", "delayed", "running", "failed", "done"],
+      aliases: STATE_ALIASES,
       default: "ready",
       help: "the jobs to show",
     },
     ...PEEK_FLAGS,
   },
-  run: (at, { flags }) => peekAt(flags.state as JobState, at, flags),
+  run: (at, { flags }) => peekAt(storedState(flags.state), at, flags),
 });

@@ -1,6 +1,5 @@
 import { FAILED_HELP } from "../command.ts";
 import { ONE_ID } from "../one_job.ts";
-import { printable } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({
@@ -19,7 +18,7 @@ export default defineQueueCommand({
   async run({ queue, print }, { flags: { from }, rest: [id = ""] }) {
     const was = await queue.control(id, "restart", from);
     const place = from === undefined ? "its beginning" : `"${from}"`;
-    print(printable(`Restarted ${id} from ${place}. It was ${was}`), { id, was, from });
+    print(`Restarted ${id} from ${place}. It was ${was}`, { id, was, from });
     return 0;
   },
 });

@@ -1,5 +1,6 @@
 import { changedFrom, ONE_ID } from "../one_job.ts";
 import { defineQueueCommand } from "../queue_command.ts";
+import { shownState } from "../states.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,
@@ -13,11 +14,15 @@ this ends its sleeps and backoffs.`,
     const { run } = changed;
     const was = changedFrom(changed, queue.name, id);
     const isChanged = was === "delayed" || was === "dead";
+    const woken = `Ended the sleeps and backoffs of ${id}`;
     const texts: Record<string, string> = {
-      waiting: `Ended the sleeps and backoffs of ${id}. Its waits for signals and children go on`,
+      sleeping: woken,
+      retrying: woken,
+      waiting: `${woken}. Its waits for signals and children go on`,
       paused: `${id} stays paused. Use resume`,
     };
-    const text = isChanged ? `${id} was ${run ?? was}, and is ready now` : `${id} is ${was} already`;
+    const state = shownState(was);
+    const text = isChanged ? `${id} was ${run ?? state}, and is ready now` : `${id} is ${state} already`;
     print(texts[run ?? ""] ?? text, { id, was, run });
     return 0;
   },

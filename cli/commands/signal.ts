@@ -6,7 +6,6 @@
 import { FAILED, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { ONE_ID } from "../one_job.ts";
-import { printable } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({
@@ -30,7 +29,7 @@ A second signal with the same NAME changes nothing.`,
       repeated: `${id} has the signal ${name} already, so nothing was changed`,
       ended: `${id} has ended, so nothing was changed`,
     };
-    print(printable(texts[outcome]), { id, signal: name, outcome });
+    print(texts[outcome], { id, signal: name, outcome });
     return outcome === "ended" ? FAILED : 0;
   },
 });

@@ -33,7 +33,7 @@ says if a queue is paused, which limits it has, and how many of its ready jobs w
           row.dead,
           row.absent ? "not created yet" : notesOf(row).join("; "),
         ]);
-        for (const line of table(["queue", "ready", "delayed", "held", "dead", ""], cells))
+        for (const line of table(["queue", "ready", "delayed", "running", "failed", ""], cells))
           context.io.out(line);
       }
       return 0;

@@ -43,7 +43,7 @@ interface Column {
   alarm?(queue: TopQueue): boolean;
 }
 
-const QUEUE: Column = { head: "queue", rank: 0, width: 10, isText: true, cell: ({ queue }) => queue };
+const QUEUE: Column = { head: "queue", rank: 0, width: 8, isText: true, cell: ({ queue }) => queue };
 
 const SIZES: readonly Column[] = [
   { head: "ready", rank: 1, width: 7, cell: ({ sizes }) => whole(sizes?.ready) },
@@ -51,16 +51,16 @@ const SIZES: readonly Column[] = [
   { head: "oldest", rank: 3, width: 6, cell: ({ oldestMs }) => age(oldestMs) },
   { head: "delayed", rank: 6, width: 7, cell: ({ sizes }) => whole(sizes?.delayed) },
   { head: "±/s", rank: 13, width: 6, cell: ({ perSecond }) => change(perSecond?.delayed) },
-  { head: "held", rank: 4, width: 5, cell: ({ sizes }) => whole(sizes?.held) },
+  { head: "running", rank: 4, width: 7, cell: ({ sizes }) => whole(sizes?.held) },
   { head: "±/s", rank: 14, width: 6, cell: ({ perSecond }) => change(perSecond?.held) },
-  { head: "dead", rank: 2, width: 6, cell: ({ sizes }) => whole(sizes?.dead), alarm: hasNewDead },
+  { head: "failed", rank: 2, width: 6, cell: ({ sizes }) => whole(sizes?.dead), alarm: hasNewDead },
   { head: "±/s", rank: 8, width: 6, cell: ({ perSecond }) => change(perSecond?.dead), alarm: hasNewDead },
 ];
 
 const WORK: readonly Column[] = [
   { head: "done/s", rank: 9, width: 6, cell: (queue) => slowRate(workPerSecond(queue, "done")) },
   {
-    head: "failed/s",
+    head: "errors/s",
     rank: 10,
     width: 8,
     cell: (queue) => slowRate(workPerSecond(queue, "failed")),

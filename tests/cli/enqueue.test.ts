@@ -294,7 +294,7 @@ describe("commands for operators", () => {
     await run("enqueue", "q", "1", "--delay", "1h");
     const drained = await run("drain");
     expect(drained.out).toMatch(
-      /^Ran 2 jobs in \d+ ms: 2 dead\. .+\. Left: 1 delayed, the next due in 5[89]m\n$/,
+      /^Ran 2 jobs in \d+ ms: 2 failed\. .+\. Left: 1 delayed, the next due in 5[89]m\n$/,
     );
     // So that a cron job's monitoring notices.
     expect(drained.code).toBe(4);

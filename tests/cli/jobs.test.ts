@@ -2,7 +2,9 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import * as v from "valibot";
+import { rowsOf } from "../../cli/commands/job.ts";
 import { DURATION, shownDuration } from "../../cli/duration.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import { eddy, scratch } from "./process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
@@ -51,7 +53,7 @@ describe("job", () => {
     ];
     expect(done.out).toMatch(new RegExp(`^${lines.join("\n")}\n$`));
     const dead = (await run("job", "images", "bad", "--bodies")).out;
-    expect(dead).toMatch(/\nstate {5}dead\n/);
+    expect(dead).toMatch(/\nstate {5}failed\n/);
     expect(dead).toMatch(
       /\nfailure {3}attempt 1, \d+(ms|s|m) ago\n {10}TypeError: no luck\n {10} +at .+worker\.ts:7:.+\n/,
     );
@@ -74,7 +76,7 @@ describe("job", () => {
 test("run-now starts a dead letter again, or a delayed job", async () => {
   await run("enqueue", "images", '"bad"', "--id", "worse");
   await run("drain");
-  expect((await run("run-now", "images", "worse")).out).toBe("worse was dead, and is ready now\n");
+  expect((await run("run-now", "images", "worse")).out).toBe("worse was failed, and is ready now\n");
   expect((await run("run-now", "images", "worse")).out).toBe("worse is ready already\n");
   await run("enqueue", "images", "1", "--id", "later", "--delay", "1000s");
   const { out } = await run("run-now", "images", "later", "--json");
@@ -100,6 +102,23 @@ test("a job that is unknown or done is reported with exit code 1", async () => {
     const { code, err } = await run(command, "images", "good");
     expect([code, err]).toEqual([1, 'Job "good" is done already, so nothing was changed\n']);
   }
+});
+
+test("--state takes both names of a state", async () => {
+  for (const [state, text] of Object.entries({
+    held: "No running",
+    running: "No running",
+    dead: "bad ",
+    failed: "bad ",
+  }))
+    expect((await run("peek", "images", "--state", state)).out).toStartWith(text);
+});
+
+test("a job that waits for a signal is waiting, and has no attempts", () => {
+  const waitingFor = [{ kind: "signal", name: "approval" }];
+  const job = { id: "a", state: "delayed", attempts: 0, headers: {}, steps: {}, enqueuedAt: 0, waitingFor };
+  const rows = rowsOf(job as unknown as JobDetails, 5, 0);
+  expect(rows.slice(1, 3)).toEqual([["state", "waiting"], ["attempts"]]);
 });
 
 test("finished jobs can be listed and deleted", async () => {

@@ -148,7 +148,7 @@ test("jobs that workers hold stay, and jobs with ids that the new broker has are
   const { code, out } = await eddy(["move", "--from", `sqlite:${first}`, "--to", `sqlite:${last}`]);
   expect([code, out]).toEqual([
     3,
-    "Moved 1 job of work. 1 dropped, because the new broker has jobs with their ids. Workers still hold 1 job at the old broker\n",
+    "Moved 1 job of work. 1 dropped, because the new broker has jobs with their ids. 1 job still running at the old broker\n",
   ]);
   expect(ids(await at(sqlite(last), "work", everything))).toEqual(["own", "free"]);
 });

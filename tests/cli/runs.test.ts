@@ -29,20 +29,22 @@ test.each(["a broker", "the API"])("through %s", async (way) => {
   for (const id of ["good", "bad"])
     await fetch(jobs, { method: "POST", body: `"${id}"`, headers: { "eddy-id": id } });
 
-  await reaches("good", "waiting");
-  expect(await run("pause", "good")).toBe("0 Asked to pause good, which was waiting\n");
+  await reaches("good", "sleeping");
+  expect(await run("pause", "good")).toBe("0 Asked to pause good, which was sleeping\n");
   await reaches("good", "paused");
   expect(await run("resume", "good")).toBe("0 Asked to resume good, which was paused\n");
-  await reaches("good", "waiting");
+  await reaches("good", "sleeping");
   expect(await run("run-now", "good")).toStartWith("0 Ended the sleeps");
   expect(await run("result", "good")).toBe('0 ["7"]\n');
   expect(await run("restart", "good", "--from=rest")).toBe('0 Restarted good from "rest". It was done\n');
-  await reaches("good", "waiting");
+  await reaches("good", "sleeping");
   expect(await run("cancel", "good")).toStartWith("0 Asked to cancel good");
   expect(await run("result", "good")).toMatch(/^1 .*was cancelled/);
   const cancelled = await run("job", "good");
-  expect(cancelled).toMatch(/status {4}cancelled\n.*charge: step done: "5"\n.*undo charge: undo done/s);
-  expect(cancelled).not.toMatch(/^(state|done) /m);
+  expect(cancelled).toMatch(
+    /state {5}cancelled\n.*step charge done: "5"\n.*run restarted.*run cancelled.*undo charge done/s,
+  );
+  expect(cancelled).not.toMatch(/^(attempts|done) /m);
   expect(await run("cancel", "good")).toBe('1 Job "good" is cancelled already, so nothing was changed\n');
   expect(JSON.parse((await run("job", "good", "--journal")).slice(2)).entries[0].type).toBe("begin");
 
