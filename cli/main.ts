@@ -20,6 +20,7 @@ export const COMMANDS: Commands = {
   top: () => import("./commands/top.ts"),
   peek: () => import("./commands/peek.ts"),
   dead: () => import("./commands/dead.ts"),
+  runs: () => import("./commands/runs.ts"),
   job: () => import("./commands/job.ts"),
   result: () => import("./commands/result.ts"),
   cancel: () => import("./commands/cancel.ts"),

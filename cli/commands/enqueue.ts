@@ -49,6 +49,7 @@ interface JobFlags {
   readonly expiresMs?: number;
   readonly priority?: Priority;
   readonly key?: string;
+  readonly tags?: readonly string[] | undefined;
   readonly unique?: Unique;
   readonly headers?: Record<string, string>;
 }
@@ -87,7 +88,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     ids: {
       kind: "text",
       value: "PREFIX",
-      help: "give the job in line or element N the id PREFIX.N, so that the same input can be sent again",
+      help: "line or element N gets the id PREFIX.N, so input can be sent again",
     },
     delay: { kind: "duration", help: "start jobs after this time, such as 90s, 10m or 2h" },
     "delay-ms": millisecondsAlias("delay", 0),
@@ -105,6 +106,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
       value: "KEY",
       help: "jobs with different keys take fair turns",
     },
+    tag: { kind: "list", value: "TAG", help: "a tag for `runs --tag`" },
     priority: {
       kind: "choice",
       of: ["high", "normal", "low"],
@@ -136,11 +138,15 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     const worker = known?.definition;
     const codec = flags.codec === "text" ? "text" : "json";
     const definition = defineQueue(name, worker, { codec, found: known?.found });
+    const handler = worker?.queues.find((one) => one.handler.queue === definition)?.handler;
+    if (flags.tag.length > 0 && handler !== undefined && handler.workflow === undefined)
+      throw new UsageError(`Cannot use --tag: ${name} is no workflow, and only runs have tags. Use --key`);
     const job: JobFlags = {
       ...(flags.delay === undefined ? {} : { delayMs: flags.delay }),
       ...(flags.expires === undefined ? {} : { expiresMs: flags.expires }),
       priority: flags.priority as Priority,
       ...(flags.key === undefined ? {} : { key: checkFlag("key", ID, flags.key) }),
+      ...(flags.tag.length === 0 ? {} : { tags: checkFlag("tag", JOB_OPTIONS.tags, flags.tag) }),
       ...(flags.unique === undefined ? {} : { unique: flags.unique as Unique }),
       headers: readHeaders(flags.header),
     };

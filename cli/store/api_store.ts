@@ -6,6 +6,7 @@
 import { ResultTimeoutError } from "../../src/errors.ts";
 import { GROUPS_PER_PAGE, type GroupDetails } from "../../src/groups/lookup.ts";
 import type { QueueReport } from "../../src/http/queues.ts";
+import type { BulkPage, RunPage } from "../../src/run_list/types.ts";
 import { idToSegment } from "../../src/util/id_paths.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
@@ -13,7 +14,7 @@ import type { ChangedJob } from "../../src/workflow/control.ts";
 import type { Redriven } from "../../src/workflow/redrive.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
-import type { ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
+import type { ManagedQueue, QueueSchedules, RunStore, ShownJob, Store } from "./store.ts";
 
 /** The longest time that a page of the list of queues may take, in milliseconds. */
 const LIST_TIMEOUT_MS = 10_000;
@@ -38,7 +39,25 @@ export function apiStore(api: Api, named: readonly string[]): Store {
       for (const queue of names) all.push({ queue, schedules: await apiQueue(api, queue).schedules() });
       return all;
     },
+    runs: () => apiRuns(api, named),
     open: async (name) => apiQueue(api, name),
+  };
+}
+
+async function apiRuns(api: Api, named: readonly string[]): Promise<RunStore> {
+  // The API filters by one queue only. Several are checked and picked here.
+  if (named.length > 1) await queueReports(api, named);
+  return {
+    async list(filter, page) {
+      const fields = Object.entries({ ...filter, ...page, queue: named.length === 1 ? named[0] : undefined });
+      const query = new URLSearchParams(
+        fields.flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]])),
+      );
+      const { runs, cursor } = await request<RunPage>(api, `/runs?${query}`, { expects: "runs" });
+      return { runs: runs.filter(({ queue }) => named.length === 0 || named.includes(queue)), cursor };
+    },
+    act: (action, filter, cursor) =>
+      request<BulkPage>(api, `/runs/${action}`, { expects: "changed", body: { ...filter, cursor } }),
   };
 }
 

@@ -17,6 +17,8 @@ import { shown, shownWithBody } from "../../src/http/queues.ts";
 import { asJson, shownJob } from "../../src/http/shown_job.ts";
 import { storedId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
+import { actOnRuns } from "../../src/run_list/bulk.ts";
+import { listRuns } from "../../src/run_list/list.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import {
@@ -41,6 +43,9 @@ interface AtBroker {
   readonly named: readonly QueueDefinition[];
 }
 
+/** An action reports its progress after this many runs. */
+const RUNS_PER_ACTION = 100;
+
 export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, platform }: Context): Store {
   async function readEach<T>(
     read: (queue: BrokerQueue) => Promise<T>,
@@ -59,7 +64,26 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
     return all;
   }
 
+  /** Returns undefined if the queue's handler is not known. */
+  function isWorkflow(name: string): boolean | undefined {
+    const known = worker?.queues.find(({ handler }) => handler.queue.name === name);
+    return known && known.handler.workflow !== undefined;
+  }
+
   return {
+    async runs() {
+      const opened = await readEach<ControlTarget[]>(
+        async (queue) => [{ broker, queue, platform, isWorkflow: isWorkflow(queue.name) }],
+        // A queue of the worker may be unused so far.
+        (queue, error) => (worker === undefined ? refuseAbsent(error, broker, queue, false) : []),
+      );
+      const targets = opened.flat();
+      return {
+        list: (filter, page) => listRuns(targets, filter, page),
+        act: (action, filter, cursor) =>
+          actOnRuns(targets, action, filter, { limit: RUNS_PER_ACTION, cursor }),
+      };
+    },
     sizes: () =>
       readEach<CountedQueue>(
         async (queue) => ({
@@ -85,8 +109,7 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
       const queue = await openQueue(broker, defineQueue(name, worker), worker, create).catch((error) =>
         refuseAbsent(error, broker, name, worker !== undefined),
       );
-      const known = worker?.queues.find(({ handler }) => handler.queue.name === name);
-      return managedQueue(broker, queue, platform, known && known.handler.workflow !== undefined);
+      return managedQueue(broker, queue, platform, isWorkflow(name));
     },
   };
 }

@@ -8,6 +8,7 @@ import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../src/
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { ListedJob } from "../../src/http/queues.ts";
+import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../src/run_list/types.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
@@ -19,8 +20,20 @@ import type { Redriven } from "../../src/workflow/redrive.ts";
 export interface Store {
   sizes(): Promise<readonly CountedQueue[]>;
   schedules(): Promise<readonly QueueSchedules[]>;
+  runs(): Promise<RunStore>;
   /** @param create true to create a missing file or queue. */
   open(name: string, create: boolean): Promise<ManagedQueue>;
+}
+
+/** The runs in the store's queues. */
+export interface RunStore {
+  list(filter: RunFilter, page: { limit: number; cursor?: string | undefined }): Promise<RunPage>;
+  /** Acts on one page of the runs that match. */
+  act(
+    action: BulkAction,
+    filter: RunFilter & { queue: string },
+    cursor: string | undefined,
+  ): Promise<BulkPage>;
 }
 
 interface Listed {
