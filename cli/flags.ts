@@ -28,8 +28,6 @@ export type Flag =
   | {
       readonly kind: "choice";
       readonly of: readonly string[];
-      /** Other words for some of them. The help leaves these out. */
-      readonly aliases?: Readonly<Record<string, string>>;
       readonly default?: string;
       readonly help: string;
     }
@@ -50,7 +48,6 @@ export type Flag =
       readonly kind: "list";
       readonly value: string;
       readonly of?: readonly string[];
-      readonly aliases?: Readonly<Record<string, string>>;
       readonly help: string;
     };
 
@@ -170,19 +167,17 @@ function unknownFlag(name: string, flags: readonly string[], options: readonly s
 
 function readValue(name: string, flag: Flag, given: readonly string[] | undefined): unknown {
   if (flag.kind === "switch") return given !== undefined;
-  if (flag.kind === "list") return (given ?? []).map((text) => readChoice(name, flag, text));
+  if (flag.kind === "list") {
+    const { of } = flag;
+    return (given ?? []).map((text) => (of === undefined ? text : checkFlag(name, oneOf(of), text)));
+  }
   const text = given?.[0];
   if (text === undefined) return "default" in flag ? flag.default : undefined;
   if (flag.kind === "count") {
     return checkFlag(name, wholeText(flag.least, undefined, `a whole number of ${flag.unit}`), text);
   }
   if (flag.kind === "duration") return checkFlag(name, DURATION, text);
-  return flag.kind === "choice" ? readChoice(name, flag, text) : text;
-}
-
-function readChoice(name: string, { of, aliases = {} }: Flag & { kind: "choice" | "list" }, text: string) {
-  if (Object.hasOwn(aliases, text)) return aliases[text];
-  return of === undefined ? text : checkFlag(name, oneOf(of), text);
+  return flag.kind === "choice" ? checkFlag(name, oneOf(flag.of), text) : text;
 }
 
 /**

@@ -7,9 +7,6 @@ import type { JobState } from "../src/broker.ts";
 import { statusOf } from "../src/define/status.ts";
 import type { RunDetails } from "../src/workflow/details.ts";
 
-/** The broker's names for two states. `--state` accepts them too. */
-export const STATE_ALIASES = { held: "running", dead: "failed" } as const;
-
 /** Returns the broker's name for a value of `--state`. */
 export function storedState(name: string): JobState {
   return (name === "running" ? "held" : name === "failed" ? "dead" : name) as JobState;

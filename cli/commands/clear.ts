@@ -1,7 +1,7 @@
 import { UsageError } from "../flags.ts";
 import { counted } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { shownState } from "../states.ts";
+import { shownState, storedState } from "../states.ts";
 
 const STATES = ["ready", "delayed", "dead", "done"] as const;
 const NAMES = STATES.map(shownState);
@@ -16,8 +16,7 @@ export default defineQueueCommand({
     state: {
       kind: "list",
       value: NAMES.join("|"),
-      of: NAMES,
-      aliases: { dead: "failed" },
+      of: [...NAMES, "dead"],
       help: "the jobs to delete",
     },
   },
@@ -26,7 +25,7 @@ export default defineQueueCommand({
     throw new UsageError(`Missing --state: expected one of ${NAMES.join(", ")}`);
   },
   async run({ queue, showingProgress, print }, { flags }) {
-    const states = STATES.filter((state) => flags.state.includes(shownState(state)));
+    const states = STATES.filter((state) => flags.state.map(storedState).includes(state));
     const cleared = await showingProgress(
       () => queue.clear(states),
       (sizes) => states.reduce((sum, state) => sum + (state === "done" ? 0 : sizes[state]), 0),

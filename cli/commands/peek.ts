@@ -5,7 +5,7 @@
  */
 import { PEEK_FLAGS, peekAt } from "../peeking.ts";
 import { defineQueueCommand } from "../queue_command.ts";
-import { STATE_ALIASES, storedState } from "../states.ts";
+import { storedState } from "../states.ts";
 
 export default defineQueueCommand({
   name: "peek",
@@ -15,10 +15,9 @@ export default defineQueueCommand({
   flags: {
     state: {
       kind: "choice",
-      of: ["ready", "delayed", "running", "failed", "done"],
-      aliases: STATE_ALIASES,
+      of: ["ready", "delayed", "running", "failed", "done", "held", "dead"],
       default: "ready",
-      help: "the jobs to show",
+      help: "the jobs to show; held is running, and dead is failed",
     },
     ...PEEK_FLAGS,
   },

@@ -9,10 +9,9 @@ import type { RunFilter } from "../../src/run_list/types.ts";
 import { parseDuration } from "../../src/util/parse_duration.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
 import { shortened } from "../printable.ts";
-import { STATE_ALIASES } from "../states.ts";
 
 export const FILTER_FLAGS = {
-  state: { kind: "choice", of: STATUSES, aliases: STATE_ALIASES, help: "only runs in this state" },
+  state: { kind: "choice", of: STATUSES, help: "only runs in this state" },
   tag: { kind: "text", value: "TAG", help: "only runs with this tag" },
   key: { kind: "text", value: "KEY", help: "only runs with this key" },
   step: {
