@@ -9,6 +9,7 @@ import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import { isJobId, type Priority } from "../../src/broker.ts";
 import { faultOf, withoutSchema } from "../../src/define/body.ts";
 import type { EnqueueOptions } from "../../src/define/enqueue_options.ts";
+import { hasPlainHandler } from "../../src/define/handler_kinds.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
 import { ingestLines, lineId } from "../../src/enqueue/ndjson.ts";
 import { ID, JOB_OPTIONS } from "../../src/enqueue/new_jobs.ts";
@@ -138,8 +139,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     const worker = known?.definition;
     const codec = flags.codec === "text" ? "text" : "json";
     const definition = defineQueue(name, worker, { codec, found: known?.found });
-    const handler = worker?.queues.find((one) => one.handler.queue === definition)?.handler;
-    if (flags.tag.length > 0 && handler !== undefined && handler.workflow === undefined)
+    if (flags.tag.length > 0 && hasPlainHandler(definition))
       throw new UsageError(`Cannot use --tag: ${name} is no workflow, and only runs have tags. Use --key`);
     const job: JobFlags = {
       ...(flags.delay === undefined ? {} : { delayMs: flags.delay }),

@@ -3,14 +3,14 @@
  *
  * @module
  */
-import type { MovedJob } from "../../src/broker.ts";
+import type { Broker, MovedJob } from "../../src/broker.ts";
 import { readSaved } from "../../src/define/saved.ts";
+import type { MovingQueue } from "../../src/groups/moving.ts";
 import type { Platform } from "../../src/platform.ts";
 import { placeOf, RUNS_PER_WRITE, unlist } from "../../src/run_list/changes.ts";
 import { entryOf, hasEnded, type RunEntry, recordsOf, timeOf } from "../../src/run_list/entries.ts";
 import { entriesAt } from "../../src/run_list/list.ts";
 import { unlistGone } from "../../src/run_list/removal.ts";
-import type { Move } from "./queue.ts";
 
 /**
  * Lists a batch's runs at the new broker, calls `arrive`, and unlists them at the old one. May be repeated after a
@@ -19,7 +19,7 @@ import type { Move } from "./queue.ts";
  * @param arrive returns how many of the jobs were added.
  */
 export async function withListings(
-  { to, source, target }: Move,
+  { to, source, target }: MovingQueue & { readonly to: Broker },
   platform: Platform,
   jobs: readonly MovedJob[],
   arrive: () => Promise<number>,

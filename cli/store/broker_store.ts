@@ -22,7 +22,6 @@ import { listRuns } from "../../src/run_list/list.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import {
-  type ControlTarget,
   deleteJob,
   pauseRun,
   restartRun,
@@ -32,6 +31,7 @@ import {
 } from "../../src/workflow/control.ts";
 import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
 import { afterClear } from "../../src/workflow/sweep.ts";
+import type { ControlTarget } from "../../src/workflow/target.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";

@@ -9,11 +9,11 @@
 import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
+import { copyOf } from "./handler_kinds.ts";
 import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
 import { checkJsonBody } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
-import { copyOf } from "./workflow.ts";
 
 /** How a queue's bodies are read: as JSON values, as text, or as plain bytes. */
 export type Codec = "json" | "text" | "bytes";

@@ -20,6 +20,7 @@ import {
 import type { Codec, StandardSchema } from "./body.ts";
 import type { QueueRef } from "./enqueue_options.ts";
 import { HANDLER_DURATIONS, type HandlerOptionsInput } from "./handler_durations.ts";
+import { noteHandler } from "./handler_kinds.ts";
 import type { Job } from "./job.ts";
 import type { HandlerOptions } from "./options.ts";
 import type { Exact, HandlerReturn, Returning, SomeResult } from "./result_type.ts";
@@ -197,14 +198,16 @@ export function queue<Body = unknown, Input = Body>(
     callback: QueueHandler["callback"],
     options: HandlerOptionsInput,
     workflow?: Workflow,
-  ) =>
-    queueHandler({
+  ) => {
+    noteHandler(definition, workflow !== undefined);
+    return queueHandler({
       ...ref,
       ...(workflow && { workflow }),
       queue: definition as QueueDefinition,
       callback,
       options: inMilliseconds(options, HANDLER_DURATIONS, purpose) as HandlerOptions,
     }) as HandledQueue<Input, Result>;
+  };
   const definition: QueueDefinition<Body, Input> = {
     ...ref,
     schema: options.body,

@@ -62,22 +62,6 @@ const STEP = options({
   hidden: v.optional(flag),
 });
 
-/** The queues that were given a workflow in this process. */
-const workflows = new WeakSet<object>();
-
-/** True if the queue has a workflow, and false if it has a plain handler. Undefined if that is not known. */
-export function isWorkflow(queue: Pick<QueueName, "name">): boolean | undefined {
-  if ("callback" in queue) return "workflow" in queue;
-  return workflows.has(queue) || undefined;
-}
-
-/** Returns a copy of a queue, which counts as a workflow if the queue does. */
-export function copyOf<Queue extends object>(queue: Queue, changes: Partial<Queue>): Queue {
-  const copy = { ...queue, ...changes };
-  if (workflows.has(queue)) workflows.add(copy);
-  return copy;
-}
-
 /** Returns a workflow, and the options of the handler that carries it out. */
 export function resolveWorkflow(
   queue: QueueName,
@@ -95,7 +79,6 @@ export function resolveWorkflow(
     steps: resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose),
     deadlineMs: deadline === undefined ? undefined : durationMs("deadline", deadline, purpose),
   };
-  workflows.add(queue);
   const kept = isRecord(keepDone)
     ? { most: 100_000, ...(keepDone.for === undefined && { forMs: WEEK_MS }), ...keepDone }
     : keepDone;

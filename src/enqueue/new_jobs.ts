@@ -19,8 +19,8 @@ import {
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
 import { CHECKED_HEADER, NO_UNIQUE_RUNS, RUN_HEADER, UNIQUE_HEADER } from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
+import { hasPlainHandler, isWorkflow } from "../define/handler_kinds.ts";
 import type { LogSink } from "../define/log.ts";
-import { isWorkflow } from "../define/workflow.ts";
 import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -155,7 +155,7 @@ export function toNewJobs(
 ): NewJob[] {
   assertQueue(queue);
   const { name } = queue;
-  const kind = isWorkflow(queue);
+  const hasWorkflow = isWorkflow(queue);
   if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
   return jobs.map((job, index) => {
     const purpose = `for job ${index} of queue ${name}`;
@@ -170,9 +170,10 @@ export function toNewJobs(
       delayMs = 0,
       expiresMs,
     } = validate(JOB, inMilliseconds(job, JOB_DURATIONS, purpose), purpose);
-    const isRun = kind || tags.length > 0;
+    const isRun = hasWorkflow || tags.length > 0;
     if (tags.length > 0) {
-      if (kind === false) throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
+      if (hasPlainHandler(queue))
+        throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
       mustSupport(broker, "commit", "tags", purpose);
     }
     if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);

@@ -8,12 +8,12 @@ import * as v from "valibot";
 import type { Broker, BrokerQueue, JobListener, JobState, JobWatch, PeekedJob } from "../broker.ts";
 import { RUN_HEADER, TAGS_HEADER } from "../define/checked.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
+import { isWorkflow } from "../define/handler_kinds.ts";
 import { queue as defineQueue } from "../define/queue.ts";
 import { readResult } from "../define/result.ts";
 import { hasJobSteps, type JobNote, readSaved } from "../define/saved.ts";
 import type { Entry } from "../define/saved_run.ts";
 import { decodeValue } from "../define/values.ts";
-import { isWorkflow } from "../define/workflow.ts";
 import {
   JobCancelledError,
   JobFailedError,
@@ -36,7 +36,6 @@ import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
 import { type Signalled, unknownReceiver } from "../waits/signal.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
-  type ControlTarget,
   cancelJob,
   deleteJob,
   pauseRun,
@@ -59,6 +58,7 @@ import {
 import { Journal } from "../workflow/journal.ts";
 import { JournalLostError } from "../workflow/pages.ts";
 import { waitsOf } from "../workflow/suspension.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { withShownIds } from "./peek.ts";
 import { waitForEnd } from "./wait_for_end.ts";
 

@@ -12,7 +12,7 @@ import { byteLength, encodeBody, malformed } from "../define/body.ts";
 import { isValueTooDeep, TOO_DEEP } from "../define/json.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
-import { InvalidBodyError, InvalidOptionError } from "../errors.ts";
+import { InvalidBodyError } from "../errors.ts";
 import { options } from "../util/validate.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import {
@@ -20,6 +20,7 @@ import {
   CHANGE,
   jsonOptionsOf,
   Refusal,
+  refuseOption,
   refuseOtherMethods,
   withDurations,
 } from "./request.ts";
@@ -78,7 +79,7 @@ export function batchRoute({
       if (error instanceof InvalidBodyError) {
         throw new Refusal(422, error.code, `Job ${error.index}: ${error.reason}`, { index: error.index });
       }
-      throw error instanceof InvalidOptionError ? new Refusal(400, error.code, error.message) : error;
+      return refuseOption(error);
     }
   });
   refuseOtherMethods(routes, "/queues/:queue/batch", CHANGE);

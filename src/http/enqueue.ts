@@ -22,6 +22,7 @@ import {
   jobOptionsOf,
   Refusal,
   readLimited,
+  refuseOption,
   refuseOtherMethods,
 } from "./request.ts";
 
@@ -45,7 +46,7 @@ export function enqueueRoutes(options: EnqueueRouteOptions): Hono {
     if ((c.req.header("content-encoding") ?? "identity") !== "identity") {
       throw new Refusal(415, "encoded", "The body is compressed. Send it uncompressed");
     }
-    return isNdjson(c) ? await enqueueMany(c, queue, options) : await enqueueOne(c, queue, options);
+    return await (isNdjson(c) ? enqueueMany : enqueueOne)(c, queue, options).catch(refuseOption);
   });
   refuseOtherMethods(routes, "/queues/:queue/jobs", CHANGE);
   return routes;

@@ -17,7 +17,6 @@ import { options, wholeText } from "../util/validate.ts";
 import { journalOf } from "../workflow/check.ts";
 import {
   type ChangedJob,
-  type ControlTarget,
   cancelJob,
   deleteJob,
   pauseRun,
@@ -26,6 +25,7 @@ import {
   resumeRun,
   runJobNow,
 } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import { BODIES, shownWithBody, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";

@@ -10,7 +10,7 @@ import type { WorkerDefinition } from "../define/worker.ts";
 import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
-import type { ControlTarget } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { type OtherQueue, OtherQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 

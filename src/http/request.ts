@@ -17,6 +17,7 @@ import {
   BrokerRefusedError,
   EnqueueError,
   InvalidBodyError,
+  InvalidOptionError,
   isEddyError,
   JobCancelledError,
   JobFailedError,
@@ -133,6 +134,11 @@ function placesOf(error: Error): string {
     .filter((line) => line.startsWith("at "))
     .slice(0, 5)
     .join(" < ");
+}
+
+/** Throws an error again. One about an option becomes a refusal with 400. */
+export function refuseOption(error: unknown): never {
+  throw error instanceof InvalidOptionError ? new Refusal(400, error.code, error.message) : error;
 }
 
 /** Returns what a request asks for. Refuses it with 400 if that does not fit the schema. */

@@ -5,7 +5,6 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { InvalidOptionError } from "../errors.ts";
 import { actOnRuns } from "../run_list/bulk.ts";
 import { CURSOR, FILTER, listRuns } from "../run_list/list.ts";
 import { ACTS_ON, type BulkAction } from "../run_list/types.ts";
@@ -17,7 +16,7 @@ import {
   jsonOptionsOf,
   parametersOf,
   READ,
-  Refusal,
+  refuseOption,
   refuseOtherMethods,
 } from "./request.ts";
 
@@ -44,10 +43,7 @@ export function runRoutes(registry: QueueRegistry): Hono {
       assertNoParameters(c, "The filter is JSON in the request's body");
       const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, ACT_ON_RUNS);
       const targets = await registry.workflows(filter.queue);
-      const page = await actOnRuns(targets, action, filter, { limit: 50, cursor }).catch((error) => {
-        throw error instanceof InvalidOptionError ? new Refusal(400, error.code, error.message) : error;
-      });
-      return c.json(page);
+      return c.json(await actOnRuns(targets, action, filter, { limit: 50, cursor }).catch(refuseOption));
     });
     refuseOtherMethods(routes, `/runs/${action}`, CHANGE);
   }

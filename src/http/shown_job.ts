@@ -7,7 +7,7 @@ import type { PeekedJob } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import { shownValue } from "../define/values.ts";
 import { detailsOf, type JobDetails, wholeDetailsOf } from "../enqueue/single_jobs.ts";
-import type { ControlTarget } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 
 /** The values of a run's calls may have this many characters of JSON together. */
 const MOST_VALUES_LENGTH = 100_000;

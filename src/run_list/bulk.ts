@@ -4,7 +4,8 @@
  * @module
  */
 import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
-import { type ControlTarget, cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
+import { cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { unlist } from "./changes.ts";
 import { type Found, findRuns, type PageRequest } from "./list.ts";
 import { ACTS_ON, type BulkAction, type BulkPage, type BulkRefusal, type RunFilter } from "./types.ts";

@@ -12,7 +12,8 @@ import type { JobContext } from "../worker/job_context.ts";
 import type { Write } from "../workflow/pages.ts";
 import { DUE, entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
 
-const MOST_ERROR_LENGTH = 200;
+import { errorLine } from "./types.ts";
+
 const MINUTE_MS = 60_000;
 
 export interface Change extends Pick<Listing, "state" | "step" | "error"> {
@@ -38,7 +39,7 @@ export function relisted(
   const before = old ?? unlisted(context, delivery);
   const place =
     restartedAt === undefined ? before.place : placeAt(context.queue.name, delivery.id, restartedAt);
-  const error = text?.split("\n", 1)[0]?.slice(0, MOST_ERROR_LENGTH).toWellFormed();
+  const error = text && errorLine(text);
   // Others change or delete the entry of a run that has not begun or has ended.
   const isKnown = old !== undefined && !hasEnded(old.state);
   if (isKnown && old.place === place && old.state === state && old.step === step && old.error === error)

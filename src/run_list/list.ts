@@ -9,7 +9,7 @@ import { STATUSES } from "../define/status.ts";
 import { isScratchName } from "../diagnostics.ts";
 import { NotSupportedError } from "../errors.ts";
 import { oneOf, whole } from "../util/validate.ts";
-import type { ControlTarget } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "./entries.ts";
 import { type ListedRun, type RunFilter, type RunPage, withoutNumbers } from "./types.ts";
 

@@ -8,8 +8,8 @@ import { type BrokerQueue, type ClearedState, hasRecords, type PeekedJob } from 
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { BrokerError } from "../errors.ts";
 import { waitingFor } from "../waits/details.ts";
-import type { ControlTarget } from "../workflow/control.ts";
 import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { directly, placeOf, unlist } from "./changes.ts";
 import { DUE, LAST } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";

@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { callable, invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
-import type { ControlTarget } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
 import { actOnRuns } from "./bulk.ts";
 import { CURSOR, FILTER, listRuns } from "./list.ts";
 import { ACTS_ON, type BulkAction, type BulkResult, type RunFilter, type RunPage } from "./types.ts";

@@ -82,9 +82,14 @@ export interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"
   readonly count: number;
 }
 
+/** Returns the part of an error that the list keeps. */
+export function errorLine(error: string): string {
+  return (error.split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
+}
+
 /** Returns the beginning of an error's first line, with `…` for each word that has a digit. */
 export function withoutNumbers(error: string): string {
-  return (error.split("\n", 1)[0] as string)
+  return errorLine(error)
     .replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word))
     .slice(0, 120);
 }

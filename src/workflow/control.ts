@@ -3,23 +3,16 @@
  *
  * @module
  */
-import {
-  type Broker,
-  type BrokerQueue,
-  type JobState,
-  MOST_SIGNALS_LENGTH,
-  type PeekedJob,
-} from "../broker.ts";
+import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
 import { RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
-import type { Control, ControlAction, Listing } from "../define/saved_run.ts";
+import type { Control, ControlAction } from "../define/saved_run.ts";
 import { statusOf } from "../define/status.ts";
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { newest } from "../enqueue/wait_for_end.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
-import type { Platform } from "../platform.ts";
 import { listAsReady, placeOf } from "../run_list/changes.ts";
 import { whileUnlisting } from "../run_list/removal.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
@@ -28,23 +21,11 @@ import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from 
 import { Journal } from "./journal.ts";
 import { deletePages, JournalLostError, lateWritesMs } from "./pages.ts";
 import { controlValue } from "./signals.ts";
+import type { ControlTarget } from "./target.ts";
 
 export interface RestartOptions {
   /** The name of the call to begin with, such as `"ship"` or `"send #2"`. Default: the run's beginning. */
   readonly from?: string | undefined;
-}
-
-export interface ControlTarget {
-  readonly broker: Broker;
-  readonly queue: BrokerQueue;
-  readonly platform: Pick<Platform, "randomId" | "wallNow" | "limits">;
-  /**
-   * Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is
-   * marked.
-   */
-  readonly isWorkflow: boolean | undefined;
-  /** Set if the caller means the run that the list has shown, and no other with its id. */
-  readonly listed?: Listing | undefined;
 }
 
 interface FoundRun extends RunDetails {

@@ -8,8 +8,8 @@ import type { BrokerQueue, PeekedJob } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
 import { listAsReady } from "../run_list/changes.ts";
-import type { ControlTarget } from "./control.ts";
 import { type RunDetails, runOf } from "./details.ts";
+import type { ControlTarget } from "./target.ts";
 
 /** The most dead letters that are redriven without a limit. */
 export const MOST_REDRIVEN = 1_000_000;

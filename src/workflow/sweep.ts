@@ -17,8 +17,8 @@ import { readSaved } from "../define/saved.ts";
 import { DUE } from "../run_list/entries.ts";
 import { unlistCleared } from "../run_list/removal.ts";
 import { sweepList } from "../run_list/sweep.ts";
-import type { ControlTarget } from "./control.ts";
 import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, type Send } from "./pages.ts";
+import type { ControlTarget } from "./target.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
 /** One call handles this many owners, so that the queue's claims and schedules get their turn. */

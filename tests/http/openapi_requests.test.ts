@@ -239,12 +239,14 @@ function isSent({ in: place }: DescribedParameter): (text: string) => boolean {
   return (text) => place !== "path" || !["", ".", ".."].includes(text);
 }
 
-function bodiesOf({ requestBody }: DescribedOperation): fc.Arbitrary<Body | undefined> {
+function bodiesOf({ requestBody, operationId }: DescribedOperation): fc.Arbitrary<Body | undefined> {
   if (requestBody === undefined) return fc.constant(undefined);
   const bodies = Object.entries(requestBody.content).map(([type, { schema = {} }]) =>
     type === "application/x-ndjson"
       ? fc.array(fc.json()).map((lines) => ({ type, text: lines.join("\n") }))
-      : valuesOf(schema).map((value) => ({ type, text: JSON.stringify(value) })),
+      : fc
+          .oneof(valuesOf(schema), ...(operationId.endsWith("Runs") ? [fc.constant({ until: 1 })] : []))
+          .map((value) => ({ type, text: JSON.stringify(value) })),
   );
   return requestBody.required ? fc.oneof(...bodies) : fc.option(fc.oneof(...bodies), { nil: undefined });
 }

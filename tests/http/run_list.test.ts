@@ -115,5 +115,9 @@ test("bad filters are refused", async () => {
     ["pause", '{"tag":null}'],
   ])
     expectRefusal(await post(api, `/v1/runs/${action}`, body), 400, "invalid-option");
+  const enqueue = (name: string, headers: Record<string, string>) =>
+    post(api, `/v1/queues/${name}/jobs`, "1", headers);
+  expectRefusal(await enqueue("alerts", { "eddy-tags": "a" }), 400, "invalid-option");
+  expectRefusal(await enqueue("runs", { "eddy-id": "a", "eddy-unique": "latest" }), 400, "invalid-option");
   expectRefusal(await ask(api, "/v1/runs?queue=nope"), 404, "unknown-queue");
 });

@@ -52,13 +52,13 @@ describe("a drain's report", () => {
     expect(said({})).toBe(`Ran 0 jobs ${cost}. ${why}`);
     expect(said({ jobs: 1, acked: 1, requests: 0 })).toBe(`Ran 1 job in 7 ms: 1 done. ${why}`);
     expect(said({ jobs: 3, retried: 1, dead: 3 })).toBe(
-      `Ran 3 jobs ${cost}: 1 to be tried again, 3 dead. ${why}`,
+      `Ran 3 jobs ${cost}: 1 to be tried again, 3 failed. ${why}`,
     );
     expect(said({ jobs: 2, acked: 1, retried: 1, abandoned: 1 })).toBe(
       `Ran 2 jobs ${cost}: 1 done, 1 to be tried again, 1 abandoned in a handler. ${why}`,
     );
     expect(said({ left: 3, leftDelayed: 1, leftHeld: 2, nextDueMs: 9 })).toEndWith(
-      `. ${why}. Left: 1 delayed, 2 held by workers, the next due in 9ms`,
+      `. ${why}. Left: 1 delayed, 2 running, the next due in 9ms`,
     );
     const unknown = { left: null, leftReady: null, leftDelayed: null, leftHeld: null };
     expect(said(unknown)).toEndWith(". The jobs that are left were not counted");
