@@ -6,9 +6,10 @@
 import type { JSX } from "preact";
 import type { ClearedState, JobState } from "../../src/broker.ts";
 import type { Redriven } from "../../src/workflow/redrive.ts";
-import { type ApiError, call, type Queue, type QueueRules, queuePath } from "./api.ts";
-import { clock, count, counted } from "./format.ts";
+import { type ApiError, call, type Job, type Queue, type QueueRules, queuePath } from "./api.ts";
+import { clock, count, counted, visible } from "./format.ts";
 import { act, ask, type Question } from "./parts/dialog.tsx";
+import { go } from "./route.ts";
 
 const post = <T,>(path: string, options?: object) => call<T>("POST", path, options);
 
@@ -62,7 +63,7 @@ function pauseQuestion({ queue, sizes }: Queue): Question {
       <>
         <p>
           No worker takes jobs from it any more. <Many value={ready} noun="job" /> that {verb(ready)} ready
-          will wait. {held > 0 && `${counted(held, "job")} that workers already have will still run.`}
+          will wait. {held > 0 && `${counted(held, "running job")} will go on.`}
         </p>
         <label class="field">
           For how long
@@ -101,15 +102,15 @@ export function redriveAll(given: Queue): void {
 function redriveQuestion({ queue, sizes }: Queue): Question {
   const dead = sizes?.dead ?? 0;
   return {
-    title: `Run all dead letters of ${queue} again?`,
+    title: `Retry all failed jobs of ${queue}?`,
     text: (
       <p>
-        <Many value={dead} noun="dead letter" /> {dead === 1 ? "becomes" : "become"} ready, and may use all
-        attempts again.{" "}
+        <Many value={dead} noun="failed job" /> {dead === 1 ? "becomes" : "become"} ready, and may use all
+        attempts again. Finished steps do not run again.{" "}
         {(sizes?.ready ?? 0) > 0 && `They run after the ${count(sizes?.ready ?? 0)} that are ready now.`}
       </p>
     ),
-    verb: `Run ${counted(dead, "job")} again`,
+    verb: `Retry ${counted(dead, "job")}`,
     async run() {
       return redriveNotice(queue, [await post<Redriven>(queuePath(queue, "redrive"))]);
     },
@@ -121,7 +122,12 @@ export function redrive(queue: string, ids: readonly string[]): Promise<void> {
   return act(() => redriveIds(queue, ids));
 }
 
-const STATE_WORDS = { ready: "ready job", delayed: "delayed job", dead: "dead letter", done: "finished job" };
+const STATE_WORDS = {
+  ready: "ready job",
+  delayed: "waiting or delayed job",
+  dead: "failed job",
+  done: "done job",
+};
 
 export function clear(given: Queue, state: ClearedState): void {
   askAbout(given, (queue) => clearQuestion(queue, state));
@@ -162,14 +168,14 @@ export interface SomeJobs {
 /** Asks, then runs these dead letters again. */
 export function redriveSome({ queue, ids, about = "" }: SomeJobs): void {
   ask(() => ({
-    title: `Run ${counted(ids.length, "dead letter")} of ${queue} again?`,
+    title: `Retry ${counted(ids.length, "failed job")} of ${queue}?`,
     text: (
       <p>
-        <Many value={ids.length} noun="dead letter" /> {about} {ids.length === 1 ? "becomes" : "become"}{" "}
-        ready, and may use all attempts again. The others stay.
+        <Many value={ids.length} noun="failed job" /> {about} {ids.length === 1 ? "becomes" : "become"} ready,
+        and may use all attempts again. The others stay.
       </p>
     ),
-    verb: `Run ${counted(ids.length, "job")} again`,
+    verb: `Retry ${counted(ids.length, "job")}`,
     run: () => redriveIds(queue, ids),
   }));
 }
@@ -252,6 +258,37 @@ export function runNow(queue: string, id: string): Promise<void> {
     await post(queuePath(queue, "jobs", id, "run-now"));
     return `${id} is ready to run`;
   });
+}
+
+/** Asks, then enqueues a copy of a done job and opens its page. */
+export function runAgain(queue: string, id: string): void {
+  // With it, a second try after a lost response makes no second copy.
+  const requestId = `again-${crypto.getRandomValues(new Uint32Array(2)).join("")}`;
+  ask(() => ({
+    title: "Run this job again?",
+    text: (
+      <p>
+        A copy of <code>{visible(id)}</code> is enqueued with a new id. It does all its work again.
+      </p>
+    ),
+    verb: "Enqueue a copy",
+    async run() {
+      const path = `${queuePath(queue, "jobs", id)}?bodies=true`;
+      const job = await call<Job & { body?: string; bodyBase64?: string }>("GET", path);
+      // As bytes, because JSON would round the body's large numbers.
+      const bytes = Array.from(new TextEncoder().encode(job.body), (byte) => String.fromCharCode(byte));
+      const { key, priority, bodyBase64 = btoa(bytes.join("")) } = job;
+      const headers = Object.fromEntries(
+        Object.entries(job.headers).filter(([name]) => !name.startsWith("eddy-")),
+      );
+      const { jobs } = await post<{ jobs: [{ id: string }] }>(queuePath(queue, "batch"), {
+        requestId,
+        jobs: [{ bodyBase64, key, priority, headers }],
+      });
+      go(["queues", queue, "jobs", jobs[0].id]);
+      return `A copy of ${id} was enqueued`;
+    },
+  }));
 }
 
 /** @param onDone is called when the job was cancelled. */

@@ -7,6 +7,7 @@
 import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../src/broker.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
+import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
 import { joinDrains, type PastDrain } from "../../src/history/drains.ts";
 import { idToSegment } from "../../src/util/id_paths.ts";
@@ -48,6 +49,9 @@ export interface History {
   readonly queues: readonly QueueHistory[];
   readonly drains: readonly PastDrain[];
 }
+
+/** One job or run. Callers who may only read get no notes. */
+export type Job = Omit<JobDetails, "body" | "notes"> & Partial<Pick<JobDetails, "notes">>;
 
 export type { DrainReport, QueueRules };
 

@@ -162,7 +162,7 @@ function failingOf(own: QueueHistory | undefined): string | undefined {
   const done = total(own.done.slice(-FAILING_MINUTES));
   const failed = total(summed([own], "retried", "dead").slice(-FAILING_MINUTES));
   if (done + failed < LEAST_ATTEMPTS || failed / (done + failed) < FAILING_SHARE) return undefined;
-  return `${count(failed)} failed and ${count(done)} done in ${FAILING_MINUTES} min`;
+  return `${counted(failed, "failed attempt")} and ${count(done)} done in ${FAILING_MINUTES} min`;
 }
 
 /** Returns the queues that a person should look at, the most urgent first. */
@@ -179,7 +179,7 @@ export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
     const failing = failingOf(history);
     if (failing !== undefined) reasons.push(failing);
     const urgency = reasons.length * 1e9 + dead;
-    if (dead > 0) reasons.push(counted(dead, "dead letter"));
+    if (dead > 0) reasons.push(counted(dead, "failed job"));
     return reasons.length === 0
       ? []
       : [{ queue, reasons, urgency, state: dead > 0 ? ("dead" as const) : undefined }];

@@ -68,6 +68,11 @@ export function clock(at: number, now = Date.now()): string {
   return (isToday ? TIME : DATE_AND_TIME).format(Math.min(at, LAST_TIME));
 }
 
+/** Returns a time of any day as `16:47:12`. */
+export function timeOfDay(at: number): string {
+  return TIME.format(Math.min(at, LAST_TIME));
+}
+
 /** Control characters but line ends and tabs, and characters that hide or reorder others, but joiners. */
 const INVISIBLE = /[^\P{Cc}\n\t]|[^\P{Cf}\u200d]/gu;
 
@@ -83,6 +88,10 @@ export function visible(text: string): string {
 export function firstLine(text: string, most = 200): string {
   const line = text.slice(0, most + 1).split("\n", 1)[0] ?? "";
   return visible(line.length > most ? `${line.slice(0, most)}…` : line);
+}
+
+export function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 /** Most errors are of the class Error, so its name says nothing. */

@@ -16,6 +16,7 @@ import { FindPage } from "./pages/find.tsx";
 import { JobPage } from "./pages/job.tsx";
 import { QueuePage } from "./pages/queue.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
+import { RunsPage } from "./pages/runs.tsx";
 import { SchedulesPage } from "./pages/schedules.tsx";
 import { SignInPage } from "./pages/sign_in.tsx";
 import type { RangeProps } from "./parts/chart.tsx";
@@ -56,6 +57,7 @@ function App(): JSX.Element | null {
 
 const PAGES = [
   ["", "Queues"],
+  ["runs", "Runs"],
   ["schedules", "Schedules"],
   ["drains", "Drains"],
   ["api", "API"],
@@ -131,14 +133,17 @@ interface PageProps {
   readonly range: RangeProps;
 }
 
-function Page({ board, route: { path, search }, range }: PageProps) {
+function Page({ board, route: { path, query }, range }: PageProps) {
+  const search = query.get("search") ?? "";
   const [section, name = "", tab = "", id] = path;
   const names = board.queues.map(({ queue }) => queue);
   if (section === undefined) return <QueuesPage board={board} range={range} />;
+  if (section === "runs" && tab !== "") return <JobPage key={`${name}/${tab}`} queue={name} id={tab} />;
+  if (section === "runs") return <RunsPage query={query} queues={names} />;
   if (section === "schedules") return <SchedulesPage queues={names} />;
   if (section === "drains") return <DrainsPage drains={board.drains} />;
   if (section === "api") return <ApiPage queue={names[0]} />;
-  if (section === "find") return <FindPage queues={board.queues} text={search} />;
+  if (section === "find") return <FindPage key={search} queues={board.queues} text={search} />;
   const queue = section === "queues" ? board.queues.find((one) => one.queue === name) : undefined;
   if (queue === undefined)
     return (
@@ -153,7 +158,7 @@ function Page({ board, route: { path, search }, range }: PageProps) {
   return <QueuePage key={name} board={board} range={range} queue={queue} tab={tab} search={search} />;
 }
 
-/** Goes to a queue, or finds jobs. `/` leads here from everywhere. */
+/** Goes to a queue, or finds runs and jobs. `/` leads here from everywhere. */
 function Finder({ board }: { readonly board: Board | undefined }) {
   const input = useRef<HTMLInputElement>(null);
   useEffect(() => {
@@ -182,9 +187,9 @@ function Finder({ board }: { readonly board: Board | undefined }) {
           ref={input}
           type="search"
           list="queue-names"
-          aria-label="Find a queue or a job"
+          aria-label="Find an id, tag, key or queue"
           aria-keyshortcuts="/"
-          placeholder="Find a queue or a job"
+          placeholder="Find an id, tag, key or queue"
         />
         <kbd>/</kbd>
         <datalist id="queue-names">

@@ -8,13 +8,22 @@ import { useEffect, useState } from "preact/hooks";
 export interface Route {
   /** The parts of the path: `#/queues/emails/dead` has three. */
   readonly path: readonly string[];
-  readonly search: string;
+  readonly query: URLSearchParams;
 }
 
-/** Returns a link to a page. */
-export function linkTo(path: readonly string[], search = ""): string {
-  const query = search === "" ? "" : `?search=${encodeURIComponent(search)}`;
-  return `#/${path.map(encodeURIComponent).join("/")}${query}`;
+type Query = Readonly<Record<string, string | number | undefined>>;
+
+/** Returns the fields that are set as the end of an address, with its `?`. */
+export function queryOf(query: Query): string {
+  const fields = Object.entries(query).flatMap(([name, value = ""]) =>
+    value === "" ? [] : `${name}=${encodeURIComponent(value)}`,
+  );
+  return fields.length === 0 ? "" : `?${fields.join("&")}`;
+}
+
+/** Returns a link to a page. A text is the field `search`. */
+export function linkTo(path: readonly string[], search: string | Query = ""): string {
+  return `#/${path.map(encodeURIComponent).join("/")}${queryOf(typeof search === "string" ? { search } : search)}`;
 }
 
 /** Reads a link. A part that is no valid text stays as it is. */
@@ -25,7 +34,7 @@ export function routeOf(hash: string): Route {
       .split("/")
       .filter((part) => part !== "")
       .map(decoded),
-    search: new URLSearchParams(query).get("search") ?? "",
+    query: new URLSearchParams(query),
   };
 }
 
@@ -43,7 +52,7 @@ export function go(path: readonly string[], search = ""): void {
 }
 
 /** Changes the search of this page, without a step in the browser's history. */
-export function replaceSearch(path: readonly string[], search: string): void {
+export function replaceSearch(path: readonly string[], search: string | Query): void {
   history.replaceState(null, "", linkTo(path, search));
   dispatchEvent(new Event("hashchange"));
 }

@@ -19,7 +19,7 @@ test("the page runs only its own script, and loads nothing from elsewhere", asyn
 test("the script is small, and its name changes with its contents", async () => {
   const script = await get("/dashboard/main.js?anything");
   expect(script.headers.get("cache-control")).toContain("immutable");
-  expect(Bun.gzipSync(await script.text()).length).toBeLessThan(55_000);
+  expect(Bun.gzipSync(await script.text()).length).toBeLessThan(60_000);
 });
 
 test("the licences of bundled packages are served", async () => {

@@ -1,10 +1,11 @@
 /** The dashboard in a real browser, with a real worker. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
-import type { Browser, Page } from "puppeteer-core";
+import type { Browser } from "puppeteer-core";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { accessibilityFaults, openPage, type PageOptions, startBrowser } from "../support/browser.ts";
 import { sized } from "../support/sized.ts";
+import { click, search, sees, textsOf } from "./reading.ts";
 import { type Served, serve } from "./served.ts";
 import { READ_TOKEN, TOKEN } from "./tokens.ts";
 
@@ -12,7 +13,7 @@ import { READ_TOKEN, TOKEN } from "./tokens.ts";
 const HOSTILE = `<img src=x onerror="alert(1)"><script>alert(2)</script>\u001b[31m\u202e\0${"x".repeat(5_000)}`;
 
 let isMailServerUp = false;
-const mails = queue<{ to: string }>("mails");
+const mails = queue<{ to: string; name?: string }>("mails");
 const reports = queue("reports");
 const hostile = queue<{ text: string }>("hostile");
 const orders = queue<{ problem: string }>("orders");
@@ -58,7 +59,11 @@ let served: Served;
 
 beforeAll(async () => {
   [browser, served] = await Promise.all([startBrowser(), serve(definition)]);
-  await served.producer.enqueue(mails, { to: "ada@example.com" }, { id: "mail-to-ada", key: "ada" });
+  await served.producer.enqueue(
+    mails,
+    { to: "ada@example.com", name: "Äda" },
+    { id: "mail-to-ada", key: "ada", priority: "high", headers: { shop: "north" } },
+  );
   await served.producer.enqueue(hostile, { text: HOSTILE.repeat(200) }, { id: "<script>alert(3)</script>" });
   const problems = [...Array(7).fill("Card was declined"), ...Array(3).fill("Out of stock")];
   await Promise.all(problems.map((problem) => served.producer.enqueue(orders, { problem })));
@@ -84,62 +89,75 @@ async function signedIn(hash: string, token = TOKEN, options: PageOptions = {}) 
   return opened;
 }
 
-/** Clicks the button or link that begins with this text. */
-async function click(page: Page, text: string): Promise<void> {
-  const begins = `starts-with(normalize-space(.), ${JSON.stringify(text)})`;
-  await page.locator(`xpath/.//*[self::button or self::a][${begins}]`).click();
-}
-
-async function sees(page: Page, text: string): Promise<void> {
-  await page.waitForFunction((wanted) => document.body.textContent.includes(wanted), {}, text);
-}
-
-test("a dead letter is found by its error, read, and run again", async () => {
+test("a failed job is found by its error, read, retried, and run again", async () => {
   const { page, faults } = await signedIn("");
-  await sees(page, "mails 1 dead letter");
-  await page.keyboard.press("/");
-  await page.keyboard.type("REFUSED the connection");
-  await page.keyboard.press("Enter");
+  await sees(page, "mails 1 failed job");
+  await search(page, "REFUSED the connection");
   await sees(page, "Found 1 job");
   await click(page, "Mail server refused");
   await sees(page, "Attempt 1 failed");
   await sees(page, "browser.test.ts:");
   await sees(page, "Connecting to the mail server");
   isMailServerUp = true;
-  await click(page, "Run again");
+  await click(page, "Retry");
   await sees(page, "1 job of mails is ready again");
   await sees(page, "Done");
   expect(await page.evaluate(() => document.body.textContent)).not.toContain("ada@example.com");
   await click(page, "Show result");
   await sees(page, '"sentTo": "ada@example.com"');
+  await click(page, "Run again");
+  await click(page, "Enqueue a copy");
+  await page.waitForFunction(() => document.querySelector("h1")?.textContent !== "mail-to-ada");
+  const [id = ""] = await textsOf(page, "h1");
+  expect(await served.producer.result(mails, id)).toEqual({ sentTo: "ada@example.com" });
+  expect(await served.producer.find(mails, id)).toMatchObject({
+    key: "ada",
+    priority: "high",
+    headers: { shop: "north" },
+  });
+  await click(page, "Show body");
+  await sees(page, '"name": "Äda"');
   expect(faults).toEqual([]);
+});
+
+test("the search finds jobs in every state, by key and by a part of the id", async () => {
+  await served.producer.enqueue(mails, { to: "" }, { id: "order:W0", key: "cus_42", delay: "1h" });
+  await served.producer.enqueue(mails, { to: "" }, { id: "order:W1", key: "cus_42" });
+  await served.producer.result(mails, "order:W1").catch(() => {});
+  const { page, faults } = await signedIn("");
+  await search(page, "cus_42");
+  await sees(page, "Found 2 jobs");
+  await search(page, "r:W0");
+  await sees(page, "Found 1 job");
+  await search(page, "report-");
+  await sees(page, "reports running");
+  expect(faults).toEqual([]);
+  await served.producer.cancel(mails, "order:W0");
 });
 
 test("a search counts all that it finds, and only they are changed", async () => {
   const { page, faults } = await signedIn("#/queues/orders");
-  await click(page, "All 10 dead letters");
+  await click(page, "All 10 failed jobs");
   await sees(page, "7 Card was declined");
-  await page.keyboard.press("/");
-  await page.keyboard.type("declined");
-  await page.keyboard.press("Enter");
+  await search(page, "declined");
   await sees(page, "Found 7 jobs");
   expect((await page.$$("main .job")).length).toBe(5);
   await click(page, "Show all 7 in orders");
-  await click(page, "Run all found again");
-  await sees(page, "Run 7 dead letters of orders again?");
+  await click(page, "Retry all found");
+  await sees(page, "Retry 7 failed jobs of orders?");
   await page.keyboard.press("Escape");
   await click(page, "Delete all found");
-  await sees(page, "7 dead letters with “declined” will be deleted");
-  await click(page, "Delete 7 dead letters");
-  await sees(page, "7 dead letters of orders were deleted");
+  await sees(page, "7 failed jobs with “declined” will be deleted");
+  await click(page, "Delete 7 failed jobs");
+  await sees(page, "7 failed jobs of orders were deleted");
   await sees(page, "No job fits the search.");
   await page.evaluate(() => {
     location.hash = "#/queues/orders/dead";
   });
   await page.locator("main .jobs li:first-child input").click();
   await click(page, "Delete 1 job");
-  await click(page, "Delete 1 dead letter");
-  await sees(page, "1 dead letter of orders was deleted");
+  await click(page, "Delete 1 failed job");
+  await sees(page, "1 failed job of orders was deleted");
   await sees(page, "Choose all 2");
   expect(faults).toEqual([]);
 });
@@ -169,18 +187,13 @@ test("all failed attempts of a job are in its timeline", async () => {
   await click(page, "<img src=x");
   await sees(page, "The second error");
   const titles = await page.$$eval(".timeline h2", (all) => all.map(({ textContent }) => textContent));
-  expect(titles).toEqual([
-    "Enqueued",
-    "Attempt 1 failed",
-    "Attempt 2 failed",
-    "Dead letter after 2 attempts",
-  ]);
+  expect(titles).toEqual(["Enqueued", "Attempt 1 failed", "Attempt 2 failed", "Failed after 2 attempts"]);
 });
 
 test("a queue is paused for a time, and resumed", async () => {
   const { page, faults } = await signedIn("#/queues/reports");
   await click(page, "Pause");
-  await sees(page, "0 jobs that are ready will wait. 1 job that workers already have will still run.");
+  await sees(page, "0 jobs that are ready will wait. 1 running job will go on.");
   await page.select("select[name=forMs]", "3600000");
   await page.locator("dialog button[type=submit]").click();
   await sees(page, "paused, for 1 h");
@@ -193,9 +206,9 @@ test("a queue is paused for a time, and resumed", async () => {
 test("a question has the present numbers, and stays open while something else ends", async () => {
   const { page } = await signedIn("#/queues/reports/delayed");
   await click(page, "Delete all");
-  await sees(page, "Delete 1 delayed job of reports?");
+  await sees(page, "Delete 1 waiting or delayed job of reports?");
   await served.producer.enqueue(reports, {}, { id: "report-much-later", delayMs: 7_200_000 });
-  await sees(page, "Delete 2 delayed jobs of reports?");
+  await sees(page, "Delete 2 waiting or delayed jobs of reports?");
   await page.keyboard.press("Escape");
   await served.producer.cancel(reports, "report-much-later");
   await page.goto(`${served.url}#/schedules`);

@@ -11,6 +11,7 @@ import {
   type Sample,
   summed,
 } from "../../dashboard/page/board.ts";
+import { timesShown, valuesLabelled } from "../../dashboard/page/chart_axes.ts";
 import { causeOf, clock, duration, firstLine, isoTime, visible } from "../../dashboard/page/format.ts";
 import { type Description, pathWith, typeText } from "../../dashboard/page/openapi.ts";
 
@@ -71,7 +72,7 @@ describe("a queue is failing", () => {
   };
 
   test("if many attempts of the last minutes failed", () => {
-    expect(reasonsFor([10, 20], [5, 5], [0, 2])).toEqual(["12 failed and 30 done in 10 min"]);
+    expect(reasonsFor([10, 20], [5, 5], [0, 2])).toEqual(["12 failed attempts and 30 done in 10 min"]);
   });
   test("but not if they were few, or long ago", () => {
     expect(reasonsFor([1, 0], [2, 5], [0, 1])).toEqual([]);
@@ -91,6 +92,17 @@ test("values without neighbours get a point", () => {
   expect(isolated([1, 2])).toEqual([]);
 });
 
+test("a chart spans the chosen time, however few values it has", () => {
+  expect(timesShown(3_600, 60, 60)).toEqual([30, 3_630]);
+});
+
+test("a chart's axis has labels beside 0, also for few jobs and for failures alone", () => {
+  expect(valuesLabelled(0, 1.08)).toEqual([0, 1]);
+  expect(valuesLabelled(0, 0.32)).toEqual([0, 0.3]);
+  expect(valuesLabelled(-52.5, 0)).toEqual([-50, 0]);
+  expect(valuesLabelled(-200, 24_000)).toEqual([0, 10_000, 20_000]);
+});
+
 test("examples of the API have a real queue", () => {
   expect(pathWith({ queue: "a b" }, "/v1/queues/{queue}/jobs/{id}")).toBe("/v1/queues/a%20b/jobs/%7Bid%7D");
 });
@@ -102,9 +114,9 @@ test("concerns name what is wrong, the most urgent first", () => {
   const dead = { ...queueWith({}, { dead: 1 }), queue: "dead" };
   const { queues } = boardOf([queueWith({}), dead, late, paused], [], undefined, now);
   expect(concernsOf(queues).map(({ queue, reasons }) => [queue, ...reasons])).toEqual([
-    ["paused", "paused, 1 job waits", "2 dead letters"],
+    ["paused", "paused, 1 job waits", "2 failed jobs"],
     ["late", "10 min behind"],
-    ["dead", "1 dead letter"],
+    ["dead", "1 failed job"],
   ]);
 });
 

@@ -49,9 +49,9 @@ test("a Worker serves it, and shows sizes and rates", async () => {
       "Ready",
       "Waited",
       "Oldest",
-      "With workers",
-      "Delayed",
-      "Dead",
+      "Running",
+      "Waiting or delayed",
+      "Failed",
       "Job time",
     ]);
     expect(faults).toEqual([]);

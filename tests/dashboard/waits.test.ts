@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { accessibilityFaults, openPage, startBrowser } from "../support/browser.ts";
+import { textsOf } from "./reading.ts";
 import { serve } from "./served.ts";
 import { READ_TOKEN, TOKEN } from "./tokens.ts";
 
@@ -35,6 +36,7 @@ test("a wait leads to the child, which gets its signal and leads back", async ()
   await sees("Sleeps at “cooling off” and 2 more");
   await page.locator("a.job").click();
   await sees("wakes in 3 days");
+  expect(await textsOf(page, ".chip, .pairs dt")).toEqual(["waiting", "Enqueued", "Priority"]);
   expect(await accessibilityFaults(page)).toEqual([]);
   await page.locator(".timeline a").click();
   await sees("Waits for signal “<b>approved</b>”");

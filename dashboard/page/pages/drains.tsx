@@ -44,7 +44,7 @@ interface DrainProps extends DrainReport {
 const OUTCOMES = [
   ["acked", "done"],
   ["retried", "retried"],
-  ["dead", "dead"],
+  ["dead", "failed"],
   ["released", "released"],
   ["lost", "lost"],
 ] as const;

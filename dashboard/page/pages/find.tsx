@@ -1,48 +1,51 @@
 /**
- * Finds jobs in all queues: by id, and dead letters by key or error.
+ * Finds runs by tag and key, and the jobs of all queues and states by id, key or error.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { JobState } from "../../../src/broker.ts";
 import type { ListedJob } from "../../../src/http/queues.ts";
-import type { Queue } from "../api.ts";
-import { call, queuePath } from "../api.ts";
-import { count, counted } from "../format.ts";
-import { linkTo } from "../route.ts";
-import { JobLine } from "./jobs.tsx";
+import { call, type Queue, queuePath, usePolled } from "../api.ts";
+import { count, counted, visible } from "../format.ts";
+import { linkTo, queryOf } from "../route.ts";
+import { linkToRuns, readRuns, runsPath } from "../run_list.ts";
+import { JobLine, STATE_NAMES } from "./jobs.tsx";
+import { RunList } from "./runs.tsx";
 
-/** So many jobs of each queue are shown. The page of its dead letters has the others. */
-const SHOWN_PER_QUEUE = 5;
-/** So many dead letters of each queue are counted. */
-const MOST_PER_QUEUE = 50;
+/** So many of each group are shown. A link leads to the others. */
+const SHOWN = 5;
+/** So many of each group are counted. */
+const MOST = 50;
 
 interface Found {
   readonly queue: string;
+  readonly state: JobState;
   readonly jobs: readonly ListedJob[];
-  /** True if more dead letters fit than are counted. */
-  readonly hasMore: boolean;
 }
 
-/** Returns the jobs of a queue that fit. A queue that cannot be searched has none. */
-async function findIn({ queue, sizes }: Queue, text: string, signal: AbortSignal): Promise<Found> {
-  const none = () => undefined;
-  const parameters = new URLSearchParams({ search: text, limit: String(MOST_PER_QUEUE + 1), newest: "true" });
-  const [job, dead] = await Promise.all([
-    call<ListedJob>("GET", queuePath(queue, "jobs", text), undefined, signal).catch(none),
-    sizes?.dead === 0
-      ? undefined
-      : call<{ jobs: readonly ListedJob[] }>(
-          "GET",
-          `${queuePath(queue, "dead")}?${parameters}`,
-          undefined,
-          signal,
-        ).catch(none),
-  ]);
-  const letters = dead?.jobs ?? [];
-  const isListed = letters.some(({ id, state }) => id === job?.id && state === job.state);
-  const jobs = [...(job === undefined || isListed ? [] : [job]), ...letters.slice(0, MOST_PER_QUEUE)];
-  return { queue, jobs, hasMore: letters.length > MOST_PER_QUEUE };
+/** Returns the jobs of a queue that fit, by state. A broker that cannot search a state has none there. */
+async function findIn({ queue, sizes }: Queue, search: string, signal: AbortSignal): Promise<Found[]> {
+  const get = <T,>(path: string) => call<T>("GET", path, undefined, signal).catch(() => undefined);
+  const byId = get<ListedJob>(queuePath(queue, "jobs", search));
+  const inState = async (state: JobState): Promise<Found> => {
+    const query = queryOf({ search, limit: MOST + 1, newest: state === "dead" ? "true" : undefined });
+    const isEmpty = state !== "done" && sizes?.[state] === 0;
+    const page = isEmpty ? undefined : await get<Pick<Found, "jobs">>(queuePath(queue, state) + query);
+    const jobs = page?.jobs ?? [];
+    const job = await byId;
+    const isMissing = job?.state === state && jobs.every(({ id }) => id !== job.id);
+    return { queue, state, jobs: isMissing ? [job, ...jobs] : jobs };
+  };
+  return await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
+}
+
+/** Counts the members of some groups: `7 jobs`, `more than 50 runs`. */
+function howMany(groups: readonly (readonly unknown[])[], noun: string): string[] {
+  const many = groups.reduce((sum, { length }) => sum + Math.min(MOST, length), 0);
+  const hasMore = groups.some(({ length }) => length > MOST);
+  return many === 0 ? [] : [`${hasMore ? "more than " : ""}${counted(many, noun)}`];
 }
 
 export interface FindPageProps {
@@ -51,47 +54,69 @@ export interface FindPageProps {
 }
 
 export function FindPage({ queues, text }: FindPageProps): JSX.Element {
-  const [found, setFound] = useState<readonly Found[]>();
+  const tag = usePolled(runsPath({ tag: text }, MOST + 1), Infinity, readRuns);
+  const key = usePolled(runsPath({ key: text }, MOST + 1), Infinity, readRuns);
+  const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
+  const [all, setAll] = useState<readonly Found[]>();
   // A new size of a queue starts no new search.
   useEffect(() => {
     const ending = new AbortController();
-    setFound(undefined);
     const search = async () => {
-      const all = await Promise.all(queues.map((queue) => findIn(queue, text, ending.signal)));
-      if (!ending.signal.aborted) setFound(all.filter(({ jobs }) => jobs.length > 0));
+      const found = await Promise.all(queues.map((queue) => findIn(queue, text, ending.signal)));
+      if (!ending.signal.aborted) setAll(found.flat());
     };
     void search();
     return () => ending.abort();
-  }, [text]);
-  const many = found?.reduce((sum, { jobs }) => sum + jobs.length, 0) ?? 0;
-  const hasMore = found?.some((one) => one.hasMore) === true;
+  }, []);
+  const isRun = (queue: string, job: ListedJob) =>
+    job.key === text && runs.key.some((run) => run.queue === queue);
+  const found = (all ?? [])
+    .map((one) => ({ ...one, jobs: one.jobs.filter((job) => !isRun(one.queue, job)) }))
+    .filter(({ jobs }) => jobs.length > 0);
+  const counts = [
+    ...howMany([runs.tag, runs.key], "run"),
+    ...howMany(
+      found.map(({ jobs }) => jobs),
+      "job",
+    ),
+  ];
+  const isSearching = all === undefined || [tag, key].some(({ data, error }) => !data && !error);
   return (
     <>
       <h1 tabIndex={-1}>
-        {found === undefined
-          ? "Searching…"
-          : many === 0
-            ? "Nothing found"
-            : `Found ${hasMore ? "more than " : ""}${counted(many, "job")}`}
+        {isSearching ? "Searching…" : counts.length === 0 ? "Nothing found" : `Found ${counts.join(" and ")}`}
       </h1>
       <p class="intro">
-        Jobs with the id “{text}”, and dead letters with this text in their id, key or error.
+        Runs with the tag or key “{visible(text)}”, and jobs with this text in their id, key or error.
       </p>
-      {found?.map(({ queue, jobs, hasMore }) => (
-        <section key={queue} class="found">
+      {(["tag", "key"] as const).map(
+        (field) =>
+          runs[field].length > 0 && (
+            <section key={field} class="found">
+              <h2>Runs with this {field}</h2>
+              <RunList runs={runs[field].slice(0, SHOWN)} />
+              <a class="rest" href={linkToRuns({ [field]: text })}>
+                Show all runs with this {field}
+              </a>
+            </section>
+          ),
+      )}
+      {found.map(({ queue, state, jobs }) => (
+        <section key={`${queue} ${state}`} class="found">
           <h2>
-            <a href={linkTo(["queues", queue])}>{queue}</a>
+            <a href={linkTo(["queues", queue])}>{queue}</a>{" "}
+            <span class="none">{STATE_NAMES[state].toLowerCase()}</span>
           </h2>
           <ul class="jobs">
-            {jobs.slice(0, SHOWN_PER_QUEUE).map((job, i) => (
+            {jobs.slice(0, SHOWN).map((job, i) => (
               <li key={`${job.id} ${i}`}>
                 <JobLine queue={queue} job={job} />
               </li>
             ))}
           </ul>
-          {jobs.length > SHOWN_PER_QUEUE && (
-            <a class="rest" href={linkTo(["queues", queue, "dead"], text)}>
-              Show {hasMore ? `more than ${count(MOST_PER_QUEUE)}` : `all ${count(jobs.length)}`} in {queue}
+          {jobs.length > SHOWN && (
+            <a class="rest" href={linkTo(["queues", queue, state], text)}>
+              Show {jobs.length > MOST ? `more than ${count(MOST)}` : `all ${count(jobs.length)}`} in {queue}
             </a>
           )}
         </section>

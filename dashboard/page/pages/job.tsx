@@ -1,28 +1,24 @@
 /**
- * One job: its life as a timeline, and what is known of it.
+ * One job: its life as a timeline, and what is known of it. A run has its journal instead.
  *
  * @module
  */
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { JobDetails } from "../../../src/enqueue/single_jobs.ts";
-import type { JobFailure } from "../../../src/errors.ts";
+import { statusOf } from "../../../src/define/status.ts";
 import { useCanChange } from "../access.ts";
-import { cancel, redrive, runNow } from "../actions.tsx";
-import { queuePath, usePolled } from "../api.ts";
-import { clock, counted, duration, fromNow, visible } from "../format.ts";
+import { cancel, redrive, runAgain, runNow } from "../actions.tsx";
+import { type Job, queuePath, usePolled } from "../api.ts";
+import { capital, clock, counted, duration, fromNow, visible } from "../format.ts";
+import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
 import { Icon } from "../parts/icon.tsx";
-import { Calls, RunActions } from "../parts/run.tsx";
-import { Hidden, Json, LongText } from "../parts/text.tsx";
+import { RunActions } from "../parts/run_actions.tsx";
+import { StatusChip } from "../parts/status.tsx";
+import { Hidden, Stack } from "../parts/text.tsx";
 import { canSkip, JobLink, ShortList, skipWait, Waits } from "../parts/waits.tsx";
 import { linkTo } from "../route.ts";
-
-/** Callers who may only read get no notes. */
-type Job = Omit<JobDetails, "body" | "notes"> &
-  Partial<Pick<JobDetails, "notes">> & {
-    /** The failed attempts before the last one, oldest first. */
-    readonly failures?: readonly Omit<JobFailure, "stack">[];
-  };
+import { linkToRuns } from "../run_list.ts";
+import { Run } from "./run.tsx";
 
 /** Why the queue has the job no longer, as far as this page knows. */
 type End = "cancelled" | "gone";
@@ -30,14 +26,6 @@ type End = "cancelled" | "gone";
 const END_TEXTS: Record<End, string> = {
   cancelled: "Cancelled and deleted",
   gone: "Left the queue: it is done, or was deleted",
-};
-
-const STATE_WORDS: Record<Job["state"], string> = {
-  ready: "ready",
-  held: "running",
-  delayed: "delayed",
-  dead: "dead letter",
-  done: "done",
 };
 
 export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }): JSX.Element {
@@ -48,17 +36,15 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
     <>
       <header class="head">
         <p class="path">
-          <a href={linkTo([])}>Queues</a> <Icon name="right" />
-          <a href={linkTo(["queues", queue])}>{queue}</a> <Icon name="right" />
+          {job?.run ? <a href={linkToRuns({})}>Runs</a> : <a href={linkTo([])}>Queues</a>}
+          <Icon name="right" />
+          <a href={job?.run ? linkToRuns({ queue }) : linkTo(["queues", queue])}>{queue}</a>{" "}
+          <Icon name="right" />
         </p>
         <h1 tabIndex={-1} class="id">
           {visible(id)}
         </h1>
-        {job !== undefined && (
-          <span class={`chip ${end ?? (job.run?.status === "cancelled" ? "cancelled" : job.state)}`}>
-            {end ?? job.run?.status ?? STATE_WORDS[job.state]}
-          </span>
-        )}
+        {job !== undefined && <StatusChip status={end ?? statusOf(job)} />}
         {job !== undefined && end === undefined && <Actions {...job} onCancel={() => setCancelled(true)} />}
       </header>
       {error !== undefined && (
@@ -68,16 +54,11 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             : error.message}
         </p>
       )}
-      {job?.run?.reason && end === undefined && (
-        <p class="error">
-          {job.run.status === "failed" && "It cannot be resumed: "}
-          {visible(job.run.reason)}
-        </p>
-      )}
-      {job !== undefined && (
+      {job?.run && <Run job={job} run={job.run} />}
+      {job && !job.run && (
         <div class="life">
           <Timeline job={job} end={end} />
-          <Facts {...job} />
+          <Aside {...job} />
         </div>
       )}
     </>
@@ -87,7 +68,14 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
 function Actions({ queue, id, state, waitingFor, run, onCancel }: Job & { onCancel(): void }) {
   if (!useCanChange()) return null;
   if (run !== undefined) return <RunActions {...{ queue, id, state, run }} waitingFor={waitingFor ?? []} />;
-  if (state === "done") return null;
+  if (state === "done")
+    return (
+      <div class="actions">
+        <button type="button" onClick={() => runAgain(queue, id)}>
+          <Icon name="again" /> Run again
+        </button>
+      </div>
+    );
   return (
     <div class="actions">
       <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
@@ -105,7 +93,7 @@ function Actions({ queue, id, state, waitingFor, run, onCancel }: Job & { onCanc
       )}
       {state === "dead" && (
         <button type="button" class="primary" onClick={() => redrive(queue, [id])}>
-          <Icon name="again" /> Run again
+          <Icon name="again" /> Retry
         </button>
       )}
     </div>
@@ -131,38 +119,31 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
         at,
         kind: "dead",
         title: `Attempt ${attempt} failed`,
-        more: <LongText label="Error" text={message} />,
+        more: <Stack message={message} />,
       }),
     ),
   ];
   if (failure !== undefined) {
-    const { at, attempt, message, stack } = failure;
+    const { at, attempt } = failure;
     past.push({
       at: at || undefined,
       kind: "dead",
       title: `Attempt ${attempt} failed`,
-      more: (
-        <LongText
-          label="Error"
-          text={stack?.includes(message) ? stack : [message, stack].filter(Boolean).join("\n")}
-        />
-      ),
+      more: <Stack {...failure} />,
     });
   }
-  const status = job.run?.status;
   if (state === "dead")
     past.push({
       at: diedAt,
       kind: "dead",
-      title: status ? "Failed" : `Dead letter after ${counted(attempts, "attempt")}`,
+      title: attempts > 0 ? `Failed after ${counted(attempts, "attempt")}` : "Failed",
     });
-  if (status === "cancelled") past.push({ at: doneAt, kind: "past", title: "Cancelled" });
-  else if (state === "done") {
+  if (state === "done") {
     const more = job.result === undefined ? job.resultLost : <Hidden label="Result" value={job.result} />;
     past.push({
       at: doneAt,
       kind: "done",
-      title: attempts > 1 && !status ? `Done on attempt ${attempts}` : "Done",
+      title: attempts > 1 ? `Done on attempt ${attempts}` : "Done",
       more,
     });
   }
@@ -171,13 +152,16 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
   if (state === "held")
     past.push({
       kind: "held",
-      title: status ? "Running" : `Running, attempt ${attempts}`,
+      title: `Running, attempt ${attempts}`,
       more: <Progress value={job.progress} />,
     });
   if (state === "ready") past.push({ kind: "next", title: "Waits for a free worker" });
-  if (status === "paused") past.push({ kind: "next", title: "Paused" });
-  else if (job.waitingFor !== undefined)
-    past.push({ kind: "next", title: "Waiting", more: <Waits job={job} waits={job.waitingFor} /> });
+  if (job.waitingFor !== undefined)
+    past.push({
+      kind: "next",
+      title: capital(statusOf(job)),
+      more: <Waits job={job} waits={job.waitingFor} />,
+    });
   else if (state === "delayed" && dueAt !== undefined)
     past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });
   return past;
@@ -214,47 +198,18 @@ function Timeline({ job, end }: { readonly job: Job; readonly end: End | undefin
   );
 }
 
-/** The last value of `job.progress`. A share between 0 and 1 or a percentage is drawn. */
-function Progress({ value }: { readonly value: unknown }) {
-  if (value === undefined) return null;
-  if (typeof value !== "number") return <Json label="Progress" value={value} />;
-  const share = value <= 1 ? value : value / 100;
-  return (
-    <p class="progress">
-      <progress aria-label="Progress" value={share} /> {Math.round(share * 100)}%
-    </p>
-  );
-}
-
-function Facts(job: Job) {
-  const { queue, id, key, priority, attempts, headers, steps, progress, state, enqueuedAt } = job;
-  const facts: readonly (readonly [string, ComponentChildren])[] = [
-    ["Enqueued", fromNow(enqueuedAt)],
-    ["Attempts", attempts],
-    ["Priority", priority],
-    ...(job.parent === undefined ? [] : [["Parent", <JobLink key="parent" {...job.parent} />] as const]),
-    ...(key === undefined ? [] : [["Key", <code key="key">{key}</code>] as const]),
-    ...Object.entries(headers).map(
-      ([name, value]) => [name, <code key={name}>{firstOf(value)}</code>] as const,
-    ),
-  ];
+function Aside(job: Job) {
+  const { steps, progress, state } = job;
   return (
     <aside>
-      <dl class="pairs">
-        {facts.map(([name, value]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
-      </dl>
+      <Facts {...job} />
       {state !== "held" && progress !== undefined && (
         <section>
           <h2>Progress</h2>
           <Progress value={progress} />
         </section>
       )}
-      {job.run ? <Calls {...job} run={job.run} /> : <Values title="Finished steps" values={steps} />}
+      <Values title="Finished steps" values={steps} />
       <Values title="Signals" values={job.signals ?? {}} />
       {job.children !== undefined && (
         <section>
@@ -268,73 +223,7 @@ function Facts(job: Job) {
           </ShortList>
         </section>
       )}
-      <Body queue={queue} id={id} />
+      <Body {...job} />
     </aside>
   );
-}
-
-function Values({
-  title,
-  values,
-}: {
-  readonly title: string;
-  readonly values: Job["steps"];
-}): JSX.Element | null {
-  const entries = Object.entries(values);
-  if (entries.length === 0) return null;
-  return (
-    <section>
-      <h2>{title}</h2>
-      <ol class="steps">
-        {entries.map(([name, value]) => (
-          <li key={name}>
-            {visible(name)} {value !== null && <Hidden label="Value" value={value} />}
-          </li>
-        ))}
-      </ol>
-    </section>
-  );
-}
-
-function firstOf(value: string): string {
-  return value.length > 200 ? `${value.slice(0, 200)}…` : value;
-}
-
-/** The job's body. It is only asked for when somebody wants to see it. */
-function Body({ queue, id }: { readonly queue: string; readonly id: string }) {
-  const [isShown, setShown] = useState(false);
-  const path = `${queuePath(queue, "jobs", id)}?bodies=true`;
-  const { data, error } = usePolled<{ body?: string; bodyBase64?: string }>(
-    isShown ? path : undefined,
-    Infinity,
-  );
-  if (!useCanChange()) return null;
-  return (
-    <section>
-      <h2>Body</h2>
-      {!isShown && (
-        <button type="button" onClick={() => setShown(true)}>
-          Show body
-        </button>
-      )}
-      {error !== undefined && data === undefined && <p class="error">{error.message}</p>}
-      {data !== undefined && (
-        <LongText label="Body" text={pretty(data.body) ?? `base64: ${data.bodyBase64}`} />
-      )}
-    </section>
-  );
-}
-
-/** Larger texts stay as they are, in characters. */
-const MOST_PRETTY = 100_000;
-
-/** Returns JSON with a line for each field. Leaves other texts, and JSON that this would change. */
-function pretty(body: string | undefined): string | undefined {
-  if (body === undefined || body.length > MOST_PRETTY) return body;
-  try {
-    const value: unknown = JSON.parse(body);
-    return JSON.stringify(value) === body ? JSON.stringify(value, null, 2) : body;
-  } catch {
-    return body;
-  }
 }

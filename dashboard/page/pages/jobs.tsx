@@ -6,6 +6,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { JobState } from "../../../src/broker.ts";
+import { statusOf } from "../../../src/define/status.ts";
 import type { ListedJob } from "../../../src/http/queues.ts";
 import { useCanChange } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";
@@ -25,6 +26,15 @@ import { Icon } from "../parts/icon.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { waitText } from "../parts/waits.tsx";
 import { linkTo, replaceSearch } from "../route.ts";
+
+/** The broker's states, with the names of `statusOf`. Its `delayed` has all jobs that are not due. */
+export const STATE_NAMES: Readonly<Record<JobState, string>> = {
+  ready: "Ready",
+  held: "Running",
+  delayed: "Waiting or delayed",
+  dead: "Failed",
+  done: "Done",
+};
 
 /** How many jobs are shown at first, and after each "Show more". */
 const STEPS = [50, 200, 1_000] as const;
@@ -74,10 +84,10 @@ export function JobList({ queue, state, search, total }: JobListProps): JSX.Elem
 
 const EMPTY: Record<JobState, string> = {
   ready: "No job waits for a worker.",
-  held: "No worker has a job now.",
+  held: "No job is running.",
   delayed: "No job waits for its time, a signal or a child.",
-  dead: "No dead letters. Jobs that fail on their last attempt end here.",
-  done: "No finished job is kept. Handlers with the option keepDone keep them for a while.",
+  dead: "No job has failed on its last attempt.",
+  done: "No done job is kept. Handlers with the option keepDone keep them for a while.",
 };
 
 /** So many causes are shown at first. */
@@ -128,7 +138,7 @@ function Causes({ queue, total = 0 }: CausesProps) {
       </ul>
       {jobs.length === MOST_JOBS && total > MOST_JOBS && (
         <p class="intro">
-          Counted over the newest {count(MOST_JOBS)} of {count(total)} dead letters.
+          Counted over the newest {count(MOST_JOBS)} of {count(total)} failed jobs.
         </p>
       )}
     </>
@@ -154,7 +164,7 @@ export function LastFailures({
     <section>
       <header class="bar">
         <h2>Last failures</h2>
-        <a href={linkTo(["queues", queue, "dead"])}>All {counted(total, "dead letter")}</a>
+        <a href={linkTo(["queues", queue, "dead"])}>All {counted(total, "failed job")}</a>
       </header>
       <ul class="jobs">
         {data?.jobs.map((job, i) => (
@@ -201,7 +211,7 @@ export function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
                 class="primary"
                 onClick={() => redrive(queue, ids).then(() => setChosen(new Set()))}
               >
-                <Icon name="again" /> Run {counted(ids.length, "job")} again
+                <Icon name="again" /> Retry {counted(ids.length, "job")}
               </button>
               <button type="button" onClick={() => removeSome({ queue, state: "dead", ids })}>
                 <Icon name="remove" /> Delete {counted(ids.length, "job")}
@@ -247,10 +257,10 @@ export function JobLine({ queue, job }: { readonly queue: string; readonly job: 
         <code>{id}</code>
       </span>
       <span class="more">
-        {job.run !== undefined && <span>{job.run.status}</span>}
+        {(job.run || job.state === "delayed") && <span>{statusOf(job)}</span>}
         {key !== undefined && <span>key {key}</span>}
         {priority !== "normal" && <span>{priority} priority</span>}
-        {attempts > 0 && job.run === undefined && <span>{counted(attempts, "attempt")}</span>}
+        {attempts > 0 && !job.run && !wait && <span>{counted(attempts, "attempt")}</span>}
       </span>
       <Moment {...job} />
     </a>

@@ -24,17 +24,10 @@ import { ClaimPicture } from "../parts/claim.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
-import { JobList, LastFailures } from "./jobs.tsx";
+import { JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
 import { ScheduleTable } from "./schedules.tsx";
 
-const STATES: readonly (readonly [JobState, string])[] = [
-  ["ready", "Ready"],
-  // Some of them wait in their worker for the next free slot.
-  ["held", "With workers"],
-  ["delayed", "Delayed"],
-  ["dead", "Dead letters"],
-  ["done", "Done"],
-];
+const STATES = Object.entries(STATE_NAMES) as [JobState, string][];
 
 export interface QueuePageProps {
   readonly board: Board;
@@ -117,7 +110,7 @@ function Actions({ queue, state, search }: ActionsProps) {
       )}
       {state === "dead" && many !== 0 && (
         <button type="button" class="primary" onClick={() => redriveAll(queue)}>
-          <Icon name="again" /> Run all again
+          <Icon name="again" /> Retry all
         </button>
       )}
       {state === undefined && (
@@ -160,7 +153,7 @@ function FoundActions({ queue, state, search }: FoundActionsProps) {
           class="primary"
           onClick={() => changeFound({ queue, state }, search, redriveSome)}
         >
-          <Icon name="again" /> Run all found again
+          <Icon name="again" /> Retry all found
         </button>
       )}
     </div>
@@ -171,7 +164,7 @@ type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
 
 function Overview({ board: { history }, queue, range }: OverviewProps) {
   const { queue: name, stats, rates, sizes, activity, oldestMs, waitedMs, jobMs, history: own } = queue;
-  const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000 };
+  const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000, steps: range.minutes };
   return (
     <>
       {activity?.undrainedMs !== undefined && (
@@ -187,7 +180,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
           figures={[
             ["Done per minute", rates && average(rates.done)],
             ["Failed per minute", rates && average(rates.failed)],
-            stats === null ? ["With workers", count(sizes?.held ?? 0)] : ["Running", count(stats.running)],
+            ["Running", count(sizes?.held ?? stats?.running ?? 0)],
             ["Waited", waitedMs === undefined ? undefined : duration(waitedMs)],
             ["Job time", jobMs === undefined ? undefined : duration(jobMs)],
           ]}
@@ -252,7 +245,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
                 title="In this worker"
                 format={average}
                 series={[
-                  { label: "held", color: "--ready", kind: "area", values: own.held },
+                  { label: "claimed", color: "--ready", kind: "area", values: own.held },
                   { label: "running", color: "--held", kind: "line", values: own.running },
                 ]}
               />
@@ -262,7 +255,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
                 format={average}
                 series={[
                   { label: "ready", color: "--ready", kind: "area", values: own.ready },
-                  { label: "delayed", color: "--delayed", kind: "line", values: own.delayed },
+                  { label: "waiting or delayed", color: "--delayed", kind: "line", values: own.delayed },
                 ]}
               />
             </>

@@ -11,6 +11,7 @@ import { Chart, Range, type RangeProps, Spark } from "../parts/chart.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { type Figure, Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
+import { STATE_NAMES } from "./jobs.tsx";
 
 export interface QueuesPageProps {
   readonly board: Board;
@@ -31,6 +32,7 @@ export function QueuesPage({ board, range }: QueuesPageProps): JSX.Element {
           title="Jobs per minute"
           from={history.from}
           stepMs={history.stepMs}
+          steps={range.minutes}
           height={168}
           format={average}
           series={[
@@ -83,21 +85,20 @@ function Concerns({ concerns, queues }: { readonly concerns: readonly Concern[];
   );
 }
 
+const runningOf = ({ sizes, stats }: BoardQueue) => sizes?.held ?? stats?.running;
+
 /** Returns the figures of all queues together. */
 function figuresOf({ queues, history }: Board): readonly Figure[] {
   const sum = (of: (queue: BoardQueue) => number | undefined) =>
     queues.reduce((total, queue) => total + (of(queue) ?? 0), 0);
   const hasRates = queues.some(({ rates }) => rates !== undefined);
-  const hasWorker = queues.some(({ stats }) => stats !== null);
   const perJob = requestsPerJob(history?.queues ?? []);
   return [
     ["Done per minute", hasRates ? average(sum(({ rates }) => rates?.done)) : undefined],
     ["Ready", count(sum(({ sizes }) => sizes?.ready))],
-    hasWorker
-      ? ["Running", count(sum(({ stats }) => stats?.running))]
-      : ["With workers", count(sum(({ sizes }) => sizes?.held))],
-    ["Delayed", count(sum(({ sizes }) => sizes?.delayed))],
-    ["Dead letters", count(sum(({ sizes }) => sizes?.dead))],
+    ["Running", count(sum(runningOf))],
+    [STATE_NAMES.delayed, count(sum(({ sizes }) => sizes?.delayed))],
+    ["Failed", count(sum(({ sizes }) => sizes?.dead))],
     ["Requests per job", perJob === undefined ? undefined : average(perJob)],
   ];
 }
@@ -106,9 +107,7 @@ interface Column {
   readonly label: string;
   /** True if it is hidden on small screens. */
   readonly isWide?: boolean;
-  /** True if only a worker beside the app knows it, false if it is only shown without one. */
-  readonly isOfWorker?: boolean;
-  /** True if it needs such a worker, or a history in the store. */
+  /** True if it needs a worker beside the app, or a history in the store. */
   readonly isOfHistory?: true;
   readonly kind?: "dead";
   value(queue: BoardQueue): number | undefined;
@@ -128,10 +127,9 @@ const COLUMNS: readonly Column[] = [
   { label: "Ready", value: ({ sizes }) => sizes?.ready, shown: count },
   { label: "Waited", isOfHistory: true, isWide: true, value: ({ waitedMs }) => waitedMs, shown: duration },
   { label: "Oldest", isWide: true, value: ({ oldestMs }) => oldestMs, shown: duration },
-  { label: "Running", isOfWorker: true, isWide: true, value: ({ stats }) => stats?.running, shown: count },
-  { label: "With workers", isOfWorker: false, isWide: true, value: ({ sizes }) => sizes?.held, shown: count },
-  { label: "Delayed", isWide: true, value: ({ sizes }) => sizes?.delayed, shown: count },
-  { label: "Dead", kind: "dead", value: ({ sizes }) => sizes?.dead, shown: count },
+  { label: "Running", isWide: true, value: runningOf, shown: count },
+  { label: STATE_NAMES.delayed, isWide: true, value: ({ sizes }) => sizes?.delayed, shown: count },
+  { label: "Failed", kind: "dead", value: ({ sizes }) => sizes?.dead, shown: count },
   {
     label: "Job time",
     isOfHistory: true,
@@ -149,11 +147,8 @@ function QueueTable({ queues }: { readonly queues: readonly BoardQueue[] }) {
   const [filter, setFilter] = useState("");
   const shown = queues.filter(({ queue }) => queue.toLowerCase().includes(filter.trim().toLowerCase()));
   if (sortedBy !== undefined) shown.sort((a, b) => (sortedBy.value(b) ?? -1) - (sortedBy.value(a) ?? -1));
-  const hasWorker = queues.some(({ stats }) => stats !== null);
-  const hasHistory = hasWorker || queues.some(({ history }) => history !== undefined);
-  const columns = COLUMNS.filter(({ isOfWorker = hasWorker, isOfHistory }) =>
-    isOfHistory ? hasHistory : isOfWorker === hasWorker,
-  );
+  const hasHistory = queues.some(({ stats, history }) => stats !== null || history !== undefined);
+  const columns = COLUMNS.filter(({ isOfHistory }) => hasHistory || !isOfHistory);
   return (
     <section>
       <header class="bar">

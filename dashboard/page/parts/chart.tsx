@@ -7,6 +7,7 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { isolated } from "../board.ts";
+import { timesShown, valuesLabelled } from "../chart_axes.ts";
 
 export interface Series {
   readonly label: string;
@@ -22,6 +23,8 @@ export interface ChartProps {
   /** Unix milliseconds of the first value. */
   readonly from: number;
   readonly stepMs: number;
+  /** The number of steps that the chart spans. */
+  readonly steps: number;
   readonly series: readonly Series[];
   readonly height?: number;
   /** Writes a value of the series. */
@@ -64,18 +67,9 @@ function dataOf({ from, stepMs, series }: ChartProps): uPlot.AlignedData {
   ];
 }
 
-/** A worker that has just started has few values. They begin at the right. */
-const LEAST_STEPS = 30;
-
-/** Returns the first and the last time of a chart, in seconds, with room for half a bar on both sides. */
-function timesShown(times: uPlot.AlignedData[0], step: number): uPlot.Range.MinMax {
-  const last = times.at(-1) ?? 0;
-  return [Math.min(times[0] ?? 0, last - (LEAST_STEPS - 1) * step) - step / 2, last + step / 2];
-}
-
 function optionsOf(
   element: HTMLElement,
-  { series, stepMs, height = 132, format }: ChartProps,
+  { series, stepMs, steps, height = 132, format }: ChartProps,
   onCursor: (index: number | undefined) => void,
 ): uPlot.Options {
   const faint = colorOf(element, "--faint");
@@ -93,9 +87,9 @@ function optionsOf(
       points: { size: 7 },
     },
     scales: {
-      x: { range: ({ data: [times] }) => timesShown(times, stepMs / 1_000) },
+      x: { range: ({ data: [times] }) => timesShown(times.at(-1) ?? 0, stepMs / 1_000, steps) },
       y: {
-        range: (_, min, max) => [Math.min(0, min * 1.05), Math.max(max * 1.08, 1e-6)],
+        range: (_, min, max) => [Math.min(0, min * 1.05), max > 0 ? max * 1.08 : min < 0 ? 0 : 1],
       },
     },
     axes: [
@@ -117,8 +111,8 @@ function optionsOf(
         ticks: { show: false },
         size: 50,
         gap: 6,
-        space: 36,
-        values: (_, ticks) => ticks.map((value) => (value < 0 ? "" : format(value))),
+        splits: (_plot, _axis, min, max) => valuesLabelled(min, max),
+        values: (_, ticks) => ticks.map((value) => format(Math.abs(value))),
       },
     ],
     series: [
@@ -156,7 +150,7 @@ export function Chart(props: ChartProps): JSX.Element {
   const latest = useRef(props);
   latest.current = props;
   const [index, setIndex] = useState<number>();
-  const shape = series.map(({ label, kind }) => label + kind).join();
+  const shape = series.map(({ label, kind }) => label + kind).join() + props.steps;
 
   // New values go into the same chart, below.
   useEffect(() => {

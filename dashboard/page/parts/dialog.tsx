@@ -79,20 +79,8 @@ interface DialogProps extends Question {
 }
 
 function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogProps): JSX.Element {
-  const element = useRef<HTMLDialogElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState("");
-  // Before the text can be seen, so that no key is missed.
-  useLayoutEffect(() => {
-    const dialog = element.current;
-    const before = document.activeElement;
-    dialog?.showModal();
-    return () => {
-      dialog?.close();
-      // The dialog does this itself, but not if it is removed while it closes.
-      if (before instanceof HTMLElement) before.focus();
-    };
-  }, []);
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     const fields = new FormData(event.currentTarget as HTMLFormElement);
@@ -107,9 +95,8 @@ function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogPr
     }
   };
   return (
-    <dialog ref={element} onCancel={close} aria-labelledby="question">
+    <Modal title={title} close={close}>
       <form onSubmit={submit}>
-        <h2 id="question">{title}</h2>
         <div class="question">{text}</div>
         {error !== "" && (
           <p class="error" role="alert">
@@ -125,6 +112,35 @@ function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogPr
           </button>
         </footer>
       </form>
+    </Modal>
+  );
+}
+
+export interface ModalProps {
+  readonly title: string;
+  readonly children: ComponentChildren;
+  close(): void;
+}
+
+export function Modal({ title, children, close }: ModalProps): JSX.Element {
+  const element = useRef<HTMLDialogElement>(null);
+  // Before the text can be seen, so that no key is missed.
+  useLayoutEffect(() => {
+    const dialog = element.current;
+    const before = document.activeElement;
+    dialog?.showModal();
+    return () => {
+      dialog?.close();
+      // The dialog does this itself, but not if it is removed while it closes.
+      if (before instanceof HTMLElement) before.focus();
+    };
+  }, []);
+  return (
+    <dialog ref={element} onCancel={close} aria-labelledby="question">
+      <h2 id="question" aria-live="polite">
+        {title}
+      </h2>
+      {children}
     </dialog>
   );
 }

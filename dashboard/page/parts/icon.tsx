@@ -18,6 +18,10 @@ const PATHS = {
   cross: "M4 4l8 8M12 4l-8 8",
   limit: "M2.5 11.5a5.5 5.5 0 0 1 11 0M8 11.5l2.5-4",
   bolt: "M8.8 1.8L3.5 9H8l-.8 5.2L12.5 7H8z",
+  step: "M5.5 4.5L2 8l3.5 3.5M10.5 4.5L14 8l-3.5 3.5",
+  send: "M13.5 2.5l-11 4L7 9l2.5 4.5zM13.5 2.5L7 9",
+  child: "M4 2.5V8a2 2 0 0 0 2 2h7M10.5 7.5L13 10l-2.5 2.5",
+  undo: "M3 8a5 5 0 1 0 1.6-3.7M3 2.5v2.8h2.8",
 } as const;
 
 export type IconName = keyof typeof PATHS;

@@ -6,6 +6,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { counted, visible } from "../format.ts";
+import { foldStack } from "../stack.ts";
 
 /** So many characters are shown at first. */
 const MOST = 4_000;
@@ -30,6 +31,28 @@ export function LongText({ text, label }: { readonly text: string; readonly labe
       {isLong && (
         <button type="button" class="quiet" onClick={() => setWhole(!isWhole)}>
           {isWhole ? "Show less" : `Show all ${counted(text.length, "character")}`}
+        </button>
+      )}
+    </>
+  );
+}
+
+export interface StackProps {
+  readonly message: string;
+  readonly stack?: string | undefined;
+}
+
+/** An error with its stack. The frames of Eddy and of the runtime are shown on request. */
+export function Stack({ message, stack = "" }: StackProps): JSX.Element {
+  const [isWhole, setWhole] = useState(false);
+  const whole = stack.includes(message) ? stack : `${message}\n${stack}`.trimEnd();
+  const { text, folded } = foldStack(whole);
+  return (
+    <>
+      <LongText label="Error" text={isWhole ? whole : text} />
+      {folded > 0 && (
+        <button type="button" class="quiet" onClick={() => setWhole(!isWhole)}>
+          {isWhole ? "Hide" : "Show"} {counted(folded, "internal frame")}
         </button>
       )}
     </>

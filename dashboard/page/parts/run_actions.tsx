@@ -1,19 +1,16 @@
 /**
- * The run of a workflow on its job's page: its controls and its calls.
+ * The buttons that control one run.
  *
  * @module
  */
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 import type { JobDetails } from "../../../src/enqueue/single_jobs.ts";
 import type { RunDetails } from "../../../src/workflow/details.ts";
 import { runNow } from "../actions.tsx";
-import { call, queuePath, usePolled } from "../api.ts";
-import { firstLine, visible } from "../format.ts";
+import { call, queuePath } from "../api.ts";
+import { visible } from "../format.ts";
 import { act, ask } from "./dialog.tsx";
 import { Icon, type IconName } from "./icon.tsx";
-import { Hidden } from "./text.tsx";
-import { ShortList } from "./waits.tsx";
 
 interface RunProps extends Pick<JobDetails, "queue" | "id" | "state" | "waitingFor"> {
   readonly run: RunDetails;
@@ -57,16 +54,15 @@ export function RunActions({
       run: (fields) => send(verb, fields.get("from")),
     }));
   const button = (label: string, icon: IconName, onClick: () => void): JSX.Element => (
-    <button type="button" onClick={onClick}>
+    <button type="button" class={label === "Resume" ? "primary" : undefined} onClick={onClick}>
       <Icon name={icon} /> {label}
     </button>
   );
   const hasEnded = state === "done" || state === "dead";
   const canResume = status === "paused" || status === "blocked" || (status === "failed" && !reason);
   const isDelayed =
-    status === "delayed"
-      ? state === "delayed"
-      : status === "waiting" && waitingFor.some(({ kind }) => kind === "sleep" || kind === "retry");
+    status === "delayed" ||
+    (!canResume && waitingFor.some(({ kind }) => kind === "sleep" || kind === "retry"));
   return (
     <div class="actions">
       {hasEnded
@@ -77,38 +73,5 @@ export function RunActions({
       {canResume && button("Resume", "play", () => act(() => send("Resume")))}
       {isDelayed && button("Run now", "play", () => runNow(queue, id))}
     </div>
-  );
-}
-
-/** The calls of a large journal are read only on request, and are not polled. */
-export function Calls({ queue, id, run }: RunProps): JSX.Element {
-  const [isAsked, setAsked] = useState(false);
-  const path = `${queuePath(queue, "jobs", id)}?calls=true`;
-  const { data, error } = usePolled<JobDetails>(isAsked ? path : undefined, Infinity);
-  const calls = run.calls ?? data?.run?.calls;
-  return (
-    <section>
-      <h2>Calls</h2>
-      {calls === undefined && !isAsked && (
-        <button type="button" onClick={() => setAsked(true)}>
-          Show calls
-        </button>
-      )}
-      {calls === undefined && <p class="error">{error?.message ?? data?.run?.reason}</p>}
-      <ShortList>
-        {(calls ?? []).map(({ name, kind, state, value, error }) => (
-          <li key={name}>
-            <span>
-              {visible(name)}
-              <small>
-                {kind} {state}
-                {error && `: ${firstLine(error.message)}`}
-              </small>
-            </span>
-            {value !== undefined && <Hidden label="Value" value={value} />}
-          </li>
-        ))}
-      </ShortList>
-    </section>
   );
 }

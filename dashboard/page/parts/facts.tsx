@@ -1,0 +1,117 @@
+/**
+ * The parts that the pages of a job and of a run share: facts, progress, values and the body.
+ *
+ * @module
+ */
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { useCanChange } from "../access.ts";
+import { type Job, queuePath, usePolled } from "../api.ts";
+import { duration, firstLine, fromNow, visible } from "../format.ts";
+import { Tags } from "./status.tsx";
+import { Hidden, Json, LongText } from "./text.tsx";
+import { JobLink } from "./waits.tsx";
+
+export function Facts(job: Job): JSX.Element {
+  const { key, priority, attempts, headers, enqueuedAt, dueAt, parent, tags, run } = job;
+  const endedAt = job.doneAt ?? job.diedAt;
+  const facts: readonly (readonly [string, ComponentChildren])[] = [
+    ["Enqueued", fromNow(enqueuedAt)],
+    ["Begins", run?.status === "delayed" && dueAt && fromNow(dueAt)],
+    ["Ended", run && endedAt && `after ${duration(endedAt - enqueuedAt)}`],
+    ["Attempts", !run && !job.waitingFor && attempts],
+    ["Priority", (!run || priority !== "normal") && priority],
+    ["Parent", parent && <JobLink key="parent" {...parent} />],
+    ["Key", key && <code key="key">{visible(key)}</code>],
+    ["Tags", tags && <Tags key="tags" tags={tags} />],
+    ...Object.entries(headers).map(
+      ([name, value]) => [name, <code key={name}>{firstLine(value)}</code>] as const,
+    ),
+  ];
+  return (
+    <dl class="pairs">
+      {facts
+        .filter(([, value]) => value)
+        .map(([name, value]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+/** The last value of `job.progress`. A share between 0 and 1 or a percentage is drawn. */
+export function Progress({ value }: { readonly value: unknown }): JSX.Element | null {
+  if (value === undefined) return null;
+  if (typeof value !== "number") return <Json label="Progress" value={value} />;
+  const share = value <= 1 ? value : value / 100;
+  return (
+    <p class="progress">
+      <progress aria-label="Progress" value={share} /> {Math.round(share * 100)}%
+    </p>
+  );
+}
+
+export function Values({
+  title,
+  values,
+}: {
+  readonly title: string;
+  readonly values: Job["steps"];
+}): JSX.Element | null {
+  const entries = Object.entries(values);
+  if (entries.length === 0) return null;
+  return (
+    <section>
+      <h2>{title}</h2>
+      <ol class="steps">
+        {entries.map(([name, value]) => (
+          <li key={name}>
+            {visible(name)} {value !== null && <Hidden label="Value" value={value} />}
+          </li>
+        ))}
+      </ol>
+    </section>
+  );
+}
+
+/** The job's body. It is only asked for when somebody wants to see it. */
+export function Body({ queue, id }: Job): JSX.Element | null {
+  const [isShown, setShown] = useState(false);
+  const path = `${queuePath(queue, "jobs", id)}?bodies=true`;
+  const { data, error } = usePolled<{ body?: string; bodyBase64?: string }>(
+    isShown ? path : undefined,
+    Infinity,
+  );
+  if (!useCanChange()) return null;
+  return (
+    <section>
+      <h2>Body</h2>
+      {!isShown && (
+        <button type="button" onClick={() => setShown(true)}>
+          Show body
+        </button>
+      )}
+      {error !== undefined && data === undefined && <p class="error">{error.message}</p>}
+      {data !== undefined && (
+        <LongText label="Body" text={pretty(data.body) ?? `base64: ${data.bodyBase64}`} />
+      )}
+    </section>
+  );
+}
+
+/** Larger texts stay as they are, in characters. */
+const MOST_PRETTY = 100_000;
+
+/** Returns JSON with a line for each field. Leaves other texts, and JSON that this would change. */
+function pretty(body: string | undefined): string | undefined {
+  if (body === undefined || body.length > MOST_PRETTY) return body;
+  try {
+    const value: unknown = JSON.parse(body);
+    return JSON.stringify(value) === body ? JSON.stringify(value, null, 2) : body;
+  } catch {
+    return body;
+  }
+}
