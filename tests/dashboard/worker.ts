@@ -11,13 +11,14 @@ import {
   queueObject,
 } from "../../runtimes/workers/mod.ts";
 import { defineWorker, queue } from "../../src/mod.ts";
+import { orders } from "./shop.ts";
 import { TOKEN } from "./tokens.ts";
 
 interface Env {
   readonly EDDY_QUEUE: ObjectNamespace;
 }
 
-const definition = defineWorker({ queues: [queue("emails").handle(() => {})] });
+const definition = defineWorker({ queues: [queue("emails").handle(() => {}), orders] });
 
 export class EddyQueue extends queueObject<Env>({ definition }) {}
 
