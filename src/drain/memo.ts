@@ -15,7 +15,7 @@ export interface Memo extends Measured {
 
 const MEMO =
   /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?$/;
-const TURN = / ?turn=(\d{1,9})$/;
+const TURN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
 
 /** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
 export function toMemo({
@@ -44,13 +44,12 @@ export function fromMemo(memo = ""): Memo | undefined {
   };
 }
 
-/** Returns the index of the queue that the next drain begins with. See turns.ts. */
-export function turnIn(memo = ""): number | undefined {
-  const match = TURN.exec(memo);
-  return match === null ? undefined : Number(match[1]);
+/** Returns the indexes of the queues that the next drain begins with. See turns.ts. */
+export function turnIn(memo = ""): number[] | undefined {
+  return TURN.exec(memo)?.[1]?.split(",").map(Number);
 }
 
 /** Returns a memo with this turn in it. */
-export function withTurn(memo: string, turn: number | undefined): string {
+export function withTurn(memo: string, turn: readonly number[] | undefined): string {
   return turn === undefined ? memo : `${memo.replace(TURN, "")} turn=${turn}`.trim();
 }

@@ -19,7 +19,7 @@ const HIDDEN = { least: 0.1, most: 16, kept: 0.98 } as const;
 export class RequestCosts {
   /** The figures of an earlier drain. */
   readonly earlier: Memo | undefined;
-  readonly #turn: number | undefined;
+  readonly #turn: number[] | undefined;
   /** The moving average per job in this drain. Undefined before the first has ended. */
   #average: number | undefined;
   #peak: number | undefined;

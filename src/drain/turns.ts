@@ -2,7 +2,8 @@
  * Lets queues take turns if one budget is too small for all of them.
  *
  * A drain then begins with a few queues, and opens one more whenever its budget has room. At its end it notes
- * in the memo of the worker's first queue where the next drain has to begin.
+ * in the memo of the worker's first queue which queues the next drain begins with. The others follow the last
+ * of these, in the worker's order.
  *
  * @module
  */
@@ -19,6 +20,8 @@ import type { BudgetLimits } from "./planning.ts";
 const REQUESTS_PER_QUEUE = 10;
 /** The requests to expect for storing a queue's changed schedules, or for enqueuing their jobs. */
 const SCHEDULE_REQUESTS = 4;
+/** The most queues that a memo names. */
+const MOST_NOTED = 10;
 
 type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
 
@@ -50,14 +53,15 @@ export class Turns {
       await this.#loop.open(this.#unopened.splice(0));
       return 0;
     }
-    let turn: number;
+    let turn: number[];
     if (budget.hasMemo) {
       this.#keeper = await openQueue(this.#deps, queues[0] as WorkerQueue);
-      turn = (turnIn(this.#keeper.memo) ?? 0) % queues.length;
+      turn = turnIn(this.#keeper.memo) ?? [0];
       budget.setAside = broker.requests > 0 ? 1 : 0;
-    } else turn = Math.floor(platform.random() * queues.length);
-    const passed = this.#unopened.filter((queue) => queues.indexOf(queue) < turn);
-    this.#unopened.push(...this.#unopened.splice(0, passed.length));
+    } else turn = [Math.floor(platform.random() * queues.length)];
+    const noted = turn.map((index) => queues[index % queues.length]);
+    const order = [...noted, ...queues.slice(queues.indexOf(noted.at(-1) as WorkerQueue)), ...queues];
+    this.#unopened.sort((a, b) => order.indexOf(a) - order.indexOf(b));
     const first = this.#unopened.splice(0, count);
     await this.#loop.open(first, this.#keeper);
     // In other turns the keeper is opened besides these queues. A budget has to be enough for every turn.
@@ -120,12 +124,17 @@ export class Turns {
     }
   }
 
-  /** Returns the index of the first queue that missed its turn. No queue goes first twice in a row. */
-  #nextTurn(): number {
+  /**
+   * Returns the indexes of the queues that missed their turn, then of those that were not opened. No queue
+   * goes first twice in a row.
+   */
+  #nextTurn(): number[] {
     const names = this.#deps.queues.map(({ handler }) => handler.queue.name);
     const [first, ...others] = this.#loop.state.queues as [QueueState, ...QueueState[]];
-    const missed = others.find((queue) => !this.#wasServed(queue)) ?? this.#unopened[0]?.handler.queue;
-    return missed === undefined ? (names.indexOf(first.name) + 1) % names.length : names.indexOf(missed.name);
+    const missed = others.filter((queue) => !this.#wasServed(queue));
+    const line = [...missed, ...this.#unopened.map(({ handler }) => handler.queue)];
+    if (line.length === 0) return [(names.indexOf(first.name) + 1) % names.length];
+    return line.slice(0, MOST_NOTED).map(({ name }) => names.indexOf(name));
   }
 
   #wasServed(queue: QueueState): boolean {

@@ -34,6 +34,28 @@ test("30 full queues are all served within 6 drains of 50 requests", async () =>
   expect(await starved(Array(30).fill(200), 2, 1, { maxRequests: 50 }, 6)).toEqual([]);
 });
 
+test("a queue whose job was cut short goes again, but the served queues after it do not", async () => {
+  const world = new World({ simulated: { fetch: async () => new Response() } });
+  const served = new Set<string>();
+  const queues = Array.from({ length: 30 }, (_, index) =>
+    queue(`q${index}`).handle(async (job) => {
+      served.add(job.queue);
+      if (index !== 1) return;
+      await world.platform.sleep(1_000);
+      for (;;) await job.fetch("http://127.0.0.1/");
+    }),
+  );
+  for (const { queue } of queues) await world.add(200, {}, queue.name);
+  const drain = async () => {
+    served.clear();
+    await drained(world, defineWorker({ queues }), { budget: { maxRequests: 50, maxJobs: 5 } });
+    return [...served].sort();
+  };
+  expect(await drain()).toEqual(["q0", "q1", "q2", "q3", "q4"]);
+  expect(await drain()).toEqual(["q1"]);
+  expect(await drain()).toEqual(["q5", "q6", "q7", "q8", "q9"]);
+});
+
 test("the last of 30 queues is served by the second drain if the others are empty", async () => {
   expect(await starved([...Array(29).fill(0), 1], 2, 1, { maxRequests: 50 }, 2)).toEqual([]);
 });
