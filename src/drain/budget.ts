@@ -243,8 +243,7 @@ export class DrainBudget implements Budget {
       return "time";
     const costs = this.costsOf(queue);
     const { earlier } = costs;
-    // With several queues, each runs too few jobs to show how large the next one may be.
-    const peak = costs.peak && Math.max(costs.peak, this.#queues.length > 1 ? UNKNOWN_REQUESTS : 0);
+    const peak = costs.peak && Math.max(costs.peak, this.#leastPeak);
     const end = startRefused(this.#limits, this.reserve, {
       elapsedMs: now - this.#startedAt,
       averageMs: queue.claimSize.ownAverageMs,
@@ -375,11 +374,16 @@ export class DrainBudget implements Budget {
     return this.#limits.maxRequests - this.reserve.requests - this.#assumedRequests;
   }
 
+  /** With several queues, each runs too few jobs to show how large the next one may be. */
+  get #leastPeak(): number {
+    return this.#queues.length > 1 ? UNKNOWN_REQUESTS : 0;
+  }
+
   /** The requests that running handlers are still expected to make. */
   get #outstanding(): number {
     let sum = 0;
     for (const queue of this.#queues)
-      for (const run of queue.runs.all()) sum += this.costsOf(queue).outstanding(run);
+      for (const run of queue.runs.all()) sum += this.costsOf(queue).outstanding(run, this.#leastPeak);
     return sum;
   }
 

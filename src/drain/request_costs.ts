@@ -47,9 +47,10 @@ export class RequestCosts {
     return this.#peak === undefined ? undefined : this.#peak + this.hiddenPerJob;
   }
 
-  /** Returns how many more requests a running handler may be expected to make. */
-  outstanding(run: Run): number {
-    const each = this.#peak ?? this.earlier?.requestsPerJob ?? 0;
+  /** Returns how many more requests a running handler may be expected to make, of at least `least` per job. */
+  outstanding(run: Run, least: number): number {
+    const known = this.#peak ?? this.earlier?.requestsPerJob ?? 0;
+    const each = known && Math.max(known, least);
     return Math.max(0, each * run.jobs.length - requestsOf(run));
   }
 

@@ -56,6 +56,27 @@ test("a queue whose job was cut short goes again, but the served queues after it
   expect(await drain()).toEqual(["q5", "q6", "q7", "q8", "q9"]);
 });
 
+test("jobs with 3 requests are not cut short, although the earlier ones of their queues made one", async () => {
+  let cutShort = 0;
+  for (let smallJobs = 5; smallJobs < 40; smallJobs++) {
+    const world = new World({ simulated: { fetch: async () => new Response() } });
+    let started = 0;
+    const queues = Array.from({ length: 5 }, (_, index) =>
+      queue(`q${index}`).handle(async (job) => {
+        cutShort += 1;
+        for (let calls = started++ < smallJobs ? 1 : 3; calls > 0; calls--) {
+          await job.fetch("http://127.0.0.1/");
+          await world.platform.sleep(10 + index);
+        }
+        cutShort -= 1;
+      }),
+    );
+    for (const { queue } of queues) await world.add(50, {}, queue.name);
+    await drained(world, defineWorker({ queues }), { budget: { maxRequests: 50 } });
+  }
+  expect(cutShort).toBe(0);
+});
+
 test("the last of 30 queues is served by the second drain if the others are empty", async () => {
   expect(await starved([...Array(29).fill(0), 1], 2, 1, { maxRequests: 50 }, 2)).toEqual([]);
 });
