@@ -3,13 +3,27 @@
  *
  * @module
  */
+import type { Broker } from "../../src/broker.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import type { Platform } from "../../src/platform.ts";
+import { connectRedisOverHttp } from "../redis_over_http.ts";
 import { type Jobs, jobsOn } from "./jobs.ts";
-import type { JobsOptions } from "./options.ts";
+import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
 import { workersHost } from "./workers_host.ts";
 
 export * from "../../src/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
 export function createJobs(options: JobsOptions = {}): Jobs {
-  return jobsOn(workersHost, options);
+  return jobsOn((settings) => workersHost(settings, connectUrl), options);
+}
+
+async function connectUrl(url: string | undefined, env: Variables, platform: Platform): Promise<Broker> {
+  const spec = brokerSpec(url, env);
+  // Every adapter that a URL could choose would be in every Worker's bundle.
+  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
+  throw new InvalidOptionError(
+    "This Worker has no usable broker. Bind QueueObject as EDDY_QUEUE and leave out EDDY_BROKER, " +
+      "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, or pass a function as broker",
+  );
 }

@@ -9,9 +9,8 @@ import { dashboard } from "../../dashboard/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { drain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
-import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import { NotSupportedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { connectRedisOverHttp } from "../redis_over_http.ts";
 import { createCronHandler } from "../workers/cron.ts";
 import { createWorkersHandler } from "../workers/handler.ts";
 import { Invocations } from "../workers/invocations.ts";
@@ -20,7 +19,7 @@ import { DurableObjectBroker } from "../workers/object_broker.ts";
 import { queueObject } from "../workers/queue_object.ts";
 import type { ObjectNamespace } from "../workers/types.ts";
 import { DRAIN_MS, type Host } from "./host.ts";
-import { brokerSpec, type Settings, type Variables } from "./options.ts";
+import type { Settings, Variables } from "./options.ts";
 import { warningObject } from "./warning_object.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
@@ -34,15 +33,18 @@ interface SharedCalls {
   readonly calls: Promise<unknown>[];
 }
 
+/** Opens the broker that a URL names, or else the one that the variables name. */
+type ConnectUrl = (url: string | undefined, env: Variables, platform: Platform) => Promise<Broker>;
+
 const env = bindings as Variables;
 const ctx = { waitUntil };
 
-export function workersHost(settings: Settings): Host {
+export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
   const { plan, worker: definition, hasWorker } = settings;
   const options = {
     definition,
     plan,
-    broker: (_: Variables, platform: Platform) => connect(settings, platform),
+    broker: (_: Variables, platform: Platform) => connect(settings, platform, connectUrl),
   };
   const invocations = new Invocations(options);
   const withPorts: Host["withPorts"] = (work) => {
@@ -114,16 +116,10 @@ function namespaceOf({ broker }: Settings): ObjectNamespace | undefined {
   return broker || env.EDDY_BROKER ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
 }
 
-async function connect(settings: Settings, platform: Platform): Promise<Broker> {
+async function connect(settings: Settings, platform: Platform, connectUrl: ConnectUrl): Promise<Broker> {
   const { broker } = settings;
   if (typeof broker === "function") return await broker(env, platform);
   const namespace = namespaceOf(settings);
   if (namespace !== undefined) return new DurableObjectBroker({ namespace });
-  const spec = brokerSpec(broker, env);
-  // Every adapter that a URL could choose would be in every Worker's bundle.
-  if (spec.kind === "redis") return await connectRedisOverHttp(spec, platform);
-  throw new InvalidOptionError(
-    "This Worker has no usable broker. Bind QueueObject as EDDY_QUEUE and leave out EDDY_BROKER, " +
-      "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, or pass a function as broker",
-  );
+  return await connectUrl(broker, env, platform);
 }

@@ -1,4 +1,4 @@
-import { createJobs } from "eddy/app";
+import { createJobs } from "eddy/app/objects";
 import worker, { greetings } from "./worker.ts";
 
 const jobs = createJobs({ worker, plan: "free" });

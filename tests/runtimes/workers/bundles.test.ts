@@ -16,7 +16,7 @@ afterAll(() => {
 });
 
 /** Returns a configuration like those of the examples, for a Worker of the tests. */
-function configFor(entry: string): string {
+function configFor(entry: string, ...more: string[]): string {
   const file = join(mkdtempSync(join(scratch, "config-")), "wrangler.toml");
   const lines = [
     'name = "eddy"',
@@ -24,6 +24,7 @@ function configFor(entry: string): string {
     'compatibility_date = "2026-04-01"',
     "minify = true",
     "keep_names = false",
+    ...more,
   ];
   writeFileSync(file, `${lines.join("\n")}\n`);
   return file;
@@ -155,4 +156,12 @@ describe("wrangler deploy --dry-run", () => {
       expect(bundle.compressedBytes).toBeLessThan(most);
     }, 120_000);
   }
+
+  test("builds the template for Durable Objects without Redis", async () => {
+    const aliases = Object.entries({ eddy: "src/mod.ts", "eddy/app/objects": "runtimes/app/objects.ts" });
+    const lines = aliases.map(([name, path]) => `"${name}" = ${JSON.stringify(join(ROOT, path))}`);
+    const { rooms } = await build(configFor("templates/workers/index.ts", "[alias]", ...lines));
+    expect(rooms).toContain("adapters/sqlite");
+    expect(rooms.filter((room) => REDIS.includes(room))).toEqual([]);
+  }, 120_000);
 });

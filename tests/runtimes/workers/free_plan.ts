@@ -68,7 +68,7 @@ export async function startTemplate({
     join(ROOT, "templates", redis ? "workers-redis" : "workers", "index.ts"),
     "utf8",
   )
-    .replace('"eddy/app"', JSON.stringify(join(ROOT, "runtimes/app/workers.ts")))
+    .replace('"eddy/app/objects"', JSON.stringify(join(ROOT, "runtimes/app/objects.ts")))
     .replace("worker, { greetings }", "worker")
     .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts")))
     .replace('"./worker.ts"', JSON.stringify(join(import.meta.dir, "free_plan_worker.ts")));
