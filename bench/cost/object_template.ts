@@ -120,11 +120,25 @@ async function order(app: Deployment, name: string): Promise<Figure> {
   return { name: `written per ${name}`, value: rowsWritten / 3 };
 }
 
+async function list(app: Deployment): Promise<Figure[]> {
+  const meter = new ObjectMeter(app);
+  const count = 20;
+  await times(count, async () => (await app.enqueueWaiting())());
+  await app.expectRuns(`/pass?ran=${count}&ms=${LONG_GAP_MS}`, count);
+  const expired = await meter.count(() => app.call(`/pass?ms=${9 * 86_400_000}`));
+  await times(2, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
+  const page = await meter.count(() => app.call("/v1/runs?state=delayed"));
+  return [
+    { name: "written per order when it expires, among 20", value: expired.rowsWritten / count },
+    { name: "read per page of 50 runs, by state", value: page.rowsRead },
+  ];
+}
+
 export async function objectOrderCosts(): Promise<Figure[]> {
   const figures: Figure[] = [];
   for (const [APP, name] of ORDERS)
     figures.push(await Deployment.run("workers", { APP }, (app) => order(app, name)));
-  return figures;
+  return [...figures, ...(await Deployment.run("workers", { APP: "workflow" }, list))];
 }
 
 /** @param sleepers How many jobs sleep beside the last figure. A multiple of 500. */

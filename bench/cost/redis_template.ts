@@ -193,9 +193,16 @@ async function order(meter: RedisMeter, app: Deployment, name: string): Promise<
   await meter.count(`an ${name}`, { per: 3 }, () => times(3, run));
 }
 
+async function list(meter: RedisMeter, app: Deployment): Promise<void> {
+  await times(2, () => app.enqueue(500, { body: {}, delayMs: 86_400_000 }));
+  await app.call("/v1/runs");
+  await meter.count("a page of 50 runs, by state", {}, () => app.call("/v1/runs?state=delayed"));
+}
+
 export async function redisOrderCosts(redis: RedisOverHttp): Promise<Figure[]> {
   const meter = new RedisMeter(redis);
   for (const [APP, name] of ORDERS) await meter.deploy(APP, (app) => order(meter, app, name));
+  await meter.deploy("workflow", (app) => list(meter, app));
   return meter.figures;
 }
 
