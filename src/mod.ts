@@ -125,7 +125,15 @@ export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMe
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
 export type { BulkOptions, ListOptions, RunQuery } from "./run_list/runs.ts";
-export type { BulkAction, BulkRefusal, BulkResult, ListedRun, RunFilter, RunPage } from "./run_list/types.ts";
+export type {
+  BulkAction,
+  BulkPage,
+  BulkRefusal,
+  BulkResult,
+  ListedRun,
+  RunFilter,
+  RunPage,
+} from "./run_list/types.ts";
 export { type StreamOptions, streamResponse } from "./streams/response.ts";
 export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
 export type { Duration } from "./util/duration.ts";

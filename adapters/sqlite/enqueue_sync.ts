@@ -10,8 +10,8 @@ import type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.
 import { checkAndEncodeSync, sizesWithin } from "../../src/enqueue/new_jobs.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
 import { shownId } from "../../src/names.ts";
-import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { CallersDriver, type OpenDatabase } from "./callers_driver.ts";
+import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import {
   forwardings,
@@ -32,7 +32,7 @@ export interface ObjectStorageWithAlarm extends ObjectStorage {
 }
 
 const TARGET = {
-  broker: { name: "sqlite", capabilities: ALL_BUT_WAITS },
+  broker: { name: "sqlite", capabilities: SQLITE_CAPABILITIES },
   platform: { randomId: () => crypto.randomUUID(), wallNow: () => Date.now() },
   log: (_level: string, message: string, fields: object) => console.warn(message, fields),
 };

@@ -22,7 +22,7 @@ export const FILTER_FLAGS = {
   error: {
     kind: "text",
     value: "TEXT",
-    help: "only runs whose error has this first line, whatever its numbers",
+    help: "only runs with this error, as the list or --failures shows it",
   },
   since: { kind: "text", value: "WHEN", help: "only runs enqueued or restarted at this time or later" },
   until: { kind: "text", value: "WHEN", help: "only runs enqueued or restarted before this time" },

@@ -15,6 +15,8 @@ export type CallKind = "step" | "sleep" | "signal" | "child" | "enqueue" | "undo
 /** How a call ended. A call without any of these fields returns undefined. */
 export interface CallOutcome {
   readonly value?: string | undefined;
+  /** True if lookups leave out the value. */
+  readonly isHidden?: true | undefined;
   readonly error?: PlainError | undefined;
   readonly stack?: string | undefined;
   /** Why a child has no result. */
@@ -54,8 +56,6 @@ export interface CallEntry {
   /** The queue of a child. */
   readonly queue?: string | undefined;
   readonly hasUndo?: true | undefined;
-  /** True if lookups leave out the step's value. */
-  readonly isHidden?: true | undefined;
   /** The step that an undo takes back. */
   readonly of?: number | undefined;
   /** The number of restarts before the call. It is a part of the idempotency key. */

@@ -34,6 +34,7 @@ export interface StepSettings extends Pick<ResolvedOptions, "maxAttempts"> {
   /** Undefined for the default. */
   readonly retryDelayMs: ResolvedOptions["retryDelayMs"] | undefined;
   readonly timeoutMs: number;
+  readonly isHidden?: true | undefined;
 }
 
 /** A workflow's function with its checked options. */
@@ -87,9 +88,13 @@ export function resolveWorkflow(
 
 /** Checks a step's options, and fills in those of its workflow. */
 export function resolveStep(given: unknown, defaults: StepSettings, purpose: string): StepSettings {
-  const { maxAttempts, backoff, timeout } = validate(STEP, given, purpose);
+  const { maxAttempts, backoff, timeout, hidden } = validate(STEP, given, purpose);
   const timeoutMs =
     timeout === undefined ? defaults.timeoutMs : durationMs("timeout", timeout as Duration, purpose);
   if (timeoutMs === 0) throw invalid("timeout", timeout, purpose, "expected at least a millisecond");
-  return { ...resolveStepOptions({ maxAttempts, backoff }, defaults, purpose), timeoutMs };
+  return {
+    ...resolveStepOptions({ maxAttempts, backoff }, defaults, purpose),
+    timeoutMs,
+    isHidden: hidden || undefined,
+  };
 }

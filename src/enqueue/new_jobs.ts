@@ -17,7 +17,14 @@ import {
   type RawBody,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
-import { CHECKED_HEADER, NO_UNIQUE_RUNS, RUN_HEADER, UNIQUE_HEADER } from "../define/checked.ts";
+import {
+  CHECKED_HEADER,
+  LISTED_HEADER,
+  NO_UNIQUE_RUNS,
+  RUN_HEADER,
+  TAGS_HEADER,
+  UNIQUE_HEADER,
+} from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import { hasPlainHandler, isWorkflow } from "../define/handler_kinds.ts";
 import type { LogSink } from "../define/log.ts";
@@ -45,6 +52,10 @@ const HEADERS = v.pipe(
     v.pipe(
       v.string(HEADER_NAME_HELP),
       v.check((name) => isHeaderName(name) && !name.startsWith("eddy-"), HEADER_NAME_HELP),
+      v.check(
+        (name) => name !== TAGS_HEADER && name !== LISTED_HEADER,
+        "a name that Eddy does not use itself",
+      ),
     ),
     v.pipe(v.string(HEADER_VALUE_HELP), v.check(isHeaderValue, HEADER_VALUE_HELP)),
   ),

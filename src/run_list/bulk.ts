@@ -3,11 +3,14 @@
  *
  * @module
  */
+
+import type { PeekedJob } from "../broker.ts";
+import { readSaved } from "../define/saved.ts";
 import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
 import type { ControlTarget } from "../workflow/target.ts";
-import { unlist } from "./changes.ts";
-import { type Found, findRuns, type PageRequest } from "./list.ts";
+import { placeOf, unlist } from "./changes.ts";
+import { type Found, findRuns, matches, type PageRequest } from "./list.ts";
 import { ACTS_ON, type BulkAction, type BulkPage, type BulkRefusal, type RunFilter } from "./types.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
@@ -45,7 +48,7 @@ export async function actOnRuns(
   const refused: BulkRefusal[] = [];
   for (let from = 0; from < found.length; from += AT_ONCE) {
     const some = found.slice(from, from + AT_ONCE);
-    const outcomes = await Promise.allSettled(some.map((run) => act(action, run, until)));
+    const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run)));
     for (const [index, outcome] of outcomes.entries()) {
       const { target, entry } = some[index] as Found;
       if (outcome.status === "rejected")
@@ -59,10 +62,22 @@ export async function actOnRuns(
   return { changed: found.length - refused.length, refused, ...(cursor && { cursor }) };
 }
 
-async function act(action: BulkAction, { target: given, entry }: Found, until = 0): Promise<void> {
-  const target = { ...given, listed: entry };
-  const { id } = entry;
-  if (action === "restart") return void (await restartRun(target, id, {}, until));
+async function act(action: BulkAction, filter: RunFilter, { target: given, entry }: Found): Promise<void> {
+  const { id, key, tags, place, version } = entry;
+  const refusal = (why: string): Error => new RunRefusedError(id, action, why);
+  const assertMeant = (job: PeekedJob): void => {
+    if (place !== (placeOf(given.queue.name, job) ?? place))
+      throw refusal("it was restarted, or another run has its id. Open it to see which");
+    const { listing } = readSaved(job.saved);
+    if (listing === undefined || listing.version <= version) return;
+    if (action === "restart" || !matches({ ...listing, id, key, tags }, filter, 0))
+      throw refusal("it has changed meanwhile");
+  };
+  const target = { ...given, assertMeant };
+  // Its parent may be restarted too, and then starts a new child.
+  if (action === "restart" && entry.isChild)
+    throw refusal("it is a child. Restart its parent, or this run alone");
+  if (action === "restart") return void (await restartRun(target, id, {}, filter.until));
   if (action !== "cancel") return void (await (action === "pause" ? pauseRun : resumeRun)(target, id));
   const { was } = await cancelJob(target, id);
   if (was === undefined) throw new UnknownJobError(target.queue.name, id);

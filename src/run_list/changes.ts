@@ -6,6 +6,7 @@
 import { type BrokerQueue, type Delivery, MOST_RECORDS, type RecordWrite } from "../broker.ts";
 import { LISTED_HEADER } from "../define/checked.ts";
 import { readSaved } from "../define/saved.ts";
+import type { Status } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
 import type { Send } from "../workflow/pages.ts";
 import { ALL, entryOf, firstPlace, type ListedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
@@ -24,27 +25,40 @@ export function placeOf(queue: string, job: StoredJob): string | undefined {
   return place ?? (LISTED_HEADER in job.headers ? firstPlace(queue, job, job.enqueuedAt) : undefined);
 }
 
-/**
- * Lists ended runs as ready, after they were redriven or restarted. Gives up if the broker fails, because their
- * worker lists them anyway.
- */
-export async function listAsReady(
-  queue: BrokerQueue,
-  jobs: readonly StoredJob[],
-  now: number,
-): Promise<void> {
-  const all = jobs.flatMap((job) => {
+/** Lists ended runs as ready, after they were redriven or restarted. */
+export function listAsReady(queue: BrokerQueue, jobs: readonly StoredJob[], now: number): Promise<void> {
+  const entries = jobs.flatMap((job) => {
     const { listing } = readSaved(job.saved);
     return listing ? entryOf(job, listing) : [];
   });
+  return listAs(queue, entries, "ready", now);
+}
+
+/** Lists a run under the state that a pause or resume leads to. So the next action on a filter can take it back. */
+export async function listRequested(
+  queue: BrokerQueue,
+  job: StoredJob,
+  state: Status,
+  now: number,
+): Promise<void> {
+  const place = placeOf(queue.name, job);
+  const [entry] = place === undefined ? [] : await entriesAt(queue, [place]);
+  const isCurrent = entry && Math.floor(entry.version) === (readSaved(job.saved).listing?.version ?? 0);
+  if (isCurrent && (entry.state === "paused") !== (state === "paused"))
+    await listAs(queue, [entry], state, now);
+}
+
+/** Gives up if the broker fails, because a worker lists these runs anyway. */
+async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: number): Promise<void> {
   const writesFor = (entry: RunEntry): RecordWrite[] => {
     const cleared = { step: undefined, error: undefined, expiresAt: undefined };
     // A worker writes only whole versions.
-    const ready = { ...entry, ...cleared, state: "ready", version: entry.version + 0.5 } as const;
-    const [from, to] = [recordsOf(entry), recordsOf({ ...ready, changedAt: Math.floor(now) })];
+    const version = Math.floor(entry.version) + (state === "paused" ? 0.25 : 0.5);
+    const from = recordsOf(entry);
+    const to = recordsOf({ ...entry, ...cleared, state, version, changedAt: Math.floor(now) });
     return [...new Set([...from, ...to].map(({ name }) => name))].flatMap((name) => {
       const [old, next] = [from, to].map((records) => records.find((record) => record.name === name));
-      if (old?.version === next?.version) return [];
+      if (old?.value === next?.value) return [];
       return { name, ifVersion: old?.version, version: next?.version ?? "1", value: next?.value };
     });
   };

@@ -3,26 +3,27 @@
  *
  * @module
  */
-import type { Delivery, Verdict } from "../broker.ts";
+import { type Delivery, PARENT_HEADER, type Verdict } from "../broker.ts";
 import { LISTED_HEADER, TAGS_HEADER } from "../define/checked.ts";
 import { changeSaved, readSaved } from "../define/saved.ts";
 import type { Listing } from "../define/saved_run.ts";
 import { ignoreRejection } from "../util/async.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Write } from "../workflow/pages.ts";
-import { DUE, entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
+import { childrenCheck, MINUTE_MS, sweepAt } from "./due.ts";
+import { entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
 
 import { errorLine } from "./types.ts";
-
-const MINUTE_MS = 60_000;
 
 export interface Change extends Pick<Listing, "state" | "step" | "error"> {
   /** Set after a restart. The run then moves to this time. */
   readonly restartedAt?: number | undefined;
+  /** True after a request from outside, whose sender may have changed the entry. */
+  readonly wasControlled?: boolean;
 }
 
-/** The minute in which each queue's worker has last asked for a sweep. */
-const askedIn = new WeakMap<object, number>();
+/** The due records that each queue's worker has written in its last minute. */
+const asked = new WeakMap<object, { readonly minute: number; readonly names: readonly string[] }>();
 
 /**
  * Returns a run's new listing with the writes that lead there, or undefined if nothing has changed.
@@ -33,42 +34,42 @@ export function relisted(
   context: JobContext,
   delivery: Delivery,
   old: Listing | undefined,
-  { state, step, error: text, restartedAt }: Change,
+  { state, step, error: text, restartedAt, wasControlled }: Change,
 ): { readonly listing: Listing; readonly writes: Write[] } | undefined {
   const now = Math.floor(context.platform.wallNow());
   const before = old ?? unlisted(context, delivery);
   const place =
     restartedAt === undefined ? before.place : placeAt(context.queue.name, delivery.id, restartedAt);
-  const error = text && errorLine(text);
-  // Others change or delete the entry of a run that has not begun or has ended.
-  const isKnown = old !== undefined && !hasEnded(old.state);
+  const error = errorLine(text ?? "") || undefined;
+  // Others also change or delete the entry of a run that has not begun or has ended.
+  const isKnown = old !== undefined && !hasEnded(old.state) && !wasControlled;
   if (isKnown && old.place === place && old.state === state && old.step === step && old.error === error)
     return undefined;
   const keep = state === "done" || state === "cancelled" ? context.options.keepDone : undefined;
-  const expiresAt = keep && Math.min(now + keep.forMs, 1e14);
+  const expiresAt = keep && now + keep.forMs;
   const listing = { place, version: before.version + 1, state, changedAt: now, step, error, expiresAt };
   const [from, to] = [entryOf(delivery, before), recordsOf(entryOf(delivery, listing))];
-  const had = isKnown ? recordsOf(from).map(({ name }) => name) : namesOf(from);
+  const stored = recordsOf(from).map(({ name }) => name);
+  const had = isKnown && !hasEnded(state) ? stored : namesOf(from);
   const writes: Write[] = [
-    ...to.filter(({ name, value }) => !isKnown || value !== "" || !had.includes(name)),
+    ...to.filter(({ name, value }) => !isKnown || value !== "" || !stored.includes(name)),
     ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
   ];
-  const minute = Math.floor(now / MINUTE_MS);
-  if (keep && askedIn.get(context) !== minute) {
-    askedIn.set(context, minute);
-    writes.push(sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined));
-  }
+  const isChild = PARENT_HEADER in delivery.headers && !hasEnded(state);
+  const due = keep
+    ? sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined)
+    : isChild && childrenCheck(now, now);
+  if (due && isTimeToAsk(context, due.name, now)) writes.push(due);
   return { listing, writes };
 }
 
-/** Returns the record that has a worker sweep the ended runs at the end of the hour that includes `at`. */
-export function sweepAt(
-  at: number,
-  now: number,
-  periodMs = 60 * MINUTE_MS,
-): Write & { readonly value: string } {
-  const dueAt = (Math.floor(at / periodMs) + 1) * periodMs;
-  return { name: DUE + dueAt, version: "1", value: "", dueInMs: Math.max(0, Math.ceil(dueAt - now)) };
+/** A worker writes a due record at most once a minute. So a verdict that is lost does not leave it out for long. */
+function isTimeToAsk(context: JobContext, name: string, now: number): boolean {
+  const last = asked.get(context);
+  const minute = Math.floor(now / MINUTE_MS);
+  const names = last?.minute === minute ? last.names : [];
+  asked.set(context, { minute, names: [...new Set([...names, name])] });
+  return !names.includes(name);
 }
 
 /** Adds the change of the index to a verdict that no workflow has made, such as that for an invalid body. */

@@ -3,7 +3,7 @@
  *
  * Each run has one entry, `list:all:PLACE`. Places sort newest first. For its state, key, step and each tag, the
  * run also has an empty pointer, `list:FACET:PLACE`. So a page is a range of pointers, and then their entries.
- * Readers trust only entries. The pointers in `ENDS` order ended runs by the time at which they expire.
+ * Readers trust only entries. The pointers in `ENDS` list the runs that are done or cancelled, oldest first.
  *
  * @module
  */
@@ -27,8 +27,6 @@ export type ListedJob = Pick<Delivery, "id" | "key" | "headers">;
 
 export const ALL = "list:all:";
 export const ENDS = "list:ends:";
-/** Begins the names of the records that come due when the index needs a sweep. */
-export const DUE = "list:due:";
 /** Sorts after every place. */
 export const LAST = "~";
 const TIME_DIGITS = 9;
@@ -86,27 +84,31 @@ export function facetsOf({ state, tag, key, step }: RunFilter): string[] {
 
 /** Returns the entry's record, and then its pointers. */
 export function recordsOf(entry: RunEntry): QueueRecord[] {
-  const { place, version, tags, expiresAt } = entry;
-  const facets = [
-    ...facetsOf(entry),
-    ...tags.flatMap((tag) => facetsOf({ tag })),
-    ...(expiresAt === undefined ? [] : [ENDS + digits(expiresAt, TIME_DIGITS)]),
-  ];
+  const { place, version, tags, changedAt, expiresAt } = entry;
+  const facets = new Set([...facetsOf(entry), ...tags.flatMap((tag) => facetsOf({ tag }))]);
+  const pointers = [...facets].map((facet) => facet + place);
+  if (expiresAt !== undefined) pointers.push(ENDS + digits(changedAt, TIME_DIGITS) + reversed(place));
   return [
     { name: ALL + place, version: String(version), value: JSON.stringify(entry) },
-    ...[...new Set(facets)].map((facet) => ({ name: facet + place, version: "1", value: "" })),
+    ...pointers.map((name) => ({ name, version: "1", value: "" })),
   ];
+}
+
+/** Turns a place into a text that sorts the other way round, and back. */
+function reversed(place: string): string {
+  return place.replace(/./g, (digit) => digits(35 - Number.parseInt(digit, 36), 1));
 }
 
 /** Returns the names of all records that a run with this entry may have. Others may have added pointers. */
 export function namesOf(entry: RunEntry): string[] {
-  const added = (["ready", "delayed", "running"] as const).map((state) => facetsOf({ state }) + entry.place);
+  const added = (["ready", "delayed", "running", "paused"] as const).map(
+    (state) => facetsOf({ state }) + entry.place,
+  );
   return [...new Set([...recordsOf(entry).map(({ name }) => name), ...added])];
 }
 
-export function readEnd({ name }: QueueRecord): { readonly expiresAt: number; readonly place: string } {
-  const split = ENDS.length + TIME_DIGITS;
-  return { expiresAt: Number.parseInt(name.slice(ENDS.length, split), 36), place: name.slice(split) };
+export function placeOfEnd(name: string): string {
+  return reversed(name.slice(ENDS.length + TIME_DIGITS));
 }
 
 let last = { at: 0, count: 0 };

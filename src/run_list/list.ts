@@ -11,7 +11,7 @@ import { NotSupportedError } from "../errors.ts";
 import { oneOf, whole } from "../util/validate.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "./entries.ts";
-import { type ListedRun, type RunFilter, type RunPage, withoutNumbers } from "./types.ts";
+import { errorLine, type ListedRun, type RunFilter, type RunPage, withoutNumbers } from "./types.ts";
 
 const TEXT_HELP = "a text of 1 to 1,000 characters";
 const TEXT = v.optional(
@@ -105,14 +105,14 @@ export async function findRuns(
   return { found, cursor: after };
 }
 
-function matches(entry: RunEntry, { state, tag, key, step, error }: RunFilter, now: number): boolean {
+export function matches(entry: RunEntry, { state, tag, key, step, error }: RunFilter, now: number): boolean {
   return (
     now < (entry.expiresAt ?? Infinity) &&
     (state === undefined || state === entry.state) &&
     (tag === undefined || entry.tags.includes(tag)) &&
     (key === undefined || key === entry.key) &&
     (step === undefined || step === entry.step) &&
-    (error === undefined || withoutNumbers(error) === withoutNumbers(entry.error ?? ""))
+    (error === undefined || errorLine(error) === entry.error || error === withoutNumbers(entry.error ?? ""))
   );
 }
 

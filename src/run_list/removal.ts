@@ -11,9 +11,10 @@ import { waitingFor } from "../waits/details.ts";
 import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 import { directly, placeOf, unlist } from "./changes.ts";
-import { DUE, LAST } from "./entries.ts";
+import { CHILDREN, type Check, DUE } from "./due.ts";
+import { LAST } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
-import { type Check, sweepList } from "./sweep.ts";
+import { sweepList } from "./sweep.ts";
 
 /** A caller sweeps this many rounds itself, and leaves the rest to workers. */
 const OWN_ROUNDS = 20;
@@ -34,29 +35,23 @@ export async function whileUnlisting(
   for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
     const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
     await opened.open();
-    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [{ only: "children" }]);
+    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [CHILDREN]);
   }
 }
 
 /** Call after the jobs of these states were cleared. */
 export function unlistCleared(target: ControlTarget, states: readonly ClearedState[]): Promise<void> {
-  const checks = new Set(states.map((state) => CHECK_OF[state]));
-  return unlistGone(target, [...checks]);
+  const kinds = new Set(states.map((state) => CLEARED[state]));
+  return unlistGone(
+    target,
+    [...kinds].map((kind) => ({ kind })),
+  );
 }
 
-const UNFINISHED: Check = { only: "unfinished" };
-const CHECK_OF = {
-  ready: UNFINISHED,
-  delayed: UNFINISHED,
-  dead: { only: "failed" },
-  done: undefined,
-} as const;
+const CLEARED = { ready: "unfinished", delayed: "unfinished", dead: "failed", done: "done" } as const;
 
-/** Removes the runs that these checks find gone. Undefined stands for the runs that are done or cancelled. */
-export async function unlistGone(
-  target: ControlTarget,
-  checks: readonly (Check | undefined)[],
-): Promise<void> {
+/** Removes the runs that these checks find gone. */
+export async function unlistGone(target: ControlTarget, checks: readonly Check[]): Promise<void> {
   const queue = target.queue as Required<BrokerQueue>;
   if (target.isWorkflow === false || !target.broker.capabilities.has("commit") || !hasRecords(queue)) return;
   if ((await scan(queue, [], { after: "", before: LAST, limit: 1 })).entries.length === 0) return;
@@ -74,13 +69,9 @@ export async function unlistGone(
   }
 }
 
-async function addCheck(
-  { queue, platform }: ControlTarget,
-  check: Check | undefined,
-  dueInMs: number,
-): Promise<string> {
+async function addCheck({ queue, platform }: ControlTarget, check: Check, dueInMs: number): Promise<string> {
   const name = `${DUE}-${platform.randomId()}`;
-  const value = JSON.stringify(check) ?? "";
+  const value = JSON.stringify(check);
   await queue.writeRecords?.([{ name, ifVersion: undefined, version: "1", value, dueInMs }], []);
   return name;
 }

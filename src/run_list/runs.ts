@@ -9,7 +9,14 @@ import { callable, invalid, oneOf, options, validate, validateValue, whole } fro
 import type { ControlTarget } from "../workflow/target.ts";
 import { actOnRuns } from "./bulk.ts";
 import { CURSOR, FILTER, listRuns } from "./list.ts";
-import { ACTS_ON, type BulkAction, type BulkResult, type RunFilter, type RunPage } from "./types.ts";
+import {
+  ACTS_ON,
+  type BulkAction,
+  type BulkPage,
+  type BulkResult,
+  type RunFilter,
+  type RunPage,
+} from "./types.ts";
 
 /** Selects runs. A run must match all fields, and texts must be equal. */
 export interface RunQuery extends Omit<RunFilter, "queue" | "since" | "until"> {
@@ -29,8 +36,10 @@ export interface ListOptions extends RunQuery {
 }
 
 export interface BulkOptions {
-  /** Called after each page, with the totals so far. */
-  readonly onProgress?: ((result: BulkResult) => void) | undefined;
+  /** Called after each page, with the totals so far and the cursor of the next page. */
+  readonly onProgress?: ((progress: BulkPage) => void) | undefined;
+  /** Continues an action that was interrupted, from the last cursor that `onProgress` got. */
+  readonly cursor?: string | undefined;
 }
 
 /** Opens the named queues, or all. Leaves out those that do not exist. */
@@ -47,7 +56,7 @@ const TIME = v.pipe(
 );
 const QUERY = { ...FILTER, queue: v.optional(QUEUES), since: v.optional(TIME), until: v.optional(TIME) };
 const LIST = options({ ...QUERY, limit: v.optional(whole(1, 1_000), 50), cursor: CURSOR });
-const BULK = options({ onProgress: v.optional(callable<(result: BulkResult) => void>()) });
+const BULK = options({ onProgress: v.optional(callable<(progress: BulkPage) => void>()), cursor: CURSOR });
 
 export async function listPage(open: OpenTargets, given: ListOptions): Promise<RunPage> {
   const { queue, limit, cursor, ...filter } = validate(LIST, given, "to list runs");
@@ -63,18 +72,17 @@ export async function actOnAll(
   validateValue("action", oneOf(Object.keys(ACTS_ON)), action);
   const purpose = `to ${action} runs`;
   const { queue, ...filter } = validate(options(QUERY), query, purpose);
-  const { onProgress } = validate(BULK, given, purpose);
+  let { onProgress, cursor } = validate(BULK, given, purpose);
   // A variable that is unset by mistake would select more runs.
   for (const [name, value] of Object.entries(query))
     if (value === undefined) throw invalid(name, value, purpose, "it is undefined. Set it, or leave it out");
   const targets = await open(queue && [queue].flat());
   let all: BulkResult = { changed: 0, refused: [] };
-  let cursor: string | undefined;
   do {
     const page = await actOnRuns(targets, action, filter, { limit: 200, cursor });
     all = { changed: all.changed + page.changed, refused: [...all.refused, ...page.refused] };
-    onProgress?.(all);
     cursor = page.cursor;
+    onProgress?.({ ...all, cursor });
   } while (cursor !== undefined);
   return all;
 }

@@ -14,7 +14,7 @@ export interface RunFilter {
   readonly key?: string | undefined;
   /** The call that the run has failed in, is blocked at, or retries. */
   readonly step?: string | undefined;
-  /** An error's first line. Words with digits are ignored, because ids and times differ. */
+  /** A run's `error`, or that of a group, which has `…` for each word with a digit. */
   readonly error?: string | undefined;
   /** Only runs that were enqueued or restarted at this time or later. */
   readonly since?: number | undefined;
@@ -84,14 +84,12 @@ export interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"
 
 /** Returns the part of an error that the list keeps. */
 export function errorLine(error: string): string {
-  return (error.split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
+  return (error.trimStart().split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
 }
 
-/** Returns the beginning of an error's first line, with `…` for each word that has a digit. */
+/** Returns that part with `…` for each word that has a digit. */
 export function withoutNumbers(error: string): string {
-  return errorLine(error)
-    .replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word))
-    .slice(0, 120);
+  return errorLine(error).replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word));
 }
 
 /** Groups the runs that have an error. The largest group comes first. */

@@ -169,7 +169,8 @@ export class Attempts {
     const { call } = attempt;
     if (this.running.get(call) !== attempt) return undefined;
     this.running.delete(call);
-    if ("value" in end && this.#deps.hasRoomFor(end.value ?? "")) return end;
+    if ("value" in end && this.#deps.hasRoomFor(end.value ?? ""))
+      return { ...end, isHidden: attempt.settings.isHidden };
     if ("error" in end) return this.fail(call, attempt.settings, end.error, end.isCut);
     if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
     this.#deps.journal.add({

@@ -4,7 +4,7 @@
  * @module
  */
 import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
-import { RUN_HEADER } from "../define/checked.ts";
+import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
 import type { Control, ControlAction } from "../define/saved_run.ts";
 import { statusOf } from "../define/status.ts";
@@ -13,14 +13,14 @@ import { newest } from "../enqueue/wait_for_end.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
-import { listAsReady, placeOf } from "../run_list/changes.ts";
+import { listAsReady, listRequested } from "../run_list/changes.ts";
 import { whileUnlisting } from "../run_list/removal.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
 import { type Signalled, sendSignal } from "../waits/signal.ts";
 import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
 import { Journal } from "./journal.ts";
 import { deletePages, JournalLostError, lateWritesMs } from "./pages.ts";
-import { controlValue } from "./signals.ts";
+import { controlsIn, controlValue } from "./signals.ts";
 import type { ControlTarget } from "./target.ts";
 
 export interface RestartOptions {
@@ -64,7 +64,7 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
 
 export async function runJobNow(target: ControlTarget, id: string): Promise<ChangedJob> {
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
-  if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.reason);
+  if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.job, run.reason);
   if (run?.status === "failed") return { was: await redrive(target, run.job), run: run.status };
   if (run === undefined || !WAITING.includes(run.status))
     return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
@@ -97,16 +97,21 @@ export function signalJob(
 export async function pauseRun(target: ControlTarget, id: string): Promise<RunStatus> {
   const { status, job, saved } = await mustFindRun(target, id, "pause");
   const hasEnded = job.state === "done" || job.state === "dead";
-  if (!hasEnded && (await request(target, id, "pause")) === "delivered") return status;
-  throw new RunRefusedError(id, "pause", hasEnded || saved.run ? "it has ended" : "it waits for its group");
+  if (hasEnded || (await request(target, id, "pause")) !== "delivered")
+    throw new RunRefusedError(id, "pause", hasEnded || saved.run ? "it has ended" : "it waits for its group");
+  await listRequested(target.queue, job, "paused", target.platform.wallNow());
+  return status;
 }
 
 export async function resumeRun(target: ControlTarget, id: string): Promise<RunStatus> {
-  const { status, reason, job } = await mustFindRun(target, id, "resume");
+  const { status, reason, job, saved } = await mustFindRun(target, id, "resume");
   if (job.state === "done") throw new RunRefusedError(id, "resume", `it is ${status}. Use restart`);
   if (status !== "failed") await request(target, id, "resume");
   else if (reason === undefined) await redrive(target, job);
-  else throw notResumable(id, reason);
+  else throw notResumable(id, job, reason);
+  // The request wakes a run that has begun.
+  const next = saved.run === undefined ? statusOf({ state: job.state }) : "ready";
+  if (status !== "failed") await listRequested(target.queue, job, next, target.platform.wallNow());
   return status;
 }
 
@@ -117,10 +122,8 @@ export async function restartRun(
   { from }: RestartOptions,
   notBefore = 0,
 ): Promise<RunStatus> {
-  const { queue, platform, listed } = target;
+  const { queue, platform } = target;
   const { status, job, saved } = await mustFindRun(target, id, "restart");
-  if (listed && listed.version !== saved.listing?.version)
-    throw new RunRefusedError(id, "restart", "it has changed meanwhile");
   if (job.state !== "done" && status !== "failed" && status !== "blocked")
     throw new RunRefusedError(id, "restart", `it is ${status}. Cancel it first`);
   const control: Control = {
@@ -202,12 +205,11 @@ function numberOf({ calls, failedUndos }: Journal, id: string, from: string): nu
 }
 
 async function findRun(
-  { queue, isWorkflow, listed }: ControlTarget,
+  { queue, isWorkflow, assertMeant }: ControlTarget,
   id: string,
 ): Promise<FoundRun | undefined> {
   const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
-  if (job && listed && listed.place !== (placeOf(queue.name, job) ?? listed.place))
-    throw new RunRefusedError(id, "change", "it was restarted, or another run has its id");
+  if (job !== undefined) assertMeant?.(job);
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);
   const run = runOf(job, saved) ?? (isWorkflow || RUN_HEADER in job.headers ? unbegun(job) : undefined);
@@ -215,8 +217,10 @@ async function findRun(
 }
 
 /** Returns the details of a run that has no journal. */
-export function unbegun({ state }: Pick<PeekedJob, "state">): RunDetails {
-  return { status: statusOf({ state }) };
+export function unbegun({ state, signals = [] }: Pick<PeekedJob, "state" | "signals">): RunDetails {
+  const last = controlsIn(signals).at(-1)?.action;
+  const isPaused = last === "pause" && (state === "ready" || state === "delayed");
+  return { status: isPaused ? "paused" : statusOf({ state }) };
 }
 
 async function mustFindRun(target: ControlTarget, id: string, verb: string): Promise<FoundRun> {
@@ -228,12 +232,14 @@ async function mustFindRun(target: ControlTarget, id: string, verb: string): Pro
   throw new RunRefusedError(id, verb, "it is a plain job, or a run that has not begun");
 }
 
-function request(
+/** A repeated request counts as delivered, because nobody else knows its name. */
+async function request(
   { queue, platform }: ControlTarget,
   id: string,
   action: ControlAction,
 ): Promise<string | undefined> {
-  return send(queue, id, { id: `~${platform.randomId()}`, action });
+  const result = await send(queue, id, { id: `~${platform.randomId()}`, action });
+  return result === "repeated" ? "delivered" : result;
 }
 
 async function send(
@@ -248,6 +254,7 @@ async function send(
   );
 }
 
-function notResumable(id: string, why: string): RunRefusedError {
-  return new RunRefusedError(id, "resume", `${why}. Use restart`);
+function notResumable(id: string, { headers }: PeekedJob, why: string): RunRefusedError {
+  const advice = CHILD_HEADER in headers ? "Resume or restart its parent" : "Use restart";
+  return new RunRefusedError(id, "resume", `${why}. ${advice}`);
 }

@@ -141,7 +141,8 @@ export function timelineOf(entries: readonly Entry[], { calls }: Journal): Timel
 }
 
 function callOf(call: Call, history: readonly AttemptDetails[] | undefined): CallDetails {
-  const { label: name, kind, at, outcome, queue = "", id, failures, isHidden, closedAt } = call;
+  const { label: name, kind, at, outcome, queue = "", id, failures, closedAt } = call;
+  const isHidden = outcome?.isHidden;
   const state = outcome ? (hasFailed(call) ? "failed" : "done") : closedAt === undefined ? "open" : "closed";
   const error = errorOf(call);
   const endedAt = outcome?.at ?? closedAt;

@@ -53,7 +53,7 @@ export function restarted(run: RunState, control: Control): Verdict {
   // An earlier restart has taken back the call to begin with.
   if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
   for (const call of journal.open) if (call.id !== undefined) outbox.cancel(call);
-  if (from === undefined) return begunAgain(run, journal.body, now);
+  if (from === undefined) return begunAgain(run, journal.body, now, control);
   text.removeOutput(([, after]) => after > from);
   return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
 }
@@ -90,12 +90,13 @@ function rewound(run: RunState, from: number | undefined, forgets: string[]): Ve
 }
 
 /** The next delivery begins with an empty journal. The deadline counts from `since`. */
-function begunAgain(run: RunState, body: string | undefined, since: number): Verdict {
+function begunAgain(run: RunState, body: string | undefined, since: number, restart?: Control): Verdict {
   const { text, context, signals, now } = run;
   const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
   text.clear(context.platform.randomId(), lateWritesMs(context.broker));
   const journal = new Journal([], (entry) => text.add(entry));
   journal.add({ type: "begin", at: since, body });
+  if (restart !== undefined) journal.add({ type: "control", at: now, ...restart });
   return suspended({ ...run, journal }, now, forgets);
 }
 

@@ -93,7 +93,7 @@ export class Execution implements Engine {
     this.#context = context;
     this.#workflow = workflow;
     this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake, (state) =>
-      this.#causeOf(state),
+      this.#describe(state),
     );
     this.#signals = job.delivery.signals ?? [];
     this.#signalsAt = job.claimedAt;
@@ -164,7 +164,8 @@ export class Execution implements Engine {
     }
     if (isNew) text.set({ run: platform.randomId() });
     const { entries, round } = this.#journal;
-    const isFirstTime = entries.length <= 1 && round === 0 && !saved.output?.chunks.length;
+    const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
+    const isFirstTime = isEmpty && round === 0 && !saved.output?.chunks.length;
     if (isNew) this.#journal.add({ type: "begin", at: this.#now });
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
@@ -223,6 +224,7 @@ export class Execution implements Engine {
     const isFailure = entry.type === "stop" || (entry.type === "end" && entry.error !== undefined);
     if (isFailure) text.removeOutput(([, , step]) => step === String(entry.call));
     if (entry.type === "start") setStatus(text, "running");
+    if (entry.type === "control") this.work.wasControlled = true;
     if (entry.type !== "log") this.work.recorded();
   }
 
@@ -423,7 +425,7 @@ export class Execution implements Engine {
   }
 
   /** Records an outcome, and lets the function go on if it awaits that. */
-  async #settle(call: Call, { value, error, stack, failure }: CallOutcome): Promise<void> {
+  async #settle(call: Call, { value, isHidden, error, stack, failure }: CallOutcome): Promise<void> {
     const isAwaited = this.#replay.awaits(call);
     const isHeld = isAwaited || call.kind === "undo" ? undefined : true;
     this.#journal.add({
@@ -431,6 +433,7 @@ export class Execution implements Engine {
       at: this.#now,
       call: call.number,
       value,
+      isHidden,
       error,
       stack,
       failure,
@@ -464,16 +467,18 @@ export class Execution implements Engine {
     this.#job.save(PAUSE_MS, true);
   }
 
-  #causeOf(state: Status): Pick<Listing, "step" | "error"> | undefined {
+  #describe(state: Status): Pick<Listing, "state" | "step" | "error"> {
+    const { halt, failedUndos, open, isPaused } = this.#journal;
+    if (state === "running" && isPaused && halt === undefined) return { state: "paused" };
     if (state === "blocked")
-      return { step: this.#replay.blockedAt?.label, error: this.work.text.fields.reason };
-    const { halt, failedUndos, open } = this.#journal;
+      return { state, step: this.#replay.blockedAt?.label, error: this.work.text.fields.reason };
     if (state === "failed") {
       const [undo] = failedUndos;
-      return { step: undo?.label ?? halt?.step, error: (undo?.outcome?.error ?? halt?.error)?.message };
+      const error = undo?.outcome?.error ?? halt?.error;
+      return { state, step: undo?.label ?? halt?.step, error: error?.message || error?.name };
     }
     const call = state === "retrying" ? [...open].find(({ lastError }) => lastError) : undefined;
-    return call && { step: call.label, error: call.lastError?.replace(/^\w*Error: /, "") };
+    return { state, step: call?.label, error: call?.lastError?.replace(/^\w*Error: /, "") };
   }
 
   #write(text: string): void {

@@ -35,7 +35,7 @@ export interface CallWork {
   readonly job?: PlannedJob;
 }
 
-export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo" | "isHidden">;
+export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
 
 interface MadeCall extends CallWork, PromiseWithResolvers<unknown> {
   /** Its place among the outcomes that the function has got. */

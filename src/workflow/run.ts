@@ -77,11 +77,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw invalid("work", work, purpose, "expected a function, such as () => send()");
       const settings = options === undefined ? workflow.steps : resolveStep(options, workflow.steps, purpose);
       const undo = options?.undo;
-      const isHidden = options?.hidden || undefined;
-      return replay.call(
-        { kind: "step", name, hasUndo: undo && true, isHidden },
-        { step: { work, settings, undo } },
-      );
+      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings, undo } });
     },
     sleep(name: string, duration: Duration | Date): Promise<unknown> {
       return replay.call({

@@ -15,7 +15,7 @@ import { runOf } from "./details.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 
-type CauseOf = (state: Status) => Pick<Listing, "step" | "error"> | undefined;
+type Describe = (state: Status) => Pick<Listing, "state" | "step" | "error">;
 
 const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delayed" } as const;
 
@@ -31,19 +31,21 @@ export class RunStore implements Work {
   #waiting: (PromiseWithResolvers<void> & { readonly version: number })[] = [];
   /** Set by a restart: the time at which the run is listed from now on. */
   restartedAt: number | undefined;
+  /** Set by any request from outside, until the run is listed again. */
+  wasControlled = false;
   readonly #context: JobContext;
-  readonly #causeOf: CauseOf;
+  readonly #describe: Describe;
   readonly #delivery: Delivery;
   readonly #wake: () => void;
 
   /**
    * @param wake is called when the broker has confirmed a save.
-   * @param causeOf returns the step and the error that a run in this state is listed with.
+   * @param describe returns what the list says about a run with this status.
    */
-  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void, causeOf: CauseOf) {
+  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void, describe: Describe) {
     const { broker, platform, maxJobBytes } = context;
     this.#context = context;
-    this.#causeOf = causeOf;
+    this.#describe = describe;
     this.#delivery = delivery;
     this.#wake = wake;
     this.outbox = new Outbox(context, delivery);
@@ -120,11 +122,12 @@ export class RunStore implements Work {
   }
 
   #relist(jobState: JobState): void {
-    const { text, restartedAt } = this;
+    const { text, restartedAt, wasControlled } = this;
     const state = runOf({ state: jobState }, text.fields)?.status;
-    const change = state && { state, ...this.#causeOf(state), restartedAt };
+    const change = state && { ...this.#describe(state), restartedAt, wasControlled };
     const next = change && relisted(this.#context, this.#delivery, text.fields.listing, change);
     if (next === undefined) return;
+    this.wasControlled = false;
     text.set({ listing: next.listing });
     for (const write of next.writes) text.put(write);
   }

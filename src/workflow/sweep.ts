@@ -14,7 +14,7 @@ import {
   type RecordPage,
 } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
-import { DUE } from "../run_list/entries.ts";
+import { DUE } from "../run_list/due.ts";
 import { unlistCleared } from "../run_list/removal.ts";
 import { sweepList } from "../run_list/sweep.ts";
 import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, type Send } from "./pages.ts";

@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue } from "../broker.ts";
-import type { Listing } from "../define/saved_run.ts";
+import type { Broker, BrokerQueue, PeekedJob } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 
 export interface ControlTarget {
@@ -16,6 +15,6 @@ export interface ControlTarget {
    * marked.
    */
   readonly isWorkflow: boolean | undefined;
-  /** Set if the caller means the run that the list has shown, and no other with its id. */
-  readonly listed?: Listing | undefined;
+  /** Throws if the job that an id leads to is not the one that the caller means. */
+  readonly assertMeant?: ((job: PeekedJob) => void) | undefined;
 }

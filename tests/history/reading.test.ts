@@ -41,7 +41,7 @@ test("a new worker's app shows earlier drains and other workers, and its own wor
     queues: [{ done: [5, 60, 0], dead: [1, 0, 0], runMs: [0, 400, null], running: [0, 0, 0] }],
     drains: [{ report: { jobs: 6 } }],
   });
-  expect(await top(world)).toMatch(/done\/s +failed\/s +job time\n.* 1 +0 +400ms$/);
+  expect(await top(world)).toMatch(/done\/s +errors\/s +job time\n.* 1 +0 +400ms$/);
 
   broker.fault = () => "lost";
   const alone = await platform.run(ask(app, "/v1/history"));

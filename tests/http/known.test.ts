@@ -26,7 +26,7 @@ describe("an enqueue", () => {
       const answer = await post(app, `${JOBS}?${query}`, GOOD);
       expectRefusal(answer, 400, "invalid-option", "60000");
       expect(answer.json.error).toBe(
-        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique and eddy-header-NAME`,
+        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and eddy-header-NAME`,
       );
     }
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);

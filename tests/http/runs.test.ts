@@ -38,7 +38,7 @@ async function served(body: object, code: Parameters<typeof app>[1] = order, isK
 describe.each([true, false])("when the API knows the handler: %p", (isKnown) => {
   test("a cancel undoes the steps, and the run keeps its record", async () => {
     const { api, client, work, seen } = await served({ undoes: true }, order, isKnown);
-    expect((await post(api, `${PATH}/cancel`)).json).toMatchObject({ was: "delayed", run: "waiting" });
+    expect((await post(api, `${PATH}/cancel`)).json).toMatchObject({ was: "delayed", run: "sleeping" });
     await work();
     expect(seen).toEqual(["charge", "refund"]);
     expect((await ask(api, "/v1/queues/runs/done")).json.jobs).toMatchObject([
@@ -101,7 +101,7 @@ test("a plain queue pays no request for runs", async () => {
 
 test("the client pauses, resumes, hurries and restarts a run", async () => {
   const { client, jobs, runs, work, seen } = await served({});
-  expect(await client.pause("runs", "r")).toBe("waiting");
+  expect(await client.pause("runs", "r")).toBe("sleeping");
   await work();
   expect(await client.resume("runs", "r")).toBe("paused");
   await work();
@@ -115,7 +115,7 @@ test("the client pauses, resumes, hurries and restarts a run", async () => {
     expect.stringContaining('Did you mean "rest"'),
   ]);
   expect(await client.restart("runs", "r", { from: "rest" })).toBe("done");
-  expect((await work()).run?.status).toBe("waiting");
+  expect((await work()).run?.status).toBe("sleeping");
   expect(seen).toEqual(["charge"]);
 });
 

@@ -133,6 +133,21 @@ describe.each([...HOSTS])("in a %s", (host) => {
     await one.fits();
   });
 
+  test("the last of a pause and a resume wins, also before a worker has seen the first", async () => {
+    const one = await shop(host);
+    await one.add("a", "waits", { tags: ["t"] });
+    await one.work();
+    const ask = async (...actions: ("pause" | "resume")[]) => {
+      for (const action of actions) expect((await one.jobs.bulk(action, { tag: "t" })).changed).toBe(1);
+      await one.work();
+      await one.fits();
+      return [(await one.states()).a, (await one.jobs.find(one.runs, "a"))?.run?.status];
+    };
+    expect(await ask("pause", "resume")).toEqual(["waiting", "waiting"]);
+    expect(await ask("pause")).toEqual(["paused", "paused"]);
+    expect(await ask("resume", "pause")).toEqual(["paused", "paused"]);
+  });
+
   test("the index is empty once the records have expired", async () => {
     const one = await shop(host);
     await one.addMany(120, "ends", { tags: ["a", "b"], key: "k" });
@@ -181,6 +196,8 @@ describe.each([...HOSTS])("in a %s", (host) => {
       "waiting",
     ]);
     await one.jobs.delete(one.runs, "r");
+    expect((await one.jobs.list()).runs).toEqual([]);
+    await one.after("1 day");
     expect([await indexOf(one.broker, "runs"), await indexOf(one.broker, "kids")]).toEqual([[], []]);
   });
 
@@ -301,6 +318,24 @@ test("tags, keys and ids stay as they were given", async () => {
   expect((await one.jobs.find(one.runs, "ü 1"))?.headers).toEqual({});
 });
 
+test("an error matches exactly, and that of a group with any numbers", async () => {
+  const one = await app("worker", (run) => run.step("a", () => fail(`HTTP ${run.id}`), { maxAttempts: 1 }));
+  for (const id of ["402", "503"]) await one.jobs.enqueue(one.runs, null, { id });
+  await one.work();
+  const ids = async (error: string) => (await one.jobs.list({ error })).runs.map(({ id }) => id);
+  expect([await ids("HTTP 503"), await ids("HTTP …")]).toEqual([["503"], ["503", "402"]]);
+});
+
+test("a failed child is resumed through its parent", async () => {
+  const kids = queue("kids").workflow((run) => run.step("a", () => fail(), { maxAttempts: 1 }));
+  const one = await app("worker", (run) => run.invoke("kid", kids, null), { others: () => [kids] });
+  await one.work();
+  expect(await one.jobs.bulk("resume", { state: "failed" })).toMatchObject({
+    changed: 1,
+    refused: [{ queue: "kids", reason: expect.stringMatching(/Resume or restart its parent$/) }],
+  });
+});
+
 test("a duplicate adds no entry", async () => {
   const one = await shop("worker");
   await one.add("a", "ends", { tags: ["first"] });
@@ -373,6 +408,16 @@ describe("a run's details", () => {
     ]);
     expect(events?.map(({ type }) => type)).toEqual(["resumed"]);
     expect([calls[0]?.isHidden, JSON.stringify(job).includes("hush")]).toEqual([true, false]);
+  });
+
+  test("show a restart from the beginning, and the lines that follow it", async () => {
+    const one = await app("worker", (run) => run.log.info("begun"));
+    await one.work();
+    await one.jobs.restart(one.runs, "r");
+    expect((await one.work()).run).toMatchObject({
+      events: [{ type: "restarted" }],
+      log: [{ text: "begun" }],
+    });
   });
 
   test("keep only the first log lines of a talkative run", async () => {
