@@ -294,7 +294,7 @@ function wrongTextsOf(parameter: DescribedParameter): fc.Arbitrary<string> {
   const unit = parameter.in === "header" ? "grapheme-ascii" : "binary";
   return fc
     .oneof(fc.string({ unit }), fc.integer().map(String), fc.string({ minLength: 201, maxLength: 300 }))
-    .filter((text) => isSent(parameter)(text) && !check({ value: text.trim() }));
+    .filter((text) => isSent(parameter)(text) && !check({ value: text.trim() }) && !check({ value: text }));
 }
 
 function wrongBodiesOf(content: Readonly<Record<string, { readonly schema?: JsonSchema }>>) {

@@ -10,8 +10,6 @@ import { untilIn, untilTrue } from "./waits.ts";
 /** Returns a text that differs for each number. */
 const textOf = (n: number, length: number) => `${n};`.repeat(length / 2).slice(0, length);
 
-const pause = () => new Promise((resolve) => setTimeout(resolve, 300));
-
 export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
   {
     name: "a parent reads a child's result that is too large for an answer",
@@ -125,13 +123,13 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
           const jobs = [1, 2, 3].map((body) => ({ id: `I-${body}`, body, tags: [`customer:${body % 2}`] }));
           await producer.enqueueMany(invoices, jobs);
           record((await list({ tag: "customer:1" })).map(({ id }) => id));
-          while ((await list({ state: "failed" })).length < 3) await pause();
+          for (const { id } of jobs) await untilIn("dead", producer, invoices, id);
           record((await list({ tag: "customer:0" })).map(({ id, step, error }) => [id, step, error]));
           isFixed = true;
           await producer.delete(invoices, "I-2");
           record(await producer.bulk("resume", { queue: invoices, step: "invoice" }));
           record((await list({ state: "failed" })).length);
-          await producer.enqueue(invoices, 4, { id: "I-4", tags: ["later"], delay: "1 day" });
+          await producer.enqueue(invoices, 4, { id: "I-4", tags: ["later"], delay: "5m" });
           record(await producer.bulk("cancel", { queue: invoices, tag: "later" }));
         },
       };
