@@ -54,7 +54,9 @@ type Control =
   | "resume"
   | "restart"
   | "delete"
-  | "journal";
+  | "journal"
+  | "list"
+  | "bulk";
 
 /** If a run breaks a rule between two calls, the next one throws. */
 export interface TestWorker extends Pick<Producer, Control> {
@@ -219,6 +221,8 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
     restart: checked(producer.restart),
     delete: checked(producer.delete),
     journal: checked(producer.journal),
+    list: checked(producer.list),
+    bulk: checked(producer.bulk),
     async result(queue, id) {
       const job = await checked(producer.find)(queue, id);
       if (job === undefined) throw new UnknownJobError(queue.name, id);
