@@ -245,10 +245,11 @@ export interface NewJob {
   /** A group to store in the same step. Its first member brings it. Needs `groups`. */
   readonly opens?: NewGroup | undefined;
   /**
-   * New records of the job's queue, without a due time. They are stored in the same step, if and only if the job
-   * is added. `find` then finds the job. Needs `commit`.
+   * New records of the job's queue, without a due time. They are stored in the same step, if and only if the
+   * job is added. `find` then finds the job. Needs `commit`.
    *
-   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave them behind.
+   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave them
+   * behind.
    */
   readonly records?: readonly QueueRecord[] | undefined;
 }

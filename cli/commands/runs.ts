@@ -90,7 +90,9 @@ function checkAction(
   }
 }
 
-/** Returns the given arguments with fixed times and --yes. A broker's password is replaced by a placeholder. */
+/**
+ * Returns the given arguments with fixed times and --yes. A broker's password is replaced by a placeholder.
+ */
 export function confirmingWords(
   queues: readonly string[],
   flags: Given,

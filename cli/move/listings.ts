@@ -13,8 +13,8 @@ import { entriesAt } from "../../src/run_list/list.ts";
 import { unlistGone } from "../../src/run_list/removal.ts";
 
 /**
- * Lists a batch's runs at the new broker, calls `arrive`, and unlists them at the old one. May be repeated after a
- * crash at any point.
+ * Lists a batch's runs at the new broker, calls `arrive`, and unlists them at the old one. May be repeated
+ * after a crash at any point.
  *
  * @param arrive returns how many of the jobs were added.
  */

@@ -1,5 +1,6 @@
 /**
- * `eddy/app` for a Cloudflare Worker that keeps its jobs in Durable Objects. It leaves Redis out of the bundle.
+ * `eddy/app` for a Cloudflare Worker that keeps its jobs in Durable Objects. It leaves Redis out of the
+ * bundle.
  *
  * @module
  */

@@ -47,7 +47,9 @@ export class RequestCosts {
     return this.#peak === undefined ? undefined : this.#peak + this.hiddenPerJob;
   }
 
-  /** Returns how many more requests a running handler may be expected to make, of at least `least` per job. */
+  /**
+   * Returns how many more requests a running handler may be expected to make, of at least `least` per job.
+   */
   outstanding(run: Run, least: number): number {
     const known = this.#peak ?? this.earlier?.requestsPerJob ?? 0;
     const each = known && Math.max(known, least);

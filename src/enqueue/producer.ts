@@ -287,8 +287,8 @@ export class Producer {
   }
 
   /**
-   * Cancels, pauses, resumes, redrives or restarts all runs that match, as far as their state allows it. If the
-   * call is interrupted, repeat it. A restart needs `until`, so that no run is restarted twice.
+   * Cancels, pauses, resumes, redrives or restarts all runs that match, as far as their state allows it. If
+   * the call is interrupted, repeat it. A restart needs `until`, so that no run is restarted twice.
    *
    * @throws {InvalidOptionError} when the query selects all runs, or has a field that is undefined.
    */

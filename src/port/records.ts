@@ -28,8 +28,8 @@ export type RecordQuery =
   /** The records with these names, in any order. The reply has all that exist. */
   | { readonly kind: "named"; readonly names: readonly string[] }
   /**
-   * The records whose names lie strictly between these two, in the order of their bytes. With `commit`, at most
-   * `limit` of them.
+   * The records whose names lie strictly between these two, in the order of their bytes. With `commit`, at
+   * most `limit` of them.
    */
   | {
       readonly kind: "range";

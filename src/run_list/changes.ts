@@ -1,19 +1,20 @@
 /**
- * Changes the index from outside a run. Each change checks the entry's version, so that a worker's newer one stays.
+ * Changes the index from outside a run. Each change checks the entry's version, so that a worker's newer one
+ * stays.
  *
  * @module
  */
 import { type BrokerQueue, type Delivery, MOST_RECORDS, type RecordWrite } from "../broker.ts";
 import { LISTED_HEADER } from "../define/checked.ts";
 import { readSaved } from "../define/saved.ts";
-import type { Status } from "../define/status.ts";
+import { STATUSES, type Status } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
 import type { Send } from "../workflow/pages.ts";
 import { ALL, entryOf, firstPlace, type ListedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt } from "./list.ts";
 
 /** The records of this many runs fit into one request. */
-export const RUNS_PER_WRITE: number = MOST_RECORDS / 20;
+export const RUNS_PER_WRITE: number = MOST_RECORDS / 25;
 
 type StoredJob = ListedJob & Pick<Delivery, "saved" | "enqueuedAt">;
 
@@ -34,7 +35,10 @@ export function listAsReady(queue: BrokerQueue, jobs: readonly StoredJob[], now:
   return listAs(queue, entries, "ready", now);
 }
 
-/** Lists a run under the state that a pause or resume leads to. So the next action on a filter can take it back. */
+/**
+ * Lists a run under the state that a pause or resume leads to. So the next action on a filter can take it
+ * back.
+ */
 export async function listRequested(
   queue: BrokerQueue,
   job: StoredJob,
@@ -90,7 +94,7 @@ export async function unlist(
   others: readonly string[] = [],
   send = directly,
 ): Promise<boolean> {
-  const names = [...new Set([...others, ...entries.flatMap(namesOf)])];
+  const names = [...new Set([...others, ...entries.flatMap((entry) => namesOf(entry, STATUSES))])];
   const page = await send("readRecords", async () => queue.readRecords?.({ kind: "named", names }));
   const versions = new Map(entries.map(({ place, version }) => [ALL + place, String(version)]));
   // Entries come last, so that they still lead to their pointers if an engine stops halfway.

@@ -1,5 +1,6 @@
 /**
- * The changes of the index that travel with a worker's saves and verdicts. So a run and its entry change together.
+ * The changes of the index that travel with a worker's saves and verdicts. So a run and its entry change
+ * together.
  *
  * @module
  */
@@ -10,10 +11,12 @@ import type { Listing } from "../define/saved_run.ts";
 import { ignoreRejection } from "../util/async.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Write } from "../workflow/pages.ts";
-import { childrenCheck, MINUTE_MS, sweepAt } from "./due.ts";
+import { dailyCheck, MINUTE_MS, sweepAt } from "./due.ts";
 import { entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
-
 import { errorLine } from "./types.ts";
+
+/** The states that producers and controls list a run under. */
+const SET_BY_OTHERS = ["ready", "delayed", "paused"] as const;
 
 export interface Change extends Pick<Listing, "state" | "step" | "error"> {
   /** Set after a restart. The run then moves to this time. */
@@ -49,21 +52,24 @@ export function relisted(
   const expiresAt = keep && now + keep.forMs;
   const listing = { place, version: before.version + 1, state, changedAt: now, step, error, expiresAt };
   const [from, to] = [entryOf(delivery, before), recordsOf(entryOf(delivery, listing))];
-  const stored = recordsOf(from).map(({ name }) => name);
-  const had = isKnown && !hasEnded(state) ? stored : namesOf(from);
+  const stored = namesOf(from);
+  const had = isKnown && !hasEnded(state) ? stored : namesOf(from, SET_BY_OTHERS);
   const writes: Write[] = [
     ...to.filter(({ name, value }) => !isKnown || value !== "" || !stored.includes(name)),
     ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
   ];
-  const isChild = PARENT_HEADER in delivery.headers && !hasEnded(state);
+  const needsCheck = PARENT_HEADER in delivery.headers || !context.broker.capabilities.has("atomic");
   const due = keep
     ? sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined)
-    : isChild && childrenCheck(now, now);
+    : needsCheck && !hasEnded(state) && dailyCheck(now, now);
   if (due && isTimeToAsk(context, due.name, now)) writes.push(due);
   return { listing, writes };
 }
 
-/** A worker writes a due record at most once a minute. So a verdict that is lost does not leave it out for long. */
+/**
+ * A worker writes a due record at most once a minute. So a verdict that is lost does not leave it out for
+ * long.
+ */
 function isTimeToAsk(context: JobContext, name: string, now: number): boolean {
   const last = asked.get(context);
   const minute = Math.floor(now / MINUTE_MS);
@@ -81,7 +87,10 @@ export function withListing(context: JobContext, delivery: Delivery, verdict: Ve
   if (!isWorkflow) {
     const message = "The job has tags, but the list of runs drops it, because its queue has a plain handler";
     if (TAGS_HEADER in delivery.headers) ignoreRejection(log?.("warn", message, { queue: queue.name }));
-    return { ...verdict, writes: namesOf(entryOf(delivery, unlisted(context, delivery))).map(deletion) };
+    return {
+      ...verdict,
+      writes: namesOf(entryOf(delivery, unlisted(context, delivery)), SET_BY_OTHERS).map(deletion),
+    };
   }
   const saved = readSaved(verdict.saved ?? delivery.saved);
   const change: Change =

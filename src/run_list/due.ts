@@ -1,6 +1,6 @@
 /**
- * The records that come due when the index needs a sweep. Most are named after their time, so that many runs share
- * one, and no later write puts it off.
+ * The records that come due when the index needs a sweep. Most are named after their time, so that many runs
+ * share one, and no later write puts it off.
  *
  * @module
  */
@@ -16,12 +16,16 @@ export interface Check {
   readonly before?: string;
   /** Default: all. `done` includes the cancelled runs. */
   readonly kind?: "unfinished" | "failed" | "done";
-  readonly onlyChildren?: true;
+  /**
+   * Only runs that can be gone without notice. A broker deletes a child with its parent. And without
+   * `atomic`, a failed enqueue can leave the entry of a run that never begins.
+   */
+  readonly onlyUnsure?: true;
   /** True once it has found a job. */
   readonly hasFound?: boolean;
 }
 
-export const CHILDREN: Check = { kind: "unfinished", onlyChildren: true };
+export const UNSURE: Check = { kind: "unfinished", onlyUnsure: true };
 
 /** Returns the record for a sweep of the oldest runs, at the end of the period that includes `at`. */
 export function sweepAt(at: number, now: number, periodMs = HOUR_MS): Omit<RecordWrite, "ifVersion"> {
@@ -29,10 +33,10 @@ export function sweepAt(at: number, now: number, periodMs = HOUR_MS): Omit<Recor
   return { name: DUE + dueAt, version: "1", value: "", dueInMs: Math.max(0, Math.ceil(dueAt - now)) };
 }
 
-/** Returns the record for the daily check of children. A broker deletes them with a parent, and tells no worker. */
-export function childrenCheck(at: number, now: number): Omit<RecordWrite, "ifVersion"> {
+/** Returns the record for a check of those runs at the end of the day that includes `at`. */
+export function dailyCheck(at: number, now: number): Omit<RecordWrite, "ifVersion"> {
   const write = sweepAt(at, now, 24 * HOUR_MS);
-  return { ...write, name: `${write.name}c`, value: JSON.stringify(CHILDREN) };
+  return { ...write, name: `${write.name}c`, value: JSON.stringify(UNSURE) };
 }
 
 /** Returns 0 for a record that is not named after its time. */

@@ -1,9 +1,10 @@
 /**
  * The records that index the runs of a queue. Pure.
  *
- * Each run has one entry, `list:all:PLACE`. Places sort newest first. For its state, key, step and each tag, the
- * run also has an empty pointer, `list:FACET:PLACE`. So a page is a range of pointers, and then their entries.
- * Readers trust only entries. The pointers in `ENDS` list the runs that are done or cancelled, oldest first.
+ * Each run has one entry, `list:all:PLACE`. Places sort newest first. For its state, key, step and each tag,
+ * the run also has an empty pointer, `list:FACET:PLACE`. So a page is a range of pointers, and then their
+ * entries. Readers trust only entries. The pointers in `ENDS` list the runs that are done or cancelled,
+ * oldest first.
  *
  * @module
  */
@@ -99,12 +100,10 @@ function reversed(place: string): string {
   return place.replace(/./g, (digit) => digits(35 - Number.parseInt(digit, 36), 1));
 }
 
-/** Returns the names of all records that a run with this entry may have. Others may have added pointers. */
-export function namesOf(entry: RunEntry): string[] {
-  const added = (["ready", "delayed", "running", "paused"] as const).map(
-    (state) => facetsOf({ state }) + entry.place,
-  );
-  return [...new Set([...recordsOf(entry).map(({ name }) => name), ...added])];
+/** Returns the names of an entry's records, and of the pointers that it would have in these states. */
+export function namesOf(entry: RunEntry, states: readonly Status[] = []): string[] {
+  const others = states.map((state) => facetsOf({ state }) + entry.place);
+  return [...new Set([...recordsOf(entry).map(({ name }) => name), ...others])];
 }
 
 export function placeOfEnd(name: string): string {

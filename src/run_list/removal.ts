@@ -1,6 +1,6 @@
 /**
- * Takes runs out of the index when a caller deletes them. A due record comes first, so that a worker finishes the
- * work if the caller is interrupted.
+ * Takes runs out of the index when a caller deletes them. A due record comes first, so that a worker finishes
+ * the work if the caller is interrupted.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { waitingFor } from "../waits/details.ts";
 import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 import { directly, placeOf, unlist } from "./changes.ts";
-import { CHILDREN, type Check, DUE } from "./due.ts";
+import { type Check, DUE, UNSURE } from "./due.ts";
 import { LAST } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
 import { sweepList } from "./sweep.ts";
@@ -35,7 +35,7 @@ export async function whileUnlisting(
   for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
     const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
     await opened.open();
-    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [CHILDREN]);
+    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [UNSURE]);
   }
 }
 

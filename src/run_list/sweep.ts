@@ -1,6 +1,6 @@
 /**
- * Removes runs that are gone from the index. A due record asks for that. One without a value is for the oldest runs
- * that are done or cancelled. The others hold a {@linkcode Check}.
+ * Removes runs that are gone from the index. A due record asks for that. One without a value is for the
+ * oldest runs that are done or cancelled. The others hold a {@linkcode Check}.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import type { BrokerQueue, JobState, QueueRecord, RecordWrite } from "../broker.
 import { storedId } from "../names.ts";
 import type { Send } from "../workflow/pages.ts";
 import { placeOf, RUNS_PER_WRITE, unlist } from "./changes.ts";
-import { type Check, childrenCheck, dueAtOf, sweepAt } from "./due.ts";
+import { type Check, dailyCheck, dueAtOf, sweepAt } from "./due.ts";
 import { ENDS, hasEnded, LAST, placeOfEnd, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
 
@@ -60,13 +60,14 @@ async function sweepOldest(deps: ListSweep, record: QueueRecord): Promise<void> 
 async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const { queue, send, now } = deps;
   const check: Check = JSON.parse(record.value);
-  const { after = "", before = LAST, kind, onlyChildren } = check;
+  const { after = "", before = LAST, kind, onlyUnsure } = check;
   const page = await send("readRecords", () => scan(queue, [], { after, before, limit: 200 }));
   const entries = page.entries.filter(
-    (entry) => (kind === undefined || kind === kindOf(entry)) && (!onlyChildren || entry.isChild),
+    (entry) =>
+      (kind === undefined || kind === kindOf(entry)) && (!onlyUnsure || entry.isChild || entry.version < 1),
   );
   const isEmpty =
-    kind && !onlyChildren && entries.length > MOST_LOOKUPS && (await hasNone(deps, JOB_STATES[kind]));
+    kind && !onlyUnsure && entries.length > MOST_LOOKUPS && (await hasNone(deps, JOB_STATES[kind]));
   const { gone, count } = isEmpty
     ? { gone: entries.slice(0, RUNS_PER_WRITE), count: Math.min(entries.length, RUNS_PER_WRITE) }
     : await lookUp(deps, entries);
@@ -74,7 +75,7 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const reach = count < entries.length ? entries[count - 1]?.place : page.reach;
   const hasFound = check.hasFound || gone.length < count;
   if (reach !== undefined) return replace(deps, record, { ...check, after: reach, hasFound });
-  const tomorrow = onlyChildren && hasFound ? childrenCheck(Math.max(now, dueAtOf(record)), now) : undefined;
+  const tomorrow = onlyUnsure && hasFound ? dailyCheck(Math.max(now, dueAtOf(record)), now) : undefined;
   return replace(deps, record, undefined, tomorrow);
 }
 

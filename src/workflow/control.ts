@@ -110,7 +110,7 @@ export async function resumeRun(target: ControlTarget, id: string): Promise<RunS
   else if (reason === undefined) await redrive(target, job);
   else throw notResumable(id, job, reason);
   // The request wakes a run that has begun.
-  const next = saved.run === undefined ? statusOf({ state: job.state }) : "ready";
+  const next = saved.run === undefined && job.state === "delayed" ? "delayed" : "ready";
   if (status !== "failed") await listRequested(target.queue, job, next, target.platform.wallNow());
   return status;
 }

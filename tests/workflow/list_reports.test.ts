@@ -12,6 +12,7 @@ import { createApp } from "../../src/http/mod.ts";
 import {
   type Broker,
   BrokerError,
+  BrokerRefusedError,
   type BulkPage,
   defineWorker,
   drain,
@@ -286,4 +287,28 @@ test.each([{ tags: ["t"] }, {}])("enqueueSync lists a run, with the options %j",
     db.close();
     rmSync(folder, { recursive: true });
   }
+});
+
+test("without atomic enqueues, the entry that a failed one has left is gone within a day", async () => {
+  const one = await app("worker", (run) => run.step("a", () => {}));
+  const broker = wrapBroker(one.broker, (inner) =>
+    wrapQueue(inner, (own) => ({
+      async enqueue(_, [job]) {
+        await own.writeRecords!(
+          job!.records!.map((record) => ({ ...record, ifVersion: undefined })),
+          [],
+        );
+        throw new BrokerRefusedError("memory", "enqueue", "full");
+      },
+    })),
+  );
+  Object.assign(broker, { capabilities: broker.capabilities.difference(new Set(["atomic", "sharing"])) });
+  const { platform } = one;
+  await expect(new Producer({ broker, platform }).enqueue(one.runs, null, { id: "a" })).rejects.toThrow(
+    "full",
+  );
+  expect(await ids(one)).toEqual(["a", "r"]);
+  await platform.run(drain(one.worker, { broker, platform }), Infinity);
+  await one.after("1 day");
+  expect(await ids(one)).toEqual(["r"]);
 });
