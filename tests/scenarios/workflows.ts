@@ -146,6 +146,26 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     },
   },
   {
+    name: "a run that another queue's run has enqueued is listed before it begins",
+    app: ({ record }) => {
+      const reminders = queue("run-reminders").workflow((run) => run.step("send", () => record("reminded")));
+      const signups = queue("run-signups").workflow((run) =>
+        run.enqueue(reminders, null, { id: "R-1", tags: run.tags, delay: "5m" }),
+      );
+      return {
+        queues: [signups, reminders],
+        async start(producer) {
+          await producer.enqueue(signups, null, { id: "S-1", tags: ["user:1"] });
+          await untilIn("delayed", producer, reminders, "R-1");
+          const { runs } = await producer.list({ queue: reminders, tag: "user:1" });
+          record(runs.map(({ id, state }) => [id, state]));
+          await producer.bulk("cancel", { queue: reminders, tag: "user:1" });
+        },
+      };
+    },
+    expected: { recorded: [[["R-1", "delayed"]]], results: { "S-1": "R-1", "R-1": null } },
+  },
+  {
     name: "onFailure of a plain job gets the error's fields after the last attempt",
     app: ({ record }) => {
       const alerts = queue<FailedJob>("hook-alerts");

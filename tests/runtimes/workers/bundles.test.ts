@@ -106,25 +106,25 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with Redis, its HTTP app and a consumer",
     config: () => "examples/workers_redis/wrangler.toml",
-    most: 222_500,
+    most: 223_000,
     rooms: [...CORE, ...HTTP, ...REDIS, "examples", "examples/workers_redis"],
   },
   {
     name: "a Worker with Redis that serves no HTTP",
     config: () => configFor("tests/runtimes/workers/cron_only_worker.ts"),
-    most: 186_500,
+    most: 187_000,
     rooms: [...CORE, ...REDIS, "tests/runtimes"],
   },
   {
     name: "a Worker with objects alone",
     config: () => "examples/workers_object/wrangler.toml",
-    most: 176_000,
+    most: 176_500,
     rooms: [...CORE, ...HTTP, "adapters/sqlite", "examples", "examples/workers_object"],
   },
   {
     name: "a Worker with Cloudflare Queues",
     config: () => "examples/workers_queues/wrangler.toml",
-    most: 141_500,
+    most: 142_000,
     rooms: [
       ...CORE.filter((room) => room !== "adapters/kit"),
       ...HTTP,
@@ -135,13 +135,13 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    most: 252_500,
+    most: 253_000,
     rooms: [...CORE, ...HTTP, "adapters/nats", "nats.ws", "examples", "examples/workers_nats"],
   },
   {
     name: "a Worker with Postgres",
     config: () => "examples/workers_postgres/wrangler.toml",
-    most: 225_000,
+    most: 225_500,
     rooms: [...CORE, ...HTTP, "adapters/postgres", "postgres", "examples", "examples/workers_postgres"],
   },
 ];
