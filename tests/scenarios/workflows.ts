@@ -156,6 +156,7 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
         queues: [signups, reminders],
         async start(producer) {
           await producer.enqueue(signups, null, { id: "S-1", tags: ["user:1"] });
+          await untilIn("done", producer, signups, "S-1");
           await untilIn("delayed", producer, reminders, "R-1");
           const { runs } = await producer.list({ queue: reminders, tag: "user:1" });
           record(runs.map(({ id, state }) => [id, state]));
