@@ -18,7 +18,7 @@ import { sweepDue } from "../../src/workflow/sweep.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
-import { assertIndexFits, indexOf } from "../workflow/run_index.ts";
+import { assertIndexFits } from "../workflow/run_index.ts";
 import { eddy, scratch } from "./process.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 600_000 };
@@ -139,7 +139,7 @@ test.each([
   expect(await world.move(runs.name, children.name)).toMatchObject({ code: 0, err: "" });
   expect(await from.stored()).toBe(0);
   expect(await to.jobs.list({ queue: [runs, children] })).toEqual(listed);
-  for (const { name } of [runs, children]) expect(await indexOf(from.broker, name)).toEqual([]);
+  for (const { name } of [runs, children]) await assertIndexFits(from.broker, name);
   await to.sweep();
   for (const id of idsOf("paused")) expect((await to.jobs.find(runs, id))?.run?.status).toBe("paused");
 

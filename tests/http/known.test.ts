@@ -15,7 +15,7 @@ describe("an enqueue", () => {
     }
     const other = await post(app, JOBS, GOOD, { "Eddy-Colour": "red" });
     expect(other.json.error).toBe(
-      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique',
+      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags',
     );
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);
   });
