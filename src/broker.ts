@@ -248,8 +248,8 @@ export interface NewJob {
    * New records of the job's queue, without a due time. They are stored in the same step, if and only if the
    * job is added. `find` then finds the job. Needs `commit`.
    *
-   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave them
-   * behind.
+   * An engine without `atomic` writes them first, and deletes those of a duplicate. A crash may leave some
+   * behind, but none without the first one.
    */
   readonly records?: readonly QueueRecord[] | undefined;
 }

@@ -21,6 +21,8 @@ export interface Check {
    * `atomic`, a failed enqueue can leave the entry of a run that never begins.
    */
   readonly onlyUnsure?: true;
+  /** Records to delete if there is no entry. Without `atomic`, a late write or a crash can leave pointers. */
+  readonly strays?: readonly string[];
   /** True once it has found a job. */
   readonly hasFound?: boolean;
 }

@@ -6,13 +6,15 @@
  */
 import { type BrokerQueue, type ClearedState, hasRecords, type PeekedJob } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
+import { readSaved } from "../define/saved.ts";
+import { STATUSES } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
 import { waitingFor } from "../waits/details.ts";
 import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 import { directly, placeOf, unlist } from "./changes.ts";
 import { type Check, DUE, UNSURE } from "./due.ts";
-import { LAST } from "./entries.ts";
+import { entryOf, LAST, namesOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
 import { sweepList } from "./sweep.ts";
 
@@ -28,7 +30,10 @@ export async function whileUnlisting(
   const { queue, broker } = target;
   const place = hasRecords(queue) ? placeOf(queue.name, job) : undefined;
   if (place === undefined) return remove();
-  const name = await addCheck(target, { after: place.slice(0, -1), before: `${place}0` }, FIRST_SWEEP_MS);
+  const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
+  const strays = namesOf(entryOf(job, listing), STATUSES);
+  const check = { after: place.slice(0, -1), before: `${place}0`, strays };
+  const name = await addCheck(target, check, FIRST_SWEEP_MS);
   await remove();
   await unlist(queue, await entriesAt(queue, [place]), lateWritesMs(broker) > 0 ? [] : [name]);
   // The broker has deleted the children that the run waited for.

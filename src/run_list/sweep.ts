@@ -71,7 +71,8 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const { gone, count } = isEmpty
     ? { gone: entries.slice(0, RUNS_PER_WRITE), count: Math.min(entries.length, RUNS_PER_WRITE) }
     : await lookUp(deps, entries);
-  if (gone.length > 0 && !(await unlist(queue, gone, [], send))) return;
+  const strays = (page.entries.length === 0 && check.strays) || [];
+  if (gone.length + strays.length > 0 && !(await unlist(queue, gone, strays, send))) return;
   const reach = count < entries.length ? entries[count - 1]?.place : page.reach;
   const hasFound = check.hasFound || gone.length < count;
   if (reach !== undefined) return replace(deps, record, { ...check, after: reach, hasFound });

@@ -312,3 +312,20 @@ test("without atomic enqueues, the entry that a failed one has left is gone with
   await one.after("1 day");
   expect(await ids(one)).toEqual(["r"]);
 });
+
+test("without atomic commits, a pointer that arrives after a delete is swept", async () => {
+  const one = await app("worker", (run) => run.waitFor("go"));
+  await one.work();
+  const pointer = (await indexOf(one.broker, "runs")).find(({ name }) => name.startsWith("list:waiting:"))!;
+  const broker = wrapBroker(one.broker, (inner) => inner);
+  Object.assign(broker, { capabilities: broker.capabilities.difference(new Set(["atomic"])) });
+  await new Producer({ broker, platform: one.platform }).delete(one.runs, "r");
+  const raw = one.broker.queue("runs", { leaseMs: 30_000, requestTimeoutMs: 5_000, dedupeWindowMs: 0 });
+  await raw.open();
+  await raw.writeRecords!(
+    [{ ...pointer, name: pointer.name.replace("waiting", "running"), ifVersion: undefined }],
+    [],
+  );
+  await one.after("11m");
+  expect(await indexOf(one.broker, "runs")).toEqual([]);
+});

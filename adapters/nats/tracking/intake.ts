@@ -97,13 +97,17 @@ export class Intake {
   /** Writes the jobs' `records` first. Removes those again that it wrote for a duplicate or a repeat. */
   async #publish(api: Api, jobs: readonly NamedJob[]): Promise<readonly Placed[]> {
     const { store } = this.#queue;
-    const records = jobs.flatMap(({ job }) => job.records ?? []);
-    const written = await this.#provisioning.withStreams(() => addSingles(store, api, records));
+    const write = (from: number, to?: number) => {
+      const records = jobs.flatMap(({ job }) => job.records?.slice(from, to) ?? []);
+      return this.#provisioning.withStreams(() => addSingles(store, api, records));
+    };
+    const [firsts, others] = [await write(0, 1), await write(1)];
     const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
     const unused = jobs.flatMap(({ job }, at) => (placed[at]?.ack.duplicate && job.records) || []);
-    await allEnded(
-      unused.flatMap((record) => written.get(record) ?? []).map((entry) => store.remove(api, entry)),
-    );
+    for (const written of [others, firsts])
+      await allEnded(
+        unused.flatMap((record) => written.get(record) ?? []).map((entry) => store.remove(api, entry)),
+      );
     return placed;
   }
 
