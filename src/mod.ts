@@ -124,7 +124,7 @@ export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
-export type { BulkOptions, ListOptions, RunQuery } from "./run_list/runs.ts";
+export type { BulkOptions, ListOptions, RunQuery } from "./run_list/producer_methods.ts";
 export type {
   BulkAction,
   BulkPage,

@@ -7,9 +7,9 @@ import type { Broker, MovedJob } from "../../src/broker.ts";
 import { readSaved } from "../../src/define/saved.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import type { Platform } from "../../src/platform.ts";
-import { placeOf, RUNS_PER_WRITE, unlist } from "../../src/run_list/changes.ts";
 import { entryOf, hasEnded, type RunEntry, recordsOf, timeOf } from "../../src/run_list/entries.ts";
 import { entriesAt } from "../../src/run_list/list.ts";
+import { placeOf, RUNS_PER_WRITE, unlist } from "../../src/run_list/outside_changes.ts";
 import { unlistGone } from "../../src/run_list/removal.ts";
 
 /**

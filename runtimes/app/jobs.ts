@@ -8,7 +8,7 @@ import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
-import type { RunQuery } from "../../src/run_list/runs.ts";
+import type { RunQuery } from "../../src/run_list/producer_methods.ts";
 import { streamResponse } from "../../src/streams/response.ts";
 import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
 import { isRecord, options, validate, whole } from "../../src/util/validate.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-/** True for a workflow. */
+/** The value is true for a workflow, and false for a plain handler. */
 const kinds = new WeakMap<object, boolean>();
 
 export function noteHandler(queue: object, isWorkflow: boolean): void {

@@ -13,8 +13,8 @@ import type { InvokeOptions, StepOptions, WaitOptions } from "./wait_options.ts"
 /** One attempt of a step, as the step's function receives it. */
 export interface Step {
   /**
-   * Aborted when the attempt must stop. Pass it on to everything that the step waits for. If a step has taken it
-   * and the worker is interrupted, the step runs again, even if it returns.
+   * Aborted when the attempt must stop. Pass it on to everything that the step waits for. If a step has
+   * taken it and the worker is interrupted, the step runs again, even if it returns.
    */
   readonly signal: AbortSignal;
   /** 1 for the first attempt. */

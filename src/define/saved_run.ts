@@ -113,7 +113,7 @@ export interface OpenWait {
   readonly child?: JobRef;
 }
 
-/** What the list of runs says about a run. See `run_list/entries.ts`. */
+/** A run's state and place in the list of runs. See `run_list/entries.ts`. */
 export interface Listing {
   readonly place: string;
   readonly version: number;
@@ -126,7 +126,7 @@ export interface Listing {
 }
 
 export interface SavedRun {
-  /** As a worker has last written it. */
+  /** The listing that a worker has written last. */
   readonly listing?: Listing | undefined;
   /** Names the journal. It is new after `run.continue`. */
   readonly run?: string | undefined;

@@ -20,7 +20,7 @@ export interface WorkflowOptions
   readonly concurrency?: number;
   /** The attempts of each step. Default 16. */
   readonly maxAttempts?: number;
-  /** The delays between them. By default they double from a second to ten minutes, and add up to over an hour. */
+  /** The delays between attempts. Default: they double from a second to ten minutes, over an hour in all. */
   readonly backoff?: RunStepOptions["backoff"];
   /** The longest time of one attempt of a step. Default ten minutes. */
   readonly timeout?: Duration;

@@ -48,7 +48,7 @@ export class RequestCosts {
   }
 
   /**
-   * Returns how many more requests a running handler may be expected to make, of at least `least` per job.
+   * Returns how many more requests to expect from a running handler. A known cost counts as at least `least`.
    */
   outstanding(run: Run, least: number): number {
     const known = this.#peak ?? this.earlier?.requestsPerJob ?? 0;

@@ -26,7 +26,13 @@ import {
 } from "../groups/lookup.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "../run_list/runs.ts";
+import {
+  actOnAll,
+  type BulkOptions,
+  type ListOptions,
+  listPage,
+  type RunQuery,
+} from "../run_list/producer_methods.ts";
 import type { BulkAction, BulkResult, RunPage } from "../run_list/types.ts";
 import { withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
@@ -266,8 +272,8 @@ export class Producer {
   }
 
   /**
-   * Deletes a job or a run in any state, with the children that it waits for, and frees its id. Nothing is undone.
-   * Returns false if it was not found.
+   * Deletes a job or a run in any state, with the children that it waits for, and frees its id. Nothing is
+   * undone. Returns false if it was not found.
    */
   delete(queue: QueueName, id: string): Promise<boolean> {
     return this.#jobs.delete(queue, id);

@@ -28,7 +28,7 @@ import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { tagsOf } from "../run_list/entries.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
-import type { OpenTargets } from "../run_list/runs.ts";
+import type { OpenTargets } from "../run_list/producer_methods.ts";
 import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";

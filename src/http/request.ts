@@ -136,7 +136,7 @@ function placesOf(error: Error): string {
     .join(" < ");
 }
 
-/** Throws an error again. One about an option becomes a refusal with 400. */
+/** Rethrows an error. An `InvalidOptionError` becomes a refusal with status 400. */
 export function refuseOption(error: unknown): never {
   throw error instanceof InvalidOptionError ? new Refusal(400, error.code, error.message) : error;
 }

@@ -9,8 +9,8 @@ import { readSaved } from "../define/saved.ts";
 import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
 import type { ControlTarget } from "../workflow/target.ts";
-import { placeOf, unlist } from "./changes.ts";
 import { type Found, findRuns, matches, type PageRequest } from "./list.ts";
+import { placeOf, unlist } from "./outside_changes.ts";
 import { ACTS_ON, type BulkAction, type BulkPage, type BulkRefusal, type RunFilter } from "./types.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
@@ -84,7 +84,7 @@ async function act(action: BulkAction, filter: RunFilter, { target: given, entry
   if (was === "done" || was === "dead") throw new RunRefusedError(id, action, "it has ended");
 }
 
-/** Throws errors that are not about this one run. */
+/** Returns why a run was refused. Rethrows any other error, such as a failure of the broker. */
 async function reasonOf(error: unknown, { target, entry }: Found): Promise<string> {
   if (error instanceof RunRefusedError || error instanceof TooLargeError)
     return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);

@@ -44,7 +44,7 @@ export function relisted(
   const place =
     restartedAt === undefined ? before.place : placeAt(context.queue.name, delivery.id, restartedAt);
   const error = errorLine(text ?? "") || undefined;
-  // Others also change or delete the entry of a run that has not begun or has ended.
+  // Callers may have changed or deleted the entry of a run that has not begun or has ended.
   const isKnown = old !== undefined && !hasEnded(old.state) && !wasControlled;
   if (isKnown && old.place === place && old.state === state && old.step === step && old.error === error)
     return undefined;
@@ -67,8 +67,8 @@ export function relisted(
 }
 
 /**
- * A worker writes a due record at most once a minute. So a verdict that is lost does not leave it out for
- * long.
+ * True if this worker has not written the due record in this minute. It writes the record again each minute,
+ * because the verdict that carried it may have been lost.
  */
 function isTimeToAsk(context: JobContext, name: string, now: number): boolean {
   const last = asked.get(context);

@@ -23,7 +23,7 @@ export interface Check {
   readonly onlyUnsure?: true;
   /** Records to delete if there is no entry. Without `atomic`, a late write or a crash can leave pointers. */
   readonly strays?: readonly string[];
-  /** True once it has found a job. */
+  /** True once the check has found a job that still exists. */
   readonly hasFound?: boolean;
 }
 
@@ -35,7 +35,7 @@ export function sweepAt(at: number, now: number, periodMs = HOUR_MS): Omit<Recor
   return { name: DUE + dueAt, version: "1", value: "", dueInMs: Math.max(0, Math.ceil(dueAt - now)) };
 }
 
-/** Returns the record for a check of those runs at the end of the day that includes `at`. */
+/** Returns the record for an `UNSURE` check at the end of the day that includes `at`. */
 export function dailyCheck(at: number, now: number): Omit<RecordWrite, "ifVersion"> {
   const write = sweepAt(at, now, 24 * HOUR_MS);
   return { ...write, name: `${write.name}c`, value: JSON.stringify(UNSURE) };

@@ -1,10 +1,13 @@
 /**
  * The records that index the runs of a queue. Pure.
  *
- * Each run has one entry, `list:all:PLACE`. Places sort newest first. For its state, key, step and each tag,
- * the run also has an empty pointer, `list:FACET:PLACE`. So a page is a range of pointers, and then their
- * entries. Readers trust only entries. The pointers in `ENDS` list the runs that are done or cancelled,
- * oldest first.
+ * - A run's place is its sort key, made from its time and id. The newest run sorts first.
+ * - Its entry, `list:all:PLACE`, holds the fields that the list shows.
+ * - A facet is one value to filter by: a state, key, step or tag. The run has an empty record for each of its
+ *   facets, `list:FACET:PLACE`. These records are its pointers.
+ * - The pointers in `ENDS` list the runs that are done or cancelled, oldest first.
+ *
+ * A reader scans a range of pointers, and then reads their entries. It ignores pointers that do not match.
  *
  * @module
  */
@@ -24,7 +27,7 @@ export interface RunEntry extends Listing {
   readonly isChild?: true | undefined;
 }
 
-export type ListedJob = Pick<Delivery, "id" | "key" | "headers">;
+export type IndexedJob = Pick<Delivery, "id" | "key" | "headers">;
 
 export const ALL = "list:all:";
 export const ENDS = "list:ends:";
@@ -53,7 +56,7 @@ export function placeAt(queue: string, id: string, at: number, count = 0): strin
 }
 
 /** Returns the place that a job got at its enqueue. If it got none, the broker's time counts. */
-export function firstPlace(queue: string, job: ListedJob, enqueuedAt: number): string {
+export function firstPlace(queue: string, job: IndexedJob, enqueuedAt: number): string {
   const [, at = enqueuedAt, count = 0] = /^(\d{1,14}) (\d+)$/.exec(job.headers[LISTED_HEADER] ?? "") ?? [];
   return placeAt(queue, job.id, Number(at), Number(count));
 }
@@ -62,7 +65,7 @@ export function tagsOf({ headers }: Pick<Delivery, "headers">): string[] {
   return headers[TAGS_HEADER]?.split(" ").map(shownId) ?? [];
 }
 
-export function entryOf(job: ListedJob, listing: Listing): RunEntry {
+export function entryOf(job: IndexedJob, listing: Listing): RunEntry {
   const isChild = PARENT_HEADER in job.headers || undefined;
   return { ...listing, id: shownId(job.id), key: job.key && shownId(job.key), tags: tagsOf(job), isChild };
 }
@@ -75,7 +78,7 @@ export function hasEnded(state: Status): boolean {
   return state === "done" || state === "failed" || state === "cancelled";
 }
 
-/** Returns the beginnings of the names of the pointers that a run with these fields has. */
+/** Returns the name prefix of each facet among these fields. */
 export function facetsOf({ state, tag, key, step }: RunFilter): string[] {
   const hashed = Object.entries({ tag, key, step }).flatMap(([name, text]) =>
     text === undefined ? [] : `${name}-${hashOf(text)}`,
@@ -124,7 +127,7 @@ export function listedJob(queue: string, job: NewJob, tags: readonly string[], n
   return withEntry(queue, { ...job, headers });
 }
 
-/** Returns a listed job with the records that its headers call for. Other jobs stay as they are. */
+/** Returns a listed job with its entry and pointers as `records`. Other jobs stay as they are. */
 export function withEntry(queue: string, job: NewJob): NewJob {
   if (!(LISTED_HEADER in job.headers)) return job;
   const place = firstPlace(queue, job, 0);

@@ -12,10 +12,10 @@ import { BrokerError } from "../errors.ts";
 import { waitingFor } from "../waits/details.ts";
 import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
 import type { ControlTarget } from "../workflow/target.ts";
-import { directly, placeOf, unlist } from "./changes.ts";
 import { type Check, DUE, UNSURE } from "./due.ts";
 import { entryOf, LAST, namesOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
+import { directly, placeOf, unlist } from "./outside_changes.ts";
 import { sweepList } from "./sweep.ts";
 
 /** A caller sweeps this many rounds itself, and leaves the rest to workers. */

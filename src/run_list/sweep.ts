@@ -1,16 +1,16 @@
 /**
- * Removes runs that are gone from the index. A due record asks for that. One without a value is for the
- * oldest runs that are done or cancelled. The others hold a {@linkcode Check}.
+ * Deletes the entries of runs that no longer exist. Each sweep starts from a due record. An empty record asks
+ * to sweep the oldest done or cancelled runs. Any other record holds a {@linkcode Check}.
  *
  * @module
  */
 import type { BrokerQueue, JobState, QueueRecord, RecordWrite } from "../broker.ts";
 import { storedId } from "../names.ts";
 import type { Send } from "../workflow/pages.ts";
-import { placeOf, RUNS_PER_WRITE, unlist } from "./changes.ts";
 import { type Check, dailyCheck, dueAtOf, sweepAt } from "./due.ts";
 import { ENDS, hasEnded, LAST, placeOfEnd, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";
+import { placeOf, RUNS_PER_WRITE, unlist } from "./outside_changes.ts";
 
 /** One round looks up at most this many jobs. */
 const MOST_LOOKUPS = 10;
@@ -84,7 +84,7 @@ function kindOf({ state }: RunEntry): keyof typeof JOB_STATES {
   return state === "failed" ? state : hasEnded(state) ? "done" : "unfinished";
 }
 
-/** After a clear, the queue often has no such job at all. */
+/** True if the queue has no job in these states. That is common after a clear, and saves the lookups. */
 async function hasNone({ queue, send }: ListSweep, states: readonly JobState[]): Promise<boolean> {
   for (const state of states)
     if ((await send("peek", () => queue.peek(state, 1, { withBodies: false }))).length > 0) return false;

@@ -87,7 +87,7 @@ export function errorLine(error: string): string {
   return (error.trimStart().split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
 }
 
-/** Returns that part with `…` for each word that has a digit. */
+/** Returns an error's line with `…` for each word that has a digit. */
 export function withoutNumbers(error: string): string {
   return errorLine(error).replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word));
 }

@@ -54,14 +54,14 @@ export async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Sav
   };
 }
 
-/** What would go wrong if a handler took over a run. */
+/** The reason why a handler could not continue a run. */
 export interface Misfit {
   readonly effect: "blocked" | "failed";
   readonly reason: string;
 }
 
 /**
- * Returns undefined if the handler can go on with the run. A failed run is replayed as `resume` would reopen it.
+ * Returns undefined if the handler can continue the run. A failed run is replayed as after a `resume`.
  *
  * @param at the time to compare the workflow's deadline with, in Unix milliseconds. Default: none.
  */

@@ -13,7 +13,7 @@ import { newest } from "../enqueue/wait_for_end.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { withoutTies } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
-import { listAsReady, listRequested } from "../run_list/changes.ts";
+import { listAsReady, listRequested } from "../run_list/outside_changes.ts";
 import { whileUnlisting } from "../run_list/removal.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
 import { type Signalled, sendSignal } from "../waits/signal.ts";
@@ -232,7 +232,7 @@ async function mustFindRun(target: ControlTarget, id: string, verb: string): Pro
   throw new RunRefusedError(id, verb, "it is a plain job, or a run that has not begun");
 }
 
-/** A repeated request counts as delivered, because nobody else knows its name. */
+/** Sends a control. Its name is random, so a repeat can only be the adapter's retry of this call. */
 async function request(
   { queue, platform }: ControlTarget,
   id: string,

@@ -13,7 +13,7 @@ import { errorOfChild } from "../waits/answers.ts";
 import { type Call, hasFailed, isStep, type Journal } from "./journal.ts";
 import { readJournal } from "./pages.ts";
 
-/** `define/status.ts` describes each. */
+/** The status of a run. `define/status.ts` describes each value. */
 export type RunStatus = Status;
 
 /** One attempt of a step. */
@@ -73,7 +73,7 @@ export interface RunDetails {
   readonly reason?: string | undefined;
   /** In the order in which they were made. Unset in lists of jobs. */
   readonly calls?: readonly CallDetails[] | undefined;
-  /** These two are set with `calls`, and are in order. */
+  /** The log lines and the events, oldest first. Both are set only if `calls` is. */
   readonly log?: readonly LogLine[] | undefined;
   readonly events?: readonly RunEvent[] | undefined;
 }

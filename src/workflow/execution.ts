@@ -120,7 +120,7 @@ export class Execution implements Engine {
     };
   }
 
-  /** Resolves when the delivery is over. Rejects if the run has failed or was interrupted, as a handler would. */
+  /** Resolves when the delivery is over. Like a handler, it rejects after a failure or an interruption. */
   async run(): Promise<undefined> {
     const context = this.#context;
     const parts = this.work.text.fields.parts?.length ?? 0;

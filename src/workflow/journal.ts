@@ -222,7 +222,7 @@ export class Journal {
     });
   }
 
-  /** Returns the entries without this call and the later ones. Earlier calls that had not succeeded begin anew. */
+  /** Returns the entries before this call. Earlier calls that had not succeeded begin again. */
   #before(from: number): Entry[] {
     const place = this.entries.filter(({ type }) => type === "call")[from] as Entry;
     const cut = this.#cutAt(this.entries.indexOf(place), from);

@@ -7,7 +7,7 @@
 import type { BrokerQueue, PeekedJob } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
-import { listAsReady } from "../run_list/changes.ts";
+import { listAsReady } from "../run_list/outside_changes.ts";
 import { type RunDetails, runOf } from "./details.ts";
 import type { ControlTarget } from "./target.ts";
 

@@ -15,6 +15,6 @@ export interface ControlTarget {
    * marked.
    */
   readonly isWorkflow: boolean | undefined;
-  /** Throws if the job that an id leads to is not the one that the caller means. */
+  /** Called with the job that a lookup has found. It throws to refuse the change. */
   readonly assertMeant?: ((job: PeekedJob) => void) | undefined;
 }

@@ -155,7 +155,7 @@ export class RunText {
     this.put({ name, version, value: JSON.stringify(owner), dueInMs });
   }
 
-  /** Has a record written with the next changes. */
+  /** Adds a record to the next save or verdict. */
   put(write: Write): void {
     this.#writes = this.#writes.filter(([, { name }]) => name !== write.name);
     this.#writes.push([this.#change(), write]);

@@ -329,3 +329,16 @@ test("without atomic commits, a pointer that arrives after a delete is swept", a
   await one.after("11m");
   expect(await indexOf(one.broker, "runs")).toEqual([]);
 });
+
+test("a filter refuses a failed run whose id an older dead letter has too, and changes neither", async () => {
+  const one = await app("worker", (run) => run.step("a", () => refuse()));
+  await one.work();
+  await one.after("8 days");
+  await one.jobs.enqueue(one.runs, null, { id: "r", tags: ["new"] });
+  await one.work();
+  expect(await one.jobs.bulk("redrive", { tag: "new" })).toEqual({
+    changed: 0,
+    refused: [{ queue: "runs", id: "r", reason: expect.stringContaining("another run has its id") }],
+  });
+  expect(await ids(one, { state: "failed" })).toEqual(["r", "r"]);
+});

@@ -17,9 +17,9 @@ import {
   queue,
   type Step,
 } from "../../../src/mod.ts";
-import { directly } from "../../../src/run_list/changes.ts";
 import { DUE } from "../../../src/run_list/due.ts";
 import { LAST } from "../../../src/run_list/entries.ts";
+import { directly } from "../../../src/run_list/outside_changes.ts";
 import { sweepList } from "../../../src/run_list/sweep.ts";
 import { OWNERS } from "../../../src/workflow/pages.ts";
 import { LEASE_MS } from "../settings.ts";

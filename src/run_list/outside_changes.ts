@@ -10,13 +10,13 @@ import { readSaved } from "../define/saved.ts";
 import { STATUSES, type Status } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
 import type { Send } from "../workflow/pages.ts";
-import { ALL, entryOf, firstPlace, type ListedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
+import { ALL, entryOf, firstPlace, type IndexedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt } from "./list.ts";
 
 /** The records of this many runs fit into one request. */
 export const RUNS_PER_WRITE: number = MOST_RECORDS / 25;
 
-type StoredJob = ListedJob & Pick<Delivery, "saved" | "enqueuedAt">;
+type StoredJob = IndexedJob & Pick<Delivery, "saved" | "enqueuedAt">;
 
 export const directly: Send = (_, call) => call();
 
@@ -36,8 +36,8 @@ export function listAsReady(queue: BrokerQueue, jobs: readonly StoredJob[], now:
 }
 
 /**
- * Lists a run under the state that a pause or resume leads to. So the next action on a filter can take it
- * back.
+ * Lists a run as paused or resumed before a worker has seen the request. A later bulk action then finds the
+ * run under its new state.
  */
 export async function listRequested(
   queue: BrokerQueue,
@@ -56,7 +56,7 @@ export async function listRequested(
 async function listAs(queue: BrokerQueue, all: RunEntry[], state: Status, now: number): Promise<void> {
   const writesFor = (entry: RunEntry): RecordWrite[] => {
     const cleared = { step: undefined, error: undefined, expiresAt: undefined };
-    // A worker writes only whole versions.
+    // Workers write whole numbers, so a fraction never equals one of their versions.
     const version = Math.floor(entry.version) + (state === "paused" ? 0.25 : 0.5);
     const from = recordsOf(entry);
     const to = recordsOf({ ...entry, ...cleared, state, version, changedAt: Math.floor(now) });
