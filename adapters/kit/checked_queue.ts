@@ -132,10 +132,11 @@ function withCheckedArguments(queue: Required<BrokerQueue>): Partial<QueueMethod
     peek: (state, limit, options) => queue.peek(state, limit, peekOptions(options)),
     find: (id, states) => queue.find(checkedId("find", id), states),
     watchJob: (id, listener) => queue.watchJob(checkedId("watch", id), listener),
+    publish: (id, text) => queue.publish(checkedId("publish", id), text),
     cancel: (id) => queue.cancel(checkedId("cancel", id)),
     forget: (id) => queue.forget(checkedId("forget", id)),
     runNow: (id) => queue.runNow(checkedId("runNow", id)),
-    signal: (id, name, value) => queue.signal(checkedId("signal", id), checkedId("signal", name), value),
+    signal: (id, name, ...rest) => queue.signal(checkedId("signal", id), checkedId("signal", name), ...rest),
     writeRecords: (writes, jobs) => {
       checkRecordWrites(writes);
       checkEnqueue("records", jobs, queue.limits);

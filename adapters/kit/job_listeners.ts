@@ -31,6 +31,13 @@ export class JobListeners {
     for (const { endsOnly, onChange } of this.#byId.get(id) ?? []) if (hasEnded || !endsOnly) onChange();
   }
 
+  /** Returns false if nobody listens. */
+  publish(id: string, text: string): boolean {
+    const listeners = [...(this.#byId.get(id) ?? [])].flatMap(({ onPublish }) => onPublish ?? []);
+    for (const onPublish of listeners) onPublish(text);
+    return listeners.length > 0;
+  }
+
   /** Call when any job may have changed. */
   notifyAll(): void {
     for (const id of this.#byId.keys()) this.notify(id, true);

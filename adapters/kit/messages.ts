@@ -56,9 +56,9 @@ export function messagesOfDeleted(
 }
 
 /** Returns the result of `signal` for a job with these signals. */
-export function resultOfSignal(signals: readonly Signal[], added: Signal): SignalResult {
+export function resultOfSignal(signals: readonly Signal[], added: Signal, reserve = 0): SignalResult {
   if (signals.some(([name]) => name === added[0])) return "repeated";
-  return lengthOf([...signals, added]) > MOST_SIGNALS_LENGTH ? "full" : "delivered";
+  return lengthOf([...signals, added]) > MOST_SIGNALS_LENGTH - reserve ? "full" : "delivered";
 }
 
 /** Returns an answer as it is stored for a job with these signals. */

@@ -26,6 +26,7 @@ export const PURPOSE_OF = {
   abandon: "consuming",
   watch: "watching",
   watchJob: "watching",
+  publish: "watching",
   sizes: "managing",
   overview: "managing",
   peek: "managing",

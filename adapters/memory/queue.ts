@@ -125,6 +125,10 @@ export class MemoryQueue implements BrokerQueue {
     return { close: async () => end() };
   }
 
+  async publish(id: string, text: string): Promise<boolean> {
+    return this.#store.jobListeners.publish(id, text);
+  }
+
   async sizes(): Promise<QueueSizes> {
     return this.#store.sizes(this.#connection.at().now);
   }
@@ -166,8 +170,8 @@ export class MemoryQueue implements BrokerQueue {
     return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
   }
 
-  async signal(id: string, name: string, value: string): Promise<SignalResult> {
-    return this.#groupHolding(id) ? "unknown" : this.#store.signals.signal(id, [name, value]);
+  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
+    return this.#groupHolding(id) ? "unknown" : this.#store.signals.signal(id, [name, value], reserve);
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {

@@ -63,11 +63,11 @@ export class MemorySignals {
     };
   }
 
-  signal(id: string, signal: Signal): SignalResult {
+  signal(id: string, signal: Signal, reserve?: number): SignalResult {
     const job = this.#deps.find(id);
     if (job === undefined)
       return this.#deps.isKept(id) || this.#acked.get(id, this.#deps.now()) ? "ended" : "unknown";
-    const result = resultOfSignal(job.signals ?? [], signal);
+    const result = resultOfSignal(job.signals ?? [], signal, reserve);
     if (result === "delivered") this.#add(job, signal);
     return result;
   }

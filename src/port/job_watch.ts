@@ -4,6 +4,9 @@
  * @module
  */
 
+/** The most characters of a text for `publish`. */
+export const MOST_PUBLISHED_LENGTH = 64_000;
+
 export interface JobListener {
   /** True if only an ack, a dead letter and a cancel matter. Otherwise every verdict and save does too. */
   readonly endsOnly: boolean;
@@ -11,6 +14,8 @@ export interface JobListener {
   readonly forMs: number;
   /** Never throws. */
   readonly onChange: () => void;
+  /** Receives the texts of `publish`. Never throws. */
+  readonly onPublish?: ((text: string) => void) | undefined;
 }
 
 /** A subscription to news of a queue or a job. */
@@ -38,4 +43,12 @@ export interface JobWatchMethods {
    * more than a second.
    */
   watchJob?(id: string, listener: JobListener): Promise<JobWatch>;
+
+  /**
+   * Passes a well-formed text without control characters to the `onPublish` of the job's watches, on all
+   * connections. Stores nothing, so the text may be lost. Returns false if nobody has listened.
+   *
+   * Offer it only if it costs less than a save. Workers then save a job's stream less often.
+   */
+  publish?(id: string, text: string): Promise<boolean>;
 }
