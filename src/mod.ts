@@ -152,4 +152,6 @@ export type {
   RunDetails,
   RunEvent,
   RunStatus,
+  UnreadMessage,
 } from "./workflow/details.ts";
+export type { SendOptions, SendResult } from "./workflow/sending.ts";

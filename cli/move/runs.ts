@@ -22,6 +22,7 @@ import {
   ownerWrite,
   pageName,
   pagesOf,
+  pagesOfRun,
 } from "../../src/workflow/pages.ts";
 
 type SavedJob = Pick<MovedJob, "id" | "saved">;
@@ -99,8 +100,10 @@ export async function withPages<T>(
 ): Promise<T> {
   const [from, to] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
   const runs = jobs.filter(isRun).flatMap(({ id, saved }) => {
-    const { run = "", pages } = readSaved(saved);
-    return pages ? { run, pages, owner: { job: id, at: Math.floor(platform.wallNow()) } } : [];
+    const owner = { job: id, at: Math.floor(platform.wallNow()) };
+    return [...pagesOfRun(readSaved(saved))].flatMap(([run, pages]) =>
+      pages > 0 ? { run, pages, owner } : [],
+    );
   });
   for (const { run, pages, owner } of runs) {
     await putOwner(to, run, { ...owner, isArriving: true }, ARRIVING_MS);

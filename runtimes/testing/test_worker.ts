@@ -47,6 +47,7 @@ export interface TestResult {
 
 type Control =
   | "signal"
+  | "send"
   | "find"
   | "cancel"
   | "runNow"
@@ -213,6 +214,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
       return job;
     },
     signal: checked(producer.signal),
+    send: checked(producer.send),
     find: checked(producer.find),
     cancel: checked(producer.cancel),
     runNow: checked(producer.runNow),

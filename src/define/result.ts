@@ -4,6 +4,7 @@
  * @module
  */
 
+import { InvalidOptionError } from "../errors.ts";
 import type { Job } from "./job.ts";
 import { whyNotJson } from "./json.ts";
 import { lossesOf } from "./json_losses.ts";
@@ -68,4 +69,14 @@ function opaqueClassIn(value: unknown): string | undefined {
     return part;
   });
   return found;
+}
+
+/** @param what begins the message of the error for a value that JSON cannot hold. */
+export function plainJson(value: unknown, what: string): string {
+  const { json, why = "cannot be written as JSON" } = keepableJson(value);
+  if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
+  const { bytes } = lossesOf(value, json);
+  if (bytes !== undefined)
+    throw new InvalidOptionError(`${what}: its value has an instance of ${bytes}. Send bytes as base64`);
+  return json;
 }

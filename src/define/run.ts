@@ -66,6 +66,12 @@ export interface Run<Body = unknown, Input = Body>
   waitFor<T = unknown>(name: string): Promise<T>;
   waitFor<T = unknown>(name: string, options: WaitOptions): Promise<T | undefined>;
   /**
+   * Returns the oldest unread message with this name, or waits for one. Returns undefined after the timeout.
+   * `jobs.send` sends them. The value's type is not checked.
+   */
+  receive<T = unknown>(name: string): Promise<T>;
+  receive<T = unknown>(name: string, options: WaitOptions): Promise<T | undefined>;
+  /**
    * Starts a child, which may be a run or a plain job, and returns its result. The child is cancelled after the
    * timeout, and if this run fails or is cancelled.
    *
@@ -91,7 +97,7 @@ export interface Run<Body = unknown, Input = Body>
   ): Promise<string>;
   /**
    * Like `Promise.race` for calls of this run, but closes the losers. Their steps are aborted, their children are
-   * cancelled, their signals stay for later waits, and their promises never settle.
+   * cancelled, their signals and messages stay for later waits, and their promises never settle.
    */
   race<const Calls extends readonly Promise<unknown>[]>(calls: Calls): Promise<Awaited<Calls[number]>>;
   /** The same with a name for each call, to tell which one has won. */
@@ -103,9 +109,10 @@ export interface Run<Body = unknown, Input = Body>
   /** Saves how far the run is, as any JSON value. */
   progress(value: unknown): void;
   /**
-   * Adds text to the run's stream, which a browser can follow. The text of a failed attempt is removed.
+   * Adds text or a JSON value to the run's stream, which a browser can follow. Whatever a failed attempt has
+   * written is removed.
    *
-   * @throws {TooLargeError} if the run has written 250,000 characters.
+   * @throws {TooLargeError} if the running steps have written 250,000 characters.
    */
-  write(text: string): void;
+  write(content: unknown): void;
 }

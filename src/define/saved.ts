@@ -72,6 +72,8 @@ export interface StepRecord {
 export interface Saved extends SavedRun {
   /** Grows with each change. */
   readonly version?: number;
+  /** Names the text that a worker publishes. See `streams/live.ts`. */
+  readonly draft?: string | undefined;
   /** The results of finished steps. */
   readonly steps?: Readonly<Record<string, unknown>>;
   readonly records?: Readonly<Record<string, StepRecord>>;

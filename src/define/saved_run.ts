@@ -4,13 +4,13 @@
  *
  * @module
  */
-import type { JobRef } from "../broker.ts";
+import type { JobRef, Signal } from "../broker.ts";
 import type { PlainError } from "../errors.ts";
 import type { ChildFailure, WaitKind } from "./saved_waits.ts";
 import type { Status } from "./status.ts";
 
 /** An `undo` is a call that Eddy makes. The function makes the others. */
-export type CallKind = "step" | "sleep" | "signal" | "child" | "enqueue" | "undo";
+export type CallKind = "step" | "sleep" | "signal" | "message" | "child" | "enqueue" | "undo";
 
 /** How a call ended. A call without any of these fields returns undefined. */
 export interface CallOutcome {
@@ -19,6 +19,8 @@ export interface CallOutcome {
   readonly isHidden?: true | undefined;
   readonly error?: PlainError | undefined;
   readonly stack?: string | undefined;
+  /** The name of the signal that has brought a message. */
+  readonly message?: string | undefined;
   /** Why a child has no result. */
   readonly failure?: ChildFailure | undefined;
 }
@@ -65,7 +67,12 @@ export interface CallEntry {
 export type Entry =
   | CallEntry
   | ({ readonly at: number } & (
-      | { readonly type: "begin" /** Set after `run.continue`. */; readonly body?: string | undefined }
+      | {
+          readonly type: "begin";
+          /** These are set after `run.continue`. `received` has the names of messages' signals. */
+          readonly body?: string | undefined;
+          readonly received?: readonly string[] | undefined;
+        }
       | { readonly type: "change"; readonly name: string }
       /** A line of `run.log`, with the number of the step that wrote it. It has no part in a replay. */
       | {
@@ -111,6 +118,7 @@ export interface OpenWait {
   /** When it ends or times out, in Unix milliseconds. */
   readonly until?: number;
   readonly child?: JobRef;
+  readonly isMessage?: true;
 }
 
 /** A run's state and place in the list of runs. See `run_list/entries.ts`. */
@@ -148,6 +156,14 @@ export interface SavedRun {
   readonly awaits?: readonly OpenWait[] | undefined;
   /** How many children it had started when a wait last listed them for the broker. */
   readonly listed?: number | undefined;
+  /** Messages that came before the job, and so are not among its signals. */
+  readonly early?: readonly Signal[] | undefined;
+  /** True once it has taken the messages that were kept for it. */
+  readonly hasTakenKept?: true | undefined;
+  /** Names its stream, and counts the records that hold the text before `output`. */
+  readonly stream?: { readonly id: string; readonly pages: number } | undefined;
+  /** True if this journal's function has written to it. */
+  readonly hasWritten?: boolean | undefined;
   /** The restart of a run that had ended. Its new job cannot bring a signal. */
   readonly restart?: Control | undefined;
 }

@@ -18,6 +18,8 @@ export interface JobChangesOptions {
   /** When the caller stops waiting, on the platform's clock. */
   readonly until: number;
   readonly signal: AbortSignal | undefined;
+  /** Receives the job's published texts. Each ends a pause too. */
+  readonly onPublish?: ((text: string) => void) | undefined;
 }
 
 /** Begins to watch with the first pause, so a job that has ended already needs no subscription. */
@@ -55,14 +57,20 @@ export class JobChanges {
 
   /** Never rejects: without a watch, the caller polls. */
   async #begin(): Promise<void> {
-    const { platform, endsOnly, until } = this.#options;
+    const { platform, endsOnly, until, onPublish: take } = this.#options;
     const forMs = Math.ceil(Math.max(1, Math.min(LONGEST_WATCH_MS, until - platform.now())));
     this.#watchEndsAt = platform.now() + forMs;
     const onChange = (): void => {
       this.#hasChanged = true;
       this.#endPause?.();
     };
-    const watch = await this.#options.watch({ endsOnly, forMs, onChange }).catch(() => undefined);
+    const onPublish = (text: string): void => {
+      take?.(text);
+      this.#endPause?.();
+    };
+    const watch = await this.#options
+      .watch({ endsOnly, forMs, onChange, ...(take && { onPublish }) })
+      .catch(() => undefined);
     this.#use(watch);
     if (this.#isClosed) this.#use(undefined);
     // The job may have changed since the last poll.

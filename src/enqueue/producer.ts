@@ -14,6 +14,7 @@ import type {
   QueueName,
   QueueRef,
 } from "../define/enqueue_options.ts";
+import { isWorkflow } from "../define/handler_kinds.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
 import { BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
@@ -42,6 +43,7 @@ import type { Signalled } from "../waits/signal.ts";
 import type { SavedJournal } from "../workflow/check.ts";
 import type { RestartOptions } from "../workflow/control.ts";
 import type { RunStatus } from "../workflow/details.ts";
+import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/sending.ts";
 import { planEnqueue } from "./new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
@@ -317,6 +319,44 @@ export class Producer {
    */
   signal(queue: QueueName, id: string, name: string, value?: unknown): Promise<Signalled> {
     return this.#jobs.signal(queue, id, name, value);
+  }
+
+  /**
+   * Adds a message to a run's inbox, for `run.receive(name)`. Give it an `id` if the call may be repeated.
+   *
+   * @example
+   * ```ts
+   * await jobs.send(orders, "A-1", "payment", { cents: 500 }, { id: event.id, keep: "1 day" });
+   * ```
+   *
+   * @param value any value that a step may return, of up to 64,000 characters. Default `true`.
+   * @throws {UnknownJobError} when there is no such run, unless `start` or `keep` is set.
+   * @throws {TooLargeError} when the value is too large, or the inbox is full.
+   */
+  send<Input>(
+    queue: QueueRef<Input>,
+    id: string,
+    name: string,
+    value?: unknown,
+    options?: SendOptions<NoInfer<Input>>,
+  ): Promise<SendResult> {
+    const to: Recipient = {
+      ...this.#target,
+      name: queue.name,
+      isWorkflow: isWorkflow(queue),
+      requestTimeoutMs: this.#requestTimeoutMs,
+      open: async (create) => {
+        if (!create) return this.#existing.get(queue);
+        const opened = await this.#queues.get(queue);
+        await opened.open();
+        return opened;
+      },
+      plan: async (start) => {
+        const [job] = (await planEnqueue(this.#target, queue as QueueRef, [start], {})).jobs as [NewJob];
+        return async (saved) => !(await this.#send(queue as QueueRef, [{ ...job, saved }]))[0]?.duplicate;
+      },
+    };
+    return sendMessage(to, id, name, value, options);
   }
 
   /**

@@ -49,6 +49,7 @@ import {
 } from "../workflow/control.ts";
 import {
   entriesOf,
+  inboxOf,
   JOURNAL_LOST,
   type RunDetails,
   type RunStatus,
@@ -262,9 +263,10 @@ export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun =
   const run =
     details.run ?? ((isRun || RUN_HEADER in job.headers) && !hasJobSteps(job) ? unbegun(job) : undefined);
   if (run === undefined) return brief;
+  const saved = readSaved(job.saved);
   let entries: readonly Entry[];
   try {
-    entries = await entriesOf(queue, readSaved(job.saved));
+    entries = await entriesOf(queue, saved);
   } catch (error) {
     if (!(error instanceof JournalLostError)) throw error;
     const lost = brief.resultLost && { resultLost: "The store has lost it" };
@@ -276,9 +278,10 @@ export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun =
   const steps = calls.filter(({ kind, state }) => kind === "step" && state === "done");
   const children = calls.flatMap(({ child }) => child ?? []);
   const last = journal.entries.at(-1);
+  const inbox = inboxOf(journal, saved, job);
   return {
     ...details,
-    run: { ...run, ...timeline },
+    run: { ...run, ...timeline, ...(inbox.length > 0 && { inbox }) },
     steps: Object.fromEntries(steps.map(({ name, value }) => [name, value])),
     ...(details.waitingFor && { waitingFor: waitsOf([...journal.open]) }),
     ...(children.length > 0 && { children }),

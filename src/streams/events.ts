@@ -10,27 +10,44 @@ import type { PeekedJob } from "../broker.ts";
 import { readResult } from "../define/result.ts";
 import { readSaved } from "../define/saved.ts";
 import { shownValue } from "../define/values.ts";
+import { partsOf } from "./parts.ts";
+import type { StreamText } from "./reading.ts";
 
 /** The id of a stream's last event. */
 export const LAST_ID = "end";
 
-export class JobEvents {
-  /** When the last event was sent, in Unix milliseconds. */
-  changedAt: number;
-  /** The length of the reader's text, and hashes of its text, state and progress. */
-  readonly #seen: Record<"length" | "text" | "state" | "progress", number>;
-  /** The reader's text, once it is known. */
-  #text: string | undefined;
-  #saved: string | undefined;
+/** The numbers in the id of an event. The ids of earlier releases end with `changedAt`. */
+const SEEN = ["length", "text", "state", "progress", "changedAt", "final", "stream", "draft"] as const;
+const EMPTY = fnv1a("");
 
-  /** Without a usable id, the reader gets everything. */
-  constructor(lastEventId: string, now: number) {
-    const numbers = /^([\da-z]{1,9}\.){4}[\da-z]{1,9}$/.test(lastEventId) ? lastEventId.split(".") : [];
-    const [length = 0, text = fnv1a(""), state = 0, progress = 0, at = now] = numbers.map((digits) =>
-      Number.parseInt(digits, 36),
-    );
-    this.#seen = { length, text, state, progress };
-    this.changedAt = at;
+export class JobEvents {
+  /**
+   * The length of the reader's text, the part of it that is final, and the time of its last event. The other
+   * fields are hashes. `text` covers only what is not final.
+   */
+  readonly #seen: Record<(typeof SEEN)[number], number>;
+  readonly #sendsEdits: boolean;
+  /** True until the first event of text. */
+  #isNew = true;
+  /** True if the reader lacks text that is stored. */
+  isBehind = false;
+
+  /**
+   * Without a usable id, the reader gets everything.
+   *
+   * @param sendsEdits true for Eddy's own client, which takes the stored text, and can replace its end.
+   */
+  constructor(lastEventId: string, now: number, sendsEdits: boolean) {
+    const numbers = /^([\da-z]{1,9}\.){4,7}[\da-z]{1,9}$/.test(lastEventId) ? lastEventId.split(".") : [];
+    const given = numbers.map((digits, index) => [SEEN[index], Number.parseInt(digits, 36)]);
+    const none = Object.fromEntries(SEEN.map((name) => [name, 0]));
+    this.#seen = { ...none, text: EMPTY, changedAt: now, ...Object.fromEntries(given) };
+    this.#sendsEdits = sendsEdits;
+  }
+
+  /** When the last event was sent, in Unix milliseconds. */
+  get changedAt(): number {
+    return this.#seen.changedAt;
   }
 
   /** True if the reader has had an event of the job. */
@@ -38,17 +55,13 @@ export class JobEvents {
     return this.#seen.state !== 0;
   }
 
-  /** Returns the events for all changes, or an empty text. */
-  changes({ state, saved = "" }: PeekedJob, now: number): string {
-    const ofState = this.#valueEvent("state", state, now);
-    if (saved === this.#saved) return ofState;
-    this.#saved = saved;
-    const { progress, output } = readSaved(saved);
-    const text = output?.chunks.map(([one]) => one).join("") ?? "";
-    return ofState + this.#valueEvent("progress", progress, now) + this.#textEvent(text, now);
+  /** Returns the position from which the stream with this id has to be read. */
+  startOf(id: string): number {
+    return fnv1a(id) === this.#seen.stream ? this.#seen.final : 0;
   }
 
-  #valueEvent(type: "state" | "progress", value: unknown, now: number): string {
+  /** Returns the event for a change, or an empty text. */
+  valueEvent(type: "state" | "progress", value: unknown, now: number): string {
     if (value === undefined) return "";
     const hash = fnv1a(JSON.stringify(value));
     if (hash === this.#seen[type]) return "";
@@ -56,23 +69,57 @@ export class JobEvents {
     return this.#event(type, value, now);
   }
 
-  #textEvent(text: string, now: number): string {
+  /** Returns the events that turn the reader's text into this one, or an empty text. */
+  textEvents(stream: StreamText, isRunning: boolean, now: number): string {
     const seen = this.#seen;
-    const start = text.slice(0, seen.length);
-    const isKept = this.#text === undefined ? fnv1a(start) === seen.text : start === this.#text;
-    const added = text.slice(seen.length);
-    this.#text = text;
-    if (isKept && added === "") return "";
-    seen.length = text.length;
-    seen.text = isKept ? fnv1a(added, seen.text) : fnv1a(text);
-    return isKept ? this.#event("text", added, now) : this.#event("reset", text, now);
+    const from = this.startOf(stream.id);
+    const text = stream.text.slice(from - stream.start);
+    const had = seen.length - from;
+    const draft = stream.draft === undefined ? 0 : fnv1a(stream.draft);
+    const isFirst = this.#isNew && this.#sendsEdits;
+    this.#isNew = false;
+    this.isBehind = stream.hasMore;
+    // The reader has published text that is not saved yet.
+    if (had > text.length && isRunning && draft !== 0 && draft === seen.draft)
+      return isFirst ? this.#event("edit", { at: seen.length, text: "" }, now) : "";
+    const isKept = had <= text.length && fnv1a(text.slice(0, had)) === seen.text;
+    Object.assign(seen, { stream: fnv1a(stream.id), draft, final: from });
+    if (!isKept) Object.assign(seen, { length: from, text: EMPTY });
+    if (!isKept && from > 0 && !this.#sendsEdits) {
+      // The event `reset` replaces everything, so the reader needs the final text again too.
+      Object.assign(seen, { length: 0, final: 0 });
+      this.isBehind = true;
+      return this.#event("reset", "", now);
+    }
+    const at = seen.length;
+    const parts = partsOf(text.slice(at - from), stream.hasMore);
+    const advance = (added: string): void => {
+      seen.length += added.length;
+      const final = Math.max(seen.final, Math.min(stream.final, seen.length));
+      seen.text =
+        final === seen.final ? fnv1a(added, seen.text) : fnv1a(text.slice(final - from, seen.length - from));
+      seen.final = final;
+    };
+    advance("");
+    if (this.#sendsEdits) {
+      const added = parts.map(({ stored }) => stored).join("");
+      advance(added);
+      const edit = { at, text: added, hasMore: stream.hasMore || undefined };
+      return isFirst || !isKept || added !== "" ? this.#event("edit", edit, now) : "";
+    }
+    if (!isKept && parts[0]?.part.type !== "text")
+      parts.unshift({ part: { type: "text", text: "" }, stored: "" });
+    const events = parts.map(({ part, stored }, index) => {
+      advance(stored);
+      if (part.type === "value") return this.#event("value", part.value, now);
+      return this.#event(isKept || index > 0 ? "text" : "reset", part.text, now);
+    });
+    return events.join("");
   }
 
   #event(type: string, data: unknown, now: number): string {
-    this.changedAt = Math.floor(now);
-    const { length, text, state, progress } = this.#seen;
-    const id = [length, text, state, progress, this.changedAt].map((one) => one.toString(36)).join(".");
-    return message(id, type, data);
+    this.#seen.changedAt = Math.floor(now);
+    return message(SEEN.map((name) => this.#seen[name].toString(36)).join("."), type, data);
   }
 }
 

@@ -9,10 +9,8 @@
 import type { Verdict } from "../broker.ts";
 import { isFinal, type StepRecord } from "../define/saved.ts";
 import { TooLargeError } from "../errors.ts";
-import type { Chunk, OutputEdit } from "./chunks.ts";
+import { type Chunk, MOST_OUTPUT, type OutputEdit } from "./chunks.ts";
 
-/** The most characters of a job's output. */
-const MOST_OUTPUT = 250_000;
 /** The characters that a stored chunk adds to its text and its step's key. */
 const CHUNK_OVERHEAD = 10;
 
@@ -32,7 +30,7 @@ export class Output {
   /** The parts with expected text. */
   readonly #open: Set<Part>;
   readonly #records: ReadonlyMap<string, StepRecord>;
-  readonly #changed: (at: number) => void;
+  readonly #changed: (at: number, isAppended: boolean) => void;
   #length = 0;
   /** The characters that count against the limit. */
   #size = 0;
@@ -41,7 +39,7 @@ export class Output {
   constructor(
     chunks: readonly Chunk[],
     records: ReadonlyMap<string, StepRecord>,
-    changed: (at: number) => void,
+    changed: (at: number, isAppended: boolean) => void,
   ) {
     this.#records = records;
     this.#changed = changed;
@@ -75,7 +73,8 @@ export class Output {
       part = { text: "", expected: "", after, step, reachedAfter: after };
       this.#parts.splice(index + 1, 0, part);
     }
-    this.#changed(this.#endOf(part));
+    const at = this.#endOf(part);
+    this.#changed(at, at === this.#length);
     this.#extend(part, rest);
     this.#length += rest.length;
   }
@@ -141,7 +140,7 @@ export class Output {
     this.#length -= part.expected.length;
     part.expected = "";
     this.#open.delete(part);
-    this.#changed(this.#endOf(part));
+    this.#changed(this.#endOf(part), false);
   }
 
   /** Returns the position behind a part, which is usually the last one. */

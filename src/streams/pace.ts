@@ -1,11 +1,17 @@
 /**
- * Decides how often a job saves its output, and how often a stream polls the job.
+ * Decides how often a job saves or publishes its output, and how often a stream polls the job.
  *
  * @module
  */
 
 /** The shortest time between two saves, and between two polls, in milliseconds. */
 export const LIVE_MS = 100;
+
+/** A job publishes its text this often, in milliseconds. After a pause, so many texts may go at once. */
+export const PUBLISH_MS = 200;
+export const PUBLISH_BURST = 4;
+/** How often a job that publishes also saves, in milliseconds: with a listener, and without one. */
+export const SAVE_BESIDE_PUBLISH_MS = { heard: 5_000, unheard: 2_000 } as const;
 
 /** Text, progress and notes get requests of their own until a drain has used this share of its requests. */
 const LIVE_SHARE = 0.5;

@@ -38,7 +38,8 @@ export async function streamResponse(options: StreamOptions, request: Request): 
     return refusal(405, { error, code: "wrong-method", allow: METHODS }, { Allow: METHODS.join(", ") });
   }
   const [, query] = request.url.split(/\?(.*)/);
-  const grant = await readToken(secret, new URLSearchParams(query).get("token") ?? "");
+  const parameters = new URLSearchParams(query);
+  const grant = await readToken(secret, parameters.get("token") ?? "");
   if (grant === undefined || grant.expiresAt <= platform.wallNow()) {
     const fault = grant === undefined ? "is missing or wrong" : "has expired";
     const error = `The stream token ${fault}. Send a new one as the parameter token`;
@@ -58,7 +59,8 @@ export async function streamResponse(options: StreamOptions, request: Request): 
   const cancelled = new AbortController();
   // When the reader hangs up, some servers cancel the body, and others abort the request.
   const signal = AbortSignal.any([cancelled.signal, request.signal, ...(stopping ? [stopping] : [])]);
-  const texts = follow({ broker, platform, queue, grant, lastEventId, log, signal });
+  const sendsEdits = parameters.has("edits");
+  const texts = follow({ broker, platform, queue, grant, lastEventId, sendsEdits, log, signal });
   return new Response(bodyOf(texts, cancelled), { headers });
 }
 

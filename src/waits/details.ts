@@ -17,6 +17,8 @@ export interface JobWait {
   /** When it ends or times out, in Unix milliseconds. */
   readonly until?: number;
   readonly child?: JobRef;
+  /** True for `run.receive`, whose kind is `signal`. */
+  readonly isMessage?: true;
 }
 
 export interface WaitDetails {

@@ -4,10 +4,9 @@
  * @module
  */
 import { type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
-import { lossesOf } from "../define/json_losses.ts";
-import { keepableJson } from "../define/result.ts";
+import { plainJson } from "../define/result.ts";
 import { decodeValue, encodeValue } from "../define/values.ts";
-import { InvalidOptionError, NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
 import { invalid } from "../util/validate.ts";
 
@@ -27,10 +26,10 @@ const SENT_AT = "@";
 export type Signalled = "delivered" | "repeated" | "ended";
 
 /** Returns a signal's name or a job's id as brokers store it. */
-export function storedName(what: "name" | "id", text: string): string {
+export function storedName(what: "name" | "id", text: string, purpose = "for a signal"): string {
   const stored = storedId(text);
   if (isJobId(stored)) return stored;
-  throw invalid(what, text, "for a signal", "expected a short text without control characters");
+  throw invalid(what, text, purpose, "expected a short text without control characters");
 }
 
 /**
@@ -62,15 +61,6 @@ export async function sendSignal(
   throw new TooLargeError(
     `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}. If the signals are many, let the job go on in a new one`,
   );
-}
-
-function plainJson(value: unknown, what: string): string {
-  const { json, why = "cannot be written as JSON" } = keepableJson(value);
-  if (json === undefined) throw new InvalidOptionError(`${what}: its value ${why}. Send plain data`);
-  const { bytes } = lossesOf(value, json);
-  if (bytes !== undefined)
-    throw new InvalidOptionError(`${what}: its value has an instance of ${bytes}. Send bytes as base64`);
-  return json;
 }
 
 export function unknownReceiver(queue: string, id: string): UnknownJobError {

@@ -24,6 +24,8 @@ import type { Steps } from "../job_steps/steps/steps.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { tagsOf } from "../run_list/entries.ts";
+import { storedForm } from "../streams/chunks.ts";
+import { LiveText } from "../streams/live.ts";
 import { LIVE_MS, saveWithinMs } from "../streams/pace.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import type { Duration } from "../util/duration.ts";
@@ -56,13 +58,14 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   readonly claimedAt: number;
   #body: unknown;
   #decision: Outcome | undefined;
-  // The next six are only made for handlers that use them.
+  // The next seven are only made for handlers that use them.
   #abort: JobAbort | undefined;
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
   #calls: JobCalls | undefined;
   #execution: Execution | undefined;
   #followUps: FollowUps | undefined;
+  #live: LiveText | undefined;
   #hasEnded = false;
   /** True if the handler has ended without steps, and the job only waits for its calls of `job.enqueue`. */
   #isClosed = false;
@@ -306,12 +309,26 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     if ((this.#followUps?.lastStep ?? 0) >= (lastSaved?.[1].order ?? 0)) this.#saveLive(SAVE_WITHIN_MS);
   }
 
-  write(text: string): void {
+  write(content: unknown): void {
     this.#mustSupport("save", "job.write");
-    if (typeof text !== "string") throw invalid("type", typeof text, "for job.write", "expected a string");
+    const text = storedForm(content, "job.write");
     if (this.#hasEnded) return;
     const step = this.steps?.enqueuingScope.key;
-    if (this.work.write(text, this.#followUps?.lastStep ?? 0, step)) this.#saveLive(LIVE_MS);
+    if (this.work.write(text, this.#followUps?.lastStep ?? 0, step)) this.wrote();
+  }
+
+  /** See {@linkcode RunJob.wrote}. */
+  wrote(): void {
+    const { platform, publish } = this.#context;
+    if (publish === undefined) return this.#saveLive(LIVE_MS);
+    this.#live ??= new LiveText({
+      platform,
+      unsaved: () => (this.canSave ? this.stored.unsavedText : undefined),
+      publish: (text) => publish(this.#delivery.id, text),
+      save: (withinMs) => this.#saveLive(withinMs),
+      affordedMs: () => this.#affordedMs,
+    });
+    this.#live.changed(this.stored.draft);
   }
 
   note(text: string): void {
@@ -396,12 +413,13 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** The work that the handler saves with the job. */
   get work(): SavedWork {
-    const { maxJobBytes } = this.#context;
+    const { maxJobBytes, platform, publish } = this.#context;
     this.#work ??= new SavedWork(
       this.id,
       this.#delivery.saved,
       this.#context.budget && this.freeAttempts + 1,
       maxJobBytes === undefined ? undefined : new JobSize(this.#delivery, maxJobBytes),
+      publish && (() => platform.randomId()),
     );
     return this.#work;
   }
@@ -428,10 +446,15 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** Saves what only onlookers wait for. In a drain, the handler's own requests come first. */
   #saveLive(withinMs: number): void {
-    const used = this.#context.budget?.usedShare ?? 0;
-    const affordedMs = used > 0 && this.stored.hadLongRun ? Infinity : saveWithinMs(used);
-    this.hasLiveSaves ||= used > 0 && affordedMs !== Infinity;
+    const affordedMs = this.#affordedMs;
+    this.hasLiveSaves ||= affordedMs > 0 && affordedMs !== Infinity;
     this.#save(Math.max(withinMs, affordedMs));
+  }
+
+  /** The shortest time between two requests for onlookers, in milliseconds. 0 if requests are free. */
+  get #affordedMs(): number {
+    const used = this.#context.budget?.usedShare ?? 0;
+    return used === 0 ? 0 : this.stored.hadLongRun ? Infinity : saveWithinMs(used);
   }
 
   /** See {@linkcode SavedWork.hasStream}. */
@@ -473,6 +496,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     this.#hasEnded = true;
     this.steps?.stop(this.#endedBefore("job.step"));
     this.#abort?.end();
+    this.#live?.end();
   }
 
   get #isTooLate(): boolean {

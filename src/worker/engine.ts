@@ -5,6 +5,7 @@
  * @module
  */
 import type { Save, Verdict } from "../broker.ts";
+import type { UnsavedText } from "../streams/live.ts";
 import type { Outcome } from "./outcome.ts";
 
 export interface PendingSave {
@@ -20,6 +21,9 @@ export interface Work {
   readonly hasWaitingStep: boolean;
   /** True if the job has used much of a drain's budget in vain, since its last finished step. */
   readonly hadLongRun: boolean;
+  /** See `streams/live.ts`. Both are undefined unless the broker can publish. */
+  readonly draft: string | undefined;
+  readonly unsavedText: UnsavedText | undefined;
   /** Returns a save with all changes that the broker has not confirmed. */
   nextSave(canAppend: boolean): PendingSave;
   confirm(save: PendingSave): void;

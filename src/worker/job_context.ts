@@ -29,6 +29,8 @@ export interface JobContext<Job = never> {
   pause(forMs: number): Promise<void>;
   /** Has the broker store what a job saved, within this time. */
   save(job: Job, withinMs: number): void;
+  /** Undefined if the broker cannot publish. */
+  readonly publish?: ((id: string, text: string) => Promise<boolean>) | undefined;
   /** True if another worker may have the job, for example because the event loop was blocked. */
   mayBeLost(job: Job): boolean;
   /** Ends a job's run as if its handler had returned, or thrown this error. */

@@ -387,6 +387,9 @@ export class WorkerLoop implements JobRunner {
       budget,
       pause: (forMs) => outsideHandlers(platform, () => consumer.pause(forMs)),
       save: (job, withinMs) => consumer.save(job, withinMs),
+      publish:
+        queue.publish &&
+        (async (...args) => (await outsideHandlers(platform, () => queue.publish?.(...args))) === true),
       signal: (...signal) => outsideHandlers(platform, () => consumer.signal(...signal)),
       signalsOf: (id) => outsideHandlers(platform, () => consumer.signalsOf(id)),
       leave: (job, error) => consumer.handlers.leave(job, error),

@@ -89,8 +89,9 @@ export class RecordKeeper implements ScheduleKeeper {
   }
 
   protected readonly sweep = (due: RecordPage): Promise<boolean> => {
-    const now = this.context.platform.wallNow();
-    return sweepDue({ queue: this.#queue, send: this.send, now, keepDoneMs: this.#host?.keepDoneMs }, due);
+    const { platform, log } = this.context;
+    const keepDoneMs = this.#host?.keepDoneMs;
+    return sweepDue({ queue: this.#queue, send: this.send, now: platform.wallNow(), keepDoneMs, log }, due);
   };
 
   protected readonly send: Send = async (verb, call, requests = 1) => {

@@ -7,7 +7,8 @@
 import type { Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
-import type { Chunk } from "../streams/chunks.ts";
+import { type Chunk, textOf } from "../streams/chunks.ts";
+import type { UnsavedText } from "../streams/live.ts";
 import { Output } from "../streams/output.ts";
 import type { PendingSave } from "./engine.ts";
 
@@ -47,7 +48,12 @@ export class SavedText {
   /** The same for the saves that the broker has not confirmed, with the version of the last one. */
   #unconfirmed: { readonly at: number; readonly version: number } | undefined;
 
-  constructor(text: string | undefined, mostBytes = Infinity) {
+  readonly #newDraft: (() => string) | undefined;
+  #hasOwnDraft = false;
+
+  /** @param newDraft returns a random id. Undefined if the broker cannot publish. */
+  constructor(text: string | undefined, mostBytes = Infinity, newDraft?: () => string) {
+    this.#newDraft = newDraft;
     const { steps = {}, records = {}, output, ...fields } = readSaved(text);
     this.fields = fields;
     this.results = new Map(Object.entries(steps));
@@ -68,23 +74,33 @@ export class SavedText {
   /** Returns the output, which the first call creates. */
   beginOutput(): Output {
     if (this.output !== undefined) return this.output;
-    this.#outputChanged(0);
+    this.#outputChanged(0, true);
     return this.#openOutput([]);
   }
 
   #openOutput(chunks: readonly Chunk[]): Output {
     this.#room = Math.min(this.#room, MOST_REPLACED_IN_STREAM);
-    this.output = new Output(chunks, this.records, (at) => this.#outputChanged(at));
+    this.output = new Output(chunks, this.records, (...change) => this.#outputChanged(...change));
     return this.output;
   }
 
-  #outputChanged(at: number): void {
+  #outputChanged(at: number, isAppended: boolean): void {
+    if (this.#newDraft && !(isAppended && this.#hasOwnDraft)) this.change({ draft: this.#newDraft() });
+    this.#hasOwnDraft = true;
     if (!this.hasUnsentOutput) this.change({});
     this.#unsentAt = Math.min(this.#unsentAt, at);
   }
 
   get hasUnsentOutput(): boolean {
     return this.#unsentAt !== Infinity;
+  }
+
+  get unsavedText(): UnsavedText | undefined {
+    const { draft } = this.fields;
+    const at = Math.min(this.#unsentAt, this.#unconfirmed?.at ?? Infinity);
+    return draft && this.output && at < Infinity
+      ? [draft, at, textOf(this.output.editFrom(at).chunks)]
+      : undefined;
   }
 
   get version(): number {

@@ -54,11 +54,11 @@ export class SavedWork implements Work {
   /** True if the broker has delivered saved steps, or confirmed a save of this run. */
   wasStored: boolean;
 
-  constructor(jobId: string, text?: string, freeIfKilled?: number, size?: JobSize) {
+  constructor(jobId: string, text?: string, freeIfKilled?: number, size?: JobSize, newDraft?: () => string) {
     this.#freeIfKilled = freeIfKilled;
     this.#jobId = jobId;
     this.#size = size;
-    this.#text = new SavedText(text, size?.roomBytes);
+    this.#text = new SavedText(text, size?.roomBytes, newDraft);
     const { results, records, fields } = this.#text;
     this.wasStored = records.size > 0;
     const earlier = [...records].sort(([, a], [, b]) => a.order - b.order);
@@ -239,6 +239,14 @@ export class SavedWork implements Work {
 
   get output(): Output | undefined {
     return this.#text.output;
+  }
+
+  get draft(): string | undefined {
+    return this.#saved.draft;
+  }
+
+  get unsavedText(): Work["unsavedText"] {
+    return this.#text.unsavedText;
   }
 
   /** True if the job has text or progress, which a browser may follow. */

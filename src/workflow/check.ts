@@ -107,6 +107,7 @@ export async function misfitOf(
     running: new Set(),
     signals: [],
     signalsAt: now(),
+    hasTakenKept: true,
     deadlineMs: at === undefined || hadEnded ? undefined : workflow.deadlineMs,
   };
   const [command] = plan(journal, situation);

@@ -19,7 +19,7 @@ import { didYouMean, isPlain } from "../util/validate.ts";
 import { type Signalled, sendSignal } from "../waits/signal.ts";
 import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./details.ts";
 import { Journal } from "./journal.ts";
-import { deletePages, JournalLostError, lateWritesMs } from "./pages.ts";
+import { deletePages, JournalLostError, lateWritesMs, pagesOfRun } from "./pages.ts";
 import { controlsIn, controlValue } from "./signals.ts";
 import type { ControlTarget } from "./target.ts";
 
@@ -169,9 +169,9 @@ export async function deleteJob(target: ControlTarget, id: string): Promise<bool
     // A restarted run also has the record of its earlier end. And a job may have ended just now.
     await queue.forget?.(job.id);
   });
-  const { run, pages } = readSaved(job.saved);
-  if (run !== undefined && (pages || job.state === "held"))
-    await deletePages(queue, run, pages, { keepOwnerMs: lateWritesMs(broker) });
+  for (const [run, pages] of pagesOfRun(readSaved(job.saved)))
+    if (pages > 0 || job.state === "held")
+      await deletePages(queue, run, pages, { keepOwnerMs: lateWritesMs(broker) });
   return true;
 }
 

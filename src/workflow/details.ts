@@ -9,7 +9,9 @@ import type { CallKind, Entry } from "../define/saved_run.ts";
 import { type Status, statusOf } from "../define/status.ts";
 import { decodeValue } from "../define/values.ts";
 import type { PlainError } from "../errors.ts";
+import { shownId } from "../names.ts";
 import { errorOfChild } from "../waits/answers.ts";
+import { readMessage, unreadIn, withEarly } from "./inbox.ts";
 import { type Call, hasFailed, isStep, type Journal } from "./journal.ts";
 import { readJournal } from "./pages.ts";
 
@@ -40,6 +42,13 @@ export interface LogLine {
 export interface RunEvent {
   readonly at: number;
   readonly type: "cancelled" | "paused" | "resumed" | "restarted" | "woken";
+}
+
+export interface UnreadMessage {
+  readonly name: string;
+  readonly value: unknown;
+  /** Unix milliseconds. */
+  readonly sentAt: number;
 }
 
 /** Times are Unix milliseconds. */
@@ -76,6 +85,8 @@ export interface RunDetails {
   /** The log lines and the events, oldest first. Both are set only if `calls` is. */
   readonly log?: readonly LogLine[] | undefined;
   readonly events?: readonly RunEvent[] | undefined;
+  /** The messages that it has not received, oldest first. Unset if there are none, and in lists of jobs. */
+  readonly inbox?: readonly UnreadMessage[] | undefined;
 }
 
 type Timeline = { readonly [Field in "calls" | "log" | "events"]: NonNullable<RunDetails[Field]> };
@@ -138,6 +149,12 @@ export function timelineOf(entries: readonly Entry[], { calls }: Journal): Timel
     log: lines.map(({ at, level, text, step }) => ({ at, level, text, step: calls[step ?? -1]?.label })),
     events,
   };
+}
+
+export function inboxOf(journal: Journal, saved: Saved, { signals = [] }: PeekedJob): UnreadMessage[] {
+  return unreadIn(journal, withEarly(saved, signals))
+    .map(readMessage)
+    .map(({ name, json, sentAt }) => ({ name: shownId(name), value: decodeValue(json), sentAt }));
 }
 
 function callOf(call: Call, history: readonly AttemptDetails[] | undefined): CallDetails {

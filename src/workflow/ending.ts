@@ -3,16 +3,18 @@
  *
  * @module
  */
-import { type JobMessage, type JobRef, MEMBER_HEADER, type Verdict } from "../broker.ts";
+import { type JobMessage, type JobRef, MEMBER_HEADER, type Signal, type Verdict } from "../broker.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
 import { lostResult, MOST_RESULT_LENGTH } from "../define/result.ts";
 import type { Control, Halt } from "../define/saved_run.ts";
 import { encodeValue } from "../define/values.ts";
 import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
+import { shownId } from "../names.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
 import { withFailureJob } from "../worker/failure_jobs.ts";
+import { MOST_REMEMBERED, readMessage, unreadIn, withEarly } from "./inbox.ts";
 import { Journal } from "./journal.ts";
 import { lateWritesMs } from "./pages.ts";
 import type { Returned } from "./replay.ts";
@@ -21,10 +23,16 @@ import { type Conclusion, goingOn, type RunState, setStatus, suspended } from ".
 
 /** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */
 export async function finished(
-  { journal, log, now }: RunState,
+  { journal, text, signals, log, now }: RunState,
   returned: Returned | undefined,
 ): Promise<Conclusion | undefined> {
   if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
+  const unread = "value" in returned ? unreadIn(journal, withEarly(text.fields, signals)) : [];
+  if (unread.length > 0)
+    log.warn("The workflow has returned, and its unread messages are dropped", {
+      messages: unread.length,
+      first: shownId(readMessage(unread[0] as Signal).name),
+    });
   const dropped = [...journal.open].filter(({ kind }) => kind !== "child").map(({ label }) => label);
   if (dropped.length > 0)
     log.warn("The workflow has returned before these waits. Await them, or use run.race", {
@@ -47,14 +55,14 @@ export async function finished(
 
 /** Returns the verdict of a run that is restarted. */
 export function restarted(run: RunState, control: Control): Verdict {
-  const { journal, text, outbox, signals, now } = run;
+  const { context, journal, text, outbox, signals, now } = run;
   const { from } = control;
   journal.add({ type: "control", at: now, ...control });
   // An earlier restart has taken back the call to begin with.
   if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
   for (const call of journal.open) if (call.id !== undefined) outbox.cancel(call);
+  text.clearStream(lateWritesMs(context.broker));
   if (from === undefined) return begunAgain(run, journal.body, now, control);
-  text.removeOutput(([, after]) => after > from);
   return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
 }
 
@@ -95,7 +103,8 @@ function begunAgain(run: RunState, body: string | undefined, since: number, rest
   const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
   text.clear(context.platform.randomId(), lateWritesMs(context.broker));
   const journal = new Journal([], (entry) => text.add(entry));
-  journal.add({ type: "begin", at: since, body });
+  const received = [...run.journal.received].slice(-MOST_REMEMBERED);
+  journal.add({ type: "begin", at: since, body, received: received.length > 0 ? received : undefined });
   if (restart !== undefined) journal.add({ type: "control", at: now, ...restart });
   return suspended({ ...run, journal }, now, forgets);
 }

@@ -15,7 +15,7 @@ import type { Workflow } from "../define/workflow.ts";
 import { hasExpired } from "../enqueue/new_jobs.ts";
 import { describeThrown } from "../errors.ts";
 import { shownId } from "../names.ts";
-import { LIVE_MS } from "../streams/pace.ts";
+import { storedForm } from "../streams/chunks.ts";
 import { plainError } from "../util/plain_error.ts";
 import { invalid } from "../util/validate.ts";
 import type { Ending, Engine } from "../worker/engine.ts";
@@ -26,7 +26,9 @@ import { Attempts, type StepWork } from "./attempts.ts";
 import { keptResult } from "./child_results.ts";
 import type { LogLine } from "./details.ts";
 import { finished, redriven, restarted } from "./ending.ts";
+import { withEarly } from "./inbox.ts";
 import { type Call, isStep, Journal } from "./journal.ts";
+import { takeKept } from "./kept_messages.ts";
 import { LOG_IS_FULL, MOST_LOG_LENGTH, recordingLog } from "./log.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
 import { JournalLostError, readJournal } from "./pages.ts";
@@ -66,6 +68,8 @@ export interface RunJob extends Omit<RunFields, "body"> {
   readonly spending: JobSpending | undefined;
   /** Has the broker store the run's changes within this time. */
   save(withinMs: number, isForOnlookers: boolean): void;
+  /** Brings the new end of the run's stream to its readers. */
+  wrote(): void;
 }
 
 export class Execution implements Engine {
@@ -165,7 +169,7 @@ export class Execution implements Engine {
     if (isNew) text.set({ run: platform.randomId() });
     const { entries, round } = this.#journal;
     const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
-    const isFirstTime = isEmpty && round === 0 && !saved.output?.chunks.length;
+    const isFirstTime = isEmpty && round === 0 && !saved.hasWritten;
     if (isNew) this.#journal.add({ type: "begin", at: this.#now });
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
@@ -177,7 +181,7 @@ export class Execution implements Engine {
       log: recordingLog(this.#job.log, (level, text) => this.#log(level, text)),
       now: () => this.#now,
       progress: (value: unknown) => this.#progress(value),
-      write: (text: string) => this.#write(text),
+      write: (content: unknown) => this.#write(content),
     };
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
@@ -221,8 +225,12 @@ export class Execution implements Engine {
   #recorded(entry: Entry): void {
     const { text } = this.work;
     text.add(entry);
-    const isFailure = entry.type === "stop" || (entry.type === "end" && entry.error !== undefined);
-    if (isFailure) text.removeOutput(([, , step]) => step === String(entry.call));
+    if (entry.type === "stop" || entry.type === "end") {
+      const call = this.#journal.calls[entry.call] as Call;
+      // A step that was closed keeps what it has written, unless it runs again.
+      const isKept = call.isClosed ? !this.#journal.unsure.has(call) : entry.type === "end" && !entry.error;
+      if (isStep(call)) text.endOutput(String(call.number), isKept);
+    }
     if (entry.type === "start") setStatus(text, "running");
     if (entry.type === "control") this.work.wasControlled = true;
     if (entry.type !== "log") this.work.recorded();
@@ -249,10 +257,11 @@ export class Execution implements Engine {
       if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
       return outcome && this.#settle(call, outcome);
     }
-    const { restart } = work.text.fields;
-    const signals: readonly Signal[] = restart
-      ? [...this.#signals, [restart.id, controlValue(restart)]]
-      : this.#signals;
+    const { restart, hasTakenKept = false } = work.text.fields;
+    const signals = withEarly(
+      work.text.fields,
+      restart ? [...this.#signals, [restart.id, controlValue(restart)]] : this.#signals,
+    );
     const { deadlineMs } = this.#workflow;
     const situation = {
       now: this.#now,
@@ -260,6 +269,7 @@ export class Execution implements Engine {
       running,
       signals,
       signalsAt: this.#signalsAt,
+      hasTakenKept,
       deadlineMs,
     };
     const commands = plan(this.#journal, situation);
@@ -300,6 +310,8 @@ export class Execution implements Engine {
         break;
       case "refresh":
         return this.#refresh();
+      case "takeKept":
+        return this.#takeKept();
       case "wait":
         await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#nextReadAt));
         break;
@@ -366,6 +378,22 @@ export class Execution implements Engine {
     }
   }
 
+  /** Returns false if the broker could not be asked. */
+  async #takeKept(): Promise<boolean> {
+    const { text } = this.work;
+    if (!this.#canRead) return false;
+    try {
+      const { signals, write } = await takeKept(this.#context.readRecords, this.#job.delivery.id, this.#now);
+      text.set({ early: [...signals, ...(text.fields.early ?? [])], hasTakenKept: true });
+      if (write !== undefined) text.put(write);
+      return true;
+    } catch (error) {
+      this.#job.spending?.noticeLimit(error);
+      this.#readFailedAt = this.#now;
+      return false;
+    }
+  }
+
   // --- calls ---
 
   #stepOf(call: Call): StepWork {
@@ -425,7 +453,8 @@ export class Execution implements Engine {
   }
 
   /** Records an outcome, and lets the function go on if it awaits that. */
-  async #settle(call: Call, { value, isHidden, error, stack, failure }: CallOutcome): Promise<void> {
+  async #settle(call: Call, outcome: CallOutcome): Promise<void> {
+    const { value, isHidden, message, error, stack, failure } = outcome;
     const isAwaited = this.#replay.awaits(call);
     const isHeld = isAwaited || call.kind === "undo" ? undefined : true;
     this.#journal.add({
@@ -434,6 +463,7 @@ export class Execution implements Engine {
       call: call.number,
       value,
       isHidden,
+      message,
       error,
       stack,
       failure,
@@ -481,15 +511,12 @@ export class Execution implements Engine {
     return { state, step: call?.label, error: call?.lastError?.replace(/^\w*Error: /, "") };
   }
 
-  #write(text: string): void {
-    if (typeof text !== "string") throw invalid("text", text, "for run.write", "expected a string");
+  #write(content: unknown): void {
+    const text = storedForm(content, "run.write");
     const attempt = this.#attempts.current;
     if (text === "" || this.#ending !== undefined || attempt?.end !== undefined) return;
-    const step = attempt?.call.number;
-    this.work.text.write(
-      step === undefined ? [text, this.#journal.calls.length] : [text, step + 1, String(step)],
-    );
-    this.#job.save(LIVE_MS, true);
+    this.work.text.write(text, attempt && String(attempt.call.number));
+    this.#job.wrote();
   }
 
   // --- what the worker calls ---

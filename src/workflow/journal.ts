@@ -55,6 +55,8 @@ export class Journal {
   isPaused = false;
   /** The ids of the controls that were carried out. */
   readonly controls = new Set<string>();
+  /** The names of the signals whose messages it has received, oldest first. A `rewind` removes none. */
+  readonly received = new Set<string>();
   body: string | undefined;
   /** When the run began, or was last restarted. */
   since = 0;
@@ -117,6 +119,7 @@ export class Journal {
       case "begin":
         this.body = entry.body;
         this.since = entry.at;
+        for (const name of entry.received ?? []) this.received.add(name);
         return;
       case "change":
         return void this.changes.add(entry.name);
@@ -139,6 +142,7 @@ export class Journal {
         call.isStarted = false;
         call.isCut = false;
         call.outcome = entry;
+        if (entry.message !== undefined) this.received.add(entry.message);
         this.unsure.delete(call);
         if (call.kind === "step" && !hasFailed(call)) this.undoable.add(call);
         if (call.kind === "undo" && hasFailed(call)) this.failedUndos.push(call);
@@ -252,5 +256,5 @@ export function isStep({ kind }: Call): boolean {
 
 /** True for a call that a signal ends. */
 export function isListening({ kind }: Call): boolean {
-  return kind === "signal" || kind === "child";
+  return kind === "signal" || kind === "message" || kind === "child";
 }

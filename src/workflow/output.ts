@@ -1,47 +1,74 @@
 /**
- * The text that a run has written, in the form that streams read.
+ * The end of a run's stream, which is saved with its job.
  *
  * @module
  */
 import { TooLargeError } from "../errors.ts";
-import type { Chunk, OutputEdit } from "../streams/chunks.ts";
+import { type Chunk, MOST_OUTPUT, type OutputEdit } from "../streams/chunks.ts";
+import { STREAM_PAGE_LENGTH } from "./pages.ts";
 
-const MOST_OUTPUT = 250_000;
 /** The characters that a stored chunk adds to its text. */
 const CHUNK_OVERHEAD = 16;
 
-/** A chunk's `after` is the number of calls before it, and its `step` the number of the call that wrote it. */
+/**
+ * A chunk names its step while that runs, because the attempt may still fail. The text before the first such
+ * chunk is final. Positions count from the first character that is not in a page.
+ */
 export class RunOutput {
-  #chunks: [...Chunk][];
-  length: number;
+  #chunks: [...Chunk][] = [];
+  length = 0;
 
   constructor(chunks: readonly Chunk[] = []) {
-    this.#chunks = chunks.map((chunk) => [...chunk]);
-    this.length = chunks.reduce((sum, [text]) => sum + text.length, 0);
+    this.#replace(chunks);
+  }
+
+  get #finalLength(): number {
+    const [text = "", , step] = this.#chunks[0] ?? [];
+    return step === undefined ? text.length : 0;
   }
 
   /** Returns the position of the text. */
-  write([text, after, step]: Chunk): number {
-    if (this.length + text.length + (this.#chunks.length - 1) * CHUNK_OVERHEAD > MOST_OUTPUT)
+  write(text: string, step: string | undefined): number {
+    const at = this.length;
+    if (at - this.#finalLength + text.length + (this.#chunks.length - 2) * CHUNK_OVERHEAD > MOST_OUTPUT)
       throw new TooLargeError(
-        `Cannot write more text: run.write takes ${MOST_OUTPUT} characters. Store the text elsewhere, or use run.continue`,
+        `Cannot write more: run.write takes ${MOST_OUTPUT} characters at once, and as many while a step that has written runs. Split the work into several steps`,
       );
-    const last = this.#chunks.at(-1);
-    if (last?.[1] === after && last[2] === step) last[0] += text;
-    else this.#chunks.push(step === undefined ? [text, after] : [text, after, step]);
-    this.length += text.length;
-    return this.length - text.length;
+    this.#add(text, step);
+    return at;
   }
 
-  /** Returns the position of the first character that was removed, or undefined if none was. */
-  remove(isGone: (chunk: Chunk) => boolean): number | undefined {
-    const first = this.#chunks.findIndex(isGone);
+  #add(text: string, step: string | undefined): void {
+    const last = this.#chunks.at(-1);
+    if (last !== undefined && last[2] === step) last[0] += text;
+    else this.#chunks.push(step === undefined ? [text, 0] : [text, 0, step]);
+    this.length += text.length;
+  }
+
+  #replace(chunks: readonly Chunk[]): void {
+    [this.#chunks, this.length] = [[], 0];
+    for (const [text, , step] of chunks) this.#add(text, step);
+  }
+
+  /** Keeps or removes the text of an attempt that has ended. Returns its position, if it has written any. */
+  end(step: string, isKept: boolean): number | undefined {
+    const chunks = this.#chunks;
+    const first = chunks.findIndex((chunk) => chunk[2] === step);
     if (first < 0) return undefined;
-    const lengthOf = (chunks: readonly Chunk[]): number =>
-      chunks.reduce((sum, [text]) => sum + text.length, 0);
-    this.#chunks = this.#chunks.filter((chunk) => !isGone(chunk));
-    this.length = lengthOf(this.#chunks);
-    return lengthOf(this.#chunks.slice(0, first));
+    const at = chunks.slice(0, first).reduce((sum, [text]) => sum + text.length, 0);
+    this.#replace(
+      chunks.flatMap((chunk): Chunk[] => (chunk[2] !== step ? [chunk] : isKept ? [[chunk[0], 0]] : [])),
+    );
+    return at;
+  }
+
+  /** Removes as much final text as fills whole pages, and returns those. */
+  takePages(): string[] {
+    const length = Math.floor(this.#finalLength / STREAM_PAGE_LENGTH);
+    if (length === 0) return [];
+    const [[text] = [""], ...rest] = this.#chunks;
+    this.#replace([[text.slice(length * STREAM_PAGE_LENGTH), 0], ...rest]);
+    return Array.from({ length }, (_, n) => text.slice(n * STREAM_PAGE_LENGTH, (n + 1) * STREAM_PAGE_LENGTH));
   }
 
   /** Returns the edit that writes everything behind the first `at` characters. */

@@ -1,10 +1,9 @@
 /**
  * The records that hold a journal once it has outgrown its job. Together its pages are one text, with an entry
- * on each line. Each page is written once.
+ * on each line. Each page is written once. A run's stream has pages too, under an id of its own.
  *
- * One more record names the job that owns the pages. It comes due from time to time, so that a
- * worker can delete
- * the pages of a job that is gone.
+ * One more record names the job that owns the pages. It comes due from time to time, so that a worker can
+ * delete the pages of a job that is gone.
  *
  * @module
  */
@@ -31,7 +30,9 @@ export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) 
 export const RUN_PREFIX = "run:";
 /** The range of the owners' names. A semicolon sorts right after a colon. */
 export const OWNERS = { after: "run:owner:", before: "run:owner;" } as const;
-const PAGE_VERSION = "1";
+export const PAGE_VERSION = "1";
+/** Each page of a stream holds this many characters, as JSON. */
+export const STREAM_PAGE_LENGTH = 16_000;
 /** An owner first comes due after this time, in milliseconds. */
 export const FIRST_SWEEP_MS = 600_000;
 
@@ -55,6 +56,12 @@ export interface Owner {
   readonly wasMissed?: true;
   /** True while `eddy move` brings the job. */
   readonly isArriving?: true;
+}
+
+/** Returns the ids under which a run keeps pages, with the number of those. */
+export function pagesOfRun({ run, pages = 0, stream }: SavedRun): Map<string, number> {
+  const counts = new Map(run === undefined ? [] : [[run, pages]]);
+  return stream === undefined ? counts : counts.set(stream.id, stream.pages);
 }
 
 export function ownerName(run: string): string {

@@ -5,6 +5,7 @@
  */
 import type { Signal } from "../broker.ts";
 import type { CallOutcome, Control, Halt } from "../define/saved_run.ts";
+import { isMessage, lengthOf } from "./inbox.ts";
 import { type Call, isListening, isStep, type Journal } from "./journal.ts";
 import { answeredCalls, newControls } from "./signals.ts";
 
@@ -30,6 +31,8 @@ export interface Situation {
   readonly signals: readonly Signal[];
   /** When the job had exactly these signals. */
   readonly signalsAt: number;
+  /** False until the messages that were kept for the run are among the signals. */
+  readonly hasTakenKept: boolean;
   readonly deadlineMs: number | undefined;
 }
 
@@ -47,6 +50,8 @@ export type Command =
   | { readonly type: "undo"; readonly call: Call }
   /** Asks the broker for the job's signals. */
   | { readonly type: "refresh" }
+  /** Asks it for the messages that were kept for the run. */
+  | { readonly type: "takeKept" }
   /** Waits for the running steps, but not beyond this time. */
   | { readonly type: "wait"; readonly until: number }
   /** The rest end the delivery. No step runs then. */
@@ -58,6 +63,9 @@ export type Command =
 
 /** A signal counts as late if it was sent this long after a timer, in milliseconds. Clocks differ. */
 const CLOCK_SLACK_MS = 1_000;
+
+/** Received messages may fill this many characters of the inbox before the run suspends to remove them. */
+const MOST_RECEIVED_LENGTH = 20_000;
 
 const CANCELLED: Halt = {
   reason: "cancelled",
@@ -113,6 +121,9 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   if (finished !== undefined) return [{ type: "undo", call: finished }];
   const outcomes = planOutcomes(journal, situation);
   if (outcomes.length > 0) return outcomes;
+  const mayLeave = running.size === 0 && !fn.hasEnded && journal.received.size > 0;
+  if (mayLeave && lengthOf(signals.filter(([name]) => journal.received.has(name))) > MOST_RECEIVED_LENGTH)
+    return [{ type: "suspend", until: now }];
   const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);
   if (due.length > 0) return due.map((call) => ({ type: "start", call }));
@@ -131,8 +142,12 @@ function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
 }
 
 /** Returns the outcomes that are known: those from before a rewind, and then signals and times in their order. */
-function planOutcomes(journal: Journal, { now, signals, signalsAt }: Situation): Command[] {
+function planOutcomes(journal: Journal, situation: Situation): Command[] {
+  const { now, fn, signalsAt, hasTakenKept } = situation;
   const open = [...journal.open];
+  if (!hasTakenKept && open.some(({ kind }) => kind === "message")) return [{ type: "takeKept" }];
+  // A function that has ended leaves its messages unread.
+  const signals = fn.hasEnded ? situation.signals.filter((one) => !isMessage(one)) : situation.signals;
   const timers = open
     .filter((call) => !isUnstarted(call) && (call.dueAt ?? Infinity) <= now)
     .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));

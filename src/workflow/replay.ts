@@ -66,6 +66,8 @@ export class Replay implements FunctionState {
   /** The number of the journal's lines that the function has repeated or added. */
   #position = 0;
   #isInTurn = false;
+  /** The number of turns so far. */
+  turns = 0;
 
   constructor(journal: Journal, host: ReplayHost) {
     this.#journal = journal;
@@ -131,6 +133,7 @@ export class Replay implements FunctionState {
 
   async #turn(begin: () => void): Promise<void> {
     this.#isInTurn = true;
+    this.turns += 1;
     begin();
     await this.#host.quiet();
     this.#isInTurn = false;
@@ -198,6 +201,11 @@ export class Replay implements FunctionState {
 
   #lose(call: Call): void {
     if (this.#made.get(call)?.place === undefined) this.losers.add(call);
+  }
+
+  /** True if the function has neither got a call's outcome, nor let it lose a race. */
+  isOpen(call: Call): boolean {
+    return !this.losers.has(call) && this.#made.get(call)?.place === undefined;
   }
 
   /** True if a wait has ended without its signal, or has lost a race. */

@@ -51,6 +51,8 @@ export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
 /** No method needs `this`, so the function can take them apart. */
 export function createRun(fields: RunFields, workflow: Workflow, replay: Replay, host: RunHost): Run {
   const waits = new Map<string, Call | undefined>();
+  /** The receives of each name that may be open, and the turn that has made them. */
+  const receives = new Map<string, { readonly turn: number; readonly calls: (Call | undefined)[] }>();
   const once =
     <Args extends unknown[]>(effect: (...args: Args) => void) =>
     (...args: Args): void => {
@@ -64,6 +66,12 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
   };
   const timeoutOf = (timeout: WaitOptions["timeout"], purpose: string): number | undefined =>
     timeout === undefined ? undefined : untilOf("timeout", timeout, purpose);
+  const untilSignal = (method: string, name: string, options: WaitOptions): number | undefined => {
+    const purpose = purposeOf(method, name);
+    if (!isJobId(storedId(name))) throw invalid("name", name, purpose, "expected a shorter text");
+    assertKnownFields(`wait for ${name}`, "", options, WAIT_FIELDS);
+    return timeoutOf(options.timeout, purpose);
+  };
   const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): PlannedJob => {
     const given = [withBody(queue, body, options)];
     const [job] = toNewJobs(host.target, queue, given, (value) => encodeBody(queue.codec, value, refuse));
@@ -87,16 +95,29 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       });
     },
     waitFor(name: string, options: WaitOptions = {}): Promise<unknown> {
-      const purpose = purposeOf("waitFor", name);
-      if (!isJobId(storedId(name))) throw invalid("name", name, purpose, "expected a shorter text");
-      assertKnownFields(`wait for ${name}`, "", options, WAIT_FIELDS);
+      const until = untilSignal("waitFor", name, options);
       const earlier = waits.get(name);
       if (earlier !== undefined && !replay.leftSignal(earlier))
         throw new InvalidOptionError(
-          `A run receives the signal "${name}" only once. Give each signal its own name, or close the earlier wait with run.race`,
+          `A run receives the signal "${name}" only once. Use run.receive for several, or close the earlier wait with run.race`,
         );
-      const promise = replay.call({ kind: "signal", name, until: timeoutOf(options.timeout, purpose) });
+      const promise = replay.call({ kind: "signal", name, until });
       waits.set(name, replay.callOf(promise));
+      return promise;
+    },
+    receive(name: string, options: WaitOptions = {}): Promise<unknown> {
+      const until = untilSignal("receive", name, options);
+      const { turn, calls = [] } = receives.get(name) ?? {};
+      const isTogether = turn === replay.turns;
+      if (!isTogether && calls.some((call) => call !== undefined && replay.isOpen(call)))
+        throw new InvalidOptionError(
+          `An earlier run.receive("${name}") is still open, and would take the next message. Await it, or close it with run.race`,
+        );
+      const promise = replay.call({ kind: "message", name, until });
+      receives.set(name, {
+        turn: replay.turns,
+        calls: [...(isTogether ? calls : []), replay.callOf(promise)],
+      });
       return promise;
     },
     invoke(

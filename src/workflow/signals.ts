@@ -8,6 +8,7 @@ import type { CallOutcome, Control } from "../define/saved_run.ts";
 import { storedId } from "../names.ts";
 import { readAnswer } from "../waits/answers.ts";
 import { isUsersSignal, readSignal } from "../waits/signal.ts";
+import { isMessage, readMessage, unreadIn } from "./inbox.ts";
 import type { Call, Journal } from "./journal.ts";
 
 /** Stands before the JSON of a control. */
@@ -28,7 +29,10 @@ export function newControls(journal: Journal, signals: readonly Signal[]): Contr
   return controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
 }
 
-/** Returns the open calls that these signals end, in the order of their arrival. Leaves out later signals. */
+/**
+ * Returns the open calls that these signals end, in the order of their arrival. Leaves out later signals. A
+ * message comes alone, because the function may ask for the next one by another name.
+ */
 export function answeredCalls(
   journal: Journal,
   signals: readonly Signal[],
@@ -39,8 +43,23 @@ export function answeredCalls(
   const open = [...journal.open];
   const waits = new Map(open.filter(({ kind }) => kind === "signal").map((one) => [storedId(one.name), one]));
   const children = new Map(open.map((one) => [one.id, one]));
+  const receives = Map.groupBy(
+    open.filter(({ kind }) => kind === "message"),
+    ({ name }) => storedId(name),
+  );
   for (const signal of signals) {
     const [name, text] = signal;
+    if (isMessage(signal)) {
+      if (receives.size === 0 || journal.received.has(name)) continue;
+      const message = readMessage(signal);
+      const [receive] = receives.get(message.name) ?? [];
+      if (receive === undefined) continue;
+      // Senders' clocks differ, and no message may overtake a late one.
+      if (message.sentAt > sentBy) receives.clear();
+      else
+        return answered.size > 0 ? answered : answered.set(receive, { value: message.json, message: name });
+      continue;
+    }
     const call = (isUsersSignal(signal) ? waits : children).get(name);
     if (call === undefined || answered.has(call)) continue;
     if (call.kind === "child") {
@@ -54,10 +73,11 @@ export function answeredCalls(
   return answered;
 }
 
-/** Returns the names of the answers and controls that the journal no longer needs. */
+/** Returns the names of the answers, controls and messages that the journal no longer needs. */
 export function usedSignals(journal: Journal, signals: readonly Signal[]): string[] {
   const needed = new Set([...journal.open].map(({ id }) => id));
   for (const signal of signals) if (newControls(journal, [signal]).length > 0) needed.add(signal[0]);
+  for (const [name] of unreadIn(journal, signals)) needed.add(name);
   return signals.flatMap((signal) => (isUsersSignal(signal) || needed.has(signal[0]) ? [] : signal[0]));
 }
 

@@ -54,6 +54,8 @@ export class RunStore implements Work {
       canAppend: broker.capabilities.has("append") && broker.capabilities.has("verdictAppend"),
       roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
       now: () => Math.floor(platform.wallNow()),
+      randomId: () => platform.randomId(),
+      hasDrafts: context.publish !== undefined,
     });
   }
 
@@ -64,6 +66,14 @@ export class RunStore implements Work {
 
   get hasWaitingStep(): boolean {
     return this.#needed > this.#confirmed;
+  }
+
+  get draft(): string | undefined {
+    return this.text.fields.draft;
+  }
+
+  get unsavedText(): Work["unsavedText"] {
+    return this.text.unsavedText;
   }
 
   /** Call when the journal has a new entry. */

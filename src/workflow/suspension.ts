@@ -10,6 +10,7 @@ import { cutErrorText } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { JobContext } from "../worker/job_context.ts";
 import type { Outcome } from "../worker/outcome.ts";
+import { unreadIn } from "./inbox.ts";
 import { type Call, isListening, isStep, type Journal } from "./journal.ts";
 import type { Outbox } from "./outbox.ts";
 import { usedSignals } from "./signals.ts";
@@ -64,8 +65,11 @@ export function suspended(
   const isWaiting = until > now && !journal.isPaused && text.fields.status !== "blocked";
   text.set({ awaits: isWaiting ? waitsOf(open).slice(0, MOST_SHOWN_WAITS) : [] });
   if (children.length > 0 || text.fields.listed) text.set({ listed: children.length > 0 ? started : 0 });
+  if (text.fields.early?.length) text.set({ early: unreadIn(journal, text.fields.early) });
   // Producers and workers of earlier releases wake a job only by name.
-  const named = open.filter(isListening).slice(0, MOST_SHOWN_WAITS);
+  const named = open
+    .filter((call) => isListening(call) && call.kind !== "message")
+    .slice(0, MOST_SHOWN_WAITS);
   const wait = {
     names: [ANY_SIGNAL, ...named.map(({ id, name }) => id ?? storedId(name)).filter(isJobId)],
     seen: signals.length,
@@ -83,7 +87,11 @@ export function waitsOf(open: readonly Call[]): OpenWait[] {
     const { kind, name, label, dueAt: until, queue = "", id, isStarted } = call;
     if (kind === "enqueue" || (isStep(call) && (isStarted || until === undefined))) return [];
     const shown =
-      kind === "step" || kind === "undo" ? ({ kind: "retry", name: label } as const) : { kind, name };
+      kind === "step" || kind === "undo"
+        ? ({ kind: "retry", name: label } as const)
+        : kind === "message"
+          ? ({ kind: "signal", name, isMessage: true } as const)
+          : { kind, name };
     return [
       { ...shown, ...(until !== undefined && { until }), ...(id !== undefined && { child: { queue, id } }) },
     ];

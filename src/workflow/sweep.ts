@@ -13,11 +13,23 @@ import {
   type QueueRecord,
   type RecordPage,
 } from "../broker.ts";
+import type { LogSink } from "../define/log.ts";
 import { readSaved } from "../define/saved.ts";
+import { shownId } from "../names.ts";
 import { DUE } from "../run_list/due.ts";
 import { unlistCleared } from "../run_list/removal.ts";
 import { sweepList } from "../run_list/sweep.ts";
-import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, type Send } from "./pages.ts";
+import { ignoreRejection } from "../util/async.ts";
+import { KEPT_PREFIX, keptIn } from "./kept_messages.ts";
+import {
+  deletePages,
+  FIRST_SWEEP_MS,
+  OWNERS,
+  type Owner,
+  ownerWrite,
+  pagesOfRun,
+  type Send,
+} from "./pages.ts";
 import type { ControlTarget } from "./target.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
@@ -33,11 +45,12 @@ export interface SweepDeps {
   readonly now: number;
   /** How long the queue keeps done jobs, in milliseconds. Undefined if that is unknown. */
   readonly keepDoneMs: number | undefined;
+  readonly log?: LogSink | undefined;
 }
 
 /** True for a due record that belongs to runs, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
-  return name.startsWith(OWNERS.after) || name.startsWith(DUE);
+  return [OWNERS.after, DUE, KEPT_PREFIX].some((prefix) => name.startsWith(prefix));
 }
 
 /** Handles some of the due records of runs. Returns false if another worker is doing the same. */
@@ -46,6 +59,8 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   const owners = records.filter(({ name }) => name.startsWith(OWNERS.after));
   const ofList = records.find(({ name }) => name.startsWith(DUE));
   if (ofList !== undefined) await sweepList(deps, ofList);
+  const kept = records.filter(({ name }) => name.startsWith(KEPT_PREFIX));
+  if (kept.length > 0 && !(await dropKept(deps, kept))) return false;
   if (hasMore && owners.length > MOST_OWNERS) {
     // So many owners may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
@@ -64,6 +79,23 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   return true;
 }
 
+/** Deletes the messages whose runs have not come in time. Returns false if one of the records has changed. */
+async function dropKept({ queue, send, log }: SweepDeps, records: readonly QueueRecord[]): Promise<boolean> {
+  const writes = records.map(({ name, version }) => ({
+    name,
+    ifVersion: version,
+    version,
+    value: undefined,
+  }));
+  if (!(await send("writeRecords", () => queue.writeRecords(writes, [])))) return false;
+  for (const { id, messages } of records.map(keptIn)) {
+    const fields = { queue: queue.name, job: shownId(id), messages: messages.length };
+    if (messages.length > 0)
+      ignoreRejection(log?.("warn", "No run has come for these messages, so they are dropped", fields));
+  }
+  return true;
+}
+
 /** Looks up an owner's job. Returns the owner's next value, and in how many milliseconds it is due. */
 async function review(
   { queue, send, now, keepDoneMs = Infinity }: SweepDeps,
@@ -74,17 +106,14 @@ async function review(
   // No lookup finds a job in the batch of an interrupted move.
   const batch = wasMissed && (await send("moveOut", async () => queue.moveOut?.(0)));
   const job = await send("find", () => queue.find(id));
-  const saved = readSaved(job?.saved);
+  const owned = pagesOfRun(readSaved(job?.saved));
   // Two jobs can share an id, and the lookup shows only one of them.
-  if (job === undefined || (job.state === "done" && saved.run !== run))
+  if (job === undefined || (job.state === "done" && !owned.has(run)))
     return wasMissed && !batch
       ? [{ at, pages }, 0]
       : [{ job: id, at, pages, wasMissed: true }, FIRST_SWEEP_MS];
   const gapMs = Math.min(now - at, LONGEST_GAP_MS, (job.doneAt ?? Infinity) + keepDoneMs - now);
-  return [
-    { job: id, at, pages: saved.run === run ? saved.pages : pages },
-    Math.max(FIRST_SWEEP_MS, Math.ceil(gapMs)),
-  ];
+  return [{ job: id, at, pages: owned.get(run) ?? pages }, Math.max(FIRST_SWEEP_MS, Math.ceil(gapMs))];
 }
 
 /** Call after the jobs of these states were cleared. */

@@ -1,6 +1,6 @@
 /**
  * Keeps track of what the broker has of a run, and writes what it lacks: lines for the job's saved text, and
- * pages once the journal has outgrown the job.
+ * pages once the journal or the stream has outgrown the job.
  *
  * @module
  */
@@ -8,12 +8,27 @@ import { MOST_RECORDS, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { changeSaved, type Saved } from "../define/saved.ts";
 import type { Entry } from "../define/saved_run.ts";
-import type { Chunk } from "../streams/chunks.ts";
+import { TooLargeError } from "../errors.ts";
+import { textOf } from "../streams/chunks.ts";
+import type { UnsavedText } from "../streams/live.ts";
+import { lengthOf } from "./inbox.ts";
 import { RunOutput } from "./output.ts";
-import { FIRST_SWEEP_MS, type Owner, ownerName, type StoredJournal, toPages, type Write } from "./pages.ts";
+import {
+  FIRST_SWEEP_MS,
+  type Owner,
+  ownerName,
+  PAGE_VERSION,
+  pageName,
+  STREAM_PAGE_LENGTH,
+  type StoredJournal,
+  toPages,
+  type Write,
+} from "./pages.ts";
 
 /** The most bytes of the first entries that stay with the job, if the broker can append. */
 const MOST_INLINE = 200_000;
+/** The same for a run with a stream, whose readers fetch the job again and again. */
+const MOST_INLINE_IN_STREAM = 16_000;
 /** If it cannot, each save uploads them again. So only this many characters of the last entries stay. */
 const MOST_TAIL = 2_000;
 /** Lines may add this many characters besides entries before the text is rewritten. Streams read all lines. */
@@ -23,6 +38,8 @@ const MOST_OVERHEAD_IN_STREAM = 2_000;
 const PART_BYTES = 3_000_000;
 /** A run waits for the broker when this many bytes are on their way. */
 const MOST_UNCONFIRMED = 1_000_000;
+/** A function cannot wait between two writes, so those may go this far. */
+const MOST_WRITTEN_AT_ONCE = 3 * MOST_UNCONFIRMED;
 
 type Fields = Omit<Saved, "journal" | "output">;
 
@@ -33,6 +50,9 @@ export interface TextDeps {
   readonly roomBytes: number;
   /** Unix milliseconds. */
   now(): number;
+  randomId(): string;
+  /** True if the broker can publish. See `streams/live.ts`. */
+  readonly hasDrafts: boolean;
 }
 
 /** All changes that the broker has not confirmed. */
@@ -45,7 +65,8 @@ export class RunText {
   /** The size of the journal. */
   bytes = 0;
   readonly #deps: TextDeps;
-  readonly #output: RunOutput;
+  #output: RunOutput;
+  #hasOwnDraft = false;
   /** The entries that stay with the job, as JSON. */
   #inline: string[];
   /** The lines of the next page. */
@@ -121,36 +142,82 @@ export class RunText {
     const isPaged = this.#unpaged !== "" || (this.fields.pages ?? 0) > 0;
     this.bytes += byteLength(line);
     this.#change();
-    if (canAppend && !isPaged && this.bytes <= Math.min(MOST_INLINE, roomBytes / 4)) {
+    const mostInline = Math.min(this.fields.stream ? MOST_INLINE_IN_STREAM : MOST_INLINE, roomBytes / 4);
+    if (canAppend && !isPaged && this.bytes <= mostInline) {
       this.#inlineEdits.push([this.version, this.#inline.push(line) - 1]);
       this.#inlineLength += line.length;
     } else this.#unpaged += `${line}\n`;
   }
 
-  write(chunk: Chunk): void {
-    const at = this.#output.write(chunk);
-    this.#outputEdits.push([this.#change(), at]);
+  /** Adds to the stream. `step` names the running step that writes. */
+  write(text: string, step: string | undefined): void {
+    if (this.#unconfirmedLength > MOST_WRITTEN_AT_ONCE)
+      throw new TooLargeError(
+        "Cannot write more: the run has written megabytes at once. Await a step in between",
+      );
+    const at = this.#output.write(text, step);
+    this.set({ stream: this.fields.stream ?? { id: this.#deps.randomId(), pages: 0 }, hasWritten: true });
+    if (!this.#hasOwnDraft) this.#beginDraft();
+    this.#outputChanged(at);
   }
 
-  removeOutput(isGone: (chunk: Chunk) => boolean): void {
-    const at = this.#output.remove(isGone);
-    if (at !== undefined) this.#outputEdits.push([this.#change(), at]);
+  /** Keeps or removes the text of an attempt that has ended. */
+  endOutput(step: string, isKept: boolean): void {
+    const at = this.#output.end(step, isKept);
+    // An attempt that has crashed may have published text that was never saved.
+    if (this.fields.stream && (at === undefined ? !this.#hasOwnDraft : !isKept)) this.#beginDraft();
+    if (at !== undefined) this.#outputChanged(at);
+  }
+
+  #beginDraft(): void {
+    if (this.#deps.hasDrafts) this.set({ draft: this.#deps.randomId() });
+    this.#hasOwnDraft = true;
+  }
+
+  #outputChanged(at: number): void {
+    const added = this.#output.takePages();
+    const { id = "", pages = 0 } = this.fields.stream ?? {};
+    // New pages move all positions.
+    this.#outputEdits.push([this.#change(), added.length > 0 ? 0 : at]);
+    if (added.length === 0) return;
+    if (pages === 0) this.#writeOwner(id, { job: this.#deps.jobId, at: this.#deps.now() }, FIRST_SWEEP_MS);
+    this.set({ stream: { id, pages: pages + added.length } });
+    for (const [index, text] of added.entries())
+      this.put({ name: pageName(id, pages + index), version: PAGE_VERSION, value: JSON.stringify(text) });
+  }
+
+  get unsavedText(): UnsavedText | undefined {
+    const { draft, stream } = this.fields;
+    const at = first(this.#outputEdits);
+    if (draft === undefined || stream === undefined || at === Infinity) return undefined;
+    return [draft, stream.pages * STREAM_PAGE_LENGTH + at, textOf(this.#output.editFrom(at).chunks)];
+  }
+
+  /** Begins an empty stream, and leaves the old pages to the sweeper. Call only just before a verdict. */
+  clearStream(sweepInMs: number): void {
+    const { id = "", pages = 0 } = this.fields.stream ?? {};
+    if (pages > 0) this.#writeOwner(id, { at: this.#deps.now(), pages }, sweepInMs);
+    this.#change({ stream: undefined, draft: undefined });
+    this.#output = new RunOutput();
+    this.#mustRewrite = true;
   }
 
   /** Begins an empty journal, and leaves the old pages to the sweeper. Call only just before a verdict. */
   clear(run: string, sweepInMs: number): void {
-    const { pages = 0, progress, group, listing } = this.fields;
-    if (pages > 0) this.#writeOwner({ at: this.#deps.now(), pages }, sweepInMs);
-    this.#output.remove(() => true);
+    const { run: old = "", pages = 0, progress, group, listing, early, hasTakenKept, stream } = this.fields;
+    if (pages > 0) this.#writeOwner(old, { at: this.#deps.now(), pages }, sweepInMs);
     // Versions begin again, so that they never outgrow their digits. A verdict replaces any text.
-    this.fields = changeSaved({}, { run, progress, listing, ...(group && { group }) });
+    this.fields = changeSaved(
+      {},
+      { run, progress, listing, early, hasTakenKept, stream, ...(group && { group }) },
+    );
     [this.#inline, this.#inlineLength, this.#unpaged, this.bytes] = [[], 0, "", 0];
     this.#confirmed = 0;
     this.#mustRewrite = true;
   }
 
-  #writeOwner(owner: Owner, dueInMs: number): void {
-    const name = ownerName(this.fields.run as string);
+  #writeOwner(id: string, owner: Owner, dueInMs: number): void {
+    const name = ownerName(id);
     const version = owner.job === undefined ? "gone" : "new";
     this.put({ name, version, value: JSON.stringify(owner), dueInMs });
   }
@@ -163,7 +230,7 @@ export class RunText {
 
   #cutPages(): void {
     const { run = "", pages = 0 } = this.fields;
-    if (pages === 0) this.#writeOwner({ job: this.#deps.jobId, at: this.#deps.now() }, FIRST_SWEEP_MS);
+    if (pages === 0) this.#writeOwner(run, { job: this.#deps.jobId, at: this.#deps.now() }, FIRST_SWEEP_MS);
     const added = toPages(run, pages, this.#unpaged);
     const parts = [...(this.fields.parts ?? [0])];
     for (const [index, { value = "" }] of added.entries()) {
@@ -180,11 +247,12 @@ export class RunText {
 
   /** Returns all changes that the broker has not confirmed. A newer change thus makes up for a lost one. */
   changes(): TextChange {
-    if (this.#unpaged.length > (this.#deps.canAppend ? 0 : MOST_TAIL)) this.#cutPages();
+    if (this.#unpaged.length > (this.#deps.canAppend && !this.fields.stream ? 0 : MOST_TAIL))
+      this.#cutPages();
     if (this.#unpaged !== (this.fields.tail ?? "")) this.set({ tail: this.#unpaged });
     const writes = this.#writes.length === 0 ? {} : { writes: this.#writes.map(([, write]) => write) };
-    const needed = this.#inlineLength + this.#output.length;
-    const overhead = this.#output.length > 0 ? Math.max(MOST_OVERHEAD_IN_STREAM, needed) : MOST_OVERHEAD;
+    const needed = this.#inlineLength + this.#output.length + lengthOf(this.fields.early ?? []);
+    const overhead = this.fields.stream ? Math.max(MOST_OVERHEAD_IN_STREAM, needed) : MOST_OVERHEAD;
     const isBloated = this.#storedLength - needed > Math.min(overhead, this.#deps.roomBytes / 4);
     if (this.#mustRewrite || isBloated || !this.#deps.canAppend)
       return { saved: this.#line(this.fields, 0, this.#output.length > 0 ? 0 : Infinity), ...writes };

@@ -27,6 +27,7 @@ function commands(entries: Entry[], { running = [], ...given }: Given = {}): str
     now: 100,
     signals: [],
     signalsAt: 100,
+    hasTakenKept: true,
     deadlineMs: undefined,
     ...given,
     running: new Set(journal.calls.filter(({ number }) => running.includes(number))),

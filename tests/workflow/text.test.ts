@@ -16,6 +16,8 @@ function store() {
       canAppend,
       roomBytes: 40_000,
       now: () => 0,
+      randomId: () => "s",
+      hasDrafts: false,
     });
     text.set({ run: "r" });
     added.push({ type: "change", at: added.length, name: "n".repeat(length) });

@@ -40,6 +40,7 @@ import type {
   LogLine,
   RunDetails,
   RunEvent,
+  UnreadMessage,
 } from "../../src/workflow/details.ts";
 import type { Redriven, RefusedRun } from "../../src/workflow/redrive.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
@@ -150,6 +151,7 @@ const WAIT = shape<JobWait>({
   name: text,
   until: v.optional(described(time, "When it ends or times out, in Unix milliseconds")),
   child: v.optional(JOB_REF),
+  isMessage: v.optional(described(v.literal(true), "Set for `run.receive`, whose kind is `signal`")),
 });
 
 const PLAIN_ERROR = described(
@@ -160,7 +162,7 @@ const RUN_STATUS = v.picklist(STATUSES);
 const mark = v.optional(v.literal(true));
 const CALL = shape<CallDetails>({
   name: described(text, "Repeated names are numbered, as in `send #2`"),
-  kind: v.picklist(["step", "sleep", "signal", "child", "enqueue", "undo"]),
+  kind: v.picklist(["step", "sleep", "signal", "message", "child", "enqueue", "undo"]),
   state: v.picklist(["open", "done", "failed", "closed"]),
   at: time,
   endedAt: v.optional(time),
@@ -183,6 +185,12 @@ const CALL = shape<CallDetails>({
   child: v.optional(JOB_REF),
 });
 const RUN = shape<RunDetails>({
+  inbox: v.optional(
+    described(
+      v.array(shape<UnreadMessage>({ name: text, value: v.unknown(), sentAt: time })),
+      "The messages that it has not received, oldest first",
+    ),
+  ),
   status: RUN_STATUS,
   reason: v.optional(described(text, "Why it is blocked, or why it cannot be resumed")),
   calls: v.optional(

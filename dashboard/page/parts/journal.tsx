@@ -111,6 +111,7 @@ const ICONS: Record<CallDetails["kind"], IconName> = {
   step: "step",
   sleep: "moon",
   signal: "bolt",
+  message: "bolt",
   child: "child",
   enqueue: "send",
   undo: "undo",

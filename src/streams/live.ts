@@ -1,0 +1,67 @@
+/**
+ * Brings the text that a job has not saved yet to its readers, on brokers that can publish.
+ *
+ * A published text has all that the broker has not confirmed, so it makes up for a lost one. It names its
+ * draft. Within a draft, a stream only grows. A job begins a new one in each delivery, and whenever it takes
+ * text back. Readers use only the draft that is saved with the job.
+ *
+ * @module
+ */
+import { MOST_PUBLISHED_LENGTH } from "../broker.ts";
+import type { CancelTimer, Platform } from "../platform.ts";
+import { LIVE_MS, PUBLISH_BURST, PUBLISH_MS, SAVE_BESIDE_PUBLISH_MS } from "./pace.ts";
+
+export type UnsavedText = readonly [draft: string, at: number, text: string];
+
+/** A new draft is saved within this many milliseconds. A run's next step usually takes it along. */
+const NEW_DRAFT_MS = 20;
+
+export interface LiveTextDeps {
+  readonly platform: Platform;
+  /** The job's stream from the first position that the broker has not confirmed. Undefined if it has all. */
+  unsaved(): UnsavedText | undefined;
+  publish(text: string): Promise<boolean>;
+  save(withinMs: number): void;
+  /** The shortest time between two requests that a drain can afford, in milliseconds. */
+  affordedMs(): number;
+}
+
+export class LiveText {
+  readonly #deps: LiveTextDeps;
+  #draft: string | undefined;
+  #publishAt = -Infinity;
+  #cancelTimer: CancelTimer | undefined;
+  /** How many texts in a row nobody has listened to. */
+  #unheard = 0;
+
+  constructor(deps: LiveTextDeps) {
+    this.#deps = deps;
+  }
+
+  /** Call after each write. */
+  changed(draft: string | undefined): void {
+    const { platform, save, affordedMs } = this.#deps;
+    save(draft === this.#draft ? SAVE_BESIDE_PUBLISH_MS.heard : NEW_DRAFT_MS);
+    this.#draft = draft;
+    const paceMs = Math.max(PUBLISH_MS, affordedMs());
+    if (this.#cancelTimer !== undefined || paceMs === Infinity) return;
+    const now = platform.now();
+    this.#publishAt = Math.max(this.#publishAt + paceMs, now - PUBLISH_BURST * PUBLISH_MS);
+    this.#cancelTimer = platform.setTimer(Math.max(0, this.#publishAt - now), () => void this.#publish());
+  }
+
+  end(): void {
+    this.#cancelTimer?.();
+  }
+
+  async #publish(): Promise<void> {
+    const { unsaved, publish, save, affordedMs } = this.#deps;
+    this.#cancelTimer = undefined;
+    const text = JSON.stringify(unsaved());
+    if (text === undefined || affordedMs() === Infinity) return;
+    if (text.length > MOST_PUBLISHED_LENGTH) return save(0);
+    if (await publish(text).catch(() => false)) this.#unheard = 0;
+    // A reader may be connecting just now, or may be unable to listen.
+    else save(Math.min(LIVE_MS * 2 ** this.#unheard++, SAVE_BESIDE_PUBLISH_MS.unheard));
+  }
+}

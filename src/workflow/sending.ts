@@ -1,0 +1,194 @@
+/**
+ * Sends a message to a run's inbox.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import { type Broker, type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
+import type { EnqueueOptions } from "../define/enqueue_options.ts";
+import { changeSaved } from "../define/saved.ts";
+import { encodeValue } from "../define/values.ts";
+import {
+  InvalidOptionError,
+  NotSupportedError,
+  QueueAbsentError,
+  TooLargeError,
+  UnknownJobError,
+} from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import { sleep, withDeadline } from "../util/async.ts";
+import { type Duration, durationMs } from "../util/duration.ts";
+import { isRecord, options, validate } from "../util/validate.ts";
+import { MOST_SIGNAL_LENGTH, storedName } from "../waits/signal.ts";
+import { lengthOf, MOST_INBOX_LENGTH, messageSignal } from "./inbox.ts";
+import { changeKept, type KeptMessage } from "./kept_messages.ts";
+
+export interface SendOptions<Input = unknown> {
+  /** The sender's own id for this message. The run receives only one message with this name and id. */
+  readonly id?: string | undefined;
+  /** Starts the run with this body and these options, unless it exists. */
+  readonly start?: ({ readonly body: Input } & Omit<EnqueueOptions, "id" | "unique">) | undefined;
+  /** Keeps the message for this long if the run does not exist yet. */
+  readonly keep?: Duration | undefined;
+}
+
+/**
+ * - `delivered`: the run has the message in its inbox, or has received it before.
+ * - `started`: the run was enqueued, with the message.
+ * - `kept`: there is no such run, and the message waits for it.
+ * - `ended`: the run is done or cancelled, so the message has no effect.
+ */
+export type SendResult = "delivered" | "started" | "kept" | "ended";
+
+/** The queue that a message goes to. */
+export interface Recipient {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly name: string;
+  /** Undefined if the caller does not know the queue's handler. */
+  readonly isWorkflow: boolean | undefined;
+  readonly requestTimeoutMs: number;
+  /** @throws {QueueAbsentError} if the queue does not exist, and `create` is false. */
+  open(create: boolean): Promise<BrokerQueue>;
+  /** Checks a job. Returns a function that enqueues it with a saved text, and returns false for a duplicate. */
+  plan(job: { readonly id: string; readonly body: unknown }): Promise<(saved: string) => Promise<boolean>>;
+}
+
+const SEND = options({
+  id: v.optional(v.pipe(v.string("a text"), v.nonEmpty("a text that is not empty"))),
+  start: v.optional(
+    v.custom<{ readonly body: unknown }>(
+      (start) => isRecord(start) && "body" in start && !("id" in start),
+      "an object with the run's body, and without an id",
+    ),
+  ),
+  keep: v.optional(v.unknown()),
+});
+
+/** A run whose id is taken may take this many tries to appear, with this pause in milliseconds. */
+const APPEARS = { tries: 5, pauseMs: 100 } as const;
+
+/** See `Producer.send`. */
+export async function sendMessage(
+  to: Recipient,
+  id: string,
+  name: string,
+  value: unknown = true,
+  given: SendOptions = {},
+): Promise<SendResult> {
+  const { broker, platform } = to;
+  const purpose = "for a message";
+  const stored = storedName("id", id, purpose);
+  storedName("name", name, purpose);
+  const { id: messageId = platform.randomId(), start, keep } = validate(SEND, given, purpose);
+  const keepMs = keep === undefined ? undefined : durationMs("keep", keep as Duration, purpose);
+  const what = `Cannot send message "${name}" to run ${id}`;
+  if (start !== undefined && keep !== undefined)
+    throw new InvalidOptionError(`${what}: start and keep exclude each other. Leave one out`);
+  if (to.isWorkflow === false)
+    throw new NotSupportedError(`${what}: queue ${to.name} has a plain handler. Use a workflow, or a signal`);
+  if (!broker.capabilities.has("commit"))
+    throw new NotSupportedError(
+      `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
+    );
+  const json = encodeValue(value, `${what}: its value`);
+  if (json.length > MOST_SIGNAL_LENGTH)
+    throw new TooLargeError(
+      `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,
+    );
+  const signal = messageSignal(messageId, name, json, Math.floor(platform.wallNow()));
+  const enqueue = start && (await to.plan({ ...start, id }));
+  const sending = new Sending(to, stored, signal, what);
+  const result = await sending.deliver();
+  if (result !== undefined) return result;
+  if (keepMs !== undefined) return sending.keep(keepMs);
+  if (enqueue === undefined)
+    throw new UnknownJobError(
+      to.name,
+      id,
+      "The message was not kept. If it may come first, pass start or keep",
+    );
+  // Another sender may start the run at the same time.
+  for (let tries = 0; tries < APPEARS.tries; tries += 1) {
+    if (tries > 0) await sleep(platform, APPEARS.pauseMs);
+    if (await enqueue(JSON.stringify(changeSaved({}, { early: [signal] })))) return "started";
+    const later = await sending.deliver();
+    if (later !== undefined) return later;
+  }
+  throw new UnknownJobError(
+    to.name,
+    id,
+    "Its id is taken, so it cannot be started. The message was not kept",
+  );
+}
+
+class Sending {
+  readonly #to: Recipient;
+  readonly #id: string;
+  readonly #signal: Signal;
+  /** Begins the messages of errors. */
+  readonly #what: string;
+
+  constructor(to: Recipient, id: string, signal: Signal, what: string) {
+    this.#to = to;
+    this.#id = id;
+    this.#signal = signal;
+    this.#what = what;
+  }
+
+  /** Returns undefined if there is no such run. */
+  async deliver(): Promise<SendResult | undefined> {
+    try {
+      const result = await this.#call("signal", false, (queue) =>
+        queue.signal(this.#id, ...this.#signal, MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH),
+      );
+      if (result === "full") throw this.#full();
+      return result === "unknown" ? undefined : result === "repeated" ? "delivered" : result;
+    } catch (error) {
+      if (error instanceof QueueAbsentError) return undefined;
+      throw error;
+    }
+  }
+
+  async keep(forMs: number): Promise<SendResult> {
+    const signal = this.#signal;
+    const others = (messages: readonly KeptMessage[]): KeptMessage[] =>
+      messages.filter((one) => one.signal[0] !== signal[0]);
+    await this.#changeKept((messages) => {
+      if (others(messages).length < messages.length) return messages;
+      if (lengthOf([signal, ...messages.map((one) => one.signal)]) > MOST_INBOX_LENGTH) throw this.#full();
+      return [...messages, { signal, until: Math.floor(this.#to.platform.wallNow()) + forMs }];
+    });
+    // The run may have come, and looked for its messages, just before this one was stored.
+    const result = await this.deliver();
+    if (result !== undefined) await this.#changeKept(others);
+    return result ?? "kept";
+  }
+
+  async #changeKept(change: Parameters<typeof changeKept>[3]): Promise<void> {
+    const { platform } = this.#to;
+    for (let conflicts = 0; ; conflicts += 1) {
+      const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };
+      if (await this.#call("writeRecords", true, (queue) => changeKept(queue, this.#id, write, change)))
+        return;
+      await sleep(platform, platform.random() * Math.min(10 * 2 ** conflicts, 1_000));
+    }
+  }
+
+  async #call<T>(
+    verb: string,
+    create: boolean,
+    call: (queue: Required<BrokerQueue>) => Promise<T>,
+  ): Promise<T> {
+    const { broker, platform, requestTimeoutMs, open } = this.#to;
+    const reply = call((await open(create)) as Required<BrokerQueue>);
+    // An adapter may need several requests.
+    return withDeadline(platform, requestTimeoutMs * 4, broker.name, verb, reply);
+  }
+
+  #full(): TooLargeError {
+    return new TooLargeError(
+      `${this.#what}: its inbox is full, with up to ${MOST_INBOX_LENGTH} characters. Send it again when the run has received some`,
+    );
+  }
+}
