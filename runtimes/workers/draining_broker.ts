@@ -56,7 +56,7 @@ export class DrainingBroker implements Broker {
         if (request.settle.length > 0 || reply.claimed?.deliveries.length) await this.#confirm();
         return reply;
       },
-      signal: (id, name, value) => queue.signal(id, name, value).finally(this.#signalled),
+      signal: (...args) => queue.signal(...args).finally(this.#signalled),
     }));
   }
 
