@@ -287,9 +287,11 @@ export class SqliteQueue implements BrokerQueue {
     return found?.state;
   }
 
-  async signal(id: string, name: string, value: string): Promise<SignalResult> {
+  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
     const add = (tables: Tables, now: number): SignalResult =>
-      groupHolding(tables, this.name, id, now) ? "unknown" : signalJob(tables, id, [name, value], now);
+      groupHolding(tables, this.name, id, now)
+        ? "unknown"
+        : signalJob(tables, id, [name, value], now, reserve);
     return this.#write("signal", add, true);
   }
 

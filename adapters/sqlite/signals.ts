@@ -20,12 +20,18 @@ import type { StoredWait } from "./mailbox_rows.ts";
 import type { Tables } from "./statements.ts";
 import { runJobNow } from "./tend.ts";
 
-export function signalJob(tables: Tables, id: string, signal: Signal, now: number): SignalResult {
+export function signalJob(
+  tables: Tables,
+  id: string,
+  signal: Signal,
+  now: number,
+  reserve?: number,
+): SignalResult {
   const { sql, queue } = tables;
   const found = findJob(tables, id, ALL_STATES, now);
   if (found === undefined) return Number(sql.seen.get(queue, "ended", id)?.until) > now ? "ended" : "unknown";
   if (found.state === "done") return "ended";
-  const result = resultOfSignal(sql.mailboxes.signalsOf(found.row), signal);
+  const result = resultOfSignal(sql.mailboxes.signalsOf(found.row), signal, reserve);
   if (result === "delivered") addSignal(tables, found, signal, now);
   return result;
 }

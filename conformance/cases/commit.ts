@@ -265,6 +265,19 @@ export const commitCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "commit: a signal with a reserve leaves that much room for others",
+    needs: ["commit"],
+    async run({ queue, other }) {
+      await put(queue, "a");
+      await other.signal?.("a", "one", "x".repeat(MOST_SIGNALS_LENGTH - 2_000));
+      const value = "x".repeat(600);
+      same(await other.signal?.("a", "two", value, 1_000), "delivered", "a signal that fits");
+      same(await other.signal?.("a", "two", value, 1_000), "repeated", "the same signal again");
+      same(await other.signal?.("a", "three", value, 1_000), "full", "a signal that needs the reserve");
+      same(await other.signal?.("a", "three", value), "delivered", "that signal without a reserve");
+    },
+  },
+  {
     name: "commit: a wait can keep the children of the one before",
     needs: ["commit"],
     async run({ queue, open }) {

@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 324,
-  sqlite: 338,
-  redis: 338,
-  postgres: 338,
-  nats: 236,
+  memory: 325,
+  sqlite: 339,
+  redis: 339,
+  postgres: 339,
+  nats: 237,
   rabbitmq: 97,
 } as const;
 

@@ -129,7 +129,7 @@ export class SingleJobs {
     return found?.state;
   }
 
-  async signal(api: Api, id: string, signal: Signal): Promise<SignalResult> {
+  async signal(api: Api, id: string, signal: Signal, reserve?: number): Promise<SignalResult> {
     const { queue, lookup, records } = this.#deps;
     const found = await lookup.find(api, id);
     if (found === undefined) return (await this.#hasEndedWithSignals(api, id)) ? "ended" : "unknown";
@@ -141,7 +141,7 @@ export class SingleJobs {
     const add = async (record: JobRecord = first): Promise<JobRecord | undefined> => {
       if (hasEnded(record)) result = record.state === "done" ? "ended" : "unknown";
       else if (record.leavingUntil && record.leavingUntil > (await queue.serverNow(api))) result = "unknown";
-      else result = resultOfSignal(record.signals ?? [], signal);
+      else result = resultOfSignal(record.signals ?? [], signal, reserve);
       return result === "delivered" ? withSignal(record, signal) : undefined;
     };
     await this.#signals.add(keyOf(first), add, async (addAll) => {

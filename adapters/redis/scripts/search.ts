@@ -56,8 +56,8 @@ end
  * Searches for one job by its id, and then finds, cancels, runs or signals it.
  *
  * Arguments: generation; `find`, `cancel`, `runNow` or `signal`; the id; the states to search; the number of
- * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name
- * and the value of a signal.
+ * the place to start at; how many jobs to skip there; `1` to read long places that have no index; the name,
+ * the value and the reserve of a signal.
  *
  * Reply: `ok`; the place to go on from, 0 at the end, or -1 if an index is needed; how many jobs to skip
  * there; then, if the job was found, its state and for `find` also its record. A dead letter and a finished
@@ -88,9 +88,9 @@ export const SEARCH = script(
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
 
-local function signal(job, name, value)
+local function signal(job, name, value, reserve)
   if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end
-  if not add_signal(job, name, value, ${MOST_SIGNALS_LENGTH}) then return 'full' end
+  if not add_signal(job, name, value, ${MOST_SIGNALS_LENGTH} - reserve) then return 'full' end
   save_jobs({job})
   conclude()
   return 'delivered'
@@ -99,7 +99,7 @@ end
 -- Does the deed to a job that is not done, and returns the reply. A find returns the text.
 local function act(where, job, text, due)
   if deed == 'find' then return found(where, text, due) end
-  if deed == 'signal' then return found(where, signal(job, arg(), arg())) end
+  if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg())) end
   if deed == 'cancel' then
     cancel_job(job)
     update_groups()
