@@ -14,12 +14,15 @@ export type Subscribe = (listeners: JobListeners, onEnd: () => void) => Promise<
 
 export class JobSubscription {
   readonly #subscribe: Subscribe;
+  readonly #onClose: (() => void) | undefined;
   readonly #listeners = new JobListeners();
   #current: Promise<() => void> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(subscribe: Subscribe) {
+  /** @param onClose is called when the subscription ends, for whatever reason. */
+  constructor(subscribe: Subscribe, onClose?: () => void) {
     this.#subscribe = subscribe;
+    this.#onClose = onClose;
   }
 
   /** Resolves when the subscription is confirmed. */
@@ -46,6 +49,7 @@ export class JobSubscription {
       () => {},
     );
     this.#current = undefined;
+    this.#onClose?.();
   }
 
   #begin(): Promise<() => void> {
