@@ -18,6 +18,7 @@ const METHODS = [
   "moveOut",
   "writeRecords",
   "watchJob",
+  "publish",
 ] as const;
 
 /**
@@ -39,6 +40,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "commit",
   "groups",
   "history",
+  "publish",
   "rate",
   "sharing",
   "signals",

@@ -44,18 +44,28 @@ export class Connection {
     };
   }
 
-  /** Returns the subscription to the reports on a channel. `scripts/watched.ts` describes them. */
-  jobSubscription(channel: string, client: RedisClient): JobSubscription {
+  /**
+   * Returns the subscription to the reports on a channel. `scripts/watched.ts` describes them.
+   *
+   * @param id the job whose texts the channel carries, if it carries any.
+   */
+  jobSubscription(channel: string, client: RedisClient, id: string): JobSubscription {
     const subscription =
       this.#jobSubscriptions.get(channel) ??
-      new JobSubscription((listeners, onEnd) =>
-        client.subscribe({
-          channel,
-          silenceMs: this.options.watchSilenceMs,
-          onWake: (text) => (text ? listeners.notify(text.slice(2), text[0] === "e") : listeners.notifyAll()),
-          onCancel: () => {},
-          onEnd,
-        }),
+      new JobSubscription(
+        (listeners, onEnd) =>
+          client.subscribe({
+            channel,
+            silenceMs: this.options.watchSilenceMs,
+            onWake(text) {
+              if (!text) listeners.notifyAll();
+              else if (text[0] === "p") listeners.publish(id, text.slice(2));
+              else listeners.notify(text.slice(2), text[0] === "e");
+            },
+            onCancel: () => {},
+            onEnd,
+          }),
+        () => this.#jobSubscriptions.delete(channel),
       );
     this.#jobSubscriptions.set(channel, subscription);
     return subscription;

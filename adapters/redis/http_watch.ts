@@ -55,7 +55,7 @@ export function allowedSilenceMs(beatMs: number | undefined, silenceMs: number):
   return Math.min(silenceMs, Math.max(MIN_SILENCE_MS, beatMs * MISSED_BEATS));
 }
 
-/** Longer lines end the subscription. A wake-up has about thirty characters. */
+/** Longer lines end the subscription. There is room for a channel and `MOST_PUBLISHED_LENGTH` characters. */
 const MAX_LINE = 65_536;
 
 class Subscription {
@@ -138,8 +138,8 @@ class Subscription {
       this.#beatAt = now;
       this.#confirmed.resolve();
     } else if (data.startsWith("message,")) {
-      // `message,CHANNEL,TEXT`
-      deliver(data.slice(data.indexOf(",", 8) + 1), this.#options);
+      // `message,CHANNEL,TEXT`. The channel may contain commas.
+      deliver(data.slice(`message,${this.#options.channel},`.length), this.#options);
     }
   }
 

@@ -230,15 +230,20 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async watchJob(id: string, listener: JobListener): Promise<JobWatch> {
-    const watch = await this.#connection
-      .jobSubscription(`${this.#prefix}jobs`, this.#client)
-      .watch(id, listener);
-    const args = [id, listener.endsOnly ? "e" : "s", String(listener.forMs)];
+    const channel = `${this.#prefix}jobs${listener.onPublish ? `:${id}` : ""}`;
+    const watch = await this.#connection.jobSubscription(channel, this.#client, id).watch(id, listener);
+    const args = [id, listener.onPublish ? "p" : listener.endsOnly ? "e" : "s", String(listener.forMs)];
     const [, hasEnded] = await this.#run("watch", WATCH_JOB, args).catch(async (error: unknown) => {
       await watch.close();
       throw error;
     });
     return { ...watch, isBeforeEnd: hasEnded === 0 };
+  }
+
+  async publish(id: string, text: string): Promise<boolean> {
+    return (
+      Number(await this.#client.command("publish", "PUBLISH", `${this.#prefix}jobs:${id}`, `p ${text}`)) > 0
+    );
   }
 
   async sizes(): Promise<QueueSizes> {

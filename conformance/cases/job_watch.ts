@@ -1,4 +1,4 @@
-import type { BrokerQueue, Settlement } from "../../src/broker.ts";
+import { type BrokerQueue, MOST_PUBLISHED_LENGTH, type Settlement } from "../../src/broker.ts";
 import { same } from "../assert.ts";
 import type { CaseContext, ConformanceCase } from "../case.ts";
 import { ACK, DEAD, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
@@ -33,6 +33,18 @@ function reportsCase(what: string, verdict: Settlement["verdict"], endsOnly: boo
       await expectReport(context, other, endsOnly, what, () => queue.settle([{ delivery, verdict }]));
     },
   };
+}
+
+/** Watches a job, and collects the published texts and the number of reports. */
+async function listen(queue: BrokerQueue, id: string) {
+  const heard = { texts: [] as string[], changes: 0 };
+  const watch = await queue.watchJob!(id, {
+    endsOnly: false,
+    forMs: 60_000,
+    onChange: () => (heard.changes += 1),
+    onPublish: (text) => heard.texts.push(text),
+  });
+  return Object.assign(heard, { close: () => watch.close() });
 }
 
 export const jobWatchCases: readonly ConformanceCase[] = [
@@ -79,6 +91,69 @@ export const jobWatchCases: readonly ConformanceCase[] = [
       });
       await expectReport(context, other, true, "the end", () => settle(queue, [delivery], KEEP));
       same(calls, 0, "the calls of the closed watch");
+    },
+  },
+  {
+    name: "publish: passes exact texts to all watches of the job, and to no others",
+    needs: ["watchJob", "publish"],
+    async run({ queue, other, until }) {
+      const id = "a,/%2F*?#";
+      const [near, far, stranger] = [
+        await listen(queue, id),
+        await listen(other, id),
+        await listen(other, "a"),
+      ];
+      const texts = [
+        "",
+        " a, b ",
+        "ping",
+        "e a",
+        "cancelled a",
+        '"\\n😀\u2028',
+        "語".repeat(MOST_PUBLISHED_LENGTH),
+      ];
+      for (const text of texts) same(await queue.publish!(id, text), true, "the result of publish");
+      await queue.publish!("a", "last");
+      await until(
+        () => near.texts.length + far.texts.length >= 2 * texts.length && stranger.texts.length > 0,
+        "the texts arrive",
+      );
+      same([near.texts, far.texts, stranger.texts], [texts, texts, ["last"]], "the texts");
+      for (const one of [near, far, stranger]) await one.close();
+    },
+  },
+  {
+    name: "publish: returns false unless a watch of the job takes texts",
+    needs: ["watchJob", "publish"],
+    async run({ queue, other, open }) {
+      same(await queue.publish!("a", "1"), false, "without a watch");
+      const watches = [
+        await other.watchJob!("a", { endsOnly: false, forMs: 60_000, onChange: () => {} }),
+        await listen(other, "b"),
+        await listen((await open()).other, "a"),
+      ];
+      same(await queue.publish!("a", "2"), false, "with other watches");
+      for (const watch of watches) await watch.close();
+    },
+  },
+  {
+    name: "publish: a watch that takes texts gets its reports too, beside one that does not",
+    needs: ["watchJob", "publish", "keepDone", "save", "dedupe"],
+    async run(context) {
+      const { queue, other, until } = context;
+      await put(queue, job("a", { dedupe: true }));
+      const delivery = await takeOne(queue);
+      const heard = await listen(other, "a");
+      heard.changes = 0;
+      await queue.settle([{ delivery, verdict: { kind: "save", saved: "1" } }]);
+      await until(() => heard.changes > 0, "the watch reports the save");
+      await expectReport(context, other, true, "the end", () => {
+        heard.changes = 0;
+        return settle(queue, [delivery], KEEP);
+      });
+      await until(() => heard.changes > 0, "the watch that takes texts reports the end");
+      same(heard.texts, [], "the texts");
+      await heard.close();
     },
   },
 ];

@@ -2,6 +2,8 @@
 import { expect, test } from "bun:test";
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
 import { ACK, idsOf, put, settle, take } from "../../conformance/steps.ts";
+import type { Watch } from "../../src/broker.ts";
+import { BrokerError } from "../../src/errors.ts";
 import { testNotifiedWaits } from "../support/notified.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 import { until } from "../support/until.ts";
@@ -49,6 +51,70 @@ test("a watch that has expired costs nothing", async () => {
   await Bun.sleep(5);
   expect(await run()).toEqual(before);
   await watch.close();
+});
+
+for (const [transport, connect] of [
+  ["HTTP", () => redis.connect()],
+  ["TCP", tcp],
+] as const) {
+  test(`over ${transport}, a text costs one command, and its watch one subscription`, async () => {
+    const broker = connect();
+    const queue = broker.queue(redis.name(), LONG);
+    await queue.open();
+    const requestsOf = async (work: () => Promise<unknown>) => {
+      const before = broker.requests;
+      await work();
+      return broker.requests - before;
+    };
+    const texts: string[] = [];
+    const listener = { endsOnly: false, forMs: 60_000, onChange: () => {} };
+    // Redis learns the script.
+    await queue.watchJob!("b", listener);
+    const watches: Watch[] = [];
+    const watch = async () =>
+      watches.push(await queue.watchJob!("a", { ...listener, onPublish: (text) => texts.push(text) }));
+    expect([await requestsOf(watch), await requestsOf(watch)]).toEqual([2, 1]);
+    // The gateway pings its subscriptions, and the test resets the counts.
+    const {
+      ping: _,
+      config: __,
+      ...commands
+    } = await commandsOf(async () => {
+      expect(await requestsOf(() => queue.publish!("a", "text"))).toBe(1);
+    });
+    expect(commands).toEqual({ publish: 1 });
+    await until("both watches have the text", () => texts.length === 2);
+    for (const one of watches) await one.close();
+    await until("nobody listens", async () => !(await queue.publish!("a", "text")));
+    await watch();
+    expect(await queue.publish!("a", "text")).toBe(true);
+    await broker.close();
+  });
+}
+
+test("a watch of saves does not look for a dead letter", async () => {
+  const queue = await redis.fresh();
+  const watches: Watch[] = [];
+  const watch = async () =>
+    watches.push(await queue.watchJob!("a", { endsOnly: false, forMs: 60_000, onChange: () => {} }));
+  await watch();
+  expect(await commandsOf(watch)).not.toHaveProperty("zrangebylex");
+  for (const one of watches) await one.close();
+});
+
+test("a user who may not publish texts gets an error, and can go on", async () => {
+  const name = redis.name();
+  await redis.server.command("ACL", "SETUSER", "few", "on", ">pw", "~*", "+@all", `&eddy:{${name}}:wake`);
+  const broker = new RedisTcpBroker({
+    url: redis.server.url.replace("//", "//few:pw@"),
+    onWarning: () => {},
+  });
+  const queue = broker.queue(name, LONG);
+  await queue.open();
+  await expect(queue.publish!("a", "text")).rejects.toBeInstanceOf(BrokerError);
+  await put(queue, "a");
+  expect(await take(queue)).toHaveLength(1);
+  await broker.close();
 });
 
 test("the caller polls again when its subscription breaks", async () => {

@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 325,
-  sqlite: 339,
-  redis: 339,
-  postgres: 339,
-  nats: 237,
+  memory: 328,
+  sqlite: 342,
+  redis: 342,
+  postgres: 342,
+  nats: 240,
   rabbitmq: 97,
 } as const;
 
@@ -135,6 +135,7 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       groups: "the adapter stores only jobs",
       signals: "the adapter stores only jobs",
       history: "the adapter stores only jobs",
+      publish: "the adapter cannot watch jobs",
       writeRecords: "the adapter stores only jobs",
       simulatedTime: "a real server's clock cannot be moved",
       sizes: "AMQP does not count the jobs that workers hold",

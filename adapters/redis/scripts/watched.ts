@@ -5,7 +5,9 @@
  * kind is `e` if only the job's end matters, and otherwise `s`. An empty id stands for all jobs. Every script
  * reads the field with the queue's state, so a queue without watches pays no command.
  *
- * A report is `e ID` or `s ID` on the channel `jobs`.
+ * A report is `e ID` or `s ID` on the channel `jobs`. A watch that takes published texts has the kind `p`, and
+ * listens on `jobs:ID` instead. The texts arrive there as `p TEXT`. So do its reports, because over HTTP a
+ * second channel would take a second connection.
  *
  * @module
  */
@@ -23,7 +25,9 @@ local id, kind, ends = arg(), arg(), now + arg()
 if not state.generation then return {'absent'} end
 -- No end would delete this watch. Only with NewJob.unique can a newer job run beside the one that is done.
 if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok', 1} end
-local may_have_ended = state.keys == '2' or call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1]
+-- Callers with other kinds read the job anyway.
+local may_have_ended = kind ~= 'e' or state.keys == '2' or
+  call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1]
 local last, entries = string.match(state.watched or '0', '^(%d+)()')
 entries = string.sub(state.watched or '', entries)
 if #entries > ${MOST_LENGTH} then id = '' end
@@ -43,11 +47,11 @@ local function report(record, is_end)
   local watched = state.watched
   local id = watched and id_of(record)
   if not id then return end
-  local kind = is_end and '|' or '|s'
-  local is_named = contains(watched, ' ' .. id .. kind)
-  if not (is_named or contains(watched, ' ' .. kind)) then return end
-  try('PUBLISH', PREFIX .. 'jobs', (is_end and 'e ' or 's ') .. id)
-  if not (is_named and is_end) then return end
+  local function has(kind) return contains(watched, ' ' .. id .. kind) or contains(watched, ' ' .. kind) end
+  local text = (is_end and 'e ' or 's ') .. id
+  if has('|s') or is_end and has('|e') then try('PUBLISH', PREFIX .. 'jobs', text) end
+  if has('|p') then try('PUBLISH', PREFIX .. 'jobs:' .. id, text) end
+  if not (is_end and contains(watched, ' ' .. id .. '|')) then return end
   watched = string.gsub(watched, ' ([^|]*)|%S+', {[id] = ''})
   state.watched = contains(watched, ' ') and watched
   if state.watched then try('HSET', QUEUE, 'watched', watched) else try('HDEL', QUEUE, 'watched') end
