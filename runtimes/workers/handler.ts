@@ -9,7 +9,7 @@ import { getPath } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
 import type { LogSink } from "../../src/define/log.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { type AppOptions, createApp } from "../../src/http/app.ts";
+import { type AppOptions, createInvocationApp } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
 import { DrainLock } from "../../src/http/drain.ts";
 import type { Platform } from "../../src/platform.ts";
@@ -67,12 +67,11 @@ export function createWorkersHandler<Env>(options: WorkersHandlerOptions<Env>): 
       return closed(options.token === undefined ? "none" : token ? "unusable" : "unset", log);
     const readToken = health ? undefined : options.readToken?.(env);
     const withApp = async (broker: Broker) => {
-      const { fetch } = createApp({
+      const { fetch } = createInvocationApp({
         ...options.http,
         definition: definitionOf(options.definition, env),
         broker,
         platform,
-        requireToken: true,
         // `/health` needs no token. A random one keeps everything else closed.
         token: usable ? token : platform.randomId(),
         ...(readToken ? { readToken } : {}),

@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { MiddlewareHandler } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
@@ -25,18 +26,19 @@ import {
   whole,
 } from "../util/validate.ts";
 import type { RunningWorker } from "../worker/worker.ts";
-import { accessOf, guard } from "./auth.ts";
+import { accessOf, guard, tokenGuard } from "./auth.ts";
 import { batchRoute } from "./batch.ts";
 import { doctorRoute } from "./doctor.ts";
 import { DrainLock, drainRoute } from "./drain.ts";
 import { enqueueRoutes } from "./enqueue.ts";
-import { eventRoute } from "./events.ts";
+import { type EventResponder, eventResponder, eventRoute } from "./events.ts";
 import { groupRoutes } from "./groups.ts";
-import { Health } from "./health.ts";
+import { Health, type WorkerFault, watchWorker } from "./health.ts";
 import { PastDrains, WorkerHistory } from "./history.ts";
 import { historyRoute } from "./history_route.ts";
 import { jobRoutes } from "./jobs.ts";
-import { METRICS_TYPE, metricsOf } from "./monitoring.ts";
+import { METRICS_TYPE, metricsOf, ownMetricsOf } from "./monitoring.ts";
+import { OtherQueues } from "./other_queues.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
@@ -110,14 +112,49 @@ const APP = options({
  */
 export function createApp(options: AppOptions): Hono {
   const checked = validate(APP, options, "for the HTTP app");
-  const { broker, platform, worker, token, readToken, requireToken, stopping } = checked;
+  const { broker, platform, worker } = checked;
+  const { definition } = options;
+  const guarded = guard(checked);
+  const declared = definition?.queues.map(({ handler }) => handler.queue.name);
+  const others = declared && new OtherQueues(broker, platform, declared);
+  if (worker === undefined) return assemble(checked, definition, guarded, { others });
+  const history = new WorkerHistory({ worker, broker, platform });
+  return assemble(checked, definition, guarded, {
+    others,
+    history,
+    workerFault: watchWorker(worker),
+    respondWithEvents: eventResponder(worker, platform),
+    ownMetrics: () => ownMetricsOf(worker, history),
+  });
+}
+
+/** Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}. */
+export function createInvocationApp(options: Omit<AppOptions, "worker" | "requireToken">): Hono {
+  const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
+  return assemble(checked, options.definition, tokenGuard(checked), {});
+}
+
+/** The parts that only a process can use. All but the first are for the worker beside the app. */
+interface ProcessParts {
+  readonly others?: OtherQueues | undefined;
+  readonly history?: WorkerHistory;
+  readonly workerFault?: WorkerFault;
+  readonly respondWithEvents?: EventResponder;
+  readonly ownMetrics?: () => readonly string[];
+}
+
+function assemble(
+  checked: v.InferOutput<typeof APP>,
+  definition: WorkerDefinition | undefined,
+  guarded: MiddlewareHandler,
+  { others, history, workerFault, respondWithEvents, ownMetrics }: ProcessParts,
+): Hono {
+  const { broker, platform, worker, token, stopping } = checked;
   const { log = platform.log } = checked;
   const { maxBodyBytes, maxRequestBytes, maxLines, drainLock: lock = new DrainLock() } = checked;
-  const { definition } = options;
-  const registry = new QueueRegistry(definition, broker, platform);
+  const registry = new QueueRegistry(definition, broker, platform, others);
   const producer = new Producer({ broker, platform });
-  const health = new Health(registry, platform, worker);
-  const history = worker && new WorkerHistory({ worker, broker, platform });
+  const health = new Health(registry, platform, workerFault);
   const drains = new PastDrains();
 
   const app = new Hono();
@@ -139,7 +176,6 @@ export function createApp(options: AppOptions): Hono {
   // A stream has a token of its own, so it comes before the guard.
   app.route("/v1", streamRoute({ broker, platform, stopping, log }, signer));
 
-  const guarded = guard({ token, readToken, requireToken });
   app.use("/v1/*", guarded);
   app.use("/metrics", guarded);
   app.get("/v1/access", (c) => {
@@ -160,14 +196,18 @@ export function createApp(options: AppOptions): Hono {
   app.route("/v1", groupRoutes(registry));
   app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));
-  app.route("/v1", eventRoute({ registry, platform, worker }));
+  app.route("/v1", eventRoute(registry, respondWithEvents));
   app.route("/v1", drainRoute({ registry, definition, broker, platform, log, stopping, lock, drains }));
   app.route("/v1", doctorRoute(registry, platform));
   app.route("/v1", historyRoute({ registry, platform, history, drains }));
   app.get("/metrics", async (c) =>
-    c.text(await metricsOf({ registry, broker, platform, worker, history }, c.req.query("shard")), 200, {
-      "Content-Type": METRICS_TYPE,
-    }),
+    c.text(
+      await metricsOf({ registry, broker, platform, worker, history, ownMetrics }, c.req.query("shard")),
+      200,
+      {
+        "Content-Type": METRICS_TYPE,
+      },
+    ),
   );
   refuseOtherMethods(app, "/metrics", READ);
   if (checked.dashboard !== undefined) app.route("/", checked.dashboard);

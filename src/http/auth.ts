@@ -65,16 +65,19 @@ export function assertReadToken(readToken: string, token: string | undefined): v
  * @throws {InvalidOptionError} when a token is required but missing, or cannot be used.
  */
 export function guard(options: GuardOptions): MiddlewareHandler {
-  const { readToken } = options;
-  if (readToken !== undefined) assertReadToken(readToken, options.requireToken ? options.token : undefined);
-  if (!options.requireToken) {
-    return async (c, next) => {
-      assertFromThisMachine(c.req.url, c.req.header("origin"));
-      await next();
-    };
-  }
-  assertToken(options.token);
-  const isFull = tokenMatcher(options.token);
+  if (options.requireToken) return tokenGuard(options);
+  if (options.readToken !== undefined) assertReadToken(options.readToken, undefined);
+  return async (c, next) => {
+    assertFromThisMachine(c.req.url, c.req.header("origin"));
+    await next();
+  };
+}
+
+/** Returns the {@linkcode guard} of an app that requires a token. */
+export function tokenGuard({ token, readToken }: GuardOptions): MiddlewareHandler {
+  if (readToken !== undefined) assertReadToken(readToken, token);
+  assertToken(token);
+  const isFull = tokenMatcher(token);
   const isRead = readToken === undefined ? undefined : tokenMatcher(readToken);
   return async (c, next) => {
     const given = /^Bearer +(\S+)\s*$/i.exec(c.req.header("authorization") ?? "")?.[1] ?? "";

@@ -52,34 +52,43 @@ export const FILTERS = options({
   ),
 });
 
-export interface EventRouteOptions {
-  readonly registry: QueueRegistry;
-  readonly platform: Platform;
-  readonly worker: RunningWorker | undefined;
+/** Responds with the wanted events. Returns undefined if the worker has stopped. */
+export type EventResponder = (
+  request: Request,
+  filters: v.InferOutput<typeof FILTERS>,
+) => Response | undefined;
+
+/** Returns the route for events. `respond` is undefined if no worker runs beside the app. */
+export function eventRoute(registry: QueueRegistry, respond: EventResponder | undefined): Hono {
+  const routes = new Hono();
+  routes.get("/events", (c) => {
+    const filters = parametersOf(c, FILTERS);
+    if (filters.queue !== undefined) registry.define(filters.queue);
+    const response = respond?.(c.req.raw, filters);
+    if (response !== undefined) return response;
+    throw new NotSupportedError("No worker runs beside this app, so there are no events");
+  });
+  refuseOtherMethods(routes, "/events", READ);
+  return routes;
 }
 
-/** Returns the route for events. The worker has no listener while nobody reads. */
-export function eventRoute({ registry, platform, worker }: EventRouteOptions): Hono {
-  let isRunning = worker !== undefined;
+/** The worker has no listener while nobody reads. */
+export function eventResponder(worker: RunningWorker, platform: Platform): EventResponder {
+  let isRunning = true;
   const stopped = () => {
     isRunning = false;
   };
-  worker?.done.then(stopped, stopped);
+  worker.done.then(stopped, stopped);
   const textOf = eventTexts();
-  const routes = new Hono();
-  routes.get("/events", (c) => {
-    const { queue, types } = parametersOf(c, FILTERS);
-    if (queue !== undefined) registry.define(queue);
-    if (worker === undefined || !isRunning) {
-      throw new NotSupportedError("No worker runs beside this app, so there are no events");
-    }
+  return (request, { queue, types }) => {
+    if (!isRunning) return undefined;
     const wanted = types?.split(",");
     const isWanted = (event: EddyEvent) =>
       (wanted === undefined || wanted.includes(event.type)) &&
       (queue === undefined || !("queue" in event) || event.queue === queue);
     // Nobody reads or ends the body of a HEAD request.
-    const isRead = c.req.method !== "HEAD";
-    const body = isRead ? eventStream({ worker, platform, isWanted, textOf, gone: c.req.raw.signal }) : null;
+    const isRead = request.method !== "HEAD";
+    const body = isRead ? eventStream({ worker, platform, isWanted, textOf, gone: request.signal }) : null;
     const headers = {
       "Content-Type": "text/event-stream",
       "Cache-Control": "no-store",
@@ -87,9 +96,7 @@ export function eventRoute({ registry, platform, worker }: EventRouteOptions): H
       "X-Accel-Buffering": "no",
     };
     return new Response(body, { headers });
-  });
-  refuseOtherMethods(routes, "/events", READ);
-  return routes;
+  };
 }
 
 interface EventStreamOptions {

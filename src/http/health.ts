@@ -22,34 +22,42 @@ export type HealthStatus =
  */
 const PROBE_COUNTS_MS = 2_000;
 
+/** Returns what is wrong with the worker, or undefined while it runs. */
+export type WorkerFault = () => HealthStatus | undefined;
+
+export function watchWorker(worker: RunningWorker): WorkerFault {
+  let fault: HealthStatus | undefined;
+  worker.done.then(
+    () => {
+      fault = "worker-stopped";
+    },
+    () => {
+      fault = "worker-refused";
+    },
+  );
+  worker.on((event) => {
+    if (event.type === "stopping") fault ??= "worker-stopped";
+  });
+  return () => fault;
+}
+
 /** Reports whether the worker runs and the broker can be reached. */
 export class Health {
   readonly #registry: QueueRegistry;
   readonly #platform: Platform;
-  #worker: "none" | "running" | "refused" | "stopped";
+  readonly #workerFault: WorkerFault | undefined;
   #probe: { readonly at: number; readonly status: Promise<HealthStatus> } | undefined;
 
-  constructor(registry: QueueRegistry, platform: Platform, worker: RunningWorker | undefined) {
+  constructor(registry: QueueRegistry, platform: Platform, workerFault: WorkerFault | undefined) {
     this.#registry = registry;
     this.#platform = platform;
-    this.#worker = worker === undefined ? "none" : "running";
-    worker?.done.then(
-      () => {
-        this.#worker = "stopped";
-      },
-      () => {
-        this.#worker = "refused";
-      },
-    );
-    worker?.on((event) => {
-      if (event.type === "stopping" && this.#worker === "running") this.#worker = "stopped";
-    });
+    this.#workerFault = workerFault;
   }
 
   /** Returns the status. Never rejects. */
   async status(): Promise<HealthStatus> {
-    if (this.#worker === "refused") return "worker-refused";
-    if (this.#worker === "stopped") return "worker-stopped";
+    const fault = this.#workerFault?.();
+    if (fault !== undefined) return fault;
     const now = this.#platform.now();
     if (this.#probe === undefined || now - this.#probe.at >= PROBE_COUNTS_MS) {
       this.#probe = { at: now, status: this.#askBroker() };

@@ -27,6 +27,8 @@ export interface MetricsOptions {
   readonly worker: RunningWorker | undefined;
   /** Undefined if no worker runs beside the app. */
   readonly history: WorkerHistory | undefined;
+  /** Returns the lines of that worker. */
+  readonly ownMetrics: (() => readonly string[]) | undefined;
 }
 
 const SHARD = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/;
@@ -46,7 +48,7 @@ function selectShard(shard: string): (index: number) => boolean {
  * @param shard selects the queues whose jobs are counted.
  */
 export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise<string> {
-  const { broker, platform, worker, history } = options;
+  const { broker, platform, ownMetrics } = options;
   const sizes = new Map<string, QueueSizes>();
   let ofAllWorkers: readonly string[] = [];
   let isBrokerUp = true;
@@ -63,8 +65,7 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
     isBrokerUp = false;
   }
   return [
-    ...workerMetrics(worker?.stats() ?? []),
-    ...histogramMetrics(history?.histograms ?? []),
+    ...(ownMetrics?.() ?? []),
     ...queueMetrics([...sizes], broker.capabilities.has("keys"), platform.wallNow()),
     ...ofAllWorkers,
     ...metric(
@@ -82,6 +83,11 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
     ),
     "",
   ].join("\n");
+}
+
+/** Returns the metrics of the worker beside the app. */
+export function ownMetricsOf(worker: RunningWorker, history: WorkerHistory): readonly string[] {
+  return [...workerMetrics(worker.stats()), ...histogramMetrics(history.histograms)];
 }
 
 type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | undefined];

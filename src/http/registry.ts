@@ -11,7 +11,7 @@ import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts
 import type { Platform } from "../platform.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
 import type { ControlTarget } from "../workflow/target.ts";
-import { type OtherQueue, OtherQueues } from "./other_queues.ts";
+import type { OtherQueue, OtherQueues } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 
 /**
@@ -27,12 +27,17 @@ export class QueueRegistry {
   /** True if the app ends with its request, as on Cloudflare Workers. */
   readonly #isShortLived: boolean;
 
-  constructor(definition: WorkerDefinition | undefined, broker: Broker, platform: Platform) {
+  constructor(
+    definition: WorkerDefinition | undefined,
+    broker: Broker,
+    platform: Platform,
+    others: OtherQueues | undefined,
+  ) {
     this.#definition = definition;
     this.broker = broker;
     this.#platform = platform;
     this.#isShortLived = Number.isFinite(platform.limits.requests);
-    this.#others = definition && new OtherQueues(broker, platform, this.names);
+    this.#others = others;
   }
 
   /** The names of the queues that the worker declares. */
