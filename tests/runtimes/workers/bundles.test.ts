@@ -1,16 +1,26 @@
 /** Tests the bundles that wrangler would upload: they build, stay small, and contain only what is used. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
+import { buildPackage } from "../../support/build_package.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
+const WORKERS = ["examples", "templates/workers", "tests/runtimes/workers/cron_only_worker.ts"];
+
+/** Has the built package, which is what users bundle, and copies of the Workers that import it. */
 let scratch: string;
-beforeAll(() => {
+beforeAll(async () => {
   scratch = mkdtempSync(join(tmpdir(), "eddy-bundles-"));
-});
+  await buildPackage(scratch);
+  for (const path of WORKERS) cpSync(join(ROOT, path), join(scratch, path), { recursive: true });
+  for (const file of new Bun.Glob("{examples,tests}/**/*.ts").scanSync({ cwd: scratch, absolute: true })) {
+    const source = readFileSync(file, "utf8");
+    writeFileSync(file, source.replace(/(\.\.\/(?:src|adapters|runtimes)\/[\w/]+)\.ts"/g, '$1.js"'));
+  }
+}, 120_000);
 afterAll(() => {
   rmSync(scratch, { recursive: true, force: true });
 });
@@ -20,7 +30,7 @@ function configFor(entry: string, ...more: string[]): string {
   const file = join(mkdtempSync(join(scratch, "config-")), "wrangler.toml");
   const lines = [
     'name = "eddy"',
-    `main = ${JSON.stringify(join(ROOT, entry))}`,
+    `main = ${JSON.stringify(join(scratch, entry))}`,
     'compatibility_date = "2026-04-01"',
     "minify = true",
     "keep_names = false",
@@ -49,7 +59,7 @@ async function build(config: string): Promise<Bundle> {
   const wrangler = Bun.spawn(
     [
       ...[join(ROOT, "node_modules/.bin/wrangler"), "deploy", "--dry-run"],
-      ...["--config", config, "--outdir", folder, "--metafile", metafile],
+      ...["--config", resolve(scratch, config), "--outdir", folder, "--metafile", metafile],
     ],
     {
       cwd: ROOT,
@@ -75,7 +85,7 @@ async function build(config: string): Promise<Bundle> {
     bytes: script.byteLength,
     compressedBytes: gzipSync(script).byteLength,
     // Paths are relative to the configuration.
-    rooms: [...new Set(used.map(([path]) => roomOf(resolve(ROOT, dirname(config), path))))].sort(),
+    rooms: [...new Set(used.map(([path]) => roomOf(resolve(scratch, dirname(config), path))))].sort(),
   };
 }
 
@@ -86,7 +96,7 @@ async function build(config: string): Promise<Bundle> {
 function roomOf(path: string): string {
   const [, inPackage] = path.split("node_modules/");
   if (inPackage !== undefined) return inPackage.split("/")[0] as string;
-  const room = dirname(relative(ROOT, path)).split("/").slice(0, 2).join("/");
+  const room = dirname(relative(scratch, path)).split("/").slice(0, 2).join("/");
   return room.startsWith("src/") && room !== "src/http" ? "src" : room;
 }
 
@@ -158,8 +168,8 @@ describe("wrangler deploy --dry-run", () => {
   }
 
   test("builds the template for Durable Objects without Redis", async () => {
-    const aliases = Object.entries({ eddy: "src/mod.ts", "eddy/app/objects": "runtimes/app/objects.ts" });
-    const lines = aliases.map(([name, path]) => `"${name}" = ${JSON.stringify(join(ROOT, path))}`);
+    const aliases = Object.entries({ eddy: "src/mod.js", "eddy/app/objects": "runtimes/app/objects.js" });
+    const lines = aliases.map(([name, path]) => `"${name}" = ${JSON.stringify(join(scratch, path))}`);
     const { rooms } = await build(configFor("templates/workers/index.ts", "[alias]", ...lines));
     expect(rooms).toContain("adapters/sqlite");
     expect(rooms.filter((room) => REDIS.includes(room))).toEqual([]);

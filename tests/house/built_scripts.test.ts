@@ -1,0 +1,57 @@
+/** Tests that the build changes the meaning of no Lua script and no SQL. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { PGlite } from "@electric-sql/pglite";
+import { VERSION } from "../../adapters/postgres/sql/constants.ts";
+import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
+import { buildPackage } from "../support/build_package.ts";
+
+const ROOT = resolve(import.meta.dir, "../..");
+
+let built: string;
+let builtMigration: string;
+beforeAll(async () => {
+  built = mkdtempSync(join(tmpdir(), "eddy-built-"));
+  await buildPackage(built);
+  builtMigration = (await import(join(built, "adapters/postgres/sql/migration.js"))).MIGRATION;
+}, 120_000);
+afterAll(() => {
+  rmSync(built, { recursive: true, force: true });
+});
+
+/** Returns the exports of the modules with Lua as JSON, which leaves out functions. */
+async function luaIn(root: string, extension: string): Promise<string[]> {
+  const folder = join(root, "adapters/redis/scripts");
+  const names = readdirSync(folder).filter((name) => name.endsWith(extension));
+  return await Promise.all(
+    names.sort().map(async (name) => JSON.stringify(await import(join(folder, name)))),
+  );
+}
+
+test("Redis gets the same scripts, and so the same digests, as from the sources", async () => {
+  const scripts = await luaIn(built, ".js");
+  expect(scripts.join()).toContain("local function commit()");
+  expect(scripts).toEqual(await luaIn(ROOT, ".ts"));
+});
+
+/** Returns the words, signs and quoted texts of SQL. */
+function tokensOf(sql: string): string[] {
+  return (sql.match(/'[^']*'|--.*|\w+|\S/g) ?? []).filter((token) => !token.startsWith("--"));
+}
+
+test("the SQL for Postgres loses only its comments", () => {
+  expect(builtMigration).not.toContain("-- ");
+  expect(tokensOf(builtMigration)).toEqual(tokensOf(MIGRATION));
+});
+
+test("Postgres accepts that SQL", async () => {
+  const database = new PGlite();
+  try {
+    await database.exec(builtMigration);
+    expect((await database.query("select n from eddy.version")).rows).toEqual([{ n: VERSION }]);
+  } finally {
+    await database.close();
+  }
+}, 120_000);

@@ -1,0 +1,18 @@
+/**
+ * Builds the current sources for a test, because `dist` may be older.
+ *
+ * @module
+ */
+import { copyFileSync, symlinkSync } from "node:fs";
+import { join, resolve } from "node:path";
+
+const ROOT = resolve(import.meta.dir, "../..");
+
+/** Fills an empty folder with the modules of `dist`, and lets them find their dependencies. */
+export async function buildPackage(folder: string): Promise<void> {
+  const tsc = join(ROOT, "node_modules/.bin/tsc");
+  await Bun.$`${tsc} -p tsconfig.build.json --declaration false --outDir ${folder}`.cwd(ROOT);
+  await Bun.$`${process.execPath} tools/compact_scripts.ts ${folder}`.cwd(ROOT);
+  copyFileSync(join(ROOT, "package.json"), join(folder, "package.json"));
+  symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
+}
