@@ -136,7 +136,7 @@ export interface Job<Body = unknown> {
    *
    * @throws {TooLargeError} if the job has written 250,000 characters.
    */
-  write(content: unknown): void;
+  write(content: string | number | boolean | object | null): void;
   /** Saves a line of text with the job. The last 20 can be looked up, also while the job runs. */
   note(text: string): void;
   /**

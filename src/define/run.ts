@@ -114,5 +114,5 @@ export interface Run<Body = unknown, Input = Body>
    *
    * @throws {TooLargeError} if the running steps have written 250,000 characters.
    */
-  write(content: unknown): void;
+  write(content: string | number | boolean | object | null): void;
 }

@@ -227,8 +227,9 @@ export class Execution implements Engine {
     text.add(entry);
     if (entry.type === "stop" || entry.type === "end") {
       const call = this.#journal.calls[entry.call] as Call;
-      // A step that was closed keeps what it has written, unless it runs again.
-      const isKept = call.isClosed ? !this.#journal.unsure.has(call) : entry.type === "end" && !entry.error;
+      // A step that was closed keeps what it has written, unless it may run again.
+      const isKept =
+        (entry.type === "end" && !entry.error) || (call.isClosed && !this.#journal.mayRunAgain(call));
       if (isStep(call)) text.endOutput(String(call.number), isKept);
     }
     if (entry.type === "start") setStatus(text, "running");

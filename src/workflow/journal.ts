@@ -96,6 +96,11 @@ export class Journal {
     return next && `it started "${next.call.label}" after "${this.script[failed]?.call.label}" had failed`;
   }
 
+  /** True if a closed step may get another attempt: to find out whether it needs its undo, or after a redrive. */
+  mayRunAgain(call: Call): boolean {
+    return this.unsure.has(call) || this.halt?.reason === "failed" || this.#lastFailures().length > 0;
+  }
+
   #closedByHalt(): Call[] {
     const halted = this.entries.slice(this.entries.findIndex(({ type }) => type === "halt"));
     return halted.flatMap((entry) => (entry.type === "close" ? (this.calls[entry.call] as Call) : []));

@@ -67,7 +67,7 @@ test("a redrive reopens a step that failed after the run had", async () => {
   expect((await one.after()).result).toEqual([10, 20]);
 });
 
-test("a restart keeps the text before its call, and writes the text after it again", async () => {
+test("a restart empties the stream, and writes the text after its call again", async () => {
   const one = await app("worker", async (run: Run) => {
     run.write("before ");
     const first = run.step("first", () => {});
@@ -80,7 +80,7 @@ test("a restart keeps the text before its call, and writes the text after it aga
   const raw = one.broker.queue("runs", { leaseMs: 1_000, requestTimeoutMs: 100, dedupeWindowMs: 0 });
   await raw.open();
   const { output } = readSaved((await raw.find!("r"))?.saved);
-  expect(output?.chunks.map(([text]) => text).join("")).toBe("before after");
+  expect(output?.chunks.map(([text]) => text).join("")).toBe("after");
 });
 
 test("a redrive keeps the calls that came between a failure and its delivery", () => {

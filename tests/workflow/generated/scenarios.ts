@@ -115,6 +115,7 @@ export async function recover(seed: number, tally: Tally): Promise<void> {
   const isRedrive = dice.chance(0.5) || calls.length === 0;
   const faults: string[] = [];
   world.isDown = false;
+  const emptied: string[] = [];
   if (isRedrive) {
     const attempts = JSON.stringify([...before.attempts]);
     before.signals.clear();
@@ -130,6 +131,7 @@ export async function recover(seed: number, tally: Tally): Promise<void> {
     const kept = calls.slice(0, from).filter(({ kind, state }) => kind === "step" && state === "done");
     world.ledger = new Ledger(before.stored);
     for (const { name } of kept) world.ledger.stored.add(`<${name}>`);
+    emptied.push(...kept.map(({ name }) => name));
     await world.jobs.restart(runs, "r", { from: calls[from]?.name });
     await world.work();
     for (const { name } of calls.slice(from))
@@ -141,6 +143,8 @@ export async function recover(seed: number, tally: Tally): Promise<void> {
       .some(({ name, state }) => name.endsWith("/99") && state === "failed");
     if (!isPastFailure) faults.push(...(await world.differences(model(program))));
   }
-  faults.push(...world.ledger.faults, ...(await world.faultsOfText("0", "r")));
+  // A restart empties the stream.
+  const isKept = (fault: string) => isRedrive || !emptied.some((name) => fault.endsWith(`text (${name})`));
+  faults.push(...world.ledger.faults, ...(await world.faultsOfText("0", "r")).filter(isKept));
   tally.faults.push(...faults.map((fault) => `seed ${seed}, ${isRedrive ? "redrive" : "restart"}: ${fault}`));
 }
