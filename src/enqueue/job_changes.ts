@@ -9,6 +9,8 @@ import { ignoreRejection, sleep } from "../util/async.ts";
 
 /** The longest life of one watch, in milliseconds. Then the next one begins. */
 const LONGEST_WATCH_MS = 600_000;
+/** A watch of all changes begins again this long after it has broken, in milliseconds. */
+const WATCH_AGAIN_MS = 5_000;
 
 export interface JobChangesOptions {
   readonly platform: Platform;
@@ -42,7 +44,9 @@ export class JobChanges {
 
   /** Waits for this time at most. Returns true if the job may have changed since the last call returned. */
   async wait(ms: number): Promise<boolean> {
-    const { platform, signal } = this.#options;
+    const { platform, signal, endsOnly } = this.#options;
+    if (!endsOnly && this.#watch?.isPolling?.())
+      this.#watchEndsAt = Math.min(this.#watchEndsAt, platform.now() + WATCH_AGAIN_MS);
     if (platform.now() >= this.#watchEndsAt) void this.#begin();
     if (!this.#hasChanged) await sleep(platform, ms, signal, (end) => (this.#endPause = end));
     const hasChanged = this.#hasChanged;

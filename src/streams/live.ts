@@ -28,7 +28,6 @@ export interface LiveTextDeps {
 
 export class LiveText {
   readonly #deps: LiveTextDeps;
-  #draft: string | undefined;
   #publishAt = -Infinity;
   #cancelTimer: CancelTimer | undefined;
   /** How many texts in a row nobody has listened to. */
@@ -39,10 +38,9 @@ export class LiveText {
   }
 
   /** Call after each write. */
-  changed(draft: string | undefined): void {
+  changed(hasUnsavedDraft: boolean): void {
     const { platform, save, affordedMs } = this.#deps;
-    save(draft === this.#draft ? SAVE_BESIDE_PUBLISH_MS.heard : NEW_DRAFT_MS);
-    this.#draft = draft;
+    save(hasUnsavedDraft ? NEW_DRAFT_MS : SAVE_BESIDE_PUBLISH_MS.heard);
     const paceMs = Math.max(PUBLISH_MS, affordedMs());
     if (this.#cancelTimer !== undefined || paceMs === Infinity) return;
     const now = platform.now();

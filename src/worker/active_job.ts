@@ -328,7 +328,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
       save: (withinMs) => this.#saveLive(withinMs),
       affordedMs: () => this.#affordedMs,
     });
-    this.#live.changed(this.stored.draft);
+    this.#live.changed(this.stored.hasUnsavedDraft);
   }
 
   note(text: string): void {

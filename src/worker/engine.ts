@@ -21,8 +21,8 @@ export interface Work {
   readonly hasWaitingStep: boolean;
   /** True if the job has used much of a drain's budget in vain, since its last finished step. */
   readonly hadLongRun: boolean;
-  /** See `streams/live.ts`. Both are undefined unless the broker can publish. */
-  readonly draft: string | undefined;
+  /** See `streams/live.ts`. Only brokers that can publish have drafts. */
+  readonly hasUnsavedDraft: boolean;
   readonly unsavedText: UnsavedText | undefined;
   /** Returns a save with all changes that the broker has not confirmed. */
   nextSave(canAppend: boolean): PendingSave;

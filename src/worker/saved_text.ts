@@ -95,6 +95,10 @@ export class SavedText {
     return this.#unsentAt !== Infinity;
   }
 
+  get hasUnsavedDraft(): boolean {
+    return this.#changedFields.has("draft");
+  }
+
   get unsavedText(): UnsavedText | undefined {
     const { draft } = this.fields;
     const at = Math.min(this.#unsentAt, this.#unconfirmed?.at ?? Infinity);

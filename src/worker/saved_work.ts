@@ -241,8 +241,8 @@ export class SavedWork implements Work {
     return this.#text.output;
   }
 
-  get draft(): string | undefined {
-    return this.#saved.draft;
+  get hasUnsavedDraft(): boolean {
+    return this.#text.hasUnsavedDraft;
   }
 
   get unsavedText(): Work["unsavedText"] {

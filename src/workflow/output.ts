@@ -30,7 +30,10 @@ export class RunOutput {
   /** Returns the position of the text. */
   write(text: string, step: string | undefined): number {
     const at = this.length;
-    if (at - this.#finalLength + text.length + (this.#chunks.length - 2) * CHUNK_OVERHEAD > MOST_OUTPUT)
+    if (
+      at - this.#finalLength + text.length + Math.max(0, this.#chunks.length - 2) * CHUNK_OVERHEAD >
+      MOST_OUTPUT
+    )
       throw new TooLargeError(
         `Cannot write more: run.write takes ${MOST_OUTPUT} characters at once, and as many while a step that has written runs. Split the work into several steps`,
       );

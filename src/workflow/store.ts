@@ -68,8 +68,8 @@ export class RunStore implements Work {
     return this.#needed > this.#confirmed;
   }
 
-  get draft(): string | undefined {
-    return this.text.fields.draft;
+  get hasUnsavedDraft(): boolean {
+    return this.text.hasUnsavedDraft;
   }
 
   get unsavedText(): Work["unsavedText"] {

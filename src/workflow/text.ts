@@ -141,6 +141,8 @@ export class RunText {
     const line = JSON.stringify(entry);
     const isPaged = this.#unpaged !== "" || (this.fields.pages ?? 0) > 0;
     this.bytes += byteLength(line);
+    // The last worker may have published text that was never saved.
+    if (this.fields.stream && !this.#hasOwnDraft) this.#beginDraft();
     this.#change();
     const mostInline = Math.min(this.fields.stream ? MOST_INLINE_IN_STREAM : MOST_INLINE, roomBytes / 4);
     if (canAppend && !isPaged && this.bytes <= mostInline) {
@@ -164,9 +166,9 @@ export class RunText {
   /** Keeps or removes the text of an attempt that has ended. */
   endOutput(step: string, isKept: boolean): void {
     const at = this.#output.end(step, isKept);
-    // An attempt that has crashed may have published text that was never saved.
-    if (this.fields.stream && (at === undefined ? !this.#hasOwnDraft : !isKept)) this.#beginDraft();
-    if (at !== undefined) this.#outputChanged(at);
+    if (at === undefined) return;
+    if (!isKept) this.#beginDraft();
+    this.#outputChanged(at);
   }
 
   #beginDraft(): void {
@@ -184,6 +186,10 @@ export class RunText {
     this.set({ stream: { id, pages: pages + added.length } });
     for (const [index, text] of added.entries())
       this.put({ name: pageName(id, pages + index), version: PAGE_VERSION, value: JSON.stringify(text) });
+  }
+
+  get hasUnsavedDraft(): boolean {
+    return this.#changed.has("draft");
   }
 
   get unsavedText(): UnsavedText | undefined {
