@@ -50,6 +50,13 @@ export interface SqlSource {
   readonly forwardToGroup?: (source: string, message: GroupMessage, now: number) => void;
   /** The same for a message to a job of another queue. */
   readonly forwardToJob?: (source: string, message: SentMessage, now: number) => void;
+  /** Reports the change of a job to watches outside of this process. Never throws. */
+  readonly reportChange?: (queue: string, id: string) => void;
+  /**
+   * Passes a text to those watches, and returns false if there are none. Absent if some readers could not hear it,
+   * as with a file. Queues have no `publish` then.
+   */
+  readonly publish?: (queue: string, id: string, text: string) => boolean;
   /**
    * Opens a connection. If another one is writing, waits for up to `busyTimeoutMs` or until the signal,
    * without blocking the process. Rejects with an error that `trouble` recognises, a {@linkcode SqlRefusal}
@@ -125,5 +132,8 @@ export class SqlUnavailable extends Error {
   override name = "SqlUnavailable";
 }
 
-/** The ways to queues in other databases. */
-export type Forwarding = Pick<SqlSource, "forward" | "forwardToGroup" | "forwardToJob">;
+/** The ways to queues in other databases, and to watches in other processes. */
+export type Forwarding = Pick<
+  SqlSource,
+  "forward" | "forwardToGroup" | "forwardToJob" | "reportChange" | "publish"
+>;

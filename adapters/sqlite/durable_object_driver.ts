@@ -39,7 +39,7 @@ const buffers = new WeakMap<ObjectStorage, Buffered>();
 /** The storages that a broker uses. */
 const used = new WeakSet<ObjectStorage>();
 
-/** The outbox of each queue object's storage, for `enqueueSync`. */
+/** The outbox and the sockets of each queue object's storage, for `enqueueSync` and for other brokers on it. */
 export const forwardings: WeakMap<object, Forwarding> = new WeakMap();
 
 /** True if a broker uses this storage, so its object has a queue. */
@@ -54,6 +54,7 @@ export function durableObjectSqlite(storage: ObjectStorage): SqlSource {
     where: "the Durable Object's storage",
     open: async () => objectDriver(storage),
     trouble: troubleOf,
+    reportChange: (queue, id) => forwardings.get(storage)?.reportChange?.(queue, id),
   };
 }
 

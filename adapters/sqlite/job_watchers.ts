@@ -66,6 +66,11 @@ export class JobWatchers {
     if (!this.isEmpty) this.#listeners.notify(`${queue} ${id}`, hasEnded);
   }
 
+  /** Returns false if nobody listens. */
+  publish(queue: number, id: string, text: string): boolean {
+    return this.#listeners.publish(`${queue} ${id}`, text);
+  }
+
   /**
    * Reports the jobs that other connections have changed.
    *

@@ -70,6 +70,7 @@ const NO_JOBS: QueueSizes = Object.freeze({ ready: 0, delayed: 0, held: 0, dead:
 /** A queue in a database. Each verb is one transaction, also an exchange. */
 export class SqliteQueue implements BrokerQueue {
   readonly name: string;
+  readonly publish?: NonNullable<BrokerQueue["publish"]>;
   #limits: BrokerLimits;
   readonly #connection: Connection;
   readonly #watchers: Watchers;
@@ -99,6 +100,12 @@ export class SqliteQueue implements BrokerQueue {
     this.#windowMs = settings.dedupeWindowMs;
     this.#isCreated = settings.create !== false;
     this.#rules = settings.rules;
+    const { publish } = connection.forwarding;
+    if (publish === undefined) return;
+    this.publish = async (id, text) => {
+      const isHeardHere = watchers.jobs.publish(this.#number, id, text);
+      return publish(name, id, text) || isHeardHere;
+    };
   }
 
   get memo(): string | undefined {
@@ -132,7 +139,7 @@ export class SqliteQueue implements BrokerQueue {
     const { answers, isNews } = await this.#write("enqueue", add, true);
     if (isNews) this.#announce();
     // Another process may end the job before the next comparison, which would then see no change.
-    for (const { id } of jobs) this.#watchers.jobs.notify(this.#number, id, true);
+    for (const { id } of jobs) this.#notify(id, true);
     return answers;
   }
 
@@ -251,7 +258,7 @@ export class SqliteQueue implements BrokerQueue {
 
   async cancel(id: string): Promise<JobState | undefined> {
     const state = (await this.#changePending("cancel", id)) ? "delayed" : await this.#cancelStored(id);
-    if (state !== undefined) this.#watchers.jobs.notify(this.#number, id, true);
+    if (state !== undefined) this.#notify(id, true);
     return state;
   }
 
@@ -394,8 +401,7 @@ export class SqliteQueue implements BrokerQueue {
     };
     const { settled, renewed, history, claimed } = await this.#write(verb, run, addsJobs);
     for (const queue of settled.news) this.#watchers.announce(queue);
-    for (const { delivery, verdict } of request.settle)
-      this.#watchers.jobs.notify(this.#number, delivery.id, isEnd(verdict));
+    for (const { delivery, verdict } of request.settle) this.#notify(delivery.id, isEnd(verdict));
     if (this.#isLimited && request.settle.length > 0) this.#announce();
     return { settled: settled.results, renewed, claimed, ...(history && { history }) };
   }
@@ -468,6 +474,11 @@ export class SqliteQueue implements BrokerQueue {
 
   #now(): number {
     return wholeMs(this.#wallNow());
+  }
+
+  #notify(id: string, hasEnded: boolean): void {
+    this.#watchers.jobs.notify(this.#number, id, hasEnded);
+    this.#connection.forwarding.reportChange?.(this.name, id);
   }
 
   #announce(): void {

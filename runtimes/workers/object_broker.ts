@@ -29,7 +29,7 @@ import {
   type QueueObjectStub,
   replyTo,
 } from "./object_protocol.ts";
-import { remoteWatchJob, WATCH_MS } from "./object_watch.ts";
+import { remoteWatchJob, WATCH_MS, type WatchSocket } from "./object_watch.ts";
 import type { ObjectNamespace } from "./types.ts";
 
 /** The most bytes of bodies that one claim returns. A response of an object may have 32 MB. */
@@ -50,6 +50,8 @@ export interface DurableObjectBrokerOptions {
 
 /** Calls the object of one queue. */
 type CallObject = (verb: ObjectCall["verb"], args: readonly unknown[]) => Promise<unknown>;
+
+type Stub = QueueObjectStub & { fetch(url: string, init: RequestInit): Promise<{ webSocket?: unknown }> };
 
 /**
  * Connects one invocation to queues in Durable Objects. Each queue has an object of its own. Creating a
@@ -86,7 +88,8 @@ export class DurableObjectBroker implements Broker {
       const withRules = verb === "open" ? { ...sent, rules } : sent;
       return this.#call({ queue: name, settings: withRules, verb, args });
     };
-    return checkedQueue(this, name, settings, () => objectQueue(name, leaseMs, call));
+    const connect = (ticket: string): Promise<WatchSocket> => this.#connect(name, ticket, requestTimeoutMs);
+    return checkedQueue(this, name, settings, () => objectQueue(name, leaseMs, call, connect));
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {
@@ -104,19 +107,36 @@ export class DurableObjectBroker implements Broker {
 
   async #call(call: ObjectCall): Promise<unknown> {
     const { queue, settings, verb } = call;
+    const timeoutMs = settings.requestTimeoutMs + (verb === "watchJob" ? WATCH_MS : 0);
+    return await replyTo(this.#stub(queue).eddy(call), verb, timeoutMs);
+  }
+
+  async #connect(queue: string, ticket: string, timeoutMs: number): Promise<WatchSocket> {
+    const answer = this.#stub(queue)
+      .fetch(ticket, { headers: { upgrade: "websocket" } })
+      // An object that has restarted does not know the ticket.
+      .then(({ webSocket: value }) => (value ? { ok: true as const, value } : Promise.reject()));
+    return (await replyTo(answer, "watchJob", timeoutMs)) as WatchSocket;
+  }
+
+  /** Returns a stub for one request. */
+  #stub(queue: string): Stub {
     // Some errors break a stub for good, so each call gets a new one. That costs nothing.
     const namespace = this.#namespace;
     // A scratch queue never shares an object, because its object is erased afterwards.
     const name = isScratchName(queue) ? queue : this.#objectName(queue);
-    const stub = namespace.get(namespace.idFromName(name)) as QueueObjectStub;
     this.#requests += 1;
-    const timeoutMs = settings.requestTimeoutMs + (verb === "watchJob" ? WATCH_MS : 0);
-    return await replyTo(stub.eddy(call), verb, timeoutMs);
+    return namespace.get(namespace.idFromName(name)) as Stub;
   }
 }
 
 /** Returns a queue whose methods call its object. */
-function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQueue {
+function objectQueue(
+  name: string,
+  leaseMs: number,
+  call: CallObject,
+  connect: (ticket: string) => Promise<WatchSocket>,
+): BrokerQueue {
   const calls = OBJECT_VERBS.map((verb) => [verb, (...args: unknown[]) => call(verb, args)]);
   const remote = {
     ...(Object.fromEntries(calls) as QueueMethods),
@@ -132,6 +152,7 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
     const reply = (await call(settle.some(needsCommit) ? "commit" : "exchange", [sent])) as ExchangeReply;
     return { ...reply, settled: joinResults(settle, reply.settled) };
   };
+  let canPublish = true;
   return wrapQueue(remote, () => ({
     open: async () => {
       remote.memo = (await call("open", [])) as string | undefined;
@@ -142,7 +163,17 @@ function objectQueue(name: string, leaseMs: number, call: CallObject): BrokerQue
         ? (await exchange({ settle, renew: [] })).settled
         : joinResults(settle, await remote.settle(splitAppends(settle).map(slim))),
     exchange,
-    watchJob: remoteWatchJob((args) => call("watchJob", args)),
+    watchJob: remoteWatchJob((args) => call("watchJob", args), connect),
+    publish: async (id, text) => {
+      try {
+        return canPublish && (await remote.publish(id, text));
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error;
+        // An object of an earlier release refuses the verb, and has no watches.
+        canPublish = false;
+        return false;
+      }
+    },
   }));
 }
 

@@ -17,7 +17,7 @@ import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 
 /** The verbs that an object accepts. It offers neither moving nor the watch of a whole queue. */
 export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter(
-  (method) => method !== "watch" && method !== "publish" && PURPOSE_OF[method] !== "moving",
+  (method) => method !== "watch" && PURPOSE_OF[method] !== "moving",
 );
 
 export type ObjectVerb = QueueMethod;

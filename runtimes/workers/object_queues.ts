@@ -28,6 +28,7 @@ import type {
 } from "../../src/broker.ts";
 import { PARENT_HEADER } from "../../src/broker.ts";
 import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
+import { CHANGED, type ObjectSockets } from "./object_sockets.ts";
 import { serveWatch, type WatchArguments } from "./object_watch.ts";
 import type { AlarmStorage } from "./types.ts";
 
@@ -48,10 +49,12 @@ export class ObjectQueues {
   readonly #driver: ObjectDriver;
   #sql: Statements | undefined;
   readonly #wallNow: () => number;
+  readonly #sockets: ObjectSockets | undefined;
   readonly #handles = new Map<string, Promise<BrokerQueue>>();
 
   /** @param onOutgoing is called within each transaction that adds to the outbox. */
-  constructor(storage: AlarmStorage, wallNow: () => number, onOutgoing: () => void) {
+  constructor(storage: AlarmStorage, wallNow: () => number, onOutgoing: () => void, sockets?: ObjectSockets) {
+    this.#sockets = sockets;
     this.#wallNow = wallNow;
     this.#driver = objectDriver(storage);
     this.outbox = new Outbox(this.#driver);
@@ -63,6 +66,8 @@ export class ObjectQueues {
     this.#database = {
       ...durableObjectSqlite(storage),
       broker: OBJECT_BROKER,
+      reportChange: (queue, id) => sockets?.send(queue, id, CHANGED),
+      publish: (queue, id, text) => sockets?.send(queue, id, text) === true,
       forwardToGroup: (source, message, now) => send(source, { message }, now),
       forwardToJob: (source, toJob, now) => send(source, { toJob }, now),
       forward: (source, followUp, now) => {
@@ -85,7 +90,7 @@ export class ObjectQueues {
         );
       const queue = await this.#open(call.queue, call.settings);
       if (verb === "watchJob")
-        return { ok: true, value: await serveWatch(queue, call.args as WatchArguments) };
+        return { ok: true, value: await serveWatch(queue, this.#sockets, call.args as WatchArguments) };
       const value = await (queue[verb] as (...args: unknown[]) => Promise<unknown>).apply(queue, [
         ...call.args,
       ]);

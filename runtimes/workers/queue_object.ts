@@ -42,6 +42,7 @@ import {
 } from "./object_protocol.ts";
 import { ObjectQueues } from "./object_queues.ts";
 import { ObjectRuns } from "./object_runs.ts";
+import { ObjectSockets, type SocketContext } from "./object_sockets.ts";
 import { findObject } from "./other_objects.ts";
 import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
 import { workersPlatform } from "./platform.ts";
@@ -98,6 +99,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         ctx.storage,
         () => Date.now(),
         () => this.#relay.added(),
+        new ObjectSockets(ctx as ObjectContext & SocketContext, this),
       );
       const log = harmless(options.log ?? consoleLog);
       this.#alarm = new ObjectAlarm(
@@ -138,7 +140,8 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
       this.#relay.eventBegan();
       const { awaitedEntries } = this.#queues;
       const answer = await this.#queues.answer(call);
-      this.#runs?.touched();
+      // Watches and texts make no job due, so they need not read what is.
+      if (call.verb !== "watchJob" && call.verb !== "publish") this.#runs?.touched();
       // The caller may look for a child, a parent or a group's pending job next, which another object keeps.
       if (this.#queues.awaitedEntries !== awaitedEntries) await this.#relay.flushed();
       return answer;
