@@ -94,3 +94,7 @@ test("when the broker closes, the watcher is notified and has to poll", async ()
   await broker.close();
   expect([end.calls, end.watch.isPolling?.()]).toEqual([1, true]);
 });
+
+test("a file cannot publish, because other processes would not hear it", async () => {
+  expect((await scratch.queue()).publish).toBeUndefined();
+});

@@ -57,3 +57,17 @@ test("its watchers are notified of all that reaches the object, without polling"
   expect(await newsOf(enqueueSync(storage, mails, null))).toContain("wake");
   expect(intervals).not.toHaveBeenCalled();
 });
+
+test("it publishes to a watch without using the storage or waiting for it", async () => {
+  const storage = objectStorage();
+  const { broker } = new ObjectQueues(storage, Date.now, () => {});
+  const drained = new DrainingBroker(broker, () => new Promise(() => {})).queue("mails", settings);
+  await drained.open();
+  const texts: string[] = [];
+  const onPublish = (text: string) => void texts.push(text);
+  await drained.watchJob!("a", { endsOnly: false, forMs: 60_000, onChange: () => {}, onPublish });
+  using statements = spyOn(storage.sql, "exec");
+  expect([await drained.publish!("a", "one"), await drained.publish!("b", "two")]).toEqual([true, false]);
+  expect(texts).toEqual(["one"]);
+  expect(statements).not.toHaveBeenCalled();
+});
