@@ -24,12 +24,11 @@ export function withAppended(sql: Statements, row: SqlRow): SqlRow {
   return text === undefined ? row : { ...row, saved: `${row.saved ?? ""}${text}` };
 }
 
-/** Moves the appended texts into the job's row. */
-export function joinAppended(sql: Statements, seq: number): void {
+/** Moves the appended texts into the job's row, and `last` behind them. */
+export function joinAppended(sql: Statements, seq: number, last?: string): void {
   const text = appendedTo(sql, seq);
-  if (text === undefined) return;
-  sql.forgetAppended.run(seq);
-  sql.saveAppended.run(text, seq);
+  if (text !== undefined) sql.forgetAppended.run(seq);
+  if ((text ?? last) !== undefined) sql.saveAppended.run((text ?? "") + (last ?? ""), seq);
 }
 
 function appendedTo(sql: Statements, seq: number): string | undefined {

@@ -77,11 +77,11 @@ export function settleAll(
     }
     const saved = verdict.isAppended ? undefined : verdict.saved;
     const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
+    const last = verdict.isAppended && isKept ? verdict.saved : undefined;
     if (lease.mayHaveAppends) {
-      if (isKept && (saved === undefined || verdict.kind === "save")) joinAppended(sql, seq);
+      if (isKept && (saved === undefined || verdict.kind === "save")) joinAppended(sql, seq, last);
       else sql.forgetAppended.run(seq);
-    }
-    if (verdict.isAppended && verdict.saved !== undefined && isKept) sql.saveAppended.run(verdict.saved, seq);
+    } else if (last !== undefined) sql.saveAppended.run(last, seq);
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
       return commit(settlement);

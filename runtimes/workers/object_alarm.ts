@@ -36,6 +36,14 @@ export class ObjectAlarm {
     this.#failed = failed;
   }
 
+  /** Call when the object starts, so that its first call does not write the stored alarm again. */
+  recall(): void {
+    this.#storage.getAlarm().then((stored) => {
+      // The runtime may have given up on an alarm in the past.
+      if (this.#at === undefined && stored !== null && stored > Date.now()) this.#at = stored;
+    }, this.#failed);
+  }
+
   /** Call when the alarm has gone off. */
   fired(): void {
     this.#at = null;

@@ -119,6 +119,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         log,
       });
       if (options.definition !== undefined) {
+        this.#alarm.recall();
         this.#runs = makeRuns(
           options,
           definitionOf(options.definition, env),

@@ -58,6 +58,15 @@ test("each record of a save writes one row", async () => {
   expect(await written(3)).toEqual([expect.any(Number), 4, 4]);
 });
 
+test("a verdict's own text joins the appended ones without a further row", async () => {
+  const retry = (count: number) =>
+    workerd.json<{ written: number; saved: string }>("/retry", {
+      method: "POST",
+      body: JSON.stringify({ object: `retry-${count}`, count }),
+    });
+  expect(await retry(1)).toEqual({ written: (await retry(0)).written, saved: "12" });
+});
+
 test("a due record sets off the alarm, although the worker has no schedules", async () => {
   const due = await workerd.json("/record", { method: "POST", body: JSON.stringify({ object: "record" }) });
   expect(due).toMatchObject({ records: [{ name: "a" }] });

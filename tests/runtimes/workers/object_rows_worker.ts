@@ -1,4 +1,6 @@
 /** Counts what Cloudflare bills for an object with default options: rows, and changes of the alarm. */
+import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { waitFor } from "../../../conformance/signal_steps.ts";
 import { idsOf, put, settle, take, takeOne } from "../../../conformance/steps.ts";
 import {
@@ -39,6 +41,10 @@ export class Counted extends queueObject({ definition: defineWorker({ queues: [j
       return setAlarm(at);
     };
     super(ctx, env);
+  }
+
+  retry(last: string | undefined) {
+    return writtenByRetry(last, (this as unknown as { ctx: ObjectContext }).ctx.storage);
   }
 
   override async alarm() {
@@ -83,6 +89,23 @@ async function writtenBySaves(count: number, saves: BrokerQueue) {
   return written;
 }
 
+/** Returns the rows that a retry writes after an appended save, and the job's text then. */
+async function writtenByRetry(last: string | undefined, storage: ObjectContext["storage"]) {
+  const settings = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
+  const opened = new SqliteBroker({ database: durableObjectSqlite(storage) }).queue("retries", settings);
+  await opened.open();
+  await put(opened, "a");
+  // A retry moves the job from the buffer to the table.
+  await settle(opened, [await takeOne(opened)], { kind: "retry", delayMs: 0 });
+  const delivery = await takeOne(opened);
+  await opened.settle([{ delivery, verdict: { kind: "save", saved: "1", isAppended: true } }]);
+  cursors.length = 0;
+  const appended = last === undefined ? {} : { saved: last, isAppended: true };
+  await opened.settle([{ delivery, verdict: { kind: "retry", delayMs: 0, ...appended } }]);
+  const written = cursors.reduce((sum, { rowsWritten }) => sum + rowsWritten, 0);
+  return { written, saved: (await takeOne(opened)).saved };
+}
+
 /** Writes a record that no worker handles. Resolves when the alarm has gone off for it. */
 async function alarmForRecord(opened: BrokerQueue) {
   await opened.open();
@@ -108,6 +131,10 @@ export default {
       return Response.json(await readBeside(count, broker.queue("waits", settings)));
     if (request.url.endsWith("/saves"))
       return Response.json(await writtenBySaves(count, broker.queue("saves", settings)));
+    if (request.url.endsWith("/retry"))
+      return Response.json(
+        await (env.QUEUES.get(env.QUEUES.idFromName(object)) as Counted).retry(count ? "2" : undefined),
+      );
     if (request.url.endsWith("/record"))
       return Response.json(await alarmForRecord(broker.queue("jobs", settings)));
     const overview = count === 0 ? await broker.queue("jobs", settings).overview!() : undefined;

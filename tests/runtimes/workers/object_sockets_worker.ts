@@ -172,7 +172,8 @@ async function run(scenario: string, namespace: ObjectNamespace, ctx: ObjectCont
       const { heard, hears } = await listen(work);
       const state = await hibernatesBefore(async () => {
         await work.publish!("a", "first");
-        await listen(work);
+        await listen(await open("work"));
+        await work.find!("a");
       });
       await hears(1);
       return { ...state, heard };
