@@ -15,7 +15,7 @@ import { sleep } from "../util/async.ts";
 import { waitingFor } from "../waits/details.ts";
 import { JobEvents, lastEvent } from "./events.ts";
 import type { UnsavedText } from "./live.ts";
-import { type Activity, leastPauseMs, pollInMs } from "./pace.ts";
+import { type Activity, LIVE_MS, leastPauseMs, pollInMs } from "./pace.ts";
 import { readStream, readUnsaved, type StreamText, withUnsaved } from "./reading.ts";
 import type { Grant } from "./token.ts";
 
@@ -103,6 +103,8 @@ class Follower {
     const events = this.#events;
     const endsAt = Math.min(grant.expiresAt, platform.wallNow() + limits.wallMs * SHARE_OF_LIMITS);
     const mostRequests = broker.requests + limits.requests * SHARE_OF_LIMITS;
+    const isOver = (at: number): boolean =>
+      this.#cpuLeftMs <= 0 || broker.requests >= mostRequests || at >= endsAt;
     await queue.open();
     // A reader that stops reading suspends this loop, perhaps until after the token has expired.
     while (!signal.aborted && platform.wallNow() < grant.expiresAt) {
@@ -115,17 +117,15 @@ class Follower {
 
       const now = platform.wallNow();
       const activity = activityOf(job);
-      const pauseMs = events.isBehind ? 0 : pollInMs(activity, events.changedAt, now);
       this.#cpuLeftMs -= POLL_CPU_MS + activity.size * CHARACTER_CPU_MS;
-      if (this.#cpuLeftMs <= 0 || broker.requests >= mostRequests || now + pauseMs >= endsAt)
-        return yield `retry: ${pauseMs}\n\n`;
-      if (events.isBehind) continue;
       // Saves are reported, and claims are not. A run saves something whenever it goes on.
       const isRun = activity.kind === "waiting" && this.#saved.run !== undefined;
       const safetyMs = activity.kind === "running" ? SAFETY_MS.running : isRun && SAFETY_MS.waitingRun;
-      const ms = this.reports.areReported && safetyMs ? Math.min(safetyMs, endsAt - now) : pauseMs;
-      yield* this.#pause(ms, activity);
-      if (this.#cpuLeftMs <= 0) return yield "retry: 0\n\n";
+      const pauseMs = (this.reports.areReported && safetyMs) || pollInMs(activity, events.changedAt, now);
+      // Without reports, the browser may as well do the waiting.
+      if (!this.reports.areReported && isOver(now + pauseMs)) return yield `retry: ${pauseMs}\n\n`;
+      yield* this.#pause(Math.min(pauseMs, endsAt - now), activity);
+      if (isOver(platform.wallNow())) return yield `retry: ${LIVE_MS}\n\n`;
     }
   }
 

@@ -184,6 +184,44 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [["failing-hooks", "H-1", 502]], dead: [{ attempts: 2, error: "refused" }] },
   },
   {
+    name: "messages are kept, start a run, come in order and once, stop a step, and outlast run.continue",
+    app: ({ record }) => {
+      let isAnswering = false;
+      const talks = queue<number>("run-talks").workflow(async (run) => {
+        const note = await run.receive<string>("note");
+        await run.step("see", () => record(note));
+        run.write(textOf(run.body, 20_000));
+        if (run.body < 3) return run.continue(run.body + 1);
+        const answer = run.step("answer", ({ signal }) => {
+          isAnswering = true;
+          return untilTrue(() => signal.aborted);
+        });
+        return await run.race([answer, run.receive("stop")]);
+      });
+      return {
+        queues: [talks],
+        async start(producer) {
+          const note = (id: string, options = {}) =>
+            producer.send(talks, "T-1", "note", id, { id, ...options });
+          const results = [
+            await note("kept", { keep: "1h" }),
+            await note("first", { start: { body: 0 } }),
+            await note("kept"),
+            await note("second", { start: { body: 9 } }),
+            await note("first"),
+            await note("third"),
+          ];
+          await untilTrue(() => isAnswering);
+          await producer.send(talks, "T-1", "stop", results.join());
+        },
+      };
+    },
+    expected: {
+      recorded: ["kept", "first", "second", "third"],
+      results: { "T-1": "kept,started,delivered,delivered,delivered,delivered" },
+    },
+  },
+  {
     name: "a run continues, is restarted after its end, and is deleted, which frees its id",
     app: ({ record }) => {
       let mails = 0;
