@@ -12,6 +12,7 @@ const CODES = [
   "broker-failed",
   "broker-refused",
   "enqueue-failed",
+  "inbox-full",
   "invalid-body",
   "invalid-option",
   "job-cancelled",
@@ -61,6 +62,12 @@ export class NotSupportedError extends Error {
 export class TooLargeError extends RangeError {
   override name = "TooLargeError";
   readonly code = "too-large";
+}
+
+/** A run has too many unread messages. The message was not kept, and may be sent again later. */
+export class InboxFullError extends Error {
+  override name = "InboxFullError";
+  readonly code = "inbox-full";
 }
 
 export interface BrokerErrorOptions extends ErrorOptions {

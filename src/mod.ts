@@ -99,6 +99,7 @@ export {
   ChildFailedError,
   EnqueueError,
   type ErrorCode,
+  InboxFullError,
   InvalidBodyError,
   InvalidOptionError,
   isEddyError,

@@ -9,6 +9,7 @@ import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import { changeSaved } from "../define/saved.ts";
 import { encodeValue } from "../define/values.ts";
 import {
+  InboxFullError,
   InvalidOptionError,
   NotSupportedError,
   QueueAbsentError,
@@ -186,8 +187,8 @@ class Sending {
     return withDeadline(platform, requestTimeoutMs * 4, broker.name, verb, reply);
   }
 
-  #full(): TooLargeError {
-    return new TooLargeError(
+  #full(): InboxFullError {
+    return new InboxFullError(
       `${this.#what}: its inbox is full, with up to ${MOST_INBOX_LENGTH} characters. Send it again when the run has received some`,
     );
   }
