@@ -19,6 +19,7 @@ import type { Signalled } from "../src/waits/signal.ts";
 import type { SavedJournal } from "../src/workflow/check.ts";
 import type { RestartOptions } from "../src/workflow/control.ts";
 import type { RunStatus } from "../src/workflow/details.ts";
+import type { SendOptions, SendResult } from "../src/workflow/sending.ts";
 
 export interface ClientOptions {
   /** The address of the HTTP API, such as `https://jobs.example.com`. */
@@ -109,17 +110,28 @@ export interface RunClient {
   delete(queue: AnyQueue, id: string): Promise<boolean>;
   /** Returns a run's journal, or undefined if it has none. */
   journal(queue: AnyQueue, id: string): Promise<SavedJournal | undefined>;
+  /**
+   * Adds a message to a run's inbox, once however often the request is sent. The value is JSON, by default true.
+   * A full inbox is tried again for `retryForMs`, and then is an error with the code `"inbox-full"`.
+   */
+  send<Input>(
+    queue: ClientQueue<Input>,
+    id: string,
+    name: string,
+    value?: unknown,
+    options?: SendOptions<NoInfer<Input>>,
+  ): Promise<SendResult>;
 }
 
 /** The HTTP API refused a call, or could not be reached. The message says why, and never holds the token. */
 export class ClientError extends Error {
   override name = "ClientError";
   /** The API's code, such as `"invalid-body"`. `"unreachable"` if there was no usable response. */
-  readonly code: string;
+  declare readonly code: string;
   /** The HTTP status. Undefined if there was no response. */
-  readonly status: number | undefined;
+  declare readonly status: number | undefined;
   /** Why the job failed, if `result` waited for a job that became a dead letter. */
-  readonly failure: JobFailure | undefined;
+  declare readonly failure: JobFailure | undefined;
 
   constructor(message: string, code: string, status?: number, failure?: JobFailure, cause?: unknown) {
     super(message, cause === undefined ? {} : { cause });
@@ -160,7 +172,6 @@ interface Call {
  */
 export function createClient(options: ClientOptions): Client & GroupClient & SignalClient & RunClient {
   const { token, retryForMs = 30_000 } = options;
-  const send = options.fetch ?? ((url, init) => fetch(url, init));
   const root = rootOf(options.url);
   if (token !== undefined && !/^[!-~]+$/.test(token)) {
     throw new TypeError("Invalid token: expected printable ASCII without spaces");
@@ -175,7 +186,7 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     let response: Response;
     let text: string;
     try {
-      response = await send(root + path, {
+      response = await (options.fetch ?? fetch)(root + path, {
         method: body ? "POST" : "GET",
         headers: {
           ...(token && { authorization: `Bearer ${token}` }),
@@ -223,8 +234,13 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     }
   }
 
+  /** Returns the field of the response that the call expects. */
+  async function field<T>(path: string, options: Call): Promise<T> {
+    return (await call(path, options))[options.expects] as T;
+  }
+
   async function post<Was>(queue: AnyQueue, id: string, verb: string, more?: Partial<Call>): Promise<Was> {
-    return (await call(`${pathOf(queue, id)}/${verb}`, { expects: "was", body: "{}", ...more })).was as Was;
+    return field(`${pathOf(queue, id)}/${verb}`, { expects: "was", body: "{}", ...more });
   }
 
   /** Returns undefined for a job or a group that is not in the queue. */
@@ -234,28 +250,20 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     >;
   }
 
-  async function change(queue: AnyQueue, id: string, verb: string): Promise<JobState | undefined> {
-    try {
-      return await post<JobState>(queue, id, verb);
-    } catch (error) {
-      const { code } = error as ClientError;
-      if (code === "job-done") return "done";
-      return code === "run-refused" && verb === "cancel" ? "dead" : absent(error);
-    }
+  function change(queue: AnyQueue, id: string, verb: string): Promise<JobState | undefined> {
+    return post<JobState>(queue, id, verb).catch((error: ClientError) => {
+      if (error.code === "job-done") return "done";
+      return error.code === "run-refused" && verb === "cancel" ? "dead" : absent(error);
+    });
   }
 
   const client: Client & GroupClient & SignalClient & RunClient = {
     async enqueue(queue, body, options) {
-      const [enqueued] = await client.enqueueMany(queue, [{ ...options, body }]);
-      return enqueued as Enqueued;
+      return (await client.enqueueMany(queue, [{ ...options, body }]))[0] as Enqueued;
     },
     async enqueueMany(queue, jobs) {
       const body = jsonOf("A body", { requestId: crypto.randomUUID(), jobs: jobs.map(withBase64) });
-      const { jobs: enqueued = [] } = await call(`${pathOf(queue)}/batch`, {
-        expects: "jobs",
-        body,
-      });
-      return enqueued;
+      return field(`${pathOf(queue)}/batch`, { expects: "jobs", body });
     },
     async job(queue, id) {
       const job = await lookUp<JobDetails>(queue, id, "");
@@ -270,8 +278,7 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
         const holdMs = Math.min(leftMs, RESULT_MS);
         const path = `${pathOf(queue, id)}/result?timeoutMs=${holdMs}`;
         try {
-          return (await call(path, { expects: "result", signal, holdMs, retryForMs: leftMs }))
-            .result as never;
+          return await field<never>(path, { expects: "result", signal, holdMs, retryForMs: leftMs });
         } catch (error) {
           if ((error as ClientError).code !== "result-timeout" || leftMs <= holdMs) throw error;
         }
@@ -286,15 +293,20 @@ export function createClient(options: ClientOptions): Client & GroupClient & Sig
     delete: (queue, id) => lookUp(queue, id, "/delete", undefined, "{}").then(Boolean),
     journal: (queue, id) => lookUp(queue, id, "/journal"),
     async signal(queue, id, name, value = true) {
-      const path = `${pathOf(queue, id)}/signals/${idToSegment(name)}`;
-      const body = jsonOf("The signal's value", value);
-      return (await call(path, { expects: "outcome", body })).outcome as Signalled;
+      return post(queue, id, `signals/${idToSegment(name)}`, {
+        expects: "outcome",
+        body: jsonOf("The signal's value", value),
+      });
+    },
+    async send(queue, id, name, value, options) {
+      const body = jsonOf("The message", { ...options, id: options?.id ?? crypto.randomUUID(), value });
+      return post(queue, id, `messages/${idToSegment(name)}`, { expects: "outcome", body });
     },
     async groups(queue, { after, limit } = {}) {
       const query = new URLSearchParams();
       if (after !== undefined) query.set("after", after);
-      if (limit !== undefined) query.set("limit", String(limit));
-      return (await call(`${pathOf(queue)}/groups?${query}`, { expects: "groups" })).groups ?? [];
+      if (limit !== undefined) query.set("limit", `${limit}`);
+      return field(`${pathOf(queue)}/groups?${query}`, { expects: "groups" });
     },
     group: (queue, id) => lookUp(queue, id, "", "groups"),
     cancelGroup: (queue, id) => lookUp(queue, id, "/cancel", "groups", "{}").then(Boolean),
@@ -310,7 +322,7 @@ interface Reply {
   readonly jobs?: readonly Enqueued[];
   readonly groups?: readonly GroupDetails[];
   readonly id?: string;
-  readonly outcome?: Signalled;
+  readonly outcome?: Signalled | SendResult;
   readonly was?: JobState | RunStatus;
   readonly state?: JobState;
   readonly result?: unknown;
@@ -320,7 +332,7 @@ interface Reply {
 function parsed(text: string): Reply | undefined {
   try {
     const value = JSON.parse(text);
-    return typeof value === "object" && value !== null ? value : undefined;
+    return Object(value) === value ? value : undefined;
   } catch {
     return undefined;
   }

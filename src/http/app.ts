@@ -44,7 +44,7 @@ import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
 import { runRoutes } from "./runs.ts";
 import { scheduleRoutes } from "./schedules.ts";
-import { signalRoute } from "./signals.ts";
+import { signalRoutes } from "./signals.ts";
 import { streamRoute, streamTokenRoute } from "./streams.ts";
 
 export interface AppOptions {
@@ -191,7 +191,7 @@ function assemble(
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));
   app.route("/v1", runRoutes(registry));
-  app.route("/v1", signalRoute(registry));
+  app.route("/v1", signalRoutes({ registry, producer, maxBodyBytes }));
   app.route("/v1", streamTokenRoute(registry, signer));
   app.route("/v1", groupRoutes(registry));
   app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));

@@ -86,7 +86,8 @@ export function batchRoute({
   return routes;
 }
 
-function encoded({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
+/** Returns a body as the queue stores it. */
+export function encoded({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
   try {
     if (isValueTooDeep(body)) throw new TypeError(TOO_DEEP);
     return encodeBody(codec, body);

@@ -16,6 +16,7 @@ import {
   BrokerError,
   BrokerRefusedError,
   EnqueueError,
+  InboxFullError,
   InvalidBodyError,
   InvalidOptionError,
   isEddyError,
@@ -35,7 +36,7 @@ import { withDecodedIds } from "./id_headers.ts";
 /** An error that is the answer to a request. */
 export class Refusal extends Error {
   override name = "Refusal";
-  readonly status: 400 | 401 | 403 | 404 | 405 | 409 | 413 | 415 | 422 | 501 | 503 | 504;
+  readonly status: 400 | 401 | 403 | 404 | 405 | 409 | 413 | 415 | 422 | 429 | 501 | 503 | 504;
   readonly code: string;
   /** More fields of the answer. */
   readonly data: Readonly<Record<string, unknown>>;
@@ -99,6 +100,7 @@ function refusalOf(error: Error): Refusal | undefined {
   if (error instanceof Refusal) return error;
   if (error instanceof InvalidBodyError) return new Refusal(422, error.code, error.reason);
   if (error instanceof TooLargeError) return new Refusal(413, error.code, error.message);
+  if (error instanceof InboxFullError) return new Refusal(429, error.code, error.message);
   if (error instanceof NotSupportedError) return new Refusal(501, error.code, error.message);
   if (error instanceof UnknownJobError) return unknownJob();
   if (error instanceof RunRefusedError)

@@ -9,11 +9,11 @@ import { shownValue } from "../define/values.ts";
 import { detailsOf, type JobDetails, wholeDetailsOf } from "../enqueue/single_jobs.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 
-/** The values of a run's calls may have this many characters of JSON together. */
+/** The values of a run's calls may have this many characters of JSON together. So may its messages. */
 const MOST_VALUES_LENGTH = 100_000;
 
 /**
- * Returns a job with values that JSON can hold. A call's value that does not fit is replaced by its size.
+ * Returns a job with values that JSON can hold.
  *
  * @param readsPages false to leave out the calls of a run whose journal has outgrown its job.
  */
@@ -25,23 +25,28 @@ export async function shownJob(
   const isBrief = !readsPages && readSaved(found.saved).pages;
   const job = isBrief ? detailsOf(queue.name, found) : await wholeDetailsOf(queue, found, isWorkflow);
   const { run, result, signals } = job;
-  let left = MOST_VALUES_LENGTH;
-  const calls = run?.calls?.map((call) => {
-    if (call.value === undefined) return call;
-    const value = asJson(call.value);
-    const { length } = JSON.stringify(value);
-    if (length > left) return { ...call, value: `[${length} characters]` };
-    left -= length;
-    return { ...call, value };
-  });
+  const calls = run?.calls && withShownValues(run.calls);
   const steps = calls?.filter(({ kind, state }) => kind === "step" && state === "done");
   return {
     ...job,
     ...(result !== undefined && { result: asJson(result) }),
     ...(signals && { signals: asJson(signals) as typeof signals }),
-    ...(run && { run: { ...run, calls } }),
+    ...(run && { run: { ...run, calls, inbox: run.inbox && withShownValues(run.inbox) } }),
     ...(steps && { steps: Object.fromEntries(steps.map(({ name, value = null }) => [name, value])) }),
   };
+}
+
+/** A value that no longer fits is replaced by its size. */
+function withShownValues<T extends { readonly value?: unknown }>(items: readonly T[]): T[] {
+  let left = MOST_VALUES_LENGTH;
+  return items.map((item) => {
+    if (item.value === undefined) return item;
+    const value = asJson(item.value);
+    const { length } = JSON.stringify(value);
+    if (length > left) return { ...item, value: `[${length} characters]` };
+    left -= length;
+    return { ...item, value };
+  });
 }
 
 /** Returns a value that `JSON.stringify` can write. */
@@ -66,7 +71,7 @@ export function withoutData({ result: _result, progress: _progress, notes: _note
     steps: onlyNames(job.steps),
     signals: signals && onlyNames(signals),
     failure: failure && { ...failure, error: undefined },
-    run: run && { ...run, calls, log: undefined },
+    run: run && { ...run, calls, log: undefined, inbox: run.inbox?.map((one) => ({ ...one, value: null })) },
   };
 }
 

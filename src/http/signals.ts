@@ -1,44 +1,108 @@
 /**
- * Sends signals to jobs.
+ * Sends signals to jobs, and messages to runs.
  *
  * @module
  */
+import type { Context } from "hono";
 import { Hono } from "hono/tiny";
+import * as v from "valibot";
 import { MOST_SIGNALS_LENGTH } from "../broker.ts";
-import { InvalidOptionError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { byteLength } from "../define/body.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
+import {
+  InvalidOptionError,
+  isEddyError,
+  RunRefusedError,
+  TooLargeError,
+  UnknownJobError,
+} from "../errors.ts";
 import { isJobId, storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
+import { options } from "../util/validate.ts";
 import { MOST_SIGNAL_LENGTH } from "../waits/signal.ts";
 import { signalJob } from "../workflow/control.ts";
+import type { ControlTarget } from "../workflow/target.ts";
+import { encoded } from "./batch.ts";
+import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";
 import { supported } from "./queues.ts";
-import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, Refusal, readLimited, refuseOtherMethods } from "./request.ts";
+import {
+  assertNoParameters,
+  CHANGE,
+  jsonOptionsOf,
+  Refusal,
+  readLimited,
+  refuseOption,
+  refuseOtherMethods,
+  withDurations,
+} from "./request.ts";
 
 /** A sender may write each character as an escape of six bytes. */
 const MOST_BYTES = 6 * MOST_SIGNAL_LENGTH;
 
-/** Returns the route for signals. */
-export function signalRoute(registry: QueueRegistry): Hono {
+const { id: MESSAGE_ID, unique: _, ...START } = JOB_OPTIONS;
+export const MESSAGE = withDurations(
+  options({
+    value: v.optional(v.unknown()),
+    id: MESSAGE_ID,
+    start: v.optional(options({ body: v.unknown(), ...START })),
+    keepMs: START.expiresMs,
+  }),
+  { keep: "keepMs", start: JOB_DURATIONS },
+);
+
+/** Returns the routes for signals and messages. */
+export function signalRoutes({
+  registry,
+  producer,
+  maxBodyBytes,
+}: Pick<EnqueueRouteOptions, "registry" | "producer" | "maxBodyBytes">): Hono {
   const routes = new Hono();
-  const path = "/queues/:queue/jobs/:id/signals/:signal";
-  routes.post(path, async (c) => {
-    assertNoParameters(c, "Send the value as JSON in the body");
-    const id = idOf(c);
-    const signal = idFromSegment(c.req.param("signal"));
-    if (!isJobId(storedId(signal))) {
-      const message = "Invalid signal name: expected a short text without control characters";
-      throw new Refusal(400, "invalid-option", message);
-    }
+  const route = (
+    kind: "signal" | "message",
+    send: (c: Context, queue: string, id: string, name: string) => Promise<string>,
+  ): void => {
+    const path = `/queues/:queue/jobs/:id/${kind}s/:${kind}`;
+    routes.post(path, async (c) => {
+      assertNoParameters(c, "Send the value as JSON in the body");
+      const [queue, id] = [c.req.param("queue") ?? "", idOf(c)];
+      const name = idFromSegment(c.req.param(kind) ?? "");
+      if (!isJobId(storedId(name))) {
+        const message = `Invalid ${kind} name: expected a short text without control characters`;
+        throw new Refusal(400, "invalid-option", message);
+      }
+      return c.json({ queue, id, [kind]: name, outcome: await send(c, queue, id, name) });
+    });
+    refuseOtherMethods(routes, path, CHANGE);
+  };
+  route("signal", async (c, queue, id, name) => {
     const value = await readValue(c.req.raw);
-    const target = await registry.target(c.req.param("queue"));
-    const { queue } = target;
-    supported(queue, "signals", queue.signal);
-    const outcome = await signalJob(target, id, signal, value).catch(refuse);
-    return c.json({ queue: queue.name, id, signal, outcome });
+    const target = await registry.target(queue);
+    supported(target.queue, "signals", target.queue.signal);
+    return signalJob(target, id, name, value).catch(refuse);
   });
-  refuseOtherMethods(routes, path, CHANGE);
+  route("message", async (c, queue, id, name) => {
+    const { value, keepMs, ...given } = await jsonOptionsOf(c.req.raw, MESSAGE, MOST_BYTES + maxBodyBytes);
+    assertTakesMessages(await registry.target(queue), id);
+    if (given.start && byteLength(encoded(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
+      throw new TooLargeError(`The body is larger than ${maxBodyBytes} bytes`);
+    return producer
+      .send(await registry.find(queue), id, name, value, { ...given, keep: keepMs })
+      .catch((error) => {
+        if (!isEddyError(error)) throw error;
+        // A refusal must not quote the id or the name.
+        error.message = error.message.replace(`message "${name}" to run ${id}`, "the message");
+        if (!(error instanceof UnknownJobError)) return refuseOption(error);
+        throw new Refusal(404, error.code, error.message.replace(`"${id}"`, "with this id"));
+      });
+  });
   return routes;
+}
+
+/** @throws {RunRefusedError} if the queue is known to have a plain handler. */
+export function assertTakesMessages({ isWorkflow }: ControlTarget, id: string): void {
+  if (isWorkflow === false)
+    throw new RunRefusedError(id, "send to", "its queue has a plain handler. Send a signal");
 }
 
 /** Returns undefined for an empty body. */

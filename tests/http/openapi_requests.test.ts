@@ -59,14 +59,14 @@ const KNOWN: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** These operations get a queue of runs instead, with the same ids. */
-const FOR_RUNS = /\/jobs\/\{id\}\/(pause|resume|restart|journal)$/;
+const FOR_RUNS = /\/jobs\/\{id\}\/(pause|resume|restart|journal|messages\/.*)$/;
 
 /** Requests wait for so long, by default for 30 seconds. Here they always have it, with a short time. */
 const WAIT = "timeoutMs";
 
 /** Errors for rules that a schema cannot express. */
 const OTHER_RULES =
-  /which eddy-unique needs|it needs an id|^Use ids or limit, not both$|^Invalid shard|control characters$|a repeated header|^Invalid eddy-tags|^Invalid tags|^Cannot \w+ these runs/;
+  /which eddy-unique needs|it needs an id|^Use ids or limit, not both$|^Invalid shard|control characters$|a repeated header|^Invalid eddy-tags|^Invalid tags|^Cannot \w+ these runs|exclude each other/;
 
 const BROKERS = {
   memory: () => ({ broker: memoryBroker(), close: async () => {} }),

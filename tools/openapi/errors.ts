@@ -30,6 +30,7 @@ export const ERRORS = {
   "too-large": [413, "the body or the request is too large"],
   encoded: [415, "the body is compressed. Send it uncompressed"],
   "invalid-body": [422, "the job's body does not fit the queue's schema"],
+  "inbox-full": [429, "the run has too many unread messages. Send the message again later"],
   internal: [500, "the request failed inside the server. Its log says why"],
   "not-supported": [501, "the broker cannot do this"],
   "broker-failed": [503, "the broker failed. Try again"],

@@ -24,6 +24,7 @@ import { METRICS } from "../../src/http/monitoring.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
 import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
+import { MESSAGE } from "../../src/http/signals.ts";
 import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
 import { ACTS_ON } from "../../src/run_list/types.ts";
 import type { ErrorCode } from "./errors.ts";
@@ -54,6 +55,7 @@ export const PATH_PARAMETERS: Readonly<Record<string, v.GenericSchema>> = {
   id: v.pipe(ID, v.description("The ids `.` and `..` are written `~eddy~.` and `~eddy~..`")),
   group: GROUP_ID,
   signal: ID,
+  message: ID,
   state: response.STATE,
   name: v.pipe(v.string(), v.minLength(1)),
 };
@@ -249,6 +251,16 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     description: "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`.",
     responses: { 200: response.SIGNALLED },
     errors: [...OPTIONS_ERRORS, "not-supported"],
+  },
+  "POST /v1/queues/{queue}/jobs/{id}/messages/{message}": {
+    id: "sendMessage",
+    tag: "Jobs",
+    summary: "Adds a message to a run's inbox, for `run.receive`",
+    description:
+      "`value` is any JSON of up to 64,000 characters, by default `true`. The run receives only one message with this name and `id`. If there is no such run, either `start` enqueues it, or the message waits for it for `keepMs`.",
+    options: MESSAGE,
+    responses: { 200: response.SENT },
+    errors: ["not-supported", "run-refused", "invalid-body", "inbox-full"],
   },
   "POST /v1/queues/{queue}/jobs/{id}/stream-token": {
     id: "createStreamToken",

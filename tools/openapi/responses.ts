@@ -43,6 +43,7 @@ import type {
   UnreadMessage,
 } from "../../src/workflow/details.ts";
 import type { Redriven, RefusedRun } from "../../src/workflow/redrive.ts";
+import type { SendResult } from "../../src/workflow/sending.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 
 type Fields<T> = { readonly [Name in keyof T]-?: v.GenericSchema<unknown, T[Name] | undefined> };
@@ -187,8 +188,14 @@ const CALL = shape<CallDetails>({
 const RUN = shape<RunDetails>({
   inbox: v.optional(
     described(
-      v.array(shape<UnreadMessage>({ name: text, value: v.unknown(), sentAt: time })),
-      "The messages that it has not received, oldest first",
+      v.array(
+        shape<UnreadMessage>({
+          name: text,
+          value: described(v.optional(v.unknown()), "A large value is replaced by its size"),
+          sentAt: time,
+        }),
+      ),
+      "The messages that it has not received, oldest first. Set only if `calls` is",
     ),
   ),
   status: RUN_STATUS,
@@ -512,6 +519,12 @@ export const SIGNALLED = v.object({
   id: text,
   signal: text,
   outcome: v.picklist(["delivered", "repeated", "ended"] satisfies Signalled[]),
+});
+export const SENT = v.object({
+  queue: text,
+  id: text,
+  message: text,
+  outcome: v.picklist(["delivered", "started", "kept", "ended"] satisfies SendResult[]),
 });
 export const STREAM_TOKEN = v.object({ queue: text, id: text, token: text });
 export const CHANGED_SCHEDULE = v.object({ queue: text, schedule: text });
