@@ -13,8 +13,9 @@ import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { FamilyMove } from "../move/families.ts";
-import { type Move, moveQueue, type Result, sameBroker } from "../move/queue.ts";
+import { type Move, moveQueue, type Result } from "../move/queue.ts";
 import { assertRunsCanMove } from "../move/runs.ts";
+import { sameBroker } from "../move/same_broker.ts";
 import { counted, printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import {
@@ -200,10 +201,11 @@ async function giveUp({ io }: Context, families: FamilyMove): Promise<void> {
   );
 }
 
-function readable({ queue, moved, duplicates, held, schedules }: Result): string {
+function readable({ queue, moved, duplicates, held, schedules, messages }: Result): string {
   const also = schedules === undefined ? "" : ` and ${counted(schedules, "schedule")}`;
   return [
     `Moved ${counted(moved, "job")}${also} of ${queue}`,
+    ...(messages === undefined ? [] : [`${counted(messages, "kept message")} moved too`]),
     ...(duplicates > 0
       ? [`${duplicates.toLocaleString("en")} dropped, because the new broker has jobs with their ids`]
       : []),

@@ -21,13 +21,15 @@ import {
 } from "../../src/schedules/move.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
 import type { Context } from "../command.ts";
-import { CommandError, UsageError } from "../flags.ts";
+import { CommandError } from "../flags.ts";
 import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { offered } from "../queues.ts";
 import type { FamilyMove } from "./families.ts";
+import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
+import { sameBroker } from "./same_broker.ts";
 
 /** The most jobs that travel together. */
 const BATCH_SIZE = 1_000;
@@ -50,6 +52,8 @@ export interface Result {
   readonly held: number;
   /** How many schedules were moved. Left out if there were none. */
   readonly schedules?: number;
+  /** How many kept messages were moved. Left out if there were none. */
+  readonly messages?: number;
 }
 
 /** Moves all jobs of a queue that no worker holds. */
@@ -66,6 +70,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   let taken = 0;
   let grouped = 0;
   let moved = 0;
+  let messages = 0;
   await families.keepPaused();
   for (let batch = await moveOut(BATCH_SIZE); batch; batch = await moveOut(BATCH_SIZE, batch.id)) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job) || !hasRecords(source));
@@ -83,6 +88,8 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     try {
       await groups.copyFor(batch.jobs);
       await families.prepareFor(source, jobs);
+      const ids = new Set(jobs.map(({ id }) => id));
+      messages += await moveKept(move, platform, (id) => ids.has(id));
       const arrive = (): Promise<number> => moveIn({ id: batch.id, jobs: jobs.map(compact) });
       moved += await withPages(move, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
@@ -95,6 +102,9 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     grouped += batch.jobs.filter(({ saved }) => readSaved(saved).group !== undefined).length;
     showProgress(() => progressBar(taken, Math.max(taken, ready + delayed + dead)));
   }
+  const hasNoJob = async (id: string): Promise<boolean> =>
+    ((await source.find?.(id))?.state ?? "done") === "done";
+  messages += await moveKept(move, platform, hasNoJob);
   if (grouped > 0) {
     io.err(
       `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
@@ -107,6 +117,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     duplicates: Math.max(0, taken - moved),
     held,
     ...(schedules > 0 && { schedules }),
+    ...(messages > 0 && { messages }),
   };
 }
 
@@ -137,10 +148,6 @@ function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQu
   throw new CommandError(
     `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
   );
-}
-
-export function sameBroker(): UsageError {
-  return new UsageError("--from and --to are the same broker");
 }
 
 /** Returns how many schedules were moved. */

@@ -54,7 +54,9 @@ export async function assertRunsCanMove(
 }
 
 export function assertTakesRuns(to: Broker, queue: string, jobs: readonly SavedJob[]): void {
-  const run = to.capabilities.has("commit") ? undefined : jobs.find(isRun);
+  const run = to.capabilities.has("commit")
+    ? undefined
+    : jobs.find((job) => isRun(job) || readSaved(job.saved).early);
   if (run !== undefined) throw refusal(to, `job ${shownId(run.id)} of queue ${queue} is a run`);
 }
 

@@ -12,8 +12,10 @@ import { moveQueue } from "../../cli/move/queue.ts";
 import { assertRunsCanMove } from "../../cli/move/runs.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
+import { readSaved } from "../../src/define/saved.ts";
 import { GroupMove } from "../../src/groups/moving.ts";
 import { defineWorker, drain, PermanentError, Producer, queue } from "../../src/mod.ts";
+import { readStream } from "../../src/streams/reading.ts";
 import { sweepDue } from "../../src/workflow/sweep.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
@@ -25,6 +27,8 @@ const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 60
 const KINDS = ["sleeping", "waiting", "paused", "blocked", "failed", "parent"] as const;
 /** The sizes of a run's first values: a small journal, a large one in its job, and one that has pages too. */
 const SIZES = { small: [10], inline: [150_000], paged: [150_000, 10, 300_000] } as const;
+/** Fills several pages of a stream. */
+const SPEECH = Array.from({ length: 12_000 }, (_, n) => `é${n} `).join("");
 const platform = bunPlatform();
 
 let redis: RedisOverHttp;
@@ -50,6 +54,13 @@ async function setUp(source: string, target: string) {
         steps.push(`${run.id} ${name}`);
         return value;
       });
+    if (kind === "chat") {
+      await run.step("talk", () => run.write(SPEECH));
+      await run.waitFor("go");
+      const lines = [];
+      for (let line: unknown; line !== "bye"; lines.push(line)) line = await run.receive("line");
+      return lines;
+    }
     const values: string[] = [];
     for (const [n, size] of sizes.entries()) values.push(await step(`load ${n}`, "é".padEnd(size, "x")));
     if (kind === "sleeping") await run.sleep("nap", "1h");
@@ -170,29 +181,122 @@ test("a run keeps its pages if the command ends at any request, and both brokers
     const { from, to, runs, steps } = world;
     await from.jobs.enqueue(runs, ["waiting", SIZES.paged], { id: "r" });
     await from.reach(["r"], () => "waiting");
-    const move = (requests: number) => {
-      const [source, target] = [from, to].map(({ opened }) =>
-        wrapQueue(
-          opened,
-          () => ({}),
-          (_, call) => (requests-- > 0 ? call() : Promise.reject(new Error("killed"))),
-        ),
-      ) as [BrokerQueue, BrokerQueue];
-      const context = { io: { err: () => {} }, platform } as unknown as Context;
-      const [groups, families] = [new GroupMove([]), new FamilyMove(from.broker, to.broker, [], platform)];
-      return moveQueue(context, { from: from.broker, to: to.broker, source, target, groups, families });
-    };
-    isWhole = await move(last).then(
+    isWhole = await moveFor(last, world).then(
       () => true,
       (error) => expect(error.message).toBe("killed") ?? false,
     );
     await Promise.all([from.sweep(), to.sweep()]);
-    await move(Infinity);
+    await moveFor(Infinity, world);
     for (const name of ["go", "end"]) await to.jobs.signal(runs, "r", name, 1);
     await to.reach(["r"], () => "done");
     expect([steps.length, await from.stored()]).toEqual([SIZES.paged.length + 1, 0]);
     for (const { broker } of [from, to]) await assertIndexFits(broker, runs.name);
   }
+});
+
+type World = Awaited<ReturnType<typeof setUp>>;
+
+/** Leaves messages in each place that they can be in. Returns a function that checks them after a move. */
+async function chat({ from, to, runs }: World): Promise<() => Promise<void>> {
+  const body: [string, number[]] = ["chat", []];
+  const keep = "1h";
+  const send = ({ jobs }: typeof from, id: string, line: string, options = {}) =>
+    jobs.send(runs, id, "line", line, { id: line, ...options });
+  await send(from, "begun", "early", { start: { body } });
+  await send(from, "begun", "signal");
+  await send(from, "untaken", "kept", { keep });
+  await from.jobs.enqueue(runs, body, { id: "untaken" });
+  await from.reach(["begun", "untaken"], () => "waiting");
+  await send(from, "unbegun", "early", { start: { body } });
+  for (const line of ["old", "both"]) await send(from, "merged", line, { keep });
+  for (const line of ["both", "new"]) await send(to, "merged", line, { keep });
+  await send(from, "ahead", "kept", { keep });
+  await to.jobs.enqueue(runs, body, { id: "ahead" });
+  await to.jobs.signal(runs, "ahead", "go");
+  await to.reach(["ahead"], () => "waiting");
+  const keptAt = async ({ opened }: typeof from) =>
+    (await opened.readRecords({ kind: "range", after: "inbox:", before: "inbox;" })).records;
+  return async () => {
+    expect([await keptAt(from), await from.stored()]).toEqual([[], 0]);
+    await to.sweep();
+    const saved = readSaved((await to.opened.find("begun"))?.saved);
+    expect(saved.stream?.pages).toBeGreaterThan(1);
+    expect((await readStream(to.opened, saved, 0)).text).toContain(SPEECH);
+    await to.jobs.enqueue(runs, body, { id: "merged" });
+    const lines = {
+      begun: ["early", "signal"],
+      untaken: ["kept"],
+      unbegun: ["early"],
+      merged: ["old", "both", "new"],
+      ahead: ["kept"],
+    };
+    for (const id in lines) await to.jobs.signal(runs, id, "go").then(() => send(to, id, "bye"));
+    await to.reach(Object.keys(lines), () => "done");
+    for (const [id, own] of Object.entries(lines))
+      expect([id, await to.jobs.result(runs, id)]).toEqual([id, [...own, "bye"]]);
+  };
+}
+
+test.each([
+  ["sqlite", "nats"],
+  ["nats", "redis"],
+  ["redis", "postgres"],
+  ["postgres", "sqlite"],
+])("messages and streams move from %s to %s", async (source, target) => {
+  await using world = await setUp(source, target);
+  const check = await chat(world);
+  expect(await world.move(world.runs.name)).toEqual({
+    code: 0,
+    err: "",
+    out: `Moved 3 jobs of ${world.runs.name}. 4 kept messages moved too\n`,
+  });
+  await check();
+});
+
+/** Moves the runs, and fails after this many requests. */
+function moveFor(requests: number, { from, to }: Pick<World, "from" | "to">) {
+  const [source, target] = [from, to].map(({ opened }) =>
+    wrapQueue(
+      opened,
+      () => ({}),
+      (_, call) => (requests-- > 0 ? call() : Promise.reject(new Error("killed"))),
+    ),
+  ) as [BrokerQueue, BrokerQueue];
+  const context = { io: { err: () => {} }, platform } as unknown as Context;
+  const [groups, families] = [new GroupMove([]), new FamilyMove(from.broker, to.broker, [], platform)];
+  return moveQueue(context, { from: from.broker, to: to.broker, source, target, groups, families });
+}
+
+test("messages and streams arrive if the command ends at any request, and a new worker runs meanwhile", async () => {
+  for (let [last, isWhole] = [1, false]; !isWhole; last += 1) {
+    await using world = await setUp("sqlite", "sqlite");
+    const check = await chat(world);
+    isWhole = await moveFor(last, world).then(
+      () => true,
+      (error) => expect(error.message).toBe("killed") ?? false,
+    );
+    await world.to.jobs
+      .signal(world.runs, "untaken", "go")
+      .catch(({ code }) => expect(code).toBe("unknown-job"));
+    await world.to.reach([], String);
+    await Promise.all([world.from.sweep(), world.to.sweep()]);
+    await moveFor(Infinity, world);
+    await check();
+  }
+});
+
+test("kept messages keep their time, and stay if their run is held or the brokers are the same", async () => {
+  await using world = await setUp("sqlite", "sqlite");
+  const { from, to, runs } = world;
+  for (const id of ["held", "later"]) await from.jobs.send(runs, id, "line", 1, { keep: "1h" });
+  await from.jobs.enqueue(runs, ["chat", []], { id: "held" });
+  await from.opened.claim({ leaseId: "claim", max: 1, waitMs: 0 });
+  await expect(moveFor(Infinity, { from, to: from })).rejects.toThrow("the same broker");
+  expect(await moveFor(Infinity, world)).toMatchObject({ held: 1, messages: 1 });
+  const { records } = await to.opened.claim({ leaseId: "claim", max: 1, waitMs: 0 });
+  expect(records?.dueInMs).toBeWithin(3_000_000, 3_600_001);
+  const left = await from.opened.readRecords({ kind: "range", after: "inbox:", before: "inbox;" });
+  expect(left.records.map(({ value }) => JSON.parse(value).id)).toEqual(["held"]);
 });
 
 test("a broker without workflows is refused by name", async () => {
@@ -207,4 +311,6 @@ test("a broker without workflows is refused by name", async () => {
   );
   await from.reach(["r"], () => "waiting");
   expect(await refusal()).toContain(`job r of queue ${runs.name} is a run`);
+  await from.jobs.send(runs, "s", "line", 1, { start: { body: ["chat", []] } });
+  expect(await refusal()).toContain(`job s of queue ${runs.name} is a run`);
 });

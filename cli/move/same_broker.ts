@@ -1,0 +1,5 @@
+import { UsageError } from "../flags.ts";
+
+export function sameBroker(): UsageError {
+  return new UsageError("--from and --to are the same broker");
+}
