@@ -62,3 +62,34 @@ test("a wait leads to the child, which gets its signal and leads back", async ()
   await reader.page.waitForSelector(".timeline .waits");
   expect(await reader.page.$(".waits button")).toBeNull();
 }, 300_000);
+
+test("a run that waits for a message gets one, and lists those that are unread", async () => {
+  const chats = queue("chats").workflow(async (run) => [
+    await run.receive("line"),
+    await run.receive("line"),
+  ]);
+  await using stack = new AsyncDisposableStack();
+  const browser = stack.adopt(await startBrowser(), (one) => one.close());
+  const served = stack.adopt(await serve(defineWorker({ queues: [chats] })), (one) => one.stop());
+  for (const value of [5n, { n: 2 }])
+    await served.producer.send(chats, "c", "<b>note</b>", value, { start: { body: null } });
+  await served.producer.send(chats, "c", "line", 1);
+  const { page, faults } = await openPage(browser, `${served.url}#/queues/chats/jobs/c`, {
+    session: { "eddy-token": TOKEN },
+  });
+  const sees = (text: string) =>
+    page.waitForFunction((one) => document.body.textContent.includes(one), {}, text);
+  await sees("Waits for message “line”");
+  await sees("Unread messages");
+  expect(await textsOf(page, ".steps li")).toEqual(Array(2).fill(expect.stringContaining("<b>note</b>")));
+  expect(await accessibilityFaults(page)).toEqual([]);
+  await page.locator(".waits button").click();
+  await page.locator("dialog input").fill("yes");
+  await page.keyboard.press("Enter");
+  await sees("not valid JSON");
+  await page.locator("dialog input").fill('{"by":"Ada"}');
+  await page.keyboard.press("Enter");
+  await sees("The message was delivered");
+  expect(await served.producer.result(chats, "c")).toEqual([1, { by: "Ada" }]);
+  expect(faults).toEqual([]);
+}, 300_000);

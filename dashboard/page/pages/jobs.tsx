@@ -85,7 +85,7 @@ export function JobList({ queue, state, search, total }: JobListProps): JSX.Elem
 const EMPTY: Record<JobState, string> = {
   ready: "No job waits for a worker.",
   held: "No job is running.",
-  delayed: "No job waits for its time, a signal or a child.",
+  delayed: "No job waits for its time, a signal, a message or a child.",
   dead: "No job has failed on its last attempt.",
   done: "No done job is kept. Handlers with the option keepDone keep them for a while.",
 };

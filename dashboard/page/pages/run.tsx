@@ -39,7 +39,8 @@ export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunD
   const rows = rowsOf(run, job.doneAt ?? job.diedAt ?? Date.now());
   // The other waits have no button, and the journal shows them.
   const signals = job.waitingFor?.filter(({ kind }) => kind === "signal") ?? [];
-  const isRead = (name: string) => run.calls?.some((call) => call.name === name && call.state === "done");
+  const isRead = (name: string) =>
+    run.calls?.some((call) => call.kind === "signal" && call.name === name && call.state === "done");
   const unread = Object.entries(job.signals ?? {}).filter(([name]) => !isRead(name));
   return (
     <div class="run">
@@ -81,7 +82,11 @@ export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunD
             <Progress value={progress} />
           </section>
         )}
-        <Values title="Unread signals" values={Object.fromEntries(unread)} />
+        <Values title="Unread signals" values={unread} />
+        <Values
+          title="Unread messages"
+          values={run.inbox?.map(({ name, value = null }) => [name, value]) ?? []}
+        />
       </aside>
     </div>
   );

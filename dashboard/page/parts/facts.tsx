@@ -59,16 +59,17 @@ export function Values({
   values,
 }: {
   readonly title: string;
-  readonly values: Job["steps"];
+  readonly values: Job["steps"] | [name: string, value: unknown][];
 }): JSX.Element | null {
-  const entries = Object.entries(values);
+  const entries = Array.isArray(values) ? values : Object.entries(values);
   if (entries.length === 0) return null;
   return (
     <section>
       <h2>{title}</h2>
       <ol class="steps">
-        {entries.map(([name, value]) => (
-          <li key={name}>
+        {entries.map(([name, value], i) => (
+          // Names may repeat.
+          <li key={`${i} ${name}`}>
             {visible(name)} {value !== null && <Hidden label="Value" value={value} />}
           </li>
         ))}

@@ -1,5 +1,5 @@
 /**
- * Shows what a job waits for, and sends its signals.
+ * Shows what a job waits for, and sends its signals and messages.
  *
  * @module
  */
@@ -23,8 +23,8 @@ const WORDS: Record<JobWait["kind"], { readonly what: string; readonly end: stri
 };
 
 /** Returns a line such as `Waits for signal “approved”`. */
-export function waitText({ kind, name }: JobWait): string {
-  return `${WORDS[kind].what} “${firstLine(name)}”`;
+export function waitText({ kind, name, isMessage }: JobWait): string {
+  return `${isMessage ? "Waits for message" : WORDS[kind].what} “${firstLine(name)}”`;
 }
 
 export function JobLink({ queue, id }: JobRef): JSX.Element {
@@ -76,8 +76,8 @@ export function Waits({
           </span>
           {wait.child !== undefined && <JobLink {...wait.child} />}
           {wait.kind === "signal" && canChange && (
-            <button type="button" class="primary" onClick={() => askForSignal(job, wait.name)}>
-              <Icon name="bolt" /> Send signal
+            <button type="button" class="primary" onClick={() => askToSend(job, wait)}>
+              <Icon name="bolt" /> Send {nounOf(wait)}
             </button>
           )}
         </li>
@@ -86,15 +86,26 @@ export function Waits({
   );
 }
 
-const OUTCOMES: Record<Signalled, string> = {
-  delivered: "The signal was delivered",
-  repeated: "The job had this signal already, and keeps its first value",
-  ended: "The job has ended, so the signal had no effect",
-};
+function nounOf({ isMessage }: JobWait): string {
+  return isMessage ? "message" : "signal";
+}
 
-function askForSignal({ queue, id }: JobRef, name: string): void {
+/** Returns the body of the request for a message. */
+function messageOf(json: string, id: string): string {
+  try {
+    return JSON.stringify({ id, value: JSON.parse(json) });
+  } catch {
+    throw new Error("The message's value is not valid JSON. Put a text in double quotes");
+  }
+}
+
+function askToSend({ queue, id }: JobRef, wait: JobWait): void {
+  const { name, isMessage } = wait;
+  const noun = nounOf(wait);
+  // With it, a second click after a lost response adds no second message.
+  const messageId = `${Date.now()}-${Math.random()}`;
   ask(() => ({
-    title: `Send the signal “${visible(name)}”?`,
+    title: `Send the ${noun} “${visible(name)}”?`,
     text: (
       <>
         <p>
@@ -108,9 +119,18 @@ function askForSignal({ queue, id }: JobRef, name: string): void {
     ),
     verb: "Send",
     async run(fields) {
-      const path = queuePath(queue, "jobs", id, "signals", name);
-      const { outcome } = await call<{ outcome: Signalled }>("POST", path, String(fields.get("value")));
-      return OUTCOMES[outcome];
+      const path = queuePath(queue, "jobs", id, `${noun}s`, name);
+      const json = String(fields.get("value"));
+      const { outcome } = await call<{ outcome: Signalled }>(
+        "POST",
+        path,
+        isMessage ? messageOf(json, messageId) : json,
+      );
+      return {
+        delivered: `The ${noun} was delivered`,
+        repeated: "The job had this signal already, and keeps its first value",
+        ended: `The job has ended, so the ${noun} had no effect`,
+      }[outcome];
     },
   }));
 }
