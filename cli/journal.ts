@@ -111,7 +111,7 @@ function callText(call: CallDetails): string {
 
 function openState({ kind, until }: CallDetails): string {
   if (kind === "sleep") return "sleeping";
-  if (kind === "signal" || kind === "child") return "waiting";
+  if (kind === "signal" || kind === "message" || kind === "child") return "waiting";
   return until === undefined ? "running" : "retrying";
 }
 

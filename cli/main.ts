@@ -26,6 +26,7 @@ export const COMMANDS: Commands = {
   cancel: () => import("./commands/cancel.ts"),
   "run-now": () => import("./commands/run_now.ts"),
   signal: () => import("./commands/signal.ts"),
+  send: () => import("./commands/send.ts"),
   restart: () => import("./commands/restart.ts"),
   delete: () => import("./commands/delete.ts"),
   groups: () => import("./commands/groups.ts"),

@@ -24,6 +24,25 @@ export const ONE_ID = {
   },
 } as const;
 
+/** The arguments of a signal or a message. */
+export const NAMED_VALUE = {
+  rest: "ID NAME [VALUE]",
+  check({ rest }: { readonly rest: readonly string[] }): void {
+    ONE_ID.check({ rest: rest.slice(0, 1) });
+    if (!rest[1]) throw new UsageError("Missing argument: NAME");
+    if (rest.length > 3) throw new UsageError("Too many arguments: put quotes around VALUE");
+    parseValue(rest[2]);
+  },
+} as const;
+
+export function parseValue(text = "true", name = "VALUE"): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new UsageError(`Invalid ${name}: expected JSON, such as 42, '"yes"' or '{"plan":"pro"}'`);
+  }
+}
+
 /** Returns the error for a job that is not in the queue. */
 export function noSuchJob(queue: string, id: string): CommandError {
   return new CommandError(new UnknownJobError(queue, id).message);

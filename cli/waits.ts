@@ -8,9 +8,9 @@ import { shownMoment } from "./printable.ts";
 
 /** Returns one text for each wait: `signal "clicked" until 2026-12-20T09:12:31.520Z`. */
 export function shownWaits({ waitingFor = [] }: Pick<JobDetails, "waitingFor">): string[] {
-  return waitingFor.map(({ kind, name, child, until }) => {
+  return waitingFor.map(({ kind, name, child, until, isMessage }) => {
     const job = child === undefined ? "" : ` (${shownJobRef(child)})`;
-    return `${kind} "${name}"${job}${until === undefined ? "" : ` until ${shownMoment(until)}`}`;
+    return `${isMessage ? "message" : kind} "${name}"${job}${until === undefined ? "" : ` until ${shownMoment(until)}`}`;
   });
 }
 

@@ -13,7 +13,7 @@ import { CommandError } from "../flags.ts";
 import { journalLines } from "../journal.ts";
 import { noSuchJob, ONE_ID } from "../one_job.ts";
 import { PEEK_FLAGS } from "../peeking.ts";
-import { printable, printableJson, shownMoment } from "../printable.ts";
+import { printable, printableJson, shortened, shownMoment } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 import { foldedStack } from "../stack_trace.ts";
 import { shownAttempts, shownReason } from "../states.ts";
@@ -91,6 +91,13 @@ export function rowsOf(
     ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
     ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
     ["signals", ...byName(signals)],
+    [
+      "inbox",
+      ...(run?.inbox ?? []).map(
+        ({ name, value = null, sentAt }) =>
+          `${name}, ${fromNow(sentAt, now)}: ${shortened(JSON.stringify(value))}`,
+      ),
+    ],
     ["group", ...json(job.group)],
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],

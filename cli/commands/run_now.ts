@@ -18,7 +18,7 @@ this ends its sleeps and backoffs.`,
     const texts: Record<string, string> = {
       sleeping: woken,
       retrying: woken,
-      waiting: `${woken}. Its waits for signals and children go on`,
+      waiting: `${woken}. Its waits for signals, messages and children go on`,
       paused: `${id} stays paused. Use resume`,
     };
     const state = shownState(was);

@@ -127,6 +127,8 @@ function apiQueue(api: Api, name: string): ManagedQueue {
     runNow: (id) => change(id, "run-now"),
     signal: (id, signal, value) =>
       field(`jobs/${idToSegment(id)}/signals/${idToSegment(signal)}`, "outcome", value),
+    send: (id, message, value, options) =>
+      field(jobPath(id, `messages/${idToSegment(message)}`), "outcome", { ...options, value }),
     redriveOldest: (limit) => ask<Redriven>("redrive", "redriven", { limit }),
     async redrive(given) {
       const all: Redriven = { redriven: 0, absent: [] };

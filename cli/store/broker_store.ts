@@ -9,12 +9,14 @@ import type { QueueDefinition } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { peekJobs } from "../../src/enqueue/peek.ts";
+import { Producer } from "../../src/enqueue/producer.ts";
 import { SingleJobs } from "../../src/enqueue/single_jobs.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../src/groups/lookup.ts";
 import { cancelOrRefuse } from "../../src/http/jobs.ts";
 import { shown, shownWithBody } from "../../src/http/queues.ts";
 import { asJson, shownJob } from "../../src/http/shown_job.ts";
+import { assertTakesMessages } from "../../src/http/signals.ts";
 import { storedId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
 import { actOnRuns } from "../../src/run_list/bulk.ts";
@@ -106,10 +108,11 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
       ),
     async open(name, create) {
       if (!create) assertThere(spec);
-      const queue = await openQueue(broker, defineQueue(name, worker), worker, create).catch((error) =>
+      const definition = defineQueue(name, worker);
+      const queue = await openQueue(broker, definition, worker, create).catch((error) =>
         refuseAbsent(error, broker, name, worker !== undefined),
       );
-      return managedQueue(broker, queue, platform, isWorkflow(name));
+      return managedQueue(broker, queue, platform, isWorkflow(name), definition);
     },
   };
 }
@@ -127,6 +130,7 @@ export function managedQueue(
   queue: BrokerQueue,
   platform: Platform,
   isWorkflow?: boolean,
+  definition: QueueDefinition = defineQueue(queue.name, undefined),
 ): ManagedQueue {
   const able = <Args extends unknown[], Result>(what: string, method?: (...args: Args) => Promise<Result>) =>
     offered(broker, queue, what, method);
@@ -136,7 +140,6 @@ export function managedQueue(
     able(what, method);
     return target;
   };
-  const definition = defineQueue(queue.name, undefined);
   const single = new SingleJobs(broker, platform, REQUEST_TIMEOUT_MS, async () => queue);
   return {
     name: queue.name,
@@ -159,6 +162,10 @@ export function managedQueue(
     },
     delete: (id) => deleteJob(target, id),
     signal: (id, name, value) => signalJob(target, id, name, value),
+    send(id, ...message) {
+      assertTakesMessages(target, id);
+      return new Producer({ broker, platform }).send(definition, id, ...message);
+    },
     redriveOldest: (limit) => redriveOldest(target, able("redrive", queue.redrive), limit),
     redrive: (ids) => redriveByIds(target, able("redrive", queue.redrive), ids),
     async clear(states) {

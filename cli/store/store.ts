@@ -15,6 +15,7 @@ import type { SavedJournal } from "../../src/workflow/check.ts";
 import type { ChangedJob } from "../../src/workflow/control.ts";
 import type { RunStatus } from "../../src/workflow/details.ts";
 import type { Redriven } from "../../src/workflow/redrive.ts";
+import type { SendOptions, SendResult } from "../../src/workflow/sending.ts";
 
 /** The queues that the command line names, or all queues if it names none. */
 export interface Store {
@@ -72,6 +73,8 @@ export interface ManagedQueue {
   delete(id: string): Promise<boolean>;
   /** Throws if there is no such job. */
   signal(id: string, name: string, value: unknown): Promise<Signalled>;
+  /** Throws if there is no such run, unless `start` or `keep` is set. */
+  send(id: string, name: string, value: unknown, options: SendOptions): Promise<SendResult>;
   redriveOldest(limit: number): Promise<Omit<Redriven, "absent">>;
   redrive(ids: readonly string[]): Promise<Redriven>;
   clear(states: readonly ClearedState[]): Promise<number>;

@@ -134,6 +134,30 @@ test.each(["process", "workerd", "broker"] as const)(
   },
 );
 
+test.each(["process", "workerd", "broker"] as const)(
+  "send fills an inbox that job shows: %s",
+  async (kind) => {
+    const { run, ok, fails, shows } = commands(() => (kind === "broker" ? broker : `--url=${urls[kind]}`));
+    const known = kind === "broker" ? [`--worker=${WORKER}`] : [];
+    const send = ["send", "chats", kind];
+    expect(await fails(...send, "a/line")).toContain("start or keep");
+    expect(await fails(...send, "other", "--start=1", ...known)).toContain("string");
+    expect(await fails("send", "clicks", kind, "a", ...known)).toContain("plain handler");
+    expect((await run(...send, "a", "--start=1", "--keep=1h")).code).toBe(2);
+    expect(await ok(...send, "a/line", "1", "--keep=1h", "--id=one")).toStartWith(`Kept a/line for ${kind}`);
+    expect(await ok(...send, "other", '{"n":1}', '--start="hi"')).toBe(`Started ${kind} with other\n`);
+    const { input } = await shows(/waits for message "a\/line".+a\/line #2 waiting/s, "job", "chats", kind);
+    expect(input).toMatch(/\ninbox +other, .+: \{"n":1\}\n/);
+    await ok(...send, "a/line", "1", "--id=one");
+    expect(await ok(...send, "a/line", "null")).toBe(`Sent a/line to ${kind}\n`);
+    expect(JSON.parse(await ok("result", "chats", kind))).toEqual(["hi", 1, null]);
+    expect(await run(...send, "a/line")).toMatchObject({
+      code: 1,
+      out: expect.stringContaining("has ended"),
+    });
+  },
+);
+
 test("drain runs in the worker", async () => {
   const { ok } = commands(() => `--url=${urls.process}`);
   expect(await ok("drain", "--queue=albums", "--max-time=20s")).toStartWith("Ran 0 jobs");

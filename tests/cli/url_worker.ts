@@ -12,6 +12,11 @@ export default defineWorker({
     reports.handle(() => {}),
     clicks.handle((job) => job.waitFor("a click")),
     queue("flows").handle((job) => job.invoke("ask", clicks, null), { keepDone: { for: "1h" } }),
+    queue("chats", { body: v.string() }).workflow(async (run) => [
+      run.body,
+      await run.receive("a/line"),
+      await run.receive("a/line"),
+    ]),
     queue("broken").handle((job) => job.deadLetter("no such user")),
     queue("albums").handle(async (job) => {
       await job.enqueueMany(reports, [{ body: null, delayMs: 3_600_000 }], {

@@ -21,6 +21,7 @@ const COMMANDS = [
   "cancel",
   "run-now",
   "signal",
+  "send",
   "restart",
   "delete",
   "groups",
