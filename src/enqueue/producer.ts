@@ -331,7 +331,8 @@ export class Producer {
    *
    * @param value any value that a step may return, of up to 64,000 characters. Default `true`.
    * @throws {UnknownJobError} when there is no such run, unless `start` or `keep` is set.
-   * @throws {TooLargeError} when the value is too large, or the inbox is full.
+   * @throws {TooLargeError} when the value is too large.
+   * @throws {InboxFullError} when the run has too many unread messages.
    */
   send<Input>(
     queue: QueueRef<Input>,

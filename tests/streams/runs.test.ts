@@ -198,7 +198,7 @@ test.each(Array.from({ length: 24 }, (_, seed) => seed + 1))(
       );
     const pages = [true, false].map((sendsEdits) => {
       const onChange = (shown: string) => {
-        const answered = shown.match(/\d+>/g) ?? [];
+        const answered: string[] = shown.match(/\d+>/g) ?? [];
         expect(answered).toEqual(answered.map((_, n) => `${n}>`));
       };
       return new Page().follow(engine, clock, { sendsEdits, lastsMs: () => random() * 4_000, onChange });
