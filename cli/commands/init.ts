@@ -20,6 +20,7 @@ const FIRST_JOB = {
   deno: "npm install && deno task hello",
   workers: "npm install && npm run hello",
   "workers-redis": "npm install && npm run hello",
+  "workers-chat": "npm install && npm run dev",
 } as const;
 
 type Template = keyof typeof FIRST_JOB;

@@ -1,0 +1,95 @@
+/**
+ * The route between a chat's page and its run.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import type { Jobs } from "../runtimes/app/jobs.ts";
+import type { QueueRef } from "../src/define/enqueue_options.ts";
+import { isEddyError } from "../src/errors.ts";
+import { Refusal, readLimited } from "../src/http/request.ts";
+import { isJobId, storedId } from "../src/names.ts";
+import { lastEvent } from "../src/streams/events.ts";
+import { MOST_SIGNAL_LENGTH } from "../src/waits/signal.ts";
+import type { SendOptions } from "../src/workflow/sending.ts";
+import type { Post } from "./protocol.ts";
+
+const ID = v.pipe(v.string(), v.nonEmpty(), v.maxLength(200));
+const TEXT = v.object({ type: v.literal("text"), text: v.pipe(v.string(), v.regex(/\S/)) });
+const POST: v.GenericSchema<unknown, Post> = v.variant("name", [
+  v.strictObject({
+    name: v.literal("message"),
+    value: v.object({
+      id: ID,
+      role: v.literal("user"),
+      parts: v.pipe(v.array(TEXT), v.nonEmpty()),
+      metadata: v.optional(v.unknown()),
+    }),
+  }),
+  v.strictObject({
+    name: v.literal("approval"),
+    value: v.object({ id: ID, approved: v.boolean(), reason: v.optional(v.string()) }),
+  }),
+  v.strictObject({ name: v.literal("stop"), value: v.object({ id: ID }) }),
+]);
+
+/**
+ * Serves one chat to `eddy/ai/client`. GET streams it, and POST sends it a message, an approval or a stop. It
+ * checks no permission, so call it only for a user who may read and write this chat.
+ *
+ * @param options.start the body and options with which the first message starts the run. Default: the body `{}`.
+ */
+export async function chatResponse<Input>(
+  jobs: Pick<Jobs, "find" | "send" | "stream" | "streamToken">,
+  chats: QueueRef<Input>,
+  id: string,
+  request: Request,
+  { start = { body: {} as Input } }: Pick<SendOptions<NoInfer<Input>>, "start"> = {},
+): Promise<Response> {
+  const { method, headers, signal } = request;
+  if (!isJobId(storedId(id))) return refusal(400, "invalid-id", "The chat's id is empty or too long");
+  if (method === "GET") {
+    // The stream would wait some seconds for the run to appear.
+    if (!headers.has("last-event-id") && (await jobs.find(chats, id)) === undefined)
+      return new Response(lastEvent(undefined), {
+        headers: { "Content-Type": "text/event-stream", "Cache-Control": "no-store" },
+      });
+    const url = new URL(`?edits=1&token=${await jobs.streamToken(chats, id)}`, request.url);
+    const { body, status, headers: own } = await jobs.stream(new Request(url, { headers, signal }));
+    // Here the app's cookies may be the credential, so the app decides which origins may read.
+    return new Response(body, {
+      status,
+      headers: [...own].filter(([name]) => !name.startsWith("access-control")),
+    });
+  }
+  if (method !== "POST") return refusal(405, "wrong-method", "Use GET or POST", { Allow: "GET, POST" });
+  // A form on another site cannot send this type.
+  if (!headers.get("content-type")?.startsWith("application/json"))
+    return refusal(415, "wrong-type", "Send the content type application/json");
+  try {
+    const text = new TextDecoder().decode(await readLimited(request, MOST_SIGNAL_LENGTH));
+    const post = v.safeParse(v.pipe(v.string(), v.parseJson(), POST), text);
+    if (!post.success) {
+      const place = v.getDotPath(post.issues[0]) ?? "the body";
+      return refusal(400, "invalid-message", `Invalid ${place}. Send a user's text, an approval or a stop`);
+    }
+    const { name, value } = post.output;
+    // A failed run would keep the message for a resume that may never come.
+    const job = await jobs.find(chats, id);
+    if (job?.state === "dead") return refusal(409, "chat-failed", "The chat has failed. Begin a new one");
+    const options = { id: value.id, ...(name === "message" && { start }) };
+    if ((await jobs.send(chats, id, name, value, options)) === "ended")
+      return refusal(409, "chat-ended", "The chat has ended. Begin a new one");
+    return new Response(null, { status: 204 });
+  } catch (error) {
+    if (error instanceof Refusal) return refusal(error.status, error.code, error.message);
+    if (isEddyError(error) && error.code === "too-large") return refusal(413, error.code, error.message);
+    if (isEddyError(error) && error.code === "unknown-job")
+      return refusal(404, error.code, "The chat has not begun");
+    throw error;
+  }
+}
+
+function refusal(status: number, code: string, error: string, headers: HeadersInit = {}): Response {
+  return Response.json({ error, code }, { status, headers });
+}
