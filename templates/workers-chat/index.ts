@@ -3,7 +3,7 @@ import { createJobs } from "eddy/app/objects";
 import worker, { chats } from "./worker.ts";
 
 const jobs = createJobs({ worker, plan: "free" });
-const dashboard = jobs.dashboard({ path: "/jobs" });
+const dashboard = jobs.dashboard({ basePath: "/jobs" });
 export class EddyQueue extends jobs.QueueObject {}
 export default {
   fetch(request: Request): Promise<Response> {

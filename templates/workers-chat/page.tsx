@@ -17,7 +17,6 @@ function Page() {
       {messages.map(({ id, role, parts }) => (
         <article key={id} className={role}>
           {parts.map((part, index) => (
-            // biome-ignore lint/suspicious/noArrayIndexKey: parts have no ids
             <Part key={index} part={part} />
           ))}
         </article>

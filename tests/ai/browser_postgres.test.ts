@@ -1,0 +1,154 @@
+// needs: browser, postgres
+/** The page and the chat of the template `workers-chat` in Chromium, on workerd and on Node with Postgres. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import type { BunPlugin } from "bun";
+import type { Browser, HTTPRequest } from "puppeteer-core";
+import jsr from "../../deno.json" with { type: "json" };
+import { NODE } from "../runtimes/node/process.ts";
+import { accessibilityFaults, openPage, startBrowser } from "../support/browser.ts";
+import { startPostgres } from "../support/postgres_server.ts";
+import { Workerd } from "../support/workerd.ts";
+
+const ROOT = resolve(import.meta.dir, "../..");
+const TEMPLATE = join(ROOT, "templates/workers-chat");
+const COUNT = Array.from({ length: 200 }, (_, index) => index + 1).join(" ");
+
+/** Gives the template Eddy's source instead of the package. */
+const source: BunPlugin = {
+  name: "source",
+  setup(build) {
+    build.onResolve({ filter: /^eddy(\/|$)/ }, ({ path }) => ({
+      path: join(ROOT, jsr.exports[path.replace("eddy", ".") as "."]),
+    }));
+  },
+};
+
+let browser: Browser;
+let script: Blob;
+beforeAll(async () => {
+  browser = await startBrowser();
+  script = (await Bun.build({ entrypoints: [join(TEMPLATE, "page.tsx")], plugins: [source] })).outputs[0]!;
+}, 300_000);
+afterAll(() => browser?.close());
+
+async function expectChat(server: string): Promise<void> {
+  const { page, faults } = await openPage(browser, "about:blank");
+  // Wrangler serves these two files as assets.
+  const files: Record<string, Blob> = { "/": Bun.file(join(TEMPLATE, "index.html")), "/page.js": script };
+  await page.setRequestInterception(true);
+  page.on("request", async (request: HTTPRequest) => {
+    const file = files[new URL(request.url()).pathname];
+    await (file ? request.respond({ contentType: file.type, body: await file.text() }) : request.continue());
+  });
+  await page.goto(server);
+  const lines = () => page.$$eval("article", (all) => all.map((one) => one.textContent));
+  const shows = (text: string) =>
+    page.waitForFunction((text) => document.querySelector("main")?.textContent.includes(text), {}, text);
+  const is = (status: string) => page.waitForSelector(`main[data-status=${status}]`);
+  const click = (name: string) => page.locator(`button::-p-text(${name})`).click();
+  const say = async (text: string) => {
+    await page.locator("input").fill(text);
+    await click("Send");
+    await page.waitForFunction(() => document.querySelector("input")?.value === "");
+  };
+
+  await say("weather");
+  await shows("21");
+  await is("ready");
+  const weather = 'Let me look.weather({"city":"Lisbon"}): output-availableDone: {"degrees":21}';
+  expect(await lines()).toEqual(["weather", weather]);
+
+  await say("book");
+  await shows("Approve");
+  await page.reload();
+  await shows("Approve");
+  expect(await accessibilityFaults(page)).toEqual([]);
+  await click("Approve");
+  await shows("booking");
+  await say("book again");
+  await click("Deny");
+  await shows("Then I will not.");
+
+  await say("count");
+  await shows("1 2 3");
+  await Promise.all([page.waitForResponse((response) => response.status() === 204), say("first")]);
+  await page.reload();
+  await is("streaming");
+  await say("second");
+  await shows('You said "second". Try "weather", "book" or "count".');
+  await is("ready");
+
+  await say("count again");
+  await page.waitForFunction(() => document.querySelectorAll("article")[13]?.textContent.includes("1 2 3"));
+  await click("Stop");
+  await is("ready");
+  const all = await lines();
+  expect(all).toEqual([
+    ...[
+      "weather",
+      weather,
+      "book",
+      expect.stringMatching(/^I need your approval.book\S+ output-availableDone: \S+$/),
+    ],
+    ...[
+      "book again",
+      'I need your approval.book({"city":"Lisbon"}): output-deniedThen I will not.',
+      "count",
+      COUNT,
+    ],
+    ...["first", "second"].flatMap((text) => [text, `You said "${text}". Try "weather", "book" or "count".`]),
+    ...["count again", COUNT.slice(0, Math.min(all[13]!.length, COUNT.length - 1))],
+  ]);
+  await page.reload();
+  await shows("count again");
+  expect(await lines()).toEqual(all);
+  expect(faults).toEqual([]);
+  await page.close();
+}
+
+test("the template's server has under 40 lines", () => {
+  const text = ["worker.ts", "index.ts"].map((name) => readFileSync(join(TEMPLATE, name), "utf8")).join("");
+  expect(text.split("\n").length).toBeLessThan(40);
+});
+
+test("on workerd, with the limits of the free plan", async () => {
+  await using stack = new AsyncDisposableStack();
+  const workerd = await Workerd.start({
+    entry: join(TEMPLATE, "index.ts"),
+    plugins: [source],
+    bindings: { EDDY_TOKEN: "secret" },
+    objects: { EDDY_QUEUE: "EddyQueue" },
+    rules: { requests: 50, connections: 6, frozenClock: true },
+  });
+  stack.defer(() => workerd.stop());
+  await expectChat((await workerd.url()).href);
+  expect((await workerd.records()).filter(({ refused, error }) => refused > 0 || error !== null)).toEqual([]);
+}, 300_000);
+
+test("on Node with Postgres", async () => {
+  await using stack = new AsyncDisposableStack();
+  const cwd = stack.adopt(mkdtempSync(join(tmpdir(), "eddy-chat-")), (path) =>
+    rmSync(path, { recursive: true }),
+  );
+  const postgres = stack.adopt(await startPostgres(), (one) => one.stop());
+  symlinkSync(join(ROOT, "node_modules"), join(cwd, "node_modules"));
+  const imports = { serve: join(import.meta.dir, "node_server.ts"), chats: join(TEMPLATE, "worker.ts") };
+  const lines = Object.entries(imports).map(
+    ([name, path]) => `import { ${name} } from ${JSON.stringify(path)};`,
+  );
+  await Bun.write(join(cwd, "main.ts"), `${lines.join("")} await serve(chats);`);
+  const built = await Bun.build({
+    entrypoints: [join(cwd, "main.ts")],
+    target: "node",
+    packages: "bundle",
+    plugins: [source],
+  });
+  await Bun.write(join(cwd, "main.mjs"), built.outputs[0]!);
+  const env = { ...process.env, EDDY_BROKER: postgres.url, EDDY_TOKEN: "secret" };
+  const child = stack.use(Bun.spawn([NODE, "main.mjs"], { cwd, env, stderr: "inherit" }));
+  const { value } = await child.stdout.getReader().read();
+  await expectChat(new TextDecoder().decode(value).trim());
+}, 300_000);
