@@ -48,7 +48,7 @@ async function expectChat(server: string): Promise<void> {
   const shows = (text: string) =>
     page.waitForFunction((text) => document.querySelector("main")?.textContent.includes(text), {}, text);
   const is = (status: string) => page.waitForSelector(`main[data-status=${status}]`);
-  const click = (name: string) => page.locator(`button::-p-text(${name})`).click();
+  const click = (name: string) => page.locator(`xpath///button[.="${name}"]`).click();
   const say = async (text: string) => {
     await page.locator("input").fill(text);
     await click("Send");

@@ -258,6 +258,21 @@ for (const [template, commands] of Object.entries(COMMANDS)) {
   });
 }
 
+test("workers-chat", async () => {
+  await succeeds(`'${folder}/node_modules/.bin/eddy' init workers-chat --template workers-chat`, projects);
+  const project = join(projects, "workers-chat");
+  await succeeds("npm install --silent && npm run check && npm test", project);
+  const port = freePort();
+  const chat = `localhost:${port}/chats/${crypto.randomUUID()}`;
+  const value = { id: "1", role: "user", parts: [{ type: "text", text: "weather" }] };
+  const requests = [
+    `curl -sf --retry 60 --retry-delay 1 --retry-connrefused localhost:${port}/page.js | grep -c Approve`,
+    `curl -sf --json '${JSON.stringify({ name: "message", value })}' ${chat}`,
+    `curl -sN ${chat}`,
+  ];
+  await prints("degrees", `npm run dev -- --port ${port} & ${requests.join(" && ")} || kill 0`, project);
+}, 300_000);
+
 test("docs/cloudflare-workers.md has the settings of the template", async () => {
   const { blocks } = pageAt("docs/cloudflare-workers.md");
   const settings = blocks.find(({ language }) => language === "json")?.body ?? "";
@@ -295,18 +310,21 @@ test("init copies Eddy even if a version named it, as with a private registry", 
   expect([dependencies.eddy, devDependencies.eddy]).toEqual([`file:eddy-${manifest.version}.tgz`, undefined]);
 });
 
-test.each(["workers", "workers-redis"])("%s fits a Deploy to Cloudflare button", async (template) => {
-  const read = (name: string) => readFile(join(ROOT, "templates", template, name), "utf8");
-  // The button asks for each secret, and suggests the value in this file.
-  const secrets = (await read(".dev.vars.example")).trim().split("\n");
-  expect(secrets.filter((line) => !/^\w+=$/.test(line))).toEqual([]);
-  const { cloudflare } = JSON.parse(await read("package.json"));
-  expect(Object.keys(cloudflare.bindings)).toEqual(
-    expect.arrayContaining(secrets.map((line) => line.slice(0, -1))),
-  );
-  // The button copies the template as it is in the repository.
-  expect(await read(".gitignore")).toBe(await readFile(join(projects, template, ".gitignore"), "utf8"));
-});
+test.each(["workers", "workers-redis", "workers-chat"])(
+  "%s fits a Deploy to Cloudflare button",
+  async (template) => {
+    const read = (name: string) => readFile(join(ROOT, "templates", template, name), "utf8");
+    // The button asks for each secret, and suggests the value in this file.
+    const secrets = (await read(".dev.vars.example")).trim().split("\n");
+    expect(secrets.filter((line) => !/^\w+=$/.test(line))).toEqual([]);
+    const { cloudflare } = JSON.parse(await read("package.json"));
+    expect(Object.keys(cloudflare.bindings)).toEqual(
+      expect.arrayContaining(secrets.map((line) => line.slice(0, -1))),
+    );
+    // The button copies the template as it is in the repository.
+    expect(await read(".gitignore")).toBe(await readFile(join(projects, template, ".gitignore"), "utf8"));
+  },
+);
 
 test.each(["workers", "workers-redis"])(
   "%s: Ctrl+C ends all that `npm run hello` starts",

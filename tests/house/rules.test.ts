@@ -12,6 +12,7 @@ const ROOMS = [
   "adapters",
   "conformance",
   "runtimes",
+  "ai",
   "cli",
   "tools",
   "dashboard",
@@ -148,6 +149,13 @@ describe("imports", () => {
     const isLauncher = ({ path }: Source) => /^runtimes\/\w+\/main\.ts$/.test(path);
     const allowed = (source: Source, to: string) => isLauncher(source) || !/^(cli|tools)\//.test(to);
     expect(["runtimes", "dashboard"].flatMap((one) => wrongImports(allowed, one))).toEqual([]);
+  });
+
+  test("of the AI SDK are in eddy/ai only, and its client has no code of the server", () => {
+    const others = ROOMS.filter((one) => one !== "ai" && one !== "tests");
+    expect(others.flatMap((one) => wrongImports((_, to) => !/^ai(\/|$)/.test(to), one))).toEqual([]);
+    const client = /^(ai|ai\/(client|transcript|protocol)\.ts|src\/streams\/(client|parts)\.ts)$/;
+    expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 
   test("of tests are in tests only", () => {

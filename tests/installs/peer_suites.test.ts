@@ -25,6 +25,7 @@ const SUITES: Readonly<Record<string, string[]>> = {
     "deno test -A --no-check tests/runtimes/deno/inside/websocket.ts",
   ],
   "@opentelemetry/api": [bun("telemetry/")],
+  ai: [bun("ai/chat.test.ts")],
   hono: [bun("http/")],
 };
 
