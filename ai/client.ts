@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { type AbstractChat, type ChatInit, type ChatStatus, isToolUIPart, type UIMessage } from "ai";
+import { type AbstractChat, type ChatStatus, isToolUIPart, type UIMessage } from "ai";
 import { JobStream, StreamError } from "../src/streams/client.ts";
 import type { Approval, ChatChunk, Post } from "./protocol.ts";
 import { readTurns, type Turn } from "./transcript.ts";
@@ -23,6 +23,9 @@ export interface CreateChatOptions {
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
 
+/** The SDK's `Chat`. The type is loose, because `@ai-sdk/react` often has its own copy of `ai`. */
+type ChatClass = new (init: { readonly id?: string }) => { generateId(): string };
+
 /** The pauses before a POST is sent again, in milliseconds. The run ignores repeats. */
 const RETRIES_MS = [250, 1_000, 2_000, 4_000];
 
@@ -32,16 +35,16 @@ const RETRIES_MS = [250, 1_000, 2_000, 4_000];
  * It is no `ChatTransport`, because the SDK tells a transport of no stop during an approval, aborts it in the
  * same way for a stop and for an unmount, and lets it add no user's message to the page.
  */
-export function createChat<Message extends UIMessage, Chat extends AbstractChat<Message>>(
-  Chat: new (init: ChatInit<Message>) => Chat & AbstractChat<Message>,
+export function createChat<Class extends ChatClass>(
+  Chat: Class,
   options: CreateChatOptions,
-): Chat {
-  const chat = new Chat({});
+): InstanceType<Class> {
+  const chat = new Chat({}) as InstanceType<Class>;
   const link = new Link(chat as unknown as Page, options);
   const refuse = (what: string) => (): Promise<void> =>
     link.fail(new Error(`A chat of Eddy does not support ${what}. Send a new message`));
   const addToolOutput = refuse("tools that run in the browser");
-  return Object.assign<Chat, Partial<AbstractChat<Message>>>(chat, {
+  return Object.assign<InstanceType<Class>, Partial<AbstractChat<UIMessage>>>(chat, {
     async sendMessage(given) {
       if (given == null) return link.resume();
       if (given.messageId != null) return refuse("editing")();
