@@ -84,6 +84,7 @@ export async function chatResponse<Input>(
   } catch (error) {
     if (error instanceof Refusal) return refusal(error.status, error.code, error.message);
     if (isEddyError(error) && error.code === "too-large") return refusal(413, error.code, error.message);
+    if (isEddyError(error) && error.code === "inbox-full") return refusal(429, error.code, error.message);
     if (isEddyError(error) && error.code === "unknown-job")
       return refusal(404, error.code, "The chat has not begun");
     throw error;

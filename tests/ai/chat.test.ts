@@ -326,6 +326,19 @@ test("the journal begins anew, and the model forgets whole turns", async () => {
   expect(logs).toContain("The history is full, so the model forgets its oldest turns");
 });
 
+test.each(["<", '"', "語", "\u2028"])(
+  "the longest history of %j fits into the next journal",
+  async (character) => {
+    const script: Script = function* () {
+      yield character.repeat(49_000);
+    };
+    const { page, prompt } = await app("worker", script, { maxHistory: 300_000 });
+    await Promise.all(Array.from({ length: 11 }, () => page.say("go")));
+    expect([page.chat.error, page.lines().length]).toEqual([undefined, 22]);
+    expect(prompt().length).toBeGreaterThan(6);
+  },
+);
+
 test("a POST whose reply is lost is sent again, and answered once", async () => {
   const { open, route, requests } = await app("worker", echo);
   const page = open(async (request) => {
@@ -378,7 +391,7 @@ test("the route takes only a user's text, and reports a full inbox", async () =>
   expect(responses.map(({ status }) => status)).toEqual([400, 400, 400, 400, 400, 400, 415, 404, 405]);
   for (const id of "1234") expect((await post(message(id, "x".repeat(60_000)))).status).toBe(204);
   const full = await post(message("5", "x".repeat(60_000)));
-  expect([full.status, (await full.json()).error]).toEqual([413, expect.stringContaining("inbox is full")]);
+  expect([full.status, (await full.json()).error]).toEqual([429, expect.stringContaining("inbox is full")]);
 });
 
 test.each(["failed", "ended"])("a chat that has %s says so", async (end) => {
