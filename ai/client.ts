@@ -12,7 +12,7 @@
  * @module
  */
 import { type AbstractChat, type ChatStatus, isToolUIPart, type UIMessage } from "ai";
-import { JobStream, StreamError } from "../src/streams/client.ts";
+import { JobStream } from "../runtimes/stream.ts";
 import type { Approval, ChatChunk, Post } from "./protocol.ts";
 import { readTurns, type Turn } from "./transcript.ts";
 
@@ -142,6 +142,8 @@ class Link {
     // One at a time, so that they arrive in order.
     const posted = this.#posting.then(() => this.#request(JSON.stringify(post)));
     this.#posting = posted.catch(() => {});
+    // Text that is published before the page listens would wait for a save.
+    void this.resume();
     try {
       await posted;
     } catch (error) {
@@ -171,7 +173,9 @@ class Link {
     let reading = Promise.resolve();
     let changedFrom = Infinity;
     const read = async (): Promise<void> => {
-      const [from, before, isSuspended] = [changedFrom, this.#turns, stream.state === "delayed"];
+      const [from, before] = [changedFrom, this.#turns];
+      // A chat that has not begun has no state.
+      const isSuspended = (stream.state ?? "delayed") === "delayed";
       changedFrom = Infinity;
       if (from === Infinity) return;
       this.#turns = await readTurns(before, stream.parts, from);
@@ -191,8 +195,7 @@ class Link {
       (thrown: Error) => thrown,
     );
     await reading;
-    const isNew = error instanceof StreamError && error.code === "unknown-job" && this.#turns.length === 0;
-    if (error === connection.signal.reason || isNew) return;
+    if (error === connection.signal.reason) return;
     this.#error = error;
     this.#show(true);
   }

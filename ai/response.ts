@@ -5,11 +5,11 @@
  */
 import * as v from "valibot";
 import type { Jobs } from "../runtimes/app/jobs.ts";
+import { readBody } from "../src/define/body.ts";
 import type { QueueRef } from "../src/define/enqueue_options.ts";
-import { isEddyError } from "../src/errors.ts";
+import { InvalidOptionError, isEddyError } from "../src/errors.ts";
 import { Refusal, readLimited } from "../src/http/request.ts";
 import { isJobId, storedId } from "../src/names.ts";
-import { lastEvent } from "../src/streams/events.ts";
 import { MOST_SIGNAL_LENGTH } from "../src/waits/signal.ts";
 import type { SendOptions } from "../src/workflow/sending.ts";
 import type { Post } from "./protocol.ts";
@@ -40,7 +40,7 @@ const POST: v.GenericSchema<unknown, Post> = v.variant("name", [
  * @param options.start the body and options with which the first message starts the run. Default: the body `{}`.
  */
 export async function chatResponse<Input>(
-  jobs: Pick<Jobs, "find" | "send" | "stream" | "streamToken">,
+  jobs: Pick<Jobs, "send" | "stream" | "streamToken">,
   chats: QueueRef<Input>,
   id: string,
   request: Request,
@@ -49,11 +49,6 @@ export async function chatResponse<Input>(
   const { method, headers, signal } = request;
   if (!isJobId(storedId(id))) return refusal(400, "invalid-id", "The chat's id is empty or too long");
   if (method === "GET") {
-    // The stream would wait some seconds for the run to appear.
-    if (!headers.has("last-event-id") && (await jobs.find(chats, id)) === undefined)
-      return new Response(lastEvent(undefined), {
-        headers: { "Content-Type": "text/event-stream", "Cache-Control": "no-store" },
-      });
     const url = new URL(`?edits=1&token=${await jobs.streamToken(chats, id)}`, request.url);
     const { body, status, headers: own } = await jobs.stream(new Request(url, { headers, signal }));
     // Here the app's cookies may be the credential, so the app decides which origins may read.
@@ -74,9 +69,7 @@ export async function chatResponse<Input>(
       return refusal(400, "invalid-message", `Invalid ${place}. Send a user's text, an approval or a stop`);
     }
     const { name, value } = post.output;
-    // A failed run would keep the message for a resume that may never come.
-    const job = await jobs.find(chats, id);
-    if (job?.state === "dead") return refusal(409, "chat-failed", "The chat has failed. Begin a new one");
+    await assertKeepsHistory(chats, start.body);
     const options = { id: value.id, ...(name === "message" && { start }) };
     if ((await jobs.send(chats, id, name, value, options)) === "ended")
       return refusal(409, "chat-ended", "The chat has ended. Begin a new one");
@@ -89,6 +82,17 @@ export async function chatResponse<Input>(
       return refusal(404, error.code, "The chat has not begun");
     throw error;
   }
+}
+
+/** A schema that strips the field would make the model forget the chat at each `run.continue`. */
+async function assertKeepsHistory<Input>(chats: QueueRef<Input>, body: Input): Promise<void> {
+  const history = [[{ role: "user", content: [] }]];
+  const read = await readBody(chats, JSON.stringify({ ...Object(body), history }));
+  if (read.fault === undefined && JSON.stringify(Object(read.value).history) === JSON.stringify(history))
+    return;
+  throw new InvalidOptionError(
+    `The schema of queue ${chats.name} must accept the body of start, and keep a field history as it is`,
+  );
 }
 
 function refusal(status: number, code: string, error: string, headers: HeadersInit = {}): Response {

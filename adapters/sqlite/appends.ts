@@ -24,11 +24,17 @@ export function withAppended(sql: Statements, row: SqlRow): SqlRow {
   return text === undefined ? row : { ...row, saved: `${row.saved ?? ""}${text}` };
 }
 
-/** Moves the appended texts into the job's row, and `last` behind them. */
-export function joinAppended(sql: Statements, seq: number, last?: string): void {
+/** Moves the appended texts into the job's row. */
+export function joinAppended(sql: Statements, seq: number): void {
+  const text = takeAppended(sql, seq);
+  if (text !== undefined) sql.saveAppended.run(text, seq);
+}
+
+/** Deletes the appended texts, and returns them. */
+export function takeAppended(sql: Statements, seq: number): string | undefined {
   const text = appendedTo(sql, seq);
   if (text !== undefined) sql.forgetAppended.run(seq);
-  if ((text ?? last) !== undefined) sql.saveAppended.run((text ?? "") + (last ?? ""), seq);
+  return text;
 }
 
 function appendedTo(sql: Statements, seq: number): string | undefined {

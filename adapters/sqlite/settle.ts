@@ -1,5 +1,5 @@
 import type { FollowUp, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
-import { append, joinAppended } from "./appends.ts";
+import { append, takeAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
 import { forgetIfFollowed, type KeptDone, keepDone, trimDone } from "./done.ts";
@@ -77,16 +77,20 @@ export function settleAll(
     }
     const saved = verdict.isAppended ? undefined : verdict.saved;
     const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
-    const last = verdict.isAppended && isKept ? verdict.saved : undefined;
+    let added = (verdict.isAppended && isKept && verdict.saved) || "";
     if (lease.mayHaveAppends) {
-      if (isKept && (saved === undefined || verdict.kind === "save")) joinAppended(sql, seq, last);
+      if (isKept && (saved === undefined || verdict.kind === "save"))
+        added = (takeAppended(sql, seq) ?? "") + added;
       else sql.forgetAppended.run(seq);
-    } else if (last !== undefined) sql.saveAppended.run(last, seq);
+    }
+    // A retry rewrites the job's row anyway, and a Durable Object pays for each write.
+    const isRetry = verdict.kind === "retry";
+    if (added !== "" && !isRetry) sql.saveAppended.run(added, seq);
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
       return commit(settlement);
     }
-    if (saved !== undefined && verdict.kind !== "ack") sql.save.run(saved, seq);
+    if (saved !== undefined && verdict.kind !== "ack" && !isRetry) sql.save.run(saved, seq);
     lease.held.delete(seq);
     lease.touched = true;
     const hasEnded = verdict.kind === "ack" || verdict.kind === "dead";
@@ -112,7 +116,7 @@ export function settleAll(
       default:
         // With the rule `ordered`, a job keeps its turn while it waits for its retry.
         if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered) sql.endTurn.run(seq);
-        if (move(tables, seq, verdict, mayHaveMailbox, now)) news.push(queue);
+        if (move(tables, seq, verdict, [saved ?? null, added || null], mayHaveMailbox, now)) news.push(queue);
         if (delivery.key !== undefined) callNext(tables, delivery.key, now);
     }
     return commit(settlement);
@@ -154,6 +158,7 @@ function move(
   tables: Tables,
   seq: number,
   verdict: Extract<Verdict, { kind: "retry" | "dead" }>,
+  text: readonly [saved: string | null, added: string | null],
   mayHaveMailbox: boolean,
   now: number,
 ): boolean {
@@ -168,8 +173,8 @@ function move(
   const isDelayed = verdict.delayMs > 0 && !isWoken;
   if (isDelayed) {
     const dueAt = dueTime(now, verdict.delayMs);
-    sql.retryLater.run(free, error, dueAt, dueAt, seq);
-  } else sql.retryNow.run(free, error, seq);
+    sql.retryLater.run(free, error, dueAt, dueAt, ...text, seq);
+  } else sql.retryNow.run(free, error, ...text, seq);
   return !isDelayed;
 }
 

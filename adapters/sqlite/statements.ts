@@ -38,6 +38,8 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
   const APPEND = `seq = ${NEXT_SEQ},
     state = iif(key IS NULL OR turn IS NOT NULL, 'ready', 'held'),
     turn = iif(key IS NULL, NULL, iif(turn IS NULL, ${WAITS}, ${UP_NEXT}))`;
+  // Takes a new saved text, and a text to add to the old one. Either may be null.
+  const SAVED = "saved = coalesce(?, coalesce(saved, '') || ?, saved)";
   const JOB = "seq, level, attempts, suspect, enqueued_at, id, headers, body, dedupe_ms, saved, key, mailbox";
   // Large bodies have pages of their own, which SQLite reads only if the column is selected. So `peek`
   // selects all other columns.
@@ -161,11 +163,11 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     mailboxOf: prepare("SELECT id, mailbox FROM eddy_jobs WHERE seq = ?"),
     setMailbox: prepare("UPDATE eddy_jobs SET mailbox = ? WHERE seq = ?"),
     retryNow: prepare(
-      `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ? WHERE seq = ?`,
+      `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ?, ${SAVED} WHERE seq = ?`,
     ),
     retryLater: prepare(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'delayed', turn = turn - ${RUNS}, suspect = 0,
-        attempts = attempts - ?, error = ?, due_at = ?, retry_at = ? WHERE seq = ?`,
+        attempts = attempts - ?, error = ?, due_at = ?, retry_at = ?, ${SAVED} WHERE seq = ?`,
     ),
     bury: prepare(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'dead', turn = NULL, error = ?, died_at = ?,

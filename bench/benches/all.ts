@@ -5,6 +5,7 @@
  */
 
 import type { Bench } from "../support/bench.ts";
+import { chat } from "./chat.ts";
 import { cold } from "./cold.ts";
 import { core } from "./core.ts";
 import { cost } from "./cost.ts";
@@ -29,6 +30,7 @@ export const BENCHES: readonly Bench[] = [
   rule,
   requests,
   cost,
+  chat,
   link,
   loopback,
   tcp,

@@ -56,19 +56,24 @@ function replace(object: object, name: string, around: (inner: Method, args: unk
   };
 }
 
-function install({ storage }: Context): void {
+function install({ storage }: Context, movesClock: boolean): void {
   isInstalled = true;
   replace(storage.sql, "exec", (exec, args) => {
     billed.push(exec(...args) as Rows);
     return billed.at(-1);
   });
-  replace(storage, "getAlarm", async () => alarmAt);
-  replace(storage, "setAlarm", async (_, [at]) => {
+  if (movesClock) {
+    replace(storage, "getAlarm", async () => alarmAt);
+    replace(storage, "setAlarm", async (_, [at]) => {
+      alarmAt = Number(at);
+    });
+    replace(storage, "deleteAlarm", async () => {
+      alarmAt = null;
+    });
+  }
+  replace(storage, "setAlarm", (set, args) => {
     billed.push(ONE_WRITE);
-    alarmAt = Number(at);
-  });
-  replace(storage, "deleteAlarm", async () => {
-    alarmAt = null;
+    return set(...args);
   });
   for (const store of [storage, storage.kv]) {
     for (const name of ["put", "delete"]) {
@@ -83,12 +88,13 @@ function install({ storage }: Context): void {
   }
 }
 
-export function metered(Base: ObjectClass): ObjectClass {
+/** @param movesClock false to leave the alarm to the runtime. */
+export function metered(Base: ObjectClass, movesClock = true): ObjectClass {
   return class extends Base {
     readonly #ctx: Context;
 
     constructor(ctx: never, env: never) {
-      if (!isInstalled) install(ctx);
+      if (!isInstalled) install(ctx, movesClock);
       super(ctx, env);
       this.#ctx = ctx;
     }

@@ -5,7 +5,7 @@
  */
 import type { JobListener, JobWatch, Watch } from "../broker.ts";
 import type { Platform } from "../platform.ts";
-import { ignoreRejection, sleep } from "../util/async.ts";
+import { ignoreRejection, settledWithin, sleep } from "../util/async.ts";
 
 /** The longest life of one watch, in milliseconds. Then the next one begins. */
 const LONGEST_WATCH_MS = 600_000;
@@ -40,6 +40,12 @@ export class JobChanges {
   /** True if the broker reports changes, so that polling is only a safety net. */
   get areReported(): boolean {
     return this.#watch !== undefined && this.#watch.isPolling?.() !== true;
+  }
+
+  /** Begins to watch before the first poll, which saves the second one. Waits for this time at most. */
+  async begin(ms: number): Promise<void> {
+    await settledWithin(this.#options.platform, ms, this.#begin());
+    this.#hasChanged = false;
   }
 
   /** Waits for this time at most. Returns true if the job may have changed since the last call returned. */

@@ -25,6 +25,8 @@ const RETRY_MS = 2_000;
 const KEEP_ALIVE_MS = 5_000;
 /** The time between two polls of a job whose changes the broker reports, in milliseconds. */
 const SAFETY_MS = { running: 5_000, waitingRun: 30_000 } as const;
+/** The first poll waits this long for the subscription, in milliseconds. */
+const WATCH_WITHIN_MS = 500;
 /** How long after its token a job may appear, in milliseconds. Its enqueue may still be in flight. */
 const APPEARS_WITHIN_MS = 5_000;
 /** The share of each limit of the invocation that polls may use. The application may need the rest. */
@@ -77,6 +79,7 @@ class Follower {
   #hasNewText = false;
   #cpuLeftMs: number;
   #sentAt: number;
+  #restsUntil = -Infinity;
 
   constructor(following: Following) {
     const { platform, queue, grant, lastEventId, sendsEdits, signal } = following;
@@ -98,7 +101,7 @@ class Follower {
   }
 
   async *run(): AsyncGenerator<string> {
-    const { broker, platform, queue, grant, signal } = this.#following;
+    const { broker, platform, queue, grant, sendsEdits, signal } = this.#following;
     const { limits } = platform;
     const events = this.#events;
     const endsAt = Math.min(grant.expiresAt, platform.wallNow() + limits.wallMs * SHARE_OF_LIMITS);
@@ -106,6 +109,8 @@ class Follower {
     const isOver = (at: number): boolean =>
       this.#cpuLeftMs <= 0 || broker.requests >= mostRequests || at >= endsAt;
     await queue.open();
+    // Eddy's client does not come back after the end, so it mostly follows jobs that go on.
+    if (sendsEdits) await this.reports.begin(WATCH_WITHIN_MS);
     // A reader that stops reading suspends this loop, perhaps until after the token has expired.
     while (!signal.aborted && platform.wallNow() < grant.expiresAt) {
       const mayAppear = !events.hasBegun && platform.wallNow() < grant.issuedAt + APPEARS_WITHIN_MS;
@@ -160,6 +165,8 @@ class Follower {
     const { platform, signal } = this.#following;
     const polledAt = platform.now();
     let pollAt = polledAt + Math.max(ms, leastPauseMs(activity));
+    // After a quiet time, a few reported changes in a row are read at once.
+    this.#restsUntil = Math.max(this.#restsUntil + leastPauseMs(activity), polledAt - LIVE_MS);
     while (!signal.aborted && platform.now() < pollAt && this.#cpuLeftMs > 0 && !this.#events.isBehind) {
       if (this.#hasNewText && this.#job?.state === "held") {
         this.#cpuLeftMs -= PUBLISHED_CPU_MS;
@@ -170,7 +177,7 @@ class Follower {
       const leftMs = Math.min(pollAt, this.#sentAt + KEEP_ALIVE_MS) - platform.now();
       // A subscription is not worth its requests for a job that sleeps.
       if (activity.kind === "sleeping") await sleep(platform, leftMs, signal);
-      else if (await this.reports.wait(leftMs)) pollAt = polledAt + leastPauseMs(activity);
+      else if (await this.reports.wait(leftMs)) pollAt = this.#restsUntil;
     }
   }
 

@@ -9,7 +9,7 @@
  */
 import { MOST_PUBLISHED_LENGTH } from "../broker.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
-import { LIVE_MS, PUBLISH_BURST, PUBLISH_MS, SAVE_BESIDE_PUBLISH_MS } from "./pace.ts";
+import { LIVE_MS, PUBLISH_BURST, PUBLISH_MS, SAVE_PUBLISHED_MS } from "./pace.ts";
 
 export type UnsavedText = readonly [draft: string, at: number, text: string];
 
@@ -30,6 +30,7 @@ export class LiveText {
   readonly #deps: LiveTextDeps;
   #publishAt = -Infinity;
   #cancelTimer: CancelTimer | undefined;
+  #cancelQuiet: CancelTimer | undefined;
   /** How many texts in a row nobody has listened to. */
   #unheard = 0;
 
@@ -40,7 +41,8 @@ export class LiveText {
   /** Call after each write. */
   changed(hasUnsavedDraft: boolean): void {
     const { platform, save, affordedMs } = this.#deps;
-    save(hasUnsavedDraft ? NEW_DRAFT_MS : SAVE_BESIDE_PUBLISH_MS.heard);
+    save(hasUnsavedDraft ? NEW_DRAFT_MS : SAVE_PUBLISHED_MS.latest);
+    this.#cancelQuiet?.();
     const paceMs = Math.max(PUBLISH_MS, affordedMs());
     if (this.#cancelTimer !== undefined || paceMs === Infinity) return;
     const now = platform.now();
@@ -50,16 +52,19 @@ export class LiveText {
 
   end(): void {
     this.#cancelTimer?.();
+    this.#cancelQuiet?.();
   }
 
   async #publish(): Promise<void> {
-    const { unsaved, publish, save, affordedMs } = this.#deps;
+    const { platform, unsaved, publish, save, affordedMs } = this.#deps;
     this.#cancelTimer = undefined;
     const text = JSON.stringify(unsaved());
     if (text === undefined || affordedMs() === Infinity) return;
     if (text.length > MOST_PUBLISHED_LENGTH) return save(0);
+    // A reader that connects later gets this text only with the next one, or with a save.
+    this.#cancelQuiet = platform.setTimer(SAVE_PUBLISHED_MS.quiet, () => unsaved() && save(0));
     if (await publish(text).catch(() => false)) this.#unheard = 0;
     // A reader may be connecting just now, or may be unable to listen.
-    else save(Math.min(LIVE_MS * 2 ** this.#unheard++, SAVE_BESIDE_PUBLISH_MS.unheard));
+    else save(Math.min(LIVE_MS * 2 ** this.#unheard++, SAVE_PUBLISHED_MS.unheard));
   }
 }

@@ -31,6 +31,8 @@ const MOST_INLINE = 200_000;
 const MOST_INLINE_IN_STREAM = 16_000;
 /** If it cannot, each save uploads them again. So only this many characters of the last entries stay. */
 const MOST_TAIL = 2_000;
+/** A run with a stream keeps a tail too, so that a chat does not write a page for each turn. */
+const MOST_TAIL_IN_STREAM = 8_000;
 /** Lines may add this many characters besides entries before the text is rewritten. Streams read all lines. */
 const MOST_OVERHEAD = 500_000;
 const MOST_OVERHEAD_IN_STREAM = 2_000;
@@ -253,8 +255,8 @@ export class RunText {
 
   /** Returns all changes that the broker has not confirmed. A newer change thus makes up for a lost one. */
   changes(): TextChange {
-    if (this.#unpaged.length > (this.#deps.canAppend && !this.fields.stream ? 0 : MOST_TAIL))
-      this.#cutPages();
+    const mostTail = !this.#deps.canAppend ? MOST_TAIL : this.fields.stream ? MOST_TAIL_IN_STREAM : 0;
+    if (this.#unpaged.length > mostTail) this.#cutPages();
     if (this.#unpaged !== (this.fields.tail ?? "")) this.set({ tail: this.#unpaged });
     const writes = this.#writes.length === 0 ? {} : { writes: this.#writes.map(([, write]) => write) };
     const needed = this.#inlineLength + this.#output.length + lengthOf(this.fields.early ?? []);

@@ -1,6 +1,7 @@
 /** A chat from the SDK's `Chat` to its mock model, on the memory broker, in a worker and in drains. */
 import { afterEach, describe, expect, test } from "bun:test";
 import { APICallError, type ModelMessage, type ToolSet, tool } from "ai";
+import * as v from "valibot";
 import { z } from "zod";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { answer, type ChatOptions, chat, chatResponse, stepOf } from "../../ai/mod.ts";
@@ -395,17 +396,24 @@ test("the route takes only a user's text, and reports a full inbox", async () =>
 });
 
 test.each(["failed", "ended"])("a chat that has %s says so", async (end) => {
-  const { page, jobs, chats, post } = await app(
-    "worker",
-    echo,
-    end === "failed" ? { instructions: "throw" } : {},
-  );
+  const { page, jobs, chats } = await app("worker", echo, end === "failed" ? { instructions: "throw" } : {});
   await page.say("one");
   if (end === "ended") await jobs.cancel(chats, "c");
   await page.chat.resumeStream();
   expect(page.chat.status).toBe("error");
-  const response = await post(message("2", "two"));
-  expect([response.status, (await response.json()).code]).toEqual([409, `chat-${end}`]);
+  await page.say("two");
+  expect(page.chat.error?.message).toContain(end === "failed" ? "Broken options" : "The chat has ended");
+});
+
+test("a schema that would strip the history is refused", async () => {
+  const { jobs } = await app("worker", echo);
+  const post = (body: v.GenericSchema<object>) => {
+    const init = { method: "POST", headers: { "content-type": "application/json" } };
+    const request = new Request("http://app.test/", { ...init, body: JSON.stringify(message("1", "hi")) });
+    return chatResponse(jobs, queue("chats", { body }), "c", request);
+  };
+  await expect(post(v.object({}))).rejects.toThrow("keep a field history");
+  expect((await post(v.object({ history: v.optional(v.unknown()) }))).status).toBe(204);
 });
 
 test("options that would do nothing are refused", () => {

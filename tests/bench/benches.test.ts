@@ -12,6 +12,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   rule: 6,
   requests: 36,
   cost: 48,
+  chat: 9,
   link: 20,
   loopback: 13,
   tcp: 6,

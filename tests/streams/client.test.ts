@@ -11,7 +11,7 @@ import {
   streamResponse,
   streamToken,
 } from "../../src/mod.ts";
-import { JobStream, type JobStreamOptions } from "../../src/streams/client.ts";
+import { JobStream, type JobStreamOptions } from "../../runtimes/stream.ts";
 import { untilTrue } from "../scenarios/waits.ts";
 
 const stops: (() => unknown)[] = [];

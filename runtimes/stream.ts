@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { partsOf, type StoredPart, type StreamPart } from "./parts.ts";
+import { partsOf, type StoredPart, type StreamPart } from "../src/streams/parts.ts";
 
 export type { StreamPart };
 
