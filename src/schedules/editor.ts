@@ -35,6 +35,23 @@ export function scheduleEditor(
   return new ScheduleEditor(new ScheduleStore(queue, platform), inCode);
 }
 
+/** Stores a schedule that is created at run time, unless it has this version already. */
+export async function setSchedule(
+  store: ScheduleStore,
+  template: Template,
+  replace: (old: Entry | undefined) => Entry,
+): Promise<void> {
+  const { name, version } = template;
+  assertRunnable(store.queue, template);
+  const key = recordName({ name, isDeclared: false });
+  for (;;) {
+    const [record] = (await readUpgraded(store, [key])).records;
+    const old = record && readEntry(record);
+    if (old?.version === version && !old.isRemoved) return;
+    if (await store.write([store.change(key, record?.version, replace(old))])) return;
+  }
+}
+
 /** Lists and changes the schedules of one queue. `Schedules` describes the methods. */
 export class ScheduleEditor {
   readonly #store: ScheduleStore;
@@ -58,20 +75,6 @@ export class ScheduleEditor {
       }
     }
     return all.sort((a, b) => (a.name < b.name ? -1 : 1));
-  }
-
-  /** Stores a schedule that is created at run time, unless it has this version already. */
-  async set(template: Template, replace: (old: Entry | undefined) => Entry): Promise<void> {
-    const store = this.#store;
-    const { name, version } = template;
-    assertRunnable(store.queue, template);
-    const key = recordName({ name, isDeclared: false });
-    for (;;) {
-      const [record] = (await readUpgraded(store, [key])).records;
-      const old = record && readEntry(record);
-      if (old?.version === version && !old.isRemoved) return;
-      if (await store.write([store.change(key, record?.version, replace(old))])) return;
-    }
   }
 
   pause(name: string): Promise<boolean> {

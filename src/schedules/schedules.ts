@@ -4,17 +4,18 @@
  * @module
  */
 
-import type { Broker } from "../broker.ts";
+import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { Platform } from "../platform.ts";
 import { options, PORTS, validate } from "../util/validate.ts";
-import { assertSchedules } from "./as_jobs/editor.ts";
+import { assertSchedules, setScheduleJob } from "./as_jobs/editor.ts";
 import { toStoredJob } from "./as_jobs/worker.ts";
 import { type Schedule, toTemplate } from "./declare.ts";
 import type { ScheduleDetails } from "./details.ts";
-import { ScheduleEditor, scheduleEditor } from "./editor.ts";
+import { scheduleEditor, setSchedule } from "./editor.ts";
 import { replace } from "./replace.ts";
+import { ScheduleStore } from "./store.ts";
 
 export interface SchedulesDeps {
   readonly broker: Broker;
@@ -38,8 +39,8 @@ const DEPS = options(PORTS);
  */
 export class Schedules {
   readonly #deps: SchedulesDeps;
-  /** An editor for each open queue, by the queue's name. */
-  readonly #editors = new Map<string, Editor>();
+  /** The open queues, by name. */
+  readonly #queues = new Map<string, BrokerQueue>();
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: SchedulesDeps) {
@@ -53,12 +54,14 @@ export class Schedules {
    * @throws as `Producer.enqueue`, if its job cannot be enqueued.
    */
   async set(schedule: Schedule): Promise<void> {
-    const editor = await this.#of(schedule.queue);
+    const queue = await this.#open(schedule.queue);
     const template = await toTemplate(this.#deps, schedule);
     const { platform } = this.#deps;
-    if (!(editor instanceof ScheduleEditor))
-      return await editor.set(toStoredJob(template, platform.wallNow()));
-    await editor.set(template, (old) => replace(old, { ...template, isDeclared: false }, platform.wallNow()));
+    if (!hasRecords(queue))
+      return await setScheduleJob(queue, platform, toStoredJob(template, platform.wallNow()));
+    await setSchedule(new ScheduleStore(queue, platform), template, (old) =>
+      replace(old, { ...template, isDeclared: false }, platform.wallNow()),
+    );
   }
 
   /** Returns the schedules of a queue, also those that workers declare. */
@@ -91,13 +94,18 @@ export class Schedules {
 
   async #of(definition: QueueName): Promise<Editor> {
     const { broker, platform } = this.#deps;
-    const known = this.#editors.get(definition.name);
+    return scheduleEditor(broker, await this.#open(definition), platform);
+  }
+
+  async #open(definition: QueueName): Promise<BrokerQueue> {
+    const { broker } = this.#deps;
+    const known = this.#queues.get(definition.name);
     if (known !== undefined) return known;
     const queue = broker.queue(definition.name, defaultSettings(definition));
     if (queue.readRecords === undefined) assertSchedules(broker);
     await queue.open();
-    const editor = scheduleEditor(broker, queue, platform);
-    this.#editors.set(definition.name, editor);
-    return editor;
+    if (!hasRecords(queue)) assertSchedules(broker);
+    this.#queues.set(definition.name, queue);
+    return queue;
   }
 }

@@ -7,9 +7,9 @@
 import type { Broker, BrokerQueue, JobState, NewJob, PeekedJob } from "../../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
 import { NotSupportedError } from "../../errors.ts";
-import type { Platform } from "../../platform.ts";
 import { detailsOf, type ScheduleDetails } from "../details.ts";
 import { toDueJob } from "../entry.ts";
+import type { StorePlatform } from "../store.ts";
 
 /**
  * A worker looks at a schedule at least this often, in milliseconds. So old versions of it disappear soon.
@@ -65,7 +65,7 @@ interface Found {
 /** Lists and changes the schedules of one queue. */
 export class JobScheduleEditor {
   readonly #queue: BrokerQueue;
-  readonly #platform: Pick<Platform, "wallNow" | "randomId">;
+  readonly #platform: StorePlatform;
   readonly #inCode: ReadonlySet<string> | undefined;
 
   /**
@@ -76,7 +76,7 @@ export class JobScheduleEditor {
   constructor(
     broker: Pick<Broker, "name" | "capabilities">,
     queue: BrokerQueue,
-    platform: Pick<Platform, "wallNow" | "randomId">,
+    platform: StorePlatform,
     inCode?: readonly string[],
   ) {
     assertSchedules(broker);
@@ -87,42 +87,10 @@ export class JobScheduleEditor {
 
   /** Returns the schedules, sorted by name. Old versions are left out. */
   async list(): Promise<ScheduleDetails[]> {
-    const found = (await this.#find()).filter(({ schedule }) => schedule.endsAt === undefined);
+    const found = (await findAll(this.#queue)).filter(({ schedule }) => schedule.endsAt === undefined);
     return newest(found).map(({ schedule }) =>
       detailsOf(schedule, schedule.declaredAt !== undefined, this.#inCode),
     );
-  }
-
-  /** Adds a schedule, or replaces the one that has its id. Nothing happens if that one is the same. */
-  async set(job: NewJob): Promise<void> {
-    const before = await this.#queue.find?.(job.id);
-    const isSame = before && readSchedule(before.headers)?.version === readSchedule(job.headers)?.version;
-    if (!isSame) await this.#replace([{ ...job, unique: "latest" }]);
-  }
-
-  /**
-   * Ends old schedules that have been replaced. If an old version is paused, the new one is paused too.
-   *
-   * @param added the schedules that a worker has just added.
-   * @param isOld returns true for a schedule that this worker replaces.
-   */
-  async replaceOld(
-    added: readonly NewJob[],
-    isOld: (id: string, schedule: StoredSchedule) => boolean,
-  ): Promise<void> {
-    const found = await this.#find(["delayed", "ready"]);
-    const old = found.filter(({ job, schedule }) => isOld(job.id, schedule));
-    const paused = newest(old).filter(({ schedule }) => schedule.isPaused);
-    const names = paused.map(({ schedule }) => schedule.name);
-    const now = this.#platform.wallNow();
-    const jobs = added.flatMap((job) => {
-      const schedule = readSchedule(job.headers);
-      if (schedule === undefined || !names.includes(schedule.name)) return [];
-      return [toScheduleJob(job, { ...schedule, isPaused: true }, now, "latest")];
-    });
-    if (jobs.length > 0) await this.#queue.enqueue(this.#platform.randomId(), jobs);
-    // A schedule that is ready may have a job that is due. The worker that claims it decides.
-    for (const { job } of old) if (job.state === "delayed") await this.#queue.cancel?.(job.id);
   }
 
   /** Enqueues no more jobs until it is resumed. Returns false if there is no such schedule. */
@@ -154,7 +122,7 @@ export class JobScheduleEditor {
   /** Removes a schedule. Returns false if there is none. */
   async remove(name: string): Promise<boolean> {
     const found = await this.#named(name);
-    for (const { job } of found) await this.#cancel(job.id);
+    for (const { job } of found) await cancel(this.#queue, job.id);
     return found.length > 0;
   }
 
@@ -166,50 +134,88 @@ export class JobScheduleEditor {
     const jobs = (await this.#withBodies(current)).map(({ job, schedule }) =>
       toScheduleJob(job, change(schedule), now, "latest"),
     );
-    if (jobs.length > 0) await this.#replace(jobs);
-    for (const one of found) if (!current.includes(one)) await this.#cancel(one.job.id);
+    if (jobs.length > 0) await replace(this.#queue, this.#platform, jobs);
+    for (const one of found) if (!current.includes(one)) await cancel(this.#queue, one.job.id);
     return jobs.length > 0;
-  }
-
-  /** Puts schedules in the place of those with the same ids. */
-  async #replace(jobs: readonly NewJob[]): Promise<void> {
-    const enqueue = () => this.#queue.enqueue(this.#platform.randomId(), jobs);
-    await enqueue();
-    // Once a day, a worker claims a paused schedule and puts it back. That would undo this change. If a
-    // worker has a copy, `find` returns that one.
-    const active = jobs.filter(({ headers }) => !readSchedule(headers)?.isPaused);
-    const found = await Promise.all(active.map(({ id }) => this.#queue.find?.(id)));
-    const paused = found.flatMap(foundIn).filter(({ schedule }) => schedule.isPaused);
-    if (paused.length === 0) return;
-    for (const { job } of paused) await this.#cancel(job.id);
-    await enqueue();
-  }
-
-  /** Cancels all copies of a schedule. A worker cannot put a copy back after that. */
-  async #cancel(id: string): Promise<void> {
-    // A worker may ack one meanwhile, which adds the next occurrence.
-    while ((await this.#queue.cancel?.(id)) !== undefined);
   }
 
   /** Returns all versions of a schedule, without their bodies. */
   async #named(name: string): Promise<Found[]> {
-    return (await this.#find()).filter(({ schedule }) => schedule.name === name);
+    return (await findAll(this.#queue)).filter(({ schedule }) => schedule.name === name);
   }
 
   async #withBodies(found: readonly Found[]): Promise<Found[]> {
     const jobs = await Promise.all(found.map(({ job }) => this.#queue.find?.(job.id)));
     return jobs.flatMap(foundIn);
   }
+}
 
-  /** Returns all versions of all schedules, sorted by name and without their bodies. */
-  async #find(places: readonly JobState[] = PLACES): Promise<Found[]> {
-    const found = new Map<string, Found>();
-    for (const state of places) {
-      const jobs = (await this.#queue.peek?.(state, MOST_JOBS, { withBodies: false })) ?? [];
-      for (const one of jobs.flatMap(foundIn)) found.set(one.job.id, one);
-    }
-    return [...found.values()].sort((a, b) => (a.schedule.name < b.schedule.name ? -1 : 1));
+/** Adds a schedule, or replaces the one that has its id. Nothing happens if that one is the same. */
+export async function setScheduleJob(
+  queue: BrokerQueue,
+  platform: StorePlatform,
+  job: NewJob,
+): Promise<void> {
+  const before = await queue.find?.(job.id);
+  const isSame = before && readSchedule(before.headers)?.version === readSchedule(job.headers)?.version;
+  if (!isSame) await replace(queue, platform, [{ ...job, unique: "latest" }]);
+}
+
+/**
+ * Ends old schedules that have been replaced. If an old version is paused, the new one is paused too.
+ *
+ * @param added the schedules that a worker has just added.
+ * @param isOld returns true for a schedule that this worker replaces.
+ */
+export async function replaceOld(
+  queue: BrokerQueue,
+  platform: StorePlatform,
+  added: readonly NewJob[],
+  isOld: (id: string, schedule: StoredSchedule) => boolean,
+): Promise<void> {
+  const found = await findAll(queue, ["delayed", "ready"]);
+  const old = found.filter(({ job, schedule }) => isOld(job.id, schedule));
+  const paused = newest(old).filter(({ schedule }) => schedule.isPaused);
+  const names = paused.map(({ schedule }) => schedule.name);
+  const now = platform.wallNow();
+  const jobs = added.flatMap((job) => {
+    const schedule = readSchedule(job.headers);
+    if (schedule === undefined || !names.includes(schedule.name)) return [];
+    return [toScheduleJob(job, { ...schedule, isPaused: true }, now, "latest")];
+  });
+  if (jobs.length > 0) await queue.enqueue(platform.randomId(), jobs);
+  // A schedule that is ready may have a job that is due. The worker that claims it decides.
+  for (const { job } of old) if (job.state === "delayed") await queue.cancel?.(job.id);
+}
+
+/** Puts schedules in the place of those with the same ids. */
+async function replace(queue: BrokerQueue, platform: StorePlatform, jobs: readonly NewJob[]): Promise<void> {
+  const enqueue = () => queue.enqueue(platform.randomId(), jobs);
+  await enqueue();
+  // Once a day, a worker claims a paused schedule and puts it back. That would undo this change. If a
+  // worker has a copy, `find` returns that one.
+  const active = jobs.filter(({ headers }) => !readSchedule(headers)?.isPaused);
+  const found = await Promise.all(active.map(({ id }) => queue.find?.(id)));
+  const paused = found.flatMap(foundIn).filter(({ schedule }) => schedule.isPaused);
+  if (paused.length === 0) return;
+  for (const { job } of paused) await cancel(queue, job.id);
+  await enqueue();
+}
+
+/** Cancels all copies of a schedule. A worker cannot put a copy back after that. */
+async function cancel(queue: BrokerQueue, id: string): Promise<void> {
+  // A worker may ack one meanwhile, which adds the next occurrence.
+  while ((await queue.cancel?.(id)) !== undefined);
+}
+
+/** Returns all versions of all schedules, sorted by name and without their bodies. */
+async function findAll(queue: BrokerQueue, places: readonly JobState[] = PLACES): Promise<Found[]> {
+  const found = new Map<string, Found>();
+  for (const state of places) {
+    const jobs = (await queue.peek?.(state, MOST_JOBS, { withBodies: false })) ?? [];
+    for (const one of jobs.flatMap(foundIn)) found.set(one.job.id, one);
   }
+  return [...found.values()].sort((a, b) => (a.schedule.name < b.schedule.name ? -1 : 1));
 }
 
 /**

@@ -20,7 +20,7 @@ import { ignoreRejection, withDeadline } from "../../util/async.ts";
 import { advance } from "../advance.ts";
 import { type Template, toDueJob } from "../entry.ts";
 import { timesOf } from "../times.ts";
-import { assertSchedules, JobScheduleEditor, toScheduleJob } from "./editor.ts";
+import { assertSchedules, replaceOld, toScheduleJob } from "./editor.ts";
 
 /**
  * A schedule that is no longer declared enqueues no more jobs, but stays for this time, in milliseconds.
@@ -68,7 +68,7 @@ export async function startAsJobs(
     const results = await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", adding);
     const added = jobs.filter((_, index) => results[index]?.duplicate === false);
     if (added.length > 0) {
-      const replacing = new JobScheduleEditor(broker, opened, platform).replaceOld(added, isOld);
+      const replacing = replaceOld(opened, platform, added, isOld);
       await withDeadline(platform, requestTimeoutMs * 4, broker.name, "peek", replacing);
     }
   }
