@@ -26,6 +26,7 @@ import { type BudgetOptions, hostedDrain } from "../../src/drain/drain.ts";
 import { describeThrown } from "../../src/errors.ts";
 import type { PlatformLimits } from "../../src/platform.ts";
 import type { EventListener } from "../../src/worker/events.ts";
+import { WorkWatch } from "../../src/worker/work_watch.ts";
 import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
 import { DrainingBroker } from "./draining_broker.ts";
@@ -199,7 +200,7 @@ function makeRuns<Env>(
       // The alarm waits for later jobs, and the object sleeps meanwhile.
       const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
       return hostedDrain(once.of(definition), deps, {
-        watches: true,
+        watch: WorkWatch,
         countsLeft: false,
         readerFor: (source) =>
           new DurableObjectBroker({

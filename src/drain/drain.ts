@@ -101,8 +101,8 @@ const OWN_CPU_MS_PER_JOB = 0.2;
 export interface HostOptions {
   /** For a host whose broker cannot read other queues. */
   readonly readerFor?: WorkerLoopDeps["readerFor"];
-  /** True to have the broker report new jobs. */
-  readonly watches?: boolean;
+  /** Pass `WorkWatch` to have the broker report new jobs. */
+  readonly watch?: WorkerLoopDeps["watch"];
   /** False to never give one job the whole budget. Default true. */
   readonly mayRunAlone?: boolean;
   /** False if nobody reads the report's `left`. A drain that ran jobs then does not count. Default true. */
@@ -133,7 +133,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watches = false, mayRunAlone = true, countsLeft = true, onStart, lingerMs, readerFor }: HostOptions,
+  { watch, mayRunAlone = true, countsLeft = true, onStart, lingerMs, readerFor }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -170,7 +170,7 @@ export async function hostedDrain(
     refused: (error) => {
       failure ??= error;
     },
-    watches,
+    watch,
     budget,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);

@@ -24,10 +24,10 @@ import { type Events, QueueEvents, type QueueStats } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { OutOfBudgetError, outsideHandlers } from "./job_budget.ts";
 import type { JobContext } from "./job_context.ts";
-import { WorkWatch } from "./polling.ts";
-import { QueueConsumer } from "./queue_consumer.ts";
+import { QueueConsumer, type QueueConsumerDeps } from "./queue_consumer.ts";
 import { RecordKeeper } from "./record_keeper.ts";
 import { type Budget, NEVER, QueueState, WorkerState } from "./state.ts";
+import type { WorkWatch } from "./work_watch.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
 const CHECK_MS = 10;
@@ -52,8 +52,8 @@ export interface WorkerLoopDeps {
   readonly history: boolean;
   /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
-  /** True to have the broker report new work, if it can. */
-  readonly watches: boolean;
+  /** Pass `WorkWatch` to have the broker report new work, if it can. */
+  readonly watch: typeof WorkWatch | undefined;
   /** Bounds a drain. A worker has none. */
   readonly budget?: Budget | undefined;
   /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
@@ -114,15 +114,11 @@ export class WorkerLoop implements JobRunner {
    */
   async open(queues: readonly WorkerQueue[], known?: BrokerQueue): Promise<void> {
     const deps = this.#deps;
-    const { capabilities } = deps.broker;
-    // Claims that wait at the broker bring new jobs themselves.
-    const isWatching = deps.watches && capabilities.has("wake") && !capabilities.has("waits");
     const all = await Promise.all(queues.map((queue) => prepareQueue(deps, queue, known)));
     for (const [index, opened] of all.entries()) {
       const consumer = this.#consumerOf(deps, queues[index] as WorkerQueue, opened);
       this.brokerQueues.push(opened.queue);
       this.#consumers.push(consumer);
-      if (isWatching) this.#watches.push(this.#watchOf(deps, consumer, opened.queue));
     }
     this.#inTurn = this.#consumers;
   }
@@ -396,7 +392,7 @@ export class WorkerLoop implements JobRunner {
       mayBeLost: (job) => consumer.mayBeLost(job),
     };
     const queueEvents = new QueueEvents(queue.name, events);
-    const consumer = new QueueConsumer({
+    const consumerDeps: QueueConsumerDeps = {
       platform,
       broker: broker.name,
       queue,
@@ -409,7 +405,11 @@ export class WorkerLoop implements JobRunner {
       recorder: this.#recorderOf(queue, state, queueEvents),
       changed: this.#pass,
       refused,
-    });
+    };
+    const consumer = new QueueConsumer(consumerDeps);
+    // Claims that wait at the broker bring new jobs themselves.
+    if (deps.watch && capabilities.has("wake") && !waits)
+      this.#watches.push(new deps.watch(consumer, consumerDeps));
     return consumer;
   }
 
@@ -420,21 +420,6 @@ export class WorkerLoop implements JobRunner {
     const recorder = new HistoryRecorder({ platform, queue, state, events, writer: this.#writer });
     this.recorders.push(recorder);
     return recorder;
-  }
-
-  #watchOf({ broker, platform }: WorkerLoopDeps, consumer: QueueConsumer, queue: BrokerQueue): WorkWatch {
-    return new WorkWatch({
-      platform,
-      broker: broker.name,
-      queue,
-      requestTimeoutMs: consumer.state.options.settings.requestTimeoutMs,
-      claimSoon: (isWoken) => consumer.claimSoon(isWoken),
-      onCancel: (jobId) => consumer.checkCancelled(jobId),
-      onWatched: (isWatched) => {
-        consumer.isWatched = isWatched;
-      },
-      onError: (error, retryInMs) => consumer.watchFailed(error, retryInMs),
-    });
   }
 }
 

@@ -62,7 +62,7 @@ export class QueueConsumer {
   /** Failed requests in a row. */
   #failures = 0;
   /** Polls in a row that found the queue empty. */
-  #emptyPolls = 0;
+  emptyPolls = 0;
   /** True if it is unclear what the last reply meant, because its claim had been sent again. */
   #wasUnclear = false;
   /** Ends the wait of a claim at the broker. */
@@ -338,7 +338,7 @@ export class QueueConsumer {
     state.worker.budget?.claimed(state, deliveries);
     // After a reply that was limited by its bytes, the broker has more jobs ready.
     const hasMore = got >= max || (got > 0 && nextDueMs === 0);
-    if (got > 0) this.#emptyPolls = 0;
+    if (got > 0) this.emptyPolls = 0;
     const waitsAgain = state.can.waits && !state.worker.isDrain;
     if (hasMore || isUnclear || waitsAgain) state.pollNow();
     // If something happened during the claim, the next one is planned already.
@@ -350,15 +350,15 @@ export class QueueConsumer {
     const { platform, events } = this.#deps;
     const { state } = this;
     const { budget } = state.worker;
-    this.#emptyPolls += 1;
+    this.emptyPolls += 1;
     if (budget !== undefined) {
       state.foundEmpty = got === 0;
       const dueAt = nextDueMs === 0 ? NEVER : state.dueAt + DUE_MARGIN_MS;
       const isNeedless = this.isWatched && nextDueMs !== 0;
-      state.pollAt = Math.min(dueAt, isNeedless ? NEVER : budget.nextPollAt(state, this.#emptyPolls, now));
+      state.pollAt = Math.min(dueAt, isNeedless ? NEVER : budget.nextPollAt(state, this.emptyPolls, now));
       return;
     }
-    const ms = nextPollMs(this.#emptyPolls, platform.random(), state.options, this.isWatched, nextDueMs);
+    const ms = nextPollMs(this.emptyPolls, platform.random(), state.options, this.isWatched, nextDueMs);
     state.pollAt = now + ms;
     if (got === 0) events.emit({ type: "idle", queue: state.name, nextLookMs: ms });
   }
@@ -474,23 +474,6 @@ export class QueueConsumer {
   }
 
   /**
-   * Call when the broker reports that a job was cancelled or got a signal. The worker then renews the job's
-   * lease, because only the reply shows whether it has that job or a newer one with the same id.
-   */
-  checkCancelled(jobId: string): void {
-    const { state } = this;
-    const jobs = state.findUnfinished(jobId);
-    if (jobs.length === 0) return;
-    for (const job of jobs) {
-      state.renewNow(job.lease);
-      job.claimedAt = -Infinity;
-    }
-    for (const run of state.runs.all())
-      if (run.jobs[0]?.delivery.id === jobId) run.jobs[0].engine?.notify?.();
-    this.#deps.changed();
-  }
-
-  /**
    * Aborts a job that was cancelled. The broker has deleted it, but counts it for the queue's limits until a
    * verdict comes. So the worker keeps the lease while the handler runs.
    */
@@ -567,23 +550,7 @@ export class QueueConsumer {
     }
   }
 
-  // --- wake-ups and pauses ---
-
-  /** Claims soon. Call when the broker reports new work, or when a report may have been missed. */
-  claimSoon(isWoken: boolean): void {
-    const { state } = this;
-    if (!state.takesJobs) return;
-    state.pollNow();
-    if (isWoken) {
-      this.#emptyPolls = 0;
-      this.#deps.events.emit({ type: "woken", queue: state.name });
-    }
-    this.#deps.changed();
-  }
-
-  watchFailed(error: Error, retryInMs: number): void {
-    this.#deps.events.emit({ type: "brokerError", queue: this.state.name, verb: "watch", error, retryInMs });
-  }
+  // --- pauses ---
 
   /** Shortens the pause after failed requests, because a stop has little time. */
   hurry(): void {

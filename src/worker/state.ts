@@ -498,15 +498,6 @@ export class QueueState {
     }
   }
 
-  /** Makes a lease due for renewal now. The reply names the jobs that were cancelled. */
-  renewNow(lease: Lease): void {
-    if (lease.isRenewing) lease.isAskedAgain = true;
-    else if (this.options.renew) {
-      lease.renewAt = AT_ONCE;
-      this.attendAt(AT_ONCE);
-    }
-  }
-
   /** Call when a renewal succeeded. */
   extendLease(lease: Lease, sentAt: number): void {
     const { leaseMs } = this.limits;

@@ -15,6 +15,7 @@ import { callable, DEFINITION, options, PORTS, validate, validateValue } from ".
 import type { EventListener, QueueStats } from "./events.ts";
 import { eventsOf } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
+import { WorkWatch } from "./work_watch.ts";
 
 export interface WorkerDeps {
   readonly broker: Broker;
@@ -81,7 +82,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     queues: definition.queues,
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
-    watches: true,
+    watch: WorkWatch,
     refused: (error) => {
       refusal ??= error;
       platform.keepAlive(stop(`refused by the broker: ${error.message}`));

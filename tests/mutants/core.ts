@@ -176,8 +176,8 @@ export const CORE: readonly Mutant[] = [
   {
     name: "watch-that-begins-during-a-claim",
     loses: "jobs that came before the broker reports new work are found",
-    file: "src/worker/polling.ts",
-    search: "      // Jobs may have come between the last claim and now.\n      claimSoon(false);",
+    file: "src/worker/work_watch.ts",
+    search: "      // Jobs may have come between the last claim and now.\n      this.#claimSoon(false);",
     replace: "",
     tests: ["tests/unit/idle.test.ts"],
   },
