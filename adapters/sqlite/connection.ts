@@ -2,10 +2,9 @@ import { BrokerError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import type { Forwarding, SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
-import { onceFree } from "./patience.ts";
 import { prepareSchema } from "./schema.ts";
 import { keepSpare, prepareStatements, type Statements } from "./statements.ts";
-import { TransactionQueue } from "./transactions.ts";
+import type { TransactionQueue } from "./transactions.ts";
 import { brokerError } from "./trouble.ts";
 
 interface Opened {
@@ -27,11 +26,14 @@ export class Connection {
   readonly spentClaims = new Remembered<true>(REMEMBER_LEASE_MS);
   readonly forwarding: Forwarding;
   readonly #source: SqlSource;
+  readonly #Transactions: typeof TransactionQueue | undefined;
   #opened: Opened | undefined;
   #opening: Promise<void> | undefined;
   readonly #closing = new AbortController();
 
-  constructor(source: SqlSource) {
+  /** @param Transactions Pass `TransactionQueue` if other processes may use the database. */
+  constructor(source: SqlSource, Transactions?: typeof TransactionQueue) {
+    this.#Transactions = Transactions;
     this.#source = source;
     this.forwarding = source;
   }
@@ -68,16 +70,18 @@ export class Connection {
   }
 
   async #prepare(driver: SqlDriver): Promise<Opened> {
-    const sql = await this.#onceFree(driver, () => {
+    const { busyTimeoutMs } = driver;
+    const transactions =
+      busyTimeoutMs === undefined || this.#Transactions === undefined
+        ? undefined
+        : new this.#Transactions({
+            busyTimeoutMs,
+            isBusy: (error) => this.isBusy(error),
+            signal: this.#closing.signal,
+          });
+    const sql = await onceFreeIn(transactions, () => {
       prepareSchema(driver);
       return prepareStatements(driver);
-    });
-    const { busyTimeoutMs } = driver;
-    if (busyTimeoutMs === undefined) return { driver, sql, transactions: undefined };
-    const transactions = new TransactionQueue({
-      busyTimeoutMs,
-      isBusy: (error) => this.isBusy(error),
-      signal: this.#closing.signal,
     });
     return { driver, sql, transactions };
   }
@@ -144,7 +148,7 @@ export class Connection {
 
   /** Runs something that only reads. Such statements hardly ever wait, except after a crash. */
   reading<T>(fn: () => T): Promise<T> {
-    return this.#onceFree(this.#opened?.driver, fn);
+    return onceFreeIn(this.#opened?.transactions, fn);
   }
 
   /** True if an error means that another connection is writing. */
@@ -194,14 +198,6 @@ export class Connection {
     }
   }
 
-  #onceFree<T>(driver: SqlDriver | undefined, act: () => T): Promise<T> {
-    return onceFree(act, {
-      isBusy: (error) => this.isBusy(error),
-      busyTimeoutMs: driver?.busyTimeoutMs ?? 0,
-      signal: this.#closing.signal,
-    });
-  }
-
   #troubleOf(error: unknown): SqlTrouble {
     return this.#source.trouble(error instanceof BrokerError ? error.cause : error);
   }
@@ -209,4 +205,9 @@ export class Connection {
   #refuseClosed(verb: string): void {
     if (this.isClosed) throw closedError("sqlite", verb);
   }
+}
+
+/** Runs `act`, and again while the database is busy. Without `transactions` it is never busy. */
+function onceFreeIn<T>(transactions: TransactionQueue | undefined, act: () => T): Promise<T> {
+  return transactions?.onceFree(act) ?? new Promise((resolve) => resolve(act()));
 }

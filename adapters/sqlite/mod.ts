@@ -108,6 +108,7 @@ import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { Connection } from "./connection.ts";
 import type { SqlSource } from "./driver.ts";
 import { SqliteQueue } from "./queue.ts";
+import { TransactionQueue } from "./transactions.ts";
 import { Watchers } from "./watcher.ts";
 
 export type { OpenDatabase } from "./callers_driver.ts";
@@ -156,7 +157,7 @@ export class SqliteBroker implements Broker {
     assertKnownFields("use SQLite", "", options, OPTION_FIELDS);
     this.#wallNow = options.wallNow ?? Date.now;
     checkFunction("SQLite", "wallNow", this.#wallNow, "() => Date.now()");
-    this.#connection = new Connection(options.database);
+    this.#connection = new Connection(options.database, TransactionQueue);
     this.#watchers = new Watchers(this.#connection, this.#wallNow);
   }
 

@@ -14,6 +14,11 @@ export class TransactionQueue {
     return this.#waiting;
   }
 
+  /** Runs `act` without waiting for its turn, and again while the database is busy. */
+  onceFree<T>(act: () => T): Promise<T> {
+    return onceFree(act, this.#patience);
+  }
+
   /** Runs a transaction, at once if possible. Rejects with a busy error if the time is up. */
   async run<T>(transaction: () => T): Promise<T> {
     while (this.#waiting !== undefined) await this.#waiting;

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { bareBroker } from "../../adapters/sqlite/bare_broker.ts";
 import type { SqlSource } from "../../adapters/sqlite/driver.ts";
 import {
   durableObjectSqlite,
@@ -13,13 +14,13 @@ import {
   objectDriver,
 } from "../../adapters/sqlite/durable_object_driver.ts";
 import { nextClaimAt } from "../../adapters/sqlite/limits.ts";
-import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { Outbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import { recordSummary, recordsDueAt } from "../../adapters/sqlite/records.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
 import type {
+  Broker,
   BrokerQueue,
   QueueOverview,
   QueueSettings,
@@ -41,7 +42,7 @@ const MOST_HANDLES = 100;
 const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 
 export class ObjectQueues {
-  readonly broker: SqliteBroker;
+  readonly broker: Broker;
   readonly outbox: Outbox;
   /** How many messages and children were added to the outbox. Their callers wait for them to arrive. */
   awaitedEntries = 0;
@@ -77,7 +78,7 @@ export class ObjectQueues {
       },
     };
     forwardings.set(storage, this.#database);
-    this.broker = new SqliteBroker({ database: this.#database, wallNow });
+    this.broker = bareBroker(this.#database, wallNow);
   }
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */

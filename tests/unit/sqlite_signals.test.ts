@@ -6,13 +6,13 @@ import { invoke, ref, signalsOf, stateOf, waitFor } from "../../conformance/sign
 import { ACK, counts, DEAD, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { ObjectQueues } from "../../runtimes/workers/object_queues.ts";
 import type { AlarmStorage } from "../../runtimes/workers/types.ts";
-import { type BrokerQueue, ENDED_KNOWN_MS, GONE, type QueueRules } from "../../src/broker.ts";
+import { type Broker, type BrokerQueue, ENDED_KNOWN_MS, GONE, type QueueRules } from "../../src/broker.ts";
 import { queue as declare } from "../../src/mod.ts";
 import { objectStorage } from "../runtimes/workers/object_storage.ts";
 
 const EMPTY = { ready: 0, delayed: 0, held: 0, dead: 0 };
 let storage: AlarmStorage;
-let broker: SqliteBroker;
+let broker: Broker;
 let queue: BrokerQueue;
 let nowMs: number;
 

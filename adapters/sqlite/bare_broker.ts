@@ -1,0 +1,39 @@
+/**
+ * The broker inside a queue's Durable Object. Its bundle lacks the parts of `SqliteBroker` that only users and
+ * files need: the checks of options, the list of queues, diagnostics, and waiting for other processes.
+ *
+ * @module
+ */
+import type { Broker } from "../../src/broker.ts";
+import { checkedQueue } from "../kit/checked_queue.ts";
+import { SQLITE_CAPABILITIES } from "./capabilities.ts";
+import { Connection } from "./connection.ts";
+import type { SqlSource } from "./driver.ts";
+import { SqliteQueue } from "./queue.ts";
+import { Watchers } from "./watcher.ts";
+
+/** Returns a broker on a database that no other process uses. Does no I/O. */
+export function bareBroker(database: SqlSource, wallNow: () => number): Broker {
+  const connection = new Connection(database);
+  const watchers = new Watchers(connection, wallNow);
+  const broker: Broker & { readonly isClosed: boolean } = {
+    name: "sqlite",
+    capabilities: SQLITE_CAPABILITIES,
+    requests: 0,
+    get isClosed() {
+      return connection.isClosed;
+    },
+    queue: (name, settings) =>
+      checkedQueue(
+        broker,
+        name,
+        settings,
+        () => new SqliteQueue(name, settings, connection, watchers, wallNow),
+      ),
+    async close() {
+      watchers.close();
+      connection.close();
+    },
+  };
+  return broker;
+}
