@@ -37,6 +37,7 @@ import { Health, type WorkerFault, watchWorker } from "./health.ts";
 import { PastDrains, WorkerHistory } from "./history.ts";
 import { historyRoute } from "./history_route.ts";
 import { jobRoutes } from "./jobs.ts";
+import { joinedHistory } from "./joined_history.ts";
 import { METRICS_TYPE, metricsOf, ownMetricsOf } from "./monitoring.ts";
 import { OtherQueues } from "./other_queues.ts";
 import { queueRoutes } from "./queues.ts";
@@ -45,6 +46,7 @@ import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./re
 import { runRoutes } from "./runs.ts";
 import { scheduleRoutes } from "./schedules.ts";
 import { signalRoutes } from "./signals.ts";
+import { type ReportHistory, storedReport } from "./stored_history.ts";
 import { streamRoute, streamTokenRoute } from "./streams.ts";
 
 export interface AppOptions {
@@ -117,10 +119,13 @@ export function createApp(options: AppOptions): Hono {
   const guarded = guard(checked);
   const declared = definition?.queues.map(({ handler }) => handler.queue.name);
   const others = declared && new OtherQueues(broker, platform, declared);
-  if (worker === undefined) return assemble(checked, definition, guarded, { others });
+  const drains = new PastDrains();
+  if (worker === undefined)
+    return assemble(checked, definition, guarded, joinedHistory(platform, drains), { others, drains });
   const history = new WorkerHistory({ worker, broker, platform });
-  return assemble(checked, definition, guarded, {
+  return assemble(checked, definition, guarded, joinedHistory(platform, drains, history), {
     others,
+    drains,
     history,
     workerFault: watchWorker(worker),
     respondWithEvents: eventResponder(worker, platform),
@@ -131,12 +136,15 @@ export function createApp(options: AppOptions): Hono {
 /** Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}. */
 export function createInvocationApp(options: Omit<AppOptions, "worker" | "requireToken">): Hono {
   const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
-  return assemble(checked, options.definition, tokenGuard(checked), {});
+  const reportHistory: ReportHistory = (stored, minutes) =>
+    storedReport(stored, minutes, checked.platform.wallNow());
+  return assemble(checked, options.definition, tokenGuard(checked), reportHistory, {});
 }
 
-/** The parts that only a process can use. All but the first are for the worker beside the app. */
+/** The parts that only a process can use. All but the first two are for the worker beside the app. */
 interface ProcessParts {
   readonly others?: OtherQueues | undefined;
+  readonly drains?: PastDrains;
   readonly history?: WorkerHistory;
   readonly workerFault?: WorkerFault;
   readonly respondWithEvents?: EventResponder;
@@ -147,7 +155,8 @@ function assemble(
   checked: v.InferOutput<typeof APP>,
   definition: WorkerDefinition | undefined,
   guarded: MiddlewareHandler,
-  { others, history, workerFault, respondWithEvents, ownMetrics }: ProcessParts,
+  reportHistory: ReportHistory,
+  { others, drains, history, workerFault, respondWithEvents, ownMetrics }: ProcessParts,
 ): Hono {
   const { broker, platform, worker, token, stopping } = checked;
   const { log = platform.log } = checked;
@@ -155,7 +164,6 @@ function assemble(
   const registry = new QueueRegistry(definition, broker, platform, others);
   const producer = new Producer({ broker, platform });
   const health = new Health(registry, platform, workerFault);
-  const drains = new PastDrains();
 
   const app = new Hono();
   app.onError(answerErrors(log));
@@ -194,12 +202,12 @@ function assemble(
   app.route("/v1", signalRoutes({ registry, producer, maxBodyBytes }));
   app.route("/v1", streamTokenRoute(registry, signer));
   app.route("/v1", groupRoutes(registry));
-  app.route("/v1", queueRoutes({ registry, platform, worker, history, drains }));
+  app.route("/v1", queueRoutes({ registry, platform, worker, history }, reportHistory));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));
   app.route("/v1", eventRoute(registry, respondWithEvents));
   app.route("/v1", drainRoute({ registry, definition, broker, platform, log, stopping, lock, drains }));
   app.route("/v1", doctorRoute(registry, platform));
-  app.route("/v1", historyRoute({ registry, platform, history, drains }));
+  app.route("/v1", historyRoute({ registry, platform, history, reportHistory }));
   app.get("/metrics", async (c) =>
     c.text(
       await metricsOf({ registry, broker, platform, worker, history, ownMetrics }, c.req.query("shard")),

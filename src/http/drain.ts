@@ -33,7 +33,8 @@ export interface DrainRouteOptions {
   /** Ends a running drain when the process stops. Running jobs finish, the others are released. */
   readonly stopping: AbortSignal | undefined;
   readonly lock: DrainLock;
-  readonly drains: PastDrains;
+  /** Undefined if the app ends with its request. */
+  readonly drains: PastDrains | undefined;
 }
 
 export const DRAIN = options({
@@ -88,7 +89,7 @@ export function drainRoute({
         ...(log === undefined ? {} : { log }),
         ...(queues === undefined ? {} : { queues }),
       });
-      drains.add({ at: platform.wallNow(), report });
+      drains?.add({ at: platform.wallNow(), report });
       return c.json(report);
     } catch (error) {
       // Whether a budget has room for a job is known only once the queues are open.

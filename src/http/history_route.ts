@@ -7,11 +7,13 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { BrokerError } from "../errors.ts";
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
+import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
+import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
-import { type HistorySources, reportHistory } from "./stored_history.ts";
+import type { ReportHistory } from "./stored_history.ts";
 
 export const HISTORY = options({
   queue: v.optional(v.string("a queue's name")),
@@ -19,13 +21,16 @@ export const HISTORY = options({
   cursor: v.optional(wholeText(0), "0"),
 });
 
-export interface HistoryRouteOptions extends HistorySources {
+export interface HistoryRouteOptions {
   readonly registry: QueueRegistry;
+  readonly platform: Platform;
+  /** Undefined if no worker runs beside the app. */
+  readonly history: WorkerHistory | undefined;
+  readonly reportHistory: ReportHistory;
 }
 
 /** Returns the route that shows what the workers did, and the last drains. */
-export function historyRoute(sources: HistoryRouteOptions): Hono {
-  const { registry, platform, history } = sources;
+export function historyRoute({ registry, platform, history, reportHistory }: HistoryRouteOptions): Hono {
   const read = async (name: string): Promise<[string, StoredHistory]> => [
     name,
     (await registry.read(name)).stored as StoredHistory,
@@ -38,11 +43,11 @@ export function historyRoute(sources: HistoryRouteOptions): Hono {
     try {
       const stored = new Map(await readWithinLimit(platform, names, read));
       const next = stored.size < names.length ? cursor + stored.size : undefined;
-      return c.json({ ...reportHistory(sources, stored, minutes, queue), cursor: next });
+      return c.json({ ...reportHistory(stored, minutes, queue), cursor: next });
     } catch (error) {
       // The worker's own minutes need no broker.
       if (history === undefined || !(error instanceof BrokerError)) throw error;
-      return c.json(reportHistory(sources, new Map(), minutes, queue));
+      return c.json(reportHistory(new Map(), minutes, queue));
     }
   });
   refuseOtherMethods(routes, "/history", READ);

@@ -41,7 +41,7 @@ import {
   withDurations,
 } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
-import { type HistorySources, reportHistory } from "./stored_history.ts";
+import type { ReportHistory } from "./stored_history.ts";
 
 export const LIST = options({
   cursor: v.optional(wholeText(0), "0"),
@@ -137,14 +137,14 @@ export async function reportQueues(
 }
 
 /** Returns the routes for queues and their jobs. */
-export function queueRoutes(routeOptions: QueueRouteOptions & HistorySources): Hono {
+export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: ReportHistory): Hono {
   const { registry, platform } = routeOptions;
   const routes = new Hono();
 
   routes.get("/queues", async (c) => {
     const { cursor, minutes } = parametersOf(c, LIST);
     const { queues, stored, omitted } = await reportQueues(routeOptions, (index) => index >= cursor);
-    const history = minutes && reportHistory(routeOptions, stored, minutes);
+    const history = minutes && reportHistory(stored, minutes);
     return c.json({ queues, history, ...(omitted > 0 && { cursor: cursor + queues.length }) });
   });
   refuseOtherMethods(routes, "/queues", READ);
