@@ -162,6 +162,9 @@ const BACKOFF = options({
   baseMs: v.optional(milliseconds(0), 1_000),
   maxMs: v.optional(milliseconds(0)),
 });
+const BACKOFF_OR_FUNCTION = v.lazy((value) =>
+  typeof value === "function" ? callable<BackoffFunction>() : BACKOFF,
+);
 export const DEFAULT_KEEP_DONE: Required<KeepDoneOptions> = { forMs: 3_600_000, most: 10_000 };
 const KEEP_DONE = options({
   forMs: v.optional(whole(1, undefined, "whole milliseconds"), DEFAULT_KEEP_DONE.forMs),
@@ -172,10 +175,7 @@ const HANDLER = options({
   limits: v.optional(LIMITS, {}),
   prefetch: v.optional(PREFETCH),
   maxAttempts: v.optional(ATTEMPTS, 5),
-  backoff: v.optional(
-    v.lazy((value) => (typeof value === "function" ? callable<BackoffFunction>() : BACKOFF)),
-    {},
-  ),
+  backoff: v.optional(BACKOFF_OR_FUNCTION, {}),
   timeoutMs: v.optional(milliseconds(1)),
   leaseMs: v.optional(milliseconds(100), 30_000),
   requestTimeoutMs: v.optional(milliseconds(1)),
@@ -288,9 +288,7 @@ export function resolveOptions(handler: Configured): ResolvedOptions {
 
 const STEP = options({
   maxAttempts: v.optional(ATTEMPTS),
-  backoff: v.optional(
-    v.lazy((value) => (typeof value === "function" ? callable<BackoffFunction>() : BACKOFF)),
-  ),
+  backoff: v.optional(BACKOFF_OR_FUNCTION),
 });
 
 interface Attempts<Default> {

@@ -7,6 +7,7 @@
 import { DevalueError, type StringifyOperations, stringify, unflatten } from "devalue";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { byteLength } from "./body.ts";
+import { builtInClassOf } from "./json_losses.ts";
 
 const TAG = "eddy:value";
 const MOST_VALUE_BYTES = 1024 * 1024;
@@ -105,7 +106,7 @@ function viewInfo(view: Uint8Array): ReturnType<StringifyOperations["viewInfo"]>
 /** Returns the class of an object that would come back as its base class, such as a `Buffer`. */
 function subclassOf(part: unknown): string | undefined {
   if (typeof part !== "object" || part === null) return undefined;
-  const tag = Object.prototype.toString.call(part).slice(8, -1);
+  const tag = builtInClassOf(part);
   const name: unknown = Object.getPrototypeOf(part)?.constructor?.name;
   return tag === "Object" || tag.endsWith(String(name)) ? undefined : String(name);
 }

@@ -13,6 +13,7 @@ import { isValueTooDeep, TOO_DEEP } from "../define/json.ts";
 import type { QueueDefinition } from "../define/queue.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import { InvalidBodyError } from "../errors.ts";
+import { fromBase64 } from "../util/base64.ts";
 import { options } from "../util/validate.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import {
@@ -68,7 +69,7 @@ export function batchRoute({
     try {
       const raw = jobs.map(({ body, bodyBase64, ...job }, index) => ({
         ...job,
-        body: bodyBase64 === undefined ? encoded(queue, index, body) : toBytes(bodyBase64),
+        body: bodyBase64 === undefined ? encoded(queue, index, body) : fromBase64(bodyBase64),
       }));
       const large = raw.findIndex(({ body }) => byteLength(body) > maxBodyBytes);
       if (large >= 0) {
@@ -95,8 +96,4 @@ export function encoded({ name, codec }: QueueDefinition, index: number, body: u
     const { reason, issues } = malformed(error);
     throw new InvalidBodyError(name, index, reason, issues);
   }
-}
-
-function toBytes(base64: string): Uint8Array {
-  return Uint8Array.from(atob(base64), (unit) => unit.charCodeAt(0));
 }

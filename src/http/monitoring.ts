@@ -4,7 +4,6 @@
  * @module
  */
 
-import * as v from "valibot";
 import type { Broker, QueueSizes } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
 import { COUNTS, type Counts, named } from "../history/entries.ts";
@@ -31,9 +30,7 @@ export interface MetricsOptions {
   readonly ownMetrics: (() => readonly string[]) | undefined;
 }
 
-const SHARD = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/;
-/** Other parameters are ignored, because scrapers may add their own. */
-export const METRICS = v.object({ shard: v.optional(v.pipe(v.string(), v.regex(SHARD))) });
+export const SHARD = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/;
 
 /** Returns a function that selects the queues of a shard by index. `2/5` has every fifth, from the second. */
 function selectShard(shard: string): (index: number) => boolean {

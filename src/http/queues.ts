@@ -18,6 +18,7 @@ import { activityOf, type QueueActivity, type QueueReading } from "../history/ac
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
+import { toBase64 } from "../util/base64.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import { type JobWait, waitingFor } from "../waits/details.ts";
 import type { QueueStats } from "../worker/events.ts";
@@ -303,8 +304,6 @@ function bodyFields(body: RawBody): Record<string, string> {
   try {
     return { body: toText(body) };
   } catch {
-    const bytes = body as Uint8Array;
-    const units = Array.from(bytes, (byte) => String.fromCharCode(byte));
-    return { bodyBase64: btoa(units.join("")) };
+    return { bodyBase64: toBase64(body as Uint8Array) };
   }
 }

@@ -20,7 +20,7 @@ import { FILTERS } from "../../src/http/events.ts";
 import { LIST_GROUPS } from "../../src/http/groups.ts";
 import { HISTORY } from "../../src/http/history_route.ts";
 import { RESULT, SHOW } from "../../src/http/jobs.ts";
-import { METRICS } from "../../src/http/monitoring.ts";
+import { SHARD } from "../../src/http/monitoring.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
 import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
@@ -29,6 +29,9 @@ import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
 import { ACTS_ON } from "../../src/run_list/types.ts";
 import type { ErrorCode } from "./errors.ts";
 import * as response from "./responses.ts";
+
+/** Other parameters are ignored, because scrapers may add their own. */
+const METRICS = v.object({ shard: v.optional(v.pipe(v.string(), v.regex(SHARD))) });
 
 /** One operation. Its name in the table is its method and its path. */
 export interface Operation {

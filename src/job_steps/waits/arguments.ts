@@ -15,7 +15,7 @@ const LONGEST_WAIT_MS = 20 * 366 * 86_400_000;
 /** A `Date` in a job's body or a step's result becomes such a text. */
 const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 
-const WAIT = options({ timeout: v.optional(v.any()) });
+const WAIT = options({ timeout: v.optional(v.unknown()) });
 
 export function checkName(name: string, call: string): void {
   if (typeof name !== "string" || name === "" || name.length > MOST_NAME_LENGTH)
@@ -39,5 +39,5 @@ export function endOf(option: string, time: Duration | Date, purpose: string, no
 
 export function timeoutOf(given: WaitOptions, purpose: string, now: number): number | undefined {
   const { timeout } = validate(WAIT, given, purpose);
-  return timeout === undefined ? undefined : endOf("timeout", timeout, purpose, now);
+  return timeout === undefined ? undefined : endOf("timeout", timeout as Date | Duration, purpose, now);
 }
