@@ -23,6 +23,7 @@ import {
   validateValue,
   whole,
 } from "../util/validate.ts";
+import { ClaimSize } from "../worker/claim_size.ts";
 import type { EventListener } from "../worker/events.ts";
 import { OutOfBudgetError } from "../worker/job_budget.ts";
 import { eventsOf } from "../worker/listeners.ts";
@@ -171,6 +172,7 @@ export async function hostedDrain(
       failure ??= error;
     },
     watch,
+    claimSize: ClaimSize,
     budget,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);

@@ -206,9 +206,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (worker.aloneLine.length > 0)
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
-    // A drain never claims ahead: it may end before it gets to those jobs.
-    if (worker.isDrain) return NEVER;
-    const inMs = queue.claimSize.aheadInMs(waiting.length, queue.runs.size, queue.runningForMs(now));
+    const inMs = queue.claimSize.aheadInMs?.(waiting.length, queue.runs.size, queue.runningForMs(now));
     return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.

@@ -18,7 +18,7 @@ import type { CancelTimer, Platform } from "../platform.ts";
 import { settledWithin, withDeadline } from "../util/async.ts";
 import { addRunner, type JobRunner } from "../util/running_jobs.ts";
 import type { ActiveJob } from "./active_job.ts";
-import { ClaimSize } from "./claim_size.ts";
+import type { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
 import { type Events, QueueEvents, type QueueStats } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
@@ -54,6 +54,8 @@ export interface WorkerLoopDeps {
   readonly refused: (error: BrokerRefusedError) => void;
   /** Pass `WorkWatch` to have the broker report new work, if it can. */
   readonly watch: typeof WorkWatch | undefined;
+  /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
+  readonly claimSize: typeof ClaimSize;
   /** Bounds a drain. A worker has none. */
   readonly budget?: Budget | undefined;
   /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
@@ -341,12 +343,7 @@ export class WorkerLoop implements JobRunner {
       name: queue.name,
       options,
       limits: queue.limits,
-      claimSize: new ClaimSize(
-        options,
-        platform.clockStopsDuringCpu,
-        budget?.readMemo(queue),
-        this.state.isDrain,
-      ),
+      claimSize: new deps.claimSize(options, platform.clockStopsDuringCpu, budget?.readMemo(queue)),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
       exchanges: capabilities.has("exchange") && !waits,
       waits,

@@ -16,6 +16,7 @@ import type { EventListener, QueueStats } from "./events.ts";
 import { eventsOf } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
 import { WorkWatch } from "./work_watch.ts";
+import { WorkerClaimSize } from "./worker_claim_size.ts";
 
 export interface WorkerDeps {
   readonly broker: Broker;
@@ -83,6 +84,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
     watch: WorkWatch,
+    claimSize: WorkerClaimSize,
     refused: (error) => {
       refusal ??= error;
       platform.keepAlive(stop(`refused by the broker: ${error.message}`));

@@ -152,7 +152,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-batch-ahead",
     loses: "a worker with a hanging job does not claim the whole queue",
-    file: "src/worker/claim_size.ts",
+    file: "src/worker/worker_claim_size.ts",
     search: "if (waiting >= this.#lastAsked) return undefined;",
     replace: "",
     tests: [REGRESSIONS],
@@ -160,7 +160,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-ahead-after-a-short-claim",
     loses: "after a short claim nothing is claimed ahead",
-    file: "src/worker/claim_size.ts",
+    file: "src/worker/worker_claim_size.ts",
     search: "if (!this.lastFull || this.#lastAsked < 2) return undefined;",
     replace: "if (this.#lastAsked < 2) return undefined;",
     tests: ["tests/unit/claiming_ahead.test.ts", "tests/unit/claim_size.test.ts"],

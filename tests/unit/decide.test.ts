@@ -17,6 +17,7 @@ import {
   type QueueStateOptions,
   WorkerState,
 } from "../../src/worker/state.ts";
+import { WorkerClaimSize } from "../../src/worker/worker_claim_size.ts";
 
 const LIMITS: BrokerLimits = {
   maxBatch: 1_000,
@@ -40,7 +41,7 @@ function idle({ options, limits, worker = new WorkerState(), ...rest }: Scene = 
     name: "work",
     options: resolved,
     limits: { ...LIMITS, ...limits },
-    claimSize: new ClaimSize(resolved, false),
+    claimSize: new (worker.isDrain ? ClaimSize : WorkerClaimSize)(resolved, false),
     exchanges: true,
     saves: true,
     waits: false,
