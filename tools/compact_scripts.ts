@@ -1,5 +1,5 @@
 /**
- * Removes the comments from the Lua and SQL of a built package, because bundlers do not minify strings.
+ * Removes comments and indentation from the Lua and SQL of a built package, because bundlers do not minify strings.
  * Usage: `node tools/compact_scripts.ts dist`.
  *
  * @module
@@ -15,12 +15,24 @@ const UNWANTED: Readonly<Record<string, RegExp>> = {
   "adapters/postgres/sql": /^ *--(?: .*)?\n/gm,
 };
 
+/** A template that begins with SQL, up to its end or to a template within it. */
+const SQL_TEMPLATE = /`\s*(ALTER|CREATE|DELETE|INSERT|SELECT|UPDATE|WITH)\b[^`]*`/g;
+
 const [built] = process.argv.slice(2);
 if (built === undefined) throw new Error("Missing folder. Pass the output folder of tsc, such as dist");
 
-for (const [folder, unwanted] of Object.entries(UNWANTED)) {
-  for (const name of readdirSync(join(built, folder)).filter((one) => one.endsWith(".js"))) {
+/** Changes the text of each module in a folder and below. */
+const rewrite = (folder: string, change: (text: string, file: string) => string): void => {
+  for (const name of readdirSync(join(built, folder), { recursive: true, encoding: "utf8" })) {
     const file = join(built, folder, name);
-    writeFileSync(file, readFileSync(file, "utf8").replace(unwanted, ""));
+    if (name.endsWith(".js")) writeFileSync(file, change(readFileSync(file, "utf8"), file));
   }
-}
+};
+
+for (const [folder, unwanted] of Object.entries(UNWANTED))
+  rewrite(folder, (text) => text.replace(unwanted, ""));
+
+// Statements keep their line breaks, because the buffer of Durable Objects matches their text.
+rewrite("adapters/sqlite", (text) =>
+  text.replace(SQL_TEMPLATE, (sql, verb) => sql.replace(/\n\s*/g, /ALTER|CREATE/.test(verb) ? " " : "\n")),
+);

@@ -1,4 +1,5 @@
 /** Tests that the build changes the meaning of no Lua script and no SQL. */
+import { Database } from "bun:sqlite";
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -55,3 +56,30 @@ test("Postgres accepts that SQL", async () => {
     await database.close();
   }
 }, 120_000);
+
+/** Returns the statements of the SQLite adapter, and its schema as SQLite stores it. */
+async function sqliteIn(root: string, extension: string): Promise<{ statements: string[]; schema: string }> {
+  const { prepareSchema } = await import(join(root, `adapters/sqlite/schema${extension}`));
+  const { prepareStatements } = await import(join(root, `adapters/sqlite/statements${extension}`));
+  using database = new Database(":memory:");
+  const statements: string[] = [];
+  const driver = {
+    transaction: (fn: () => void) => fn(),
+    exec: (sql: string) => database.exec(sql),
+    prepare(sql: string) {
+      statements.push(sql);
+      return database.prepare(sql);
+    },
+  };
+  prepareSchema(driver);
+  prepareStatements(driver);
+  return { statements, schema: database.query("SELECT sql FROM sqlite_schema").values().join() };
+}
+
+test("the SQL for SQLite loses only its indentation, and the schema its line breaks", async () => {
+  const [compact, source] = [await sqliteIn(built, ".js"), await sqliteIn(ROOT, ".ts")];
+  const unindented = (sql: string): string => sql.replace(/\n\s*/g, "\n");
+  expect(compact.statements).not.toEqual(source.statements);
+  expect(compact.statements.map(unindented)).toEqual(source.statements.map(unindented));
+  expect(tokensOf(compact.schema)).toEqual(tokensOf(source.schema));
+});
