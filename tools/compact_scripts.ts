@@ -1,11 +1,12 @@
 /**
- * Removes comments and indentation from the Lua and SQL of a built package, because bundlers do not minify strings.
+ * Makes a built package smaller in the ways that bundlers do not: they neither minify Lua and SQL, nor inline
+ * most constants.
  * Usage: `node tools/compact_scripts.ts dist`.
  *
  * @module
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import process from "node:process";
 
 /** The text to remove, by folder. A comment has a line of its own, which no JavaScript looks like. */
@@ -17,6 +18,9 @@ const UNWANTED: Readonly<Record<string, RegExp>> = {
 
 /** A template that begins with SQL, up to its end or to a template within it. */
 const SQL_TEMPLATE = /`\s*(ALTER|CREATE|DELETE|INSERT|SELECT|UPDATE|WITH)\b[^`]*`/g;
+
+/** The declaration of a module's constant that is a number, or a product of numbers. */
+const NUMBER = /^(export )?const ([A-Z][A-Z\d_]*) = (\d[\d_.]*(?: \* \d[\d_.]*)*);$/gm;
 
 const [built] = process.argv.slice(2);
 if (built === undefined) throw new Error("Missing folder. Pass the output folder of tsc, such as dist");
@@ -36,3 +40,22 @@ for (const [folder, unwanted] of Object.entries(UNWANTED))
 rewrite("adapters/sqlite", (text) =>
   text.replace(SQL_TEMPLATE, (sql, verb) => sql.replace(/\n\s*/g, /ALTER|CREATE/.test(verb) ? " " : "\n")),
 );
+
+// esbuild inlines a constant only if its module has no imports. So all numbers move to one such module:
+// `const MOST_JOBS = 1_000;` becomes `import { $1000 as MOST_JOBS } from "../numbers.js";`.
+const numbersFile = join(built, "src/numbers.js");
+const numbers = new Set<string>();
+for (const folder of ["src", "adapters", "runtimes/workers"]) {
+  rewrite(folder, (text, file) =>
+    text
+      .replace(/\bNumber\.POSITIVE_INFINITY\b/g, "Infinity")
+      .replace(NUMBER, (_, isExported, name, product: string) => {
+        const value = product.split("*").reduce((total, one) => total * Number(one.replaceAll("_", "")), 1);
+        const shared = `$${String(value).replace(/\W/g, "_")}`;
+        const path = relative(dirname(file), numbersFile).replaceAll("\\", "/").replace(/^\w/, "./$&");
+        numbers.add(`export const ${shared} = ${value};\n`);
+        return `import { ${shared} as ${name} } from "${path}";${isExported ? ` export { ${name} };` : ""}`;
+      }),
+  );
+}
+writeFileSync(numbersFile, [...numbers].join(""));

@@ -1,7 +1,7 @@
-/** Tests that the build changes the meaning of no Lua script and no SQL. */
+/** Tests that the build changes the meaning of no Lua script, no SQL and no constant. */
 import { Database } from "bun:sqlite";
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { PGlite } from "@electric-sql/pglite";
@@ -82,4 +82,19 @@ test("the SQL for SQLite loses only its indentation, and the schema its line bre
   expect(compact.statements).not.toEqual(source.statements);
   expect(compact.statements.map(unindented)).toEqual(source.statements.map(unindented));
   expect(tokensOf(compact.schema)).toEqual(tokensOf(source.schema));
+});
+
+test("each constant that the build moves keeps its value", async () => {
+  const numbers = await import(join(built, "src/numbers.js"));
+  const moved: [found: number, expected: number][] = [];
+  for (const path of new Bun.Glob("{src,adapters,runtimes}/**/*.js").scanSync(built)) {
+    const imports = readFileSync(join(built, path), "utf8").matchAll(/^import \{ (\$\w+) as (\w+) \}/gm);
+    for (const [, shared = "", name] of imports) {
+      const source = readFileSync(join(ROOT, path.replace(/js$/, "ts")), "utf8");
+      const value = new RegExp(`^(?:export )?const ${name}\\b[^=]*= (.*);$`, "m").exec(source)?.[1];
+      moved.push([numbers[shared], new Function(`return ${value}`)()]);
+    }
+  }
+  expect(moved.length).toBeGreaterThan(100);
+  expect(moved.filter(([found, expected]) => found !== expected)).toEqual([]);
 });
