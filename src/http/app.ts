@@ -33,13 +33,13 @@ import { DrainLock, drainRoute } from "./drain.ts";
 import { enqueueRoutes } from "./enqueue.ts";
 import { type EventResponder, eventResponder, eventRoute } from "./events.ts";
 import { groupRoutes } from "./groups.ts";
-import { Health, type WorkerFault, watchWorker } from "./health.ts";
+import { brokerHealth, Health, type HealthStatus, watchWorker } from "./health.ts";
 import { PastDrains, WorkerHistory } from "./history.ts";
 import { historyRoute } from "./history_route.ts";
 import { jobRoutes } from "./jobs.ts";
 import { joinedHistory } from "./joined_history.ts";
 import { METRICS_TYPE, metricsOf, ownMetricsOf } from "./monitoring.ts";
-import { OtherQueues } from "./other_queues.ts";
+import { ProcessRegistry } from "./process_registry.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
 import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
@@ -117,36 +117,55 @@ export function createApp(options: AppOptions): Hono {
   const { broker, platform, worker } = checked;
   const { definition } = options;
   const guarded = guard(checked);
-  const declared = definition?.queues.map(({ handler }) => handler.queue.name);
-  const others = declared && new OtherQueues(broker, platform, declared);
+  const registry = new ProcessRegistry(definition, broker, platform);
   const drains = new PastDrains();
-  if (worker === undefined)
-    return assemble(checked, definition, guarded, joinedHistory(platform, drains), { others, drains });
-  const history = new WorkerHistory({ worker, broker, platform });
-  return assemble(checked, definition, guarded, joinedHistory(platform, drains, history), {
-    others,
+  const history = worker && new WorkerHistory({ worker, broker, platform });
+  const health = new Health(registry, platform, worker && watchWorker(worker));
+  return assemble(checked, definition, {
+    guarded,
+    registry,
+    health: () => health.status(),
+    reportHistory: joinedHistory(platform, drains, history),
     drains,
-    history,
-    workerFault: watchWorker(worker),
-    respondWithEvents: eventResponder(worker, platform),
-    ownMetrics: () => ownMetricsOf(worker, history),
+    noteChanges: async (c, next) => {
+      await next();
+      if (c.req.method === "POST" && c.res.ok) registry.changed(c.req.param("queue") as string);
+    },
+    ...(worker &&
+      history && {
+        history,
+        respondWithEvents: eventResponder(worker, platform),
+        ownMetrics: () => ownMetricsOf(worker, history),
+      }),
   });
 }
 
 /** Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}. */
 export function createInvocationApp(options: Omit<AppOptions, "worker" | "requireToken">): Hono {
   const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
-  const reportHistory: ReportHistory = (stored, minutes) =>
-    storedReport(stored, minutes, checked.platform.wallNow());
-  return assemble(checked, options.definition, tokenGuard(checked), reportHistory, {});
+  const { broker, platform } = checked;
+  const registry = new QueueRegistry(options.definition, broker, platform);
+  return assemble(checked, options.definition, {
+    guarded: tokenGuard(checked),
+    registry,
+    health: () => brokerHealth(registry),
+    reportHistory: (stored, minutes) => storedReport(stored, minutes, platform.wallNow()),
+  });
+}
+
+/** The parts that differ between a process and an invocation. */
+interface Parts extends ProcessParts {
+  readonly guarded: MiddlewareHandler;
+  readonly registry: QueueRegistry;
+  readonly health: () => Promise<HealthStatus>;
+  readonly reportHistory: ReportHistory;
 }
 
 /** The parts that only a process can use. All but the first two are for the worker beside the app. */
 interface ProcessParts {
-  readonly others?: OtherQueues | undefined;
+  readonly noteChanges?: MiddlewareHandler;
   readonly drains?: PastDrains;
   readonly history?: WorkerHistory;
-  readonly workerFault?: WorkerFault;
   readonly respondWithEvents?: EventResponder;
   readonly ownMetrics?: () => readonly string[];
 }
@@ -154,23 +173,29 @@ interface ProcessParts {
 function assemble(
   checked: v.InferOutput<typeof APP>,
   definition: WorkerDefinition | undefined,
-  guarded: MiddlewareHandler,
-  reportHistory: ReportHistory,
-  { others, drains, history, workerFault, respondWithEvents, ownMetrics }: ProcessParts,
+  {
+    guarded,
+    registry,
+    health,
+    reportHistory,
+    noteChanges,
+    drains,
+    history,
+    respondWithEvents,
+    ownMetrics,
+  }: Parts,
 ): Hono {
   const { broker, platform, worker, token, stopping } = checked;
   const { log = platform.log } = checked;
   const { maxBodyBytes, maxRequestBytes, maxLines, drainLock: lock = new DrainLock() } = checked;
-  const registry = new QueueRegistry(definition, broker, platform, others);
   const producer = new Producer({ broker, platform });
-  const health = new Health(registry, platform, workerFault);
 
   const app = new Hono();
   app.onError(answerErrors(log));
   app.notFound((c) => c.json({ error: "There is nothing at this path", code: "not-found" }, 404));
 
   app.get("/health", async (c) => {
-    const status = await health.status();
+    const status = await health();
     return c.json({ status }, status === "ok" ? 200 : 503);
   });
   refuseOtherMethods(app, "/health", READ);
@@ -191,10 +216,7 @@ function assemble(
     return c.json({ access: accessOf(c) });
   });
   refuseOtherMethods(app, "/v1/access", READ);
-  app.use("/v1/queues/:queue/*", async (c, next) => {
-    await next();
-    if (c.req.method === "POST" && c.res.ok) registry.changed(c.req.param("queue"));
-  });
+  if (noteChanges !== undefined) app.use("/v1/queues/:queue/*", noteChanges);
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", jobRoutes({ registry, producer }));

@@ -60,22 +60,23 @@ export class Health {
     if (fault !== undefined) return fault;
     const now = this.#platform.now();
     if (this.#probe === undefined || now - this.#probe.at >= PROBE_COUNTS_MS) {
-      this.#probe = { at: now, status: this.#askBroker() };
+      this.#probe = { at: now, status: brokerHealth(this.#registry) };
     }
     return await this.#probe.status;
   }
+}
 
-  async #askBroker(): Promise<HealthStatus> {
-    const name = this.#registry.names[0];
-    if (name === undefined) return "ok";
-    try {
-      const wasOpen = this.#registry.isOpen(name);
-      const queue = await this.#registry.open(name);
-      // Opening reaches the broker too, and costs less than counting.
-      if (wasOpen) await queue.sizes?.();
-      return "ok";
-    } catch (error) {
-      return error instanceof BrokerRefusedError ? "broker-refused" : "broker-unreachable";
-    }
+/** Returns whether the broker can be reached. Never rejects. */
+export async function brokerHealth(registry: QueueRegistry): Promise<HealthStatus> {
+  const name = registry.names[0];
+  if (name === undefined) return "ok";
+  try {
+    const wasOpen = registry.isOpen(name);
+    const queue = await registry.open(name);
+    // Opening reaches the broker too, and costs less than counting.
+    if (wasOpen) await queue.sizes?.();
+    return "ok";
+  } catch (error) {
+    return error instanceof BrokerRefusedError ? "broker-refused" : "broker-unreachable";
   }
 }

@@ -11,33 +11,26 @@ import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts
 import type { Platform } from "../platform.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
 import type { ControlTarget } from "../workflow/target.ts";
-import type { OtherQueue, OtherQueues } from "./other_queues.ts";
+import type { OtherQueue } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 
 /**
- * Finds queues by name, and opens each once. It knows the queues of a worker's definition, and the broker's
- * others. Without a definition, every valid name is a queue of JSON bodies.
+ * Finds queues by name, and opens each once. It knows the queues of a worker's definition. `ProcessRegistry`
+ * adds the broker's others. Without a definition, every valid name is a queue of JSON bodies.
  */
 export class QueueRegistry {
   readonly #definition: WorkerDefinition | undefined;
   readonly broker: Broker;
   readonly #opened = new Map<string, Promise<BrokerQueue>>();
   readonly #platform: Platform;
-  readonly #others: OtherQueues | undefined;
   /** True if the app ends with its request, as on Cloudflare Workers. */
   readonly #isShortLived: boolean;
 
-  constructor(
-    definition: WorkerDefinition | undefined,
-    broker: Broker,
-    platform: Platform,
-    others: OtherQueues | undefined,
-  ) {
+  constructor(definition: WorkerDefinition | undefined, broker: Broker, platform: Platform) {
     this.#definition = definition;
     this.broker = broker;
     this.#platform = platform;
     this.#isShortLived = Number.isFinite(platform.limits.requests);
-    this.#others = others;
   }
 
   /** The names of the queues that the worker declares. */
@@ -52,12 +45,7 @@ export class QueueRegistry {
 
   /** Returns the queues that only the broker knows. They and their sizes may be a minute old. */
   async others(): Promise<readonly OtherQueue[]> {
-    return (await this.#others?.all()) ?? [];
-  }
-
-  /** Notes that a queue was changed, so that its next sizes are not old. */
-  changed(name: string): void {
-    if (!this.names.includes(name)) this.#others?.forget();
+    return [];
   }
 
   /** Returns the definition of a queue that takes jobs. Refuses others with 404. */
@@ -75,12 +63,7 @@ export class QueueRegistry {
 
   /** Returns the definition of a queue to read or change: the worker's, or one that only the broker knows. */
   async find(name: string): Promise<QueueDefinition> {
-    return (await this.#other(name)) === undefined ? this.define(name) : queue(name);
-  }
-
-  async #other(name: string): Promise<BrokerQueue | undefined> {
-    if (this.names.includes(name)) return undefined;
-    return (await this.others()).find((one) => one.queue.name === name)?.queue;
+    return this.define(name);
   }
 
   /**
@@ -89,8 +72,6 @@ export class QueueRegistry {
    * @throws {BrokerError} when it cannot be opened. The next call tries again.
    */
   async open(name: string): Promise<BrokerQueue> {
-    const other = await this.#other(name);
-    if (other !== undefined) return other;
     const definition = this.define(name);
     const known = this.#opened.get(name);
     if (known !== undefined) return await known;
