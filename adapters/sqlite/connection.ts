@@ -2,6 +2,7 @@ import { BrokerError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import type { Forwarding, SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
+import type { FileSupport } from "./file_support.ts";
 import { prepareSchema } from "./schema.ts";
 import { keepSpare, prepareStatements, type Statements } from "./statements.ts";
 import type { TransactionQueue } from "./transactions.ts";
@@ -25,15 +26,15 @@ export class Connection {
    */
   readonly spentClaims = new Remembered<true>(REMEMBER_LEASE_MS);
   readonly forwarding: Forwarding;
+  /** Undefined in a queue's Durable Object. */
+  readonly files: FileSupport | undefined;
   readonly #source: SqlSource;
-  readonly #Transactions: typeof TransactionQueue | undefined;
   #opened: Opened | undefined;
   #opening: Promise<void> | undefined;
   readonly #closing = new AbortController();
 
-  /** @param Transactions Pass `TransactionQueue` if other processes may use the database. */
-  constructor(source: SqlSource, Transactions?: typeof TransactionQueue) {
-    this.#Transactions = Transactions;
+  constructor(source: SqlSource, files?: FileSupport) {
+    this.files = files;
     this.#source = source;
     this.forwarding = source;
   }
@@ -65,16 +66,16 @@ export class Connection {
       this.#opened = undefined;
       driver?.close();
       this.#refuseClosed("open");
-      throw brokerError("open", this.#source, error);
+      throw brokerError("open", this.#source, error, this.files?.explain);
     }
   }
 
   async #prepare(driver: SqlDriver): Promise<Opened> {
     const { busyTimeoutMs } = driver;
     const transactions =
-      busyTimeoutMs === undefined || this.#Transactions === undefined
+      busyTimeoutMs === undefined
         ? undefined
-        : new this.#Transactions({
+        : this.files?.transactions({
             busyTimeoutMs,
             isBusy: (error) => this.isBusy(error),
             signal: this.#closing.signal,
@@ -194,7 +195,7 @@ export class Connection {
       opened.driver.check?.();
       return fn(opened);
     } catch (error) {
-      throw brokerError(verb, this.#source, error);
+      throw brokerError(verb, this.#source, error, this.files?.explain);
     }
   }
 

@@ -107,8 +107,8 @@ import { checkFunction, checkOptions } from "../kit/checks.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { Connection } from "./connection.ts";
 import type { SqlSource } from "./driver.ts";
+import { FILE_SUPPORT } from "./file_support.ts";
 import { SqliteQueue } from "./queue.ts";
-import { TransactionQueue } from "./transactions.ts";
 import { Watchers } from "./watcher.ts";
 
 export type { OpenDatabase } from "./callers_driver.ts";
@@ -157,7 +157,7 @@ export class SqliteBroker implements Broker {
     assertKnownFields("use SQLite", "", options, OPTION_FIELDS);
     this.#wallNow = options.wallNow ?? Date.now;
     checkFunction("SQLite", "wallNow", this.#wallNow, "() => Date.now()");
-    this.#connection = new Connection(options.database, TransactionQueue);
+    this.#connection = new Connection(options.database, FILE_SUPPORT);
     this.#watchers = new Watchers(this.#connection, this.#wallNow);
   }
 

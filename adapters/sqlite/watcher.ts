@@ -7,12 +7,6 @@ import { JobWatchers } from "./job_watchers.ts";
 import { roomOf } from "./limits.ts";
 import { Tables } from "./statements.ts";
 
-/**
- * How often to check for commits of other connections. A check takes microseconds, and runs only while
- * somebody watches.
- */
-const LOOK_EVERY_MS = 5;
-
 interface Watcher {
   readonly queue: number;
   readonly onWake: () => void;
@@ -188,7 +182,8 @@ export class Watchers {
   #start(): void {
     if (this.#isIdle || this.#seenCommits === undefined || this.#stopChecks !== undefined) return;
     this.#stopChecks =
-      this.#connection.onOtherCommit(() => this.#look(false)) ?? poll(() => this.#look(true));
+      this.#connection.onOtherCommit(() => this.#look(false)) ??
+      this.#connection.files?.poll(() => this.#look(true));
   }
 
   #stopIfIdle(): void {
@@ -206,16 +201,4 @@ function firstLater({ sql, queue }: Tables, isHeldBack: boolean): string | undef
   if (isHeldBack && sql.anyReady.get(queue) !== undefined) return "ready";
   const row = sql.nextDue.get(queue);
   return row && `${row.due_at} ${row.seq}`;
-}
-
-/** Calls `check` regularly. Returns a function that ends this. */
-function poll(check: () => void): () => void {
-  const timer = setInterval(check, LOOK_EVERY_MS);
-  unref(timer);
-  return () => clearInterval(timer);
-}
-
-/** The timer must not keep the process alive. Where timers are numbers, they cannot. */
-function unref(timer: unknown): void {
-  (timer as { unref?: () => void }).unref?.();
 }

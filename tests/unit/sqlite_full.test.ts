@@ -3,6 +3,7 @@
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
+import { FILE_SUPPORT } from "../../adapters/sqlite/file_support.ts";
 import type { SqlDriver } from "../../adapters/sqlite/mod.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
 import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../conformance/steps.ts";
@@ -136,7 +137,7 @@ test("if there is no space even to clear, the error says what to do, and not tha
   limitPages();
   const full = await errorOf(put(queue, job("a", { body: SECRET.repeat(20_000) })));
   expect(full).toMatchObject({ unchanged: true });
-  const error = brokerError("clear", database(), full.cause);
+  const error = brokerError("clear", database(), full.cause, FILE_SUPPORT.explain);
   expect(error).toBeInstanceOf(BrokerError);
   expect(error).toMatchObject({ unchanged: false });
   expect(error.message).toBe(
