@@ -7,7 +7,7 @@
 import type { Broker, QueueSizes } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
-import type { QueueStats } from "../worker/events.ts";
+import type { QueueEvents } from "../worker/events.ts";
 import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
 import type { DrainEnd, QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
@@ -91,7 +91,7 @@ export async function buildReport(
     (queue) => isRateLimited(queue) && budget.roomFor(queue, 1, queue.dueAt) === "requests",
   );
   // If no job came, only the sizes can tell why.
-  const needsSizes = countsLeft || loop.stats().every(({ received }) => received === 0);
+  const needsSizes = countsLeft || loop.queueEvents.every(({ counters }) => counters.received === 0);
   const sizes =
     needsSizes && opened.length + idle.count === queues.length
       ? await sizesOf(loop, broker, platform, budget)
@@ -102,7 +102,7 @@ export async function buildReport(
   const early = cause === "time" ? cause : (usedUp ?? cause ?? (couldNotWait ? "requests" : undefined));
   const dueAt = early === undefined ? Math.min(idle.dueAt, ...opened.map(dueAtOf)) : Number.POSITIVE_INFINITY;
   return {
-    ...totals(loop.stats()),
+    ...totals(loop.queueEvents),
     requests: budget.requests,
     ms: Math.floor(budget.elapsedMs),
     stopped: early ?? whyNothingCame(opened, sizes),
@@ -143,8 +143,9 @@ async function sizesOf(
 type Counted = "acked" | "retried" | "dead" | "released" | "cancelled" | "lost" | "abandoned";
 
 /** Adds up the counters of the queues. */
-function totals(queues: readonly QueueStats[]): Pick<DrainReport, "jobs" | Counted> {
-  const sum = (name: "started" | Counted) => queues.reduce((total, queue) => total + queue[name], 0);
+function totals(queues: readonly QueueEvents[]): Pick<DrainReport, "jobs" | Counted> {
+  const sum = (name: "started" | Counted) =>
+    queues.reduce((total, { counters }) => total + counters[name], 0);
   return {
     jobs: sum("started"),
     acked: sum("acked"),

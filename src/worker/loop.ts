@@ -20,7 +20,7 @@ import { addRunner, type JobRunner } from "../util/running_jobs.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
-import { type Events, QueueEvents, type QueueStats } from "./events.ts";
+import { type Events, QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { OutOfBudgetError, outsideHandlers } from "./job_budget.ts";
 import type { JobContext } from "./job_context.ts";
@@ -78,6 +78,8 @@ export interface StopTimes {
 export class WorkerLoop implements JobRunner {
   readonly state: WorkerState;
   readonly brokerQueues: BrokerQueue[] = [];
+  /** In the order of `state.queues`. */
+  readonly queueEvents: QueueEvents[] = [];
   readonly recorders: HistoryRecorder[] = [];
   /** Identifies this loop in the histories. */
   #writer: string | undefined;
@@ -148,10 +150,6 @@ export class WorkerLoop implements JobRunner {
   findRunning(queue: string, jobId: string): Job | undefined {
     const runs = this.state.queues.find(({ name }) => name === queue)?.runs.all() ?? [];
     return runs.flatMap(({ jobs }) => jobs).find(({ id }) => id === jobId);
-  }
-
-  stats(): QueueStats[] {
-    return this.#consumers.map((consumer) => consumer.stats());
   }
 
   /**
@@ -389,6 +387,7 @@ export class WorkerLoop implements JobRunner {
       mayBeLost: (job) => consumer.mayBeLost(job),
     };
     const queueEvents = new QueueEvents(queue.name, events);
+    this.queueEvents.push(queueEvents);
     const consumerDeps: QueueConsumerDeps = {
       platform,
       broker: broker.name,

@@ -29,7 +29,7 @@ import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Action, PlannedClaim } from "./decide.ts";
-import { type QueueStats, reportedAs } from "./events.ts";
+import { reportedAs } from "./events.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import { OutOfBudgetError } from "./job_budget.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
@@ -76,20 +76,6 @@ export class QueueConsumer {
     this.handlers = new HandlerRunner(deps);
     this.#schedules = new ScheduleLink(deps);
     this.#leaseIds = new NumberedIds(deps.platform.randomId());
-  }
-
-  stats(): QueueStats {
-    const { state } = this;
-    const { averageMs, prefetch, roundTripMs } = state.claimSize;
-    return {
-      queue: state.name,
-      ...this.#deps.events.counters,
-      running: state.runs.size,
-      held: state.heldCount,
-      averageMs: hundredths(averageMs),
-      prefetch,
-      roundTripMs: hundredths(roundTripMs),
-    };
   }
 
   /** Performs an action. Returns the time after it. */
@@ -563,11 +549,6 @@ export class QueueConsumer {
     const longestMs = this.state.worker.phase === "running" ? LONGEST_PAUSE_MS : LONGEST_PAUSE_STOPPING_MS;
     return brokerBackoffMs(Math.max(1, this.#failures), this.#deps.platform.random(), longestMs);
   }
-}
-
-/** Rounds a time to 0.01 ms. Finer digits are the clock's noise. */
-function hundredths(ms: number | undefined): number | undefined {
-  return ms === undefined ? undefined : Math.round(ms * 100) / 100;
 }
 
 // --- sending a request ---

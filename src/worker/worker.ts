@@ -15,6 +15,7 @@ import { callable, DEFINITION, options, PORTS, validate, validateValue } from ".
 import type { EventListener, QueueStats } from "./events.ts";
 import { eventsOf } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
+import type { QueueState } from "./state.ts";
 import { WorkWatch } from "./work_watch.ts";
 import { WorkerClaimSize } from "./worker_claim_size.ts";
 
@@ -108,7 +109,27 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     definition,
     stop,
     done: done.promise,
-    stats: () => loop.stats(),
+    stats: () => statsOf(loop),
     on: (listener) => events.on(listener),
   };
+}
+
+function statsOf({ state, queueEvents }: WorkerLoop): QueueStats[] {
+  return queueEvents.map(({ queue, counters }, index) => {
+    const { runs, heldCount, claimSize } = state.queues[index] as QueueState;
+    return {
+      queue,
+      ...counters,
+      running: runs.size,
+      held: heldCount,
+      averageMs: hundredths(claimSize.averageMs),
+      prefetch: claimSize.prefetch,
+      roundTripMs: hundredths(claimSize.roundTripMs),
+    };
+  });
+}
+
+/** Rounds a time to 0.01 ms. Finer digits are the clock's noise. */
+function hundredths(ms: number | undefined): number | undefined {
+  return ms === undefined ? undefined : Math.round(ms * 100) / 100;
 }
