@@ -74,11 +74,16 @@ export interface DrainDeps {
   readonly budget?: BudgetOptions | undefined;
 }
 
-export const BUDGET = options({
+/** The options of a budget that HTTP takes too. */
+export const BUDGET_LIMITS = {
   maxMs: v.optional(whole(1)),
   maxRequests: v.optional(whole(1)),
   maxJobs: v.optional(whole(1)),
   maxWaitMs: v.optional(whole(0)),
+};
+
+export const BUDGET = options({
+  ...BUDGET_LIMITS,
   cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
 });
 

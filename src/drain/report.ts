@@ -5,6 +5,7 @@
  */
 
 import type { Broker, QueueSizes } from "../broker.ts";
+import { DRAIN_COUNTS, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import type { QueueEvents } from "../worker/events.ts";
@@ -144,18 +145,10 @@ type Counted = "acked" | "retried" | "dead" | "released" | "cancelled" | "lost" 
 
 /** Adds up the counters of the queues. */
 function totals(queues: readonly QueueEvents[]): Pick<DrainReport, "jobs" | Counted> {
-  const sum = (name: "started" | Counted) =>
-    queues.reduce((total, { counters }) => total + counters[name], 0);
-  return {
-    jobs: sum("started"),
-    acked: sum("acked"),
-    retried: sum("retried"),
-    dead: sum("dead"),
-    released: sum("released"),
-    cancelled: sum("cancelled"),
-    lost: sum("lost"),
-    abandoned: sum("abandoned"),
-  };
+  const sums = DRAIN_COUNTS.map((name) =>
+    queues.reduce((total, { counters }) => total + counters[name === "jobs" ? "started" : name], 0),
+  );
+  return named(DRAIN_COUNTS, sums);
 }
 
 /** Adds up what is left in the queues. */

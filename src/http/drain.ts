@@ -9,10 +9,10 @@ import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import { drain } from "../drain/drain.ts";
+import { BUDGET_LIMITS, drain } from "../drain/drain.ts";
 import { NotSupportedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
-import { options, whole } from "../util/validate.ts";
+import { options } from "../util/validate.ts";
 import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
@@ -38,10 +38,7 @@ export interface DrainRouteOptions {
 }
 
 export const DRAIN = options({
-  maxMs: v.optional(whole(1)),
-  maxRequests: v.optional(whole(1)),
-  maxJobs: v.optional(whole(1)),
-  maxWaitMs: v.optional(whole(0)),
+  ...BUDGET_LIMITS,
   queues: v.optional(
     v.pipe(
       v.array(v.string("a queue's name"), "a list of queue names"),
