@@ -148,7 +148,9 @@ class Link {
       await posted;
     } catch (error) {
       takeBack();
-      return this.fail(error as Error);
+      await this.fail(error as Error);
+      if (!this.#isBusy) this.#connection?.abort();
+      return;
     }
     await this.resume();
   }

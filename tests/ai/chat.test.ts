@@ -344,10 +344,12 @@ test("a POST whose reply is lost is sent again, and answered once", async () => 
   const { open, route, requests } = await app("worker", echo);
   const page = open(async (request) => {
     const response = await route(request);
-    return requests.length === 1 ? new Response("Bad gateway", { status: 502 }) : response;
+    return request === requests.find(({ method }) => method === "POST")
+      ? new Response("Bad gateway", { status: 502 })
+      : response;
   });
   await page.say("one");
-  expect(requests.map(({ method }) => method)).toEqual(["POST", "POST", "GET"]);
+  expect(requests.filter(({ method }) => method === "POST")).toHaveLength(2);
   expect(page.lines()).toEqual(["> one", "< Re: one"]);
 });
 

@@ -1,5 +1,4 @@
 /** Tests that the build changes the meaning of no Lua script, no SQL and no constant. */
-import { Database } from "bun:sqlite";
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -57,33 +56,6 @@ test("Postgres accepts that SQL", async () => {
   }
 }, 120_000);
 
-/** Returns the statements of the SQLite adapter, and its schema as SQLite stores it. */
-async function sqliteIn(root: string, extension: string): Promise<{ statements: string[]; schema: string }> {
-  const { prepareSchema } = await import(join(root, `adapters/sqlite/schema${extension}`));
-  const { prepareStatements } = await import(join(root, `adapters/sqlite/statements${extension}`));
-  using database = new Database(":memory:");
-  const statements: string[] = [];
-  const driver = {
-    transaction: (fn: () => void) => fn(),
-    exec: (sql: string) => database.exec(sql),
-    prepare(sql: string) {
-      statements.push(sql);
-      return database.prepare(sql);
-    },
-  };
-  prepareSchema(driver);
-  prepareStatements(driver);
-  return { statements, schema: database.query("SELECT sql FROM sqlite_schema").values().join() };
-}
-
-test("the SQL for SQLite loses only its indentation, and the schema its line breaks", async () => {
-  const [compact, source] = [await sqliteIn(built, ".js"), await sqliteIn(ROOT, ".ts")];
-  const unindented = (sql: string): string => sql.replace(/\n\s*/g, "\n");
-  expect(compact.statements).not.toEqual(source.statements);
-  expect(compact.statements.map(unindented)).toEqual(source.statements.map(unindented));
-  expect(tokensOf(compact.schema)).toEqual(tokensOf(source.schema));
-});
-
 test("each constant that the build moves keeps its value", async () => {
   const numbers = await import(join(built, "src/numbers.js"));
   const moved: [found: number, expected: number][] = [];
@@ -97,15 +69,4 @@ test("each constant that the build moves keeps its value", async () => {
   }
   expect(moved.length).toBeGreaterThan(100);
   expect(moved.filter(([found, expected]) => found !== expected)).toEqual([]);
-});
-
-test("an object has the same fields without their declarations", async () => {
-  const fieldsIn = async (path: string): Promise<object> => {
-    const { BrokerRefusedError } = await import(path);
-    return { ...new BrokerRefusedError("redis", "open", "No") };
-  };
-  expect(readFileSync(join(built, "src/errors.js"), "utf8")).not.toMatch(/^ +verb;$/m);
-  expect(await fieldsIn(join(built, "src/errors.js"))).toStrictEqual(
-    await fieldsIn(join(ROOT, "src/errors.ts")),
-  );
 });

@@ -154,7 +154,7 @@ describe("imports", () => {
   test("of the AI SDK are in eddy/ai only, and its client has no code of the server", () => {
     const others = ROOMS.filter((one) => one !== "ai" && one !== "tests");
     expect(others.flatMap((one) => wrongImports((_, to) => !/^ai(\/|$)/.test(to), one))).toEqual([]);
-    const client = /^(ai|ai\/(client|transcript|protocol)\.ts|src\/streams\/(client|parts)\.ts)$/;
+    const client = /^(ai|ai\/(client|transcript|protocol)\.ts|runtimes\/stream\.ts|src\/streams\/parts\.ts)$/;
     expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 
