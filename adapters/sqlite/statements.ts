@@ -159,6 +159,10 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
         ON CONFLICT (seq, part) DO UPDATE SET text = text || excluded.text`,
     ),
     saveAppended: prepare("UPDATE eddy_jobs SET saved = coalesce(saved, '') || ? WHERE seq = ?"),
+    appendToSmall: prepare(
+      `UPDATE eddy_jobs SET saved = saved || ? WHERE seq = ? AND length(body) + length(saved) < ?
+        AND seq NOT IN (SELECT seq FROM eddy_appends) RETURNING seq`,
+    ),
     forgetAppended: prepare("DELETE FROM eddy_appends WHERE seq = ?"),
     mailboxOf: prepare("SELECT id, mailbox FROM eddy_jobs WHERE seq = ?"),
     setMailbox: prepare("UPDATE eddy_jobs SET mailbox = ? WHERE seq = ?"),
@@ -241,7 +245,7 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
         mailbox = NULL WHERE seq = ?`,
     ),
     heldLists: prepare(
-      "SELECT n, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
+      "SELECT n, id, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
     ),
 
     seen: prepare("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),

@@ -41,6 +41,9 @@ const MOST_HANDLES = 100;
 
 const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 
+/** Begins the ids of the leases that the object's own drains take. */
+export const OWN_LEASE = "own.";
+
 export class ObjectQueues {
   readonly broker: Broker;
   readonly outbox: Outbox;
@@ -49,6 +52,7 @@ export class ObjectQueues {
   readonly #database: SqlSource;
   readonly #driver: ObjectDriver;
   #sql: Statements | undefined;
+  #isNew = true;
   readonly #wallNow: () => number;
   readonly #sockets: ObjectSockets | undefined;
   readonly #handles = new Map<string, Promise<BrokerQueue>>();
@@ -143,6 +147,9 @@ export class ObjectQueues {
     for (const name of names) {
       const n = sql.queueNumber.get(name)?.n;
       if (typeof n !== "number") continue;
+      // The drains of the object's last instance have ended with it, so their jobs need not wait.
+      for (const { id } of this.#isNew ? sql.heldLists.all(n) : [])
+        if (String(id).startsWith(OWN_LEASE)) sql.extendLease.get(now, n, String(id));
       const tables = new Tables(sql, n);
       const recordMs = recordsDueMs?.(
         name,
@@ -152,6 +159,7 @@ export class ObjectQueues {
       const ms = Math.min((nextClaimAt(tables, now) ?? Infinity) - now, recordMs ?? Infinity);
       if (ms !== Infinity) due.set(name, Math.max(0, ms));
     }
+    this.#isNew = false;
     return due;
   }
 

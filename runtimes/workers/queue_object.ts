@@ -10,7 +10,7 @@
  *   used up an attempt.
  * - Each queue has an object of its own, so it never delays another queue. Within an object all jobs share a
  *   thread and 128 MB of memory. A handler that computes for a long time delays enqueues. A job that crashes
- *   the object interrupts the jobs next to it, which run again when their leases expire.
+ *   the object interrupts the jobs next to it, which run again at once in its next instance.
  *
  * If handlers compute a lot, leave out `definition` here and drain from outside over a `DurableObjectBroker`:
  * in a cron, with `POST /v1/drain`, or in a consumer object.
@@ -41,7 +41,7 @@ import {
   type QueueObjectStub,
   replyTo,
 } from "./object_protocol.ts";
-import { ObjectQueues } from "./object_queues.ts";
+import { ObjectQueues, OWN_LEASE } from "./object_queues.ts";
 import { ObjectRuns } from "./object_runs.ts";
 import { ObjectSockets, type SocketContext } from "./object_sockets.ts";
 import { findObject } from "./other_objects.ts";
@@ -201,6 +201,7 @@ function makeRuns<Env>(
       const deps = { broker, platform, queues: due, budget: { maxWaitMs: 0, ...budget }, log, on };
       return hostedDrain(once.of(definition), deps, {
         watch: WorkWatch,
+        leasePrefix: OWN_LEASE,
         countsLeft: false,
         readerFor: (source) =>
           new DurableObjectBroker({

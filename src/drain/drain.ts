@@ -107,6 +107,8 @@ const OWN_CPU_MS_PER_JOB = 0.2;
 export interface HostOptions {
   /** For a host whose broker cannot read other queues. */
   readonly readerFor?: WorkerLoopDeps["readerFor"];
+  /** Begins the ids of the drain's leases, so that the host can tell them from others. */
+  readonly leasePrefix?: string;
   /** Pass `WorkWatch` to have the broker report new jobs. */
   readonly watch?: WorkerLoopDeps["watch"];
   /** False to never give one job the whole budget. Default true. */
@@ -139,7 +141,7 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { watch, mayRunAlone = true, countsLeft = true, onStart, lingerMs, readerFor }: HostOptions,
+  { mayRunAlone = true, countsLeft = true, onStart, lingerMs, ...forLoop }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
@@ -163,7 +165,7 @@ export async function hostedDrain(
   });
 
   const loopDeps = {
-    readerFor,
+    ...forLoop,
     broker,
     platform,
     events,
@@ -176,7 +178,6 @@ export async function hostedDrain(
     refused: (error) => {
       failure ??= error;
     },
-    watch,
     claimSize: ClaimSize,
     budget,
   } satisfies WorkerLoopDeps;

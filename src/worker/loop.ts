@@ -53,7 +53,9 @@ export interface WorkerLoopDeps {
   /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
   /** Pass `WorkWatch` to have the broker report new work, if it can. */
-  readonly watch: typeof WorkWatch | undefined;
+  readonly watch?: typeof WorkWatch | undefined;
+  /** Begins the ids of leases. */
+  readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
   readonly claimSize: typeof ClaimSize;
   /** Bounds a drain. A worker has none. */
@@ -399,6 +401,7 @@ export class WorkerLoop implements JobRunner {
       context,
       events: queueEvents,
       recorder: this.#recorderOf(queue, state, queueEvents),
+      leasePrefix: deps.leasePrefix ?? "",
       changed: this.#pass,
       refused,
     };

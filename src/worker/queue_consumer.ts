@@ -48,6 +48,7 @@ export interface QueueConsumerDeps extends HandlerRunnerDeps {
   readonly queue: BrokerQueue;
   /** Undefined if no history is kept. */
   readonly recorder: HistoryRecorder | undefined;
+  readonly leasePrefix: string;
   /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
 }
@@ -75,7 +76,7 @@ export class QueueConsumer {
     this.state = deps.state;
     this.handlers = new HandlerRunner(deps);
     this.#schedules = new ScheduleLink(deps);
-    this.#leaseIds = new NumberedIds(deps.platform.randomId());
+    this.#leaseIds = new NumberedIds(deps.leasePrefix + deps.platform.randomId());
   }
 
   /** Performs an action. Returns the time after it. */

@@ -138,6 +138,8 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
     append(seq: number, part: number, text: string) {
       const job = jobAt(seq);
       if (job !== undefined && hasRoom(text.length)) return save(job, (job.saved ?? "") + text);
+      // Up to this size, a row of its own would only be one more to delete.
+      if (job === undefined && table.appendToSmall.get(text, seq, MOST_CHARACTERS - text.length)) return;
       // A job with rows in `eddy_appends` has to be in the table, or later texts would overtake them.
       if (job !== undefined) spill();
       table.append.run(seq, part, text);

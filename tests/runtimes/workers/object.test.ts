@@ -202,6 +202,19 @@ describe("a queue in an object", () => {
     });
   });
 
+  test("takes back its own jobs after a restart before their lease ends, and nobody else's", async () => {
+    noted = [];
+    const own = await enqueue("patient", { holds: true });
+    await until("it runs", () => runsOf(own).length === 1);
+    const other = await enqueue("patient", {});
+    expect(await workerd.json<string[]>("/test/claim?queue=patient")).toEqual([other]);
+    await workerd.json("/test/end?queue=patient", { method: "POST" });
+    await until("it ran again", () => runsOf(own).length === 2);
+    const last = await enqueue("patient", {});
+    await until("a later job ran", () => runsOf(last).length === 1);
+    expect(runsOf(other)).toEqual([]);
+  });
+
   test("saves the longest text with the largest body, and holds up no other job", async () => {
     noted = [];
     const large = await workerd.json<string>("/test/largest");

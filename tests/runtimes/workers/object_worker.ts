@@ -61,6 +61,7 @@ const worker = defineWorker({
   queues: [
     queue<Body>("one").handle(handle, options),
     queue<Body>("many").handle(handle, { ...options, leaseMs: 30_000, concurrency: 4 }),
+    queue<Body>("patient").handle(handle, { ...options, leaseMs: 3_600_000 }),
     queue<Body>("later").handle(handle, { ...options, concurrency: 8, keepDone: {} }),
   ],
 });
@@ -111,7 +112,11 @@ export default {
       }
       case "/test/claim": {
         const broker = new DurableObjectBroker({ namespace: env.EDDY_QUEUE });
-        const settings = { leaseMs: 400, requestTimeoutMs: 5_000, dedupeWindowMs: 1_000 };
+        const settings = {
+          leaseMs: name === "patient" ? 3_600_000 : 400,
+          requestTimeoutMs: 5_000,
+          dedupeWindowMs: 1_000,
+        };
         const claimed = broker.queue(name, settings);
         await claimed.open();
         const { deliveries } = await claimed.claim({ leaseId: crypto.randomUUID(), max: 10, waitMs: 0 });
