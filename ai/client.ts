@@ -116,11 +116,17 @@ class Link {
   }
 
   /** Follows the stream until the run waits for the user. */
-  async resume(): Promise<void> {
+  resume(): Promise<void> {
+    this.#isClosed = false;
+    return this.#follow();
+  }
+
+  async #follow(): Promise<void> {
     if (this.#listening) {
+      const wasAborted = this.#connection?.signal.aborted;
       await this.#listening;
       // That connection may have ended just before the run got the news.
-      if (!this.#isBusy) return;
+      if (!this.#isBusy && !wasAborted) return;
     }
     if (this.#isClosed) return;
     this.#listening ??= this.#listen().finally(() => (this.#listening = undefined));
@@ -132,6 +138,7 @@ class Link {
     this.#show();
   }
 
+  /** Hangs up until the page's next call. React's strict mode unmounts a page, and mounts it again. */
   close(): void {
     this.#isClosed = true;
     this.#connection?.abort();
@@ -152,7 +159,7 @@ class Link {
       if (!this.#isBusy) this.#connection?.abort();
       return;
     }
-    await this.resume();
+    await this.#follow();
   }
 
   async #request(body: string, tries = 0): Promise<void> {
