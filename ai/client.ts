@@ -85,6 +85,10 @@ class Link {
   /** The id of the message whose answer this page has stopped. */
   #stopped: string | undefined;
   #error: Error | undefined;
+  /** The error that ended the last connection. It shows until the next one works. */
+  #streamError: Error | undefined;
+  /** The number of POSTs in flight. */
+  #posts = 0;
   /** True if the run owes the page something. */
   #isBusy = false;
   #posting: Promise<unknown> = Promise.resolve();
@@ -147,7 +151,8 @@ class Link {
   async #post(post: Post, takeBack: () => unknown): Promise<void> {
     void this.fail(undefined);
     // One at a time, so that they arrive in order.
-    const posted = this.#posting.then(() => this.#request(JSON.stringify(post)));
+    const posted = this.#posting.then(() => this.#request(JSON.stringify(post))).finally(() => this.#posts--);
+    this.#posts += 1;
     this.#posting = posted.catch(() => {});
     // Text that is published before the page listens would wait for a save.
     void this.resume();
@@ -190,6 +195,7 @@ class Link {
       this.#turns = await readTurns(before, stream.parts, from);
       for (const { question } of this.#turns) this.#sent.delete(question.id);
       const [old, last] = [before.at(-1), this.#turns.at(-1)];
+      if (this.#error === this.#streamError) this.#error = undefined;
       if (last?.error && !(old?.error && old.at === last.at)) this.#error = last.error;
       this.#show();
       // A run that is not suspended may have messages that this page does not know of.
@@ -204,8 +210,9 @@ class Link {
       (thrown: Error) => thrown,
     );
     await reading;
-    if (error === connection.signal.reason) return;
-    this.#error = error;
+    // A POST may yet start the run, and connects again afterwards.
+    if (error === connection.signal.reason || this.#posts > 0) return;
+    [this.#error, this.#streamError] = [error, error];
     this.#show(true);
   }
 

@@ -14,3 +14,35 @@ test("a chat loads once when React mounts it twice, also if the unmount disposes
   await say("two");
   expect([chat.status, lines().slice(2)]).toEqual(["ready", ["> two", "< Re: two"]]);
 });
+
+test("a page forgets the error of a failed run once that is resumed", async () => {
+  const options = { instructions: "throw" };
+  const { page, jobs, chats } = await app("worker", echo, options);
+  await page.say("one");
+  expect(page.chat.status).toBe("error");
+  options.instructions = "Be kind";
+  await jobs.resume(chats, "c");
+  await page.chat.resumeStream();
+  expect([page.chat.status, page.chat.error, page.lines()]).toEqual([
+    "ready",
+    undefined,
+    ["> one", "< Re: one"],
+  ]);
+});
+
+test("a page shows no error if its stream finds no run before its message has started one", async () => {
+  const { open, route, jobs, chats } = await app("worker", echo);
+  let streamEnded: Promise<unknown> | undefined;
+  const page = open(async (request) => {
+    if (request.method === "POST") await streamEnded;
+    return route(request);
+  });
+  await page.say("one");
+  await jobs.delete(chats, "c");
+  streamEnded = page.chat.resumeStream();
+  const sending = page.say("two");
+  await streamEnded;
+  expect(page.chat.status).toBe("submitted");
+  await sending;
+  expect([page.chat.status, page.lines()]).toEqual(["ready", ["> two", "< Re: two"]]);
+});
