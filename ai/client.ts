@@ -112,10 +112,13 @@ class Link {
     return this.#post({ name: "approval", value: approval }, () => this.#approvals.delete(approval.id));
   }
 
-  async stop(id: string): Promise<void> {
+  async stop(newId: string): Promise<void> {
     const last = this.#turns.at(-1);
-    this.#stopped = last && !last.hasEnded ? last.question.id : this.#sent.keys().next().value;
+    const open = last && !last.hasEnded ? last.question.id : undefined;
+    this.#stopped = open ?? this.#sent.keys().next().value;
     if (this.#stopped === undefined) return;
+    // The run ignores a second stop with the id of this answer, which would end the next one.
+    const id = open ?? newId;
     await this.#post({ name: "stop", value: { id } }, () => (this.#stopped = undefined));
   }
 

@@ -1,6 +1,7 @@
 /** Faults that chats have had, here or in other products. */
 import { afterEach, expect, test } from "bun:test";
 import { app, closeApps, echo } from "./app.ts";
+import { aborted } from "./model.ts";
 
 afterEach(closeApps);
 
@@ -45,4 +46,15 @@ test("a page shows no error if its stream finds no run before its message has st
   expect(page.chat.status).toBe("submitted");
   await sending;
   expect([page.chat.status, page.lines()]).toEqual(["ready", ["> two", "< Re: two"]]);
+});
+
+test("a double click on stop leaves the next answer alone", async () => {
+  const { page } = await app("worker", async function* ({ said, signal }) {
+    yield `Re: ${said}`;
+    if (said === "one") await aborted(signal);
+  });
+  void page.say("one");
+  await page.shows("Re: one");
+  await Promise.all([page.say("two"), page.chat.stop(), page.chat.stop()]);
+  expect(page.lines()).toEqual(["> one", "< Re: one", "> two", "< Re: two"]);
 });
