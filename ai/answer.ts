@@ -5,11 +5,11 @@
  */
 import type { ModelMessage, ToolSet } from "ai";
 import type { Run, Step } from "../src/define/run.ts";
-import { describeThrown, PermanentError, type StepError } from "../src/errors.ts";
+import { describeThrown, PermanentError, StepError } from "../src/errors.ts";
 import { ModelCall, type ToolCall } from "./model_call.ts";
 import { type AnswerOptions, resolveOptions, type Settings } from "./options.ts";
 import type { Approval, ChatChunk } from "./protocol.ts";
-import { callTool, type ToolOutput } from "./tool_call.ts";
+import { callTool, chunkOf, outputOf, type ToolOutput, type ToolResult } from "./tool_call.ts";
 
 /** `"max-steps"` means that the model still called tools in its last allowed call. */
 export type AnswerEnd = "done" | "stopped" | "max-steps";
@@ -120,9 +120,13 @@ class ToolRound {
     );
     const results = calls.map(async ({ toolCallId }, index) => {
       try {
-        this.outputs.set(toolCallId, await (steps[index] as Promise<ToolOutput>));
+        const result = await (steps[index] as Promise<ToolResult>);
+        // Not in the step, because running steps share one limit for what they write.
+        this.#write(chunkOf(toolCallId, result));
+        this.outputs.set(toolCallId, outputOf(result));
       } catch (error) {
-        const errorText = (error as StepError).cause.message;
+        if (!(error instanceof StepError)) throw error;
+        const errorText = error.cause.message;
         this.#write({ type: "tool-output-error", toolCallId, errorText });
         this.outputs.set(toolCallId, { type: "error-text", value: errorText });
       }
@@ -135,11 +139,9 @@ class ToolRound {
   }
 
   /** A tool that throws may have had effects, so only the model decides to call it again. */
-  async #attempt(call: ToolCall, step: Step): Promise<ToolOutput> {
+  async #attempt(call: ToolCall, step: Step): Promise<ToolResult> {
     try {
-      const { shown, output } = await callTool(this.#settings.sdk, call, this.#prompt, step);
-      this.#write({ type: "tool-output-available", toolCallId: call.toolCallId, output: shown });
-      return output;
+      return await callTool(this.#settings.sdk, call, this.#prompt, step);
     } catch (cause) {
       throw new PermanentError(cause instanceof Error ? cause.message : describeThrown(cause), { cause });
     }

@@ -3,13 +3,29 @@
  *
  * @module
  */
-import { asSchema, type ModelMessage, type Tool, type ToolResultPart } from "ai";
+import { asSchema, type ModelMessage, type Tool, type ToolResultPart, type UIMessageChunk } from "ai";
 import type { Step } from "../src/define/run.ts";
-import { InvalidOptionError, NotSupportedError } from "../src/errors.ts";
+import { InvalidOptionError, NotSupportedError, TooLargeError } from "../src/errors.ts";
+import { MOST_OUTPUT, storedForm } from "../src/streams/chunks.ts";
 import type { ToolCall } from "./model_call.ts";
 import type { AnswerOptions } from "./options.ts";
 
 export type ToolOutput = ToolResultPart["output"];
+
+export interface ToolResult {
+  /** The result for the page, as plain JSON. */
+  readonly shown: unknown;
+  /** Set if the tool gives the model something else. */
+  readonly output?: ToolOutput;
+}
+
+export function chunkOf(toolCallId: string, { shown }: ToolResult): UIMessageChunk {
+  return { type: "tool-output-available", toolCallId, output: shown };
+}
+
+export function outputOf({ shown, output }: ToolResult): ToolOutput {
+  return output ?? ({ type: typeof shown === "string" ? "text" : "json", value: shown } as ToolOutput);
+}
 
 /** Returns the step of a tool call, with its `idempotencyKey`. Pass the second argument of `execute`. */
 export function stepOf(options: { readonly toolCallId: string }): Step {
@@ -17,13 +33,13 @@ export function stepOf(options: { readonly toolCallId: string }): Step {
   throw new InvalidOptionError("stepOf takes the second argument of a tool that eddy/ai has called");
 }
 
-/** Returns the tool's result for the page, and for the model. */
+/** @throws {TooLargeError} if the result would not fit into one write to the stream. */
 export async function callTool(
   { tools, toolsContext }: AnswerOptions,
   { toolCallId, toolName, input }: ToolCall,
   messages: ModelMessage[],
   step: Step,
-): Promise<{ readonly shown: unknown; readonly output: ToolOutput }> {
+): Promise<ToolResult> {
   const tool = tools?.[toolName] as Tool | undefined;
   if (tool?.execute === undefined)
     throw new NotSupportedError(`Tool ${toolName} has no execute function. Tools cannot run in the browser`);
@@ -35,7 +51,8 @@ export async function callTool(
   let result = await tool.execute(input, options);
   if (result?.[Symbol.asyncIterator]) result = (await Array.fromAsync(result)).at(-1);
   const shown = JSON.parse(JSON.stringify(result) ?? "null");
+  if (storedForm(chunkOf(toolCallId, { shown }), "run.write").length > MOST_OUTPUT)
+    throw new TooLargeError(`Tool ${toolName} has run, but its result has over ${MOST_OUTPUT} characters`);
   const output = await tool.toModelOutput?.({ toolCallId, input, output: result });
-  const plain = { type: typeof shown === "string" ? "text" : "json", value: shown } as ToolOutput;
-  return { shown, output: output ? JSON.parse(JSON.stringify(output)) : plain };
+  return { shown, ...(output && { output: JSON.parse(JSON.stringify(output)) }) };
 }

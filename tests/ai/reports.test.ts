@@ -1,6 +1,7 @@
 /** Faults that chats have had, here or in other products. */
 import { afterEach, expect, test } from "bun:test";
-import { app, closeApps, echo } from "./app.ts";
+import { tool } from "ai";
+import { app, calling, closeApps, echo, inputSchema } from "./app.ts";
 import { aborted } from "./model.ts";
 
 afterEach(closeApps);
@@ -57,4 +58,11 @@ test("a double click on stop leaves the next answer alone", async () => {
   await page.shows("Re: one");
   await Promise.all([page.say("two"), page.chat.stop(), page.chat.stop()]);
   expect(page.lines()).toEqual(["> one", "< Re: one", "> two", "< Re: two"]);
+});
+
+test("the large results of parallel tools do not share one limit", async () => {
+  const tools = { read: tool({ inputSchema, execute: () => "x".repeat(100_000) }) };
+  const { page } = await app("worker", calling, { tools });
+  await page.say("read read read");
+  expect(page.lines()[1]).toBe(`< ${"[read output-available]|".repeat(3)}ok`);
 });
