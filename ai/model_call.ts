@@ -61,6 +61,7 @@ export class ModelCall {
       const chunk = toUIMessageChunk(part, { tools, sendSources: true, sendStart: false, sendFinish: false });
       if (chunk?.type === "tool-input-available" && !chunk.providerExecuted) {
         const { toolCallId, toolName, input } = chunk;
+        if (calls.has(toolCallId)) throw new Error(`The model's reply has two tool calls "${toolCallId}"`);
         calls.set(toolCallId, { toolCallId, toolName, input });
       }
       if (chunk?.type === "tool-output-denied") calls.delete(chunk.toolCallId);

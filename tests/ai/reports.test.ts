@@ -1,8 +1,9 @@
 /** Faults that chats have had, here or in other products. */
 import { afterEach, expect, test } from "bun:test";
 import { tool } from "ai";
+import { z } from "zod";
 import { app, calling, closeApps, echo, inputSchema } from "./app.ts";
-import { aborted } from "./model.ts";
+import { aborted, type Script } from "./model.ts";
 
 afterEach(closeApps);
 
@@ -65,4 +66,21 @@ test("the large results of parallel tools do not share one limit", async () => {
   const { page } = await app("worker", calling, { tools });
   await page.say("read read read");
   expect(page.lines()[1]).toBe(`< ${"[read output-available]|".repeat(3)}ok`);
+});
+
+test("a reply whose tool calls share an id is asked for again, and a later reply may reuse an id", async () => {
+  const paid: number[] = [];
+  const replies = [[1, 2], [3], [4]];
+  const script: Script = function* () {
+    for (const n of replies.shift() ?? [])
+      yield { type: "tool-call", toolCallId: "call_0", toolName: "pay", input: JSON.stringify({ n }) };
+  };
+  const pay = tool({ inputSchema: z.object({ n: z.number() }), execute: ({ n }) => paid.push(n) });
+  const { page, prompt } = await app("worker", script, { tools: { pay } });
+  await page.say("go");
+  expect([paid, prompt().slice(1)]).toEqual([
+    [3, 4],
+    ["tool-call", "json 1", "tool-call", "json 2"],
+  ]);
+  expect(page.lines()[1]).toBe("< [pay output-available]|[pay output-available]");
 });
