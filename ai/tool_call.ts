@@ -3,7 +3,14 @@
  *
  * @module
  */
-import { asSchema, type ModelMessage, type Tool, type ToolResultPart, type UIMessageChunk } from "ai";
+import {
+  asSchema,
+  getToolTimeoutMs,
+  type ModelMessage,
+  type Tool,
+  type ToolResultPart,
+  type UIMessageChunk,
+} from "ai";
 import type { Step } from "../src/define/run.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../src/errors.ts";
 import { MOST_OUTPUT, storedForm } from "../src/streams/chunks.ts";
@@ -35,7 +42,7 @@ export function stepOf(options: { readonly toolCallId: string }): Step {
 
 /** @throws {TooLargeError} if the result would not fit into one write to the stream. */
 export async function callTool(
-  { tools, toolsContext }: AnswerOptions,
+  { tools, toolsContext, timeout }: AnswerOptions,
   { toolCallId, toolName, input }: ToolCall,
   messages: ModelMessage[],
   step: Step,
@@ -47,7 +54,10 @@ export async function callTool(
   const checked = tool.contextSchema && (await asSchema(tool.contextSchema).validate?.(given));
   if (checked?.success === false) throw checked.error;
   const context = checked ? checked.value : given;
-  const options = { toolCallId, messages, context, abortSignal: step.signal, eddyStep: step };
+  const ms = getToolTimeoutMs(timeout, toolName);
+  const abortSignal =
+    ms === undefined ? step.signal : AbortSignal.any([step.signal, AbortSignal.timeout(ms)]);
+  const options = { toolCallId, messages, context, abortSignal, eddyStep: step };
   let result = await tool.execute(input, options);
   if (result?.[Symbol.asyncIterator]) result = (await Array.fromAsync(result)).at(-1);
   const shown = JSON.parse(JSON.stringify(result) ?? "null");

@@ -84,3 +84,15 @@ test("a reply whose tool calls share an id is asked for again, and a later reply
   ]);
   expect(page.lines()[1]).toBe("< [pay output-available]|[pay output-available]");
 });
+
+test("the SDK's timeouts end a tool that hangs, and a model that stalls", async () => {
+  const hang = tool({ inputSchema, execute: (_, { abortSignal }): Promise<string> => aborted(abortSignal!) });
+  let calls = 0;
+  const script: Script = async function* (asked) {
+    yield* calling(asked);
+    if (++calls === 1) await aborted(asked.signal);
+  };
+  const { page } = await app("worker", script, { tools: { hang }, timeout: { toolMs: 1, chunkMs: 200 } });
+  await page.say("hang");
+  expect(page.lines()[1]).toBe("< [hang output-error]|ok");
+});
