@@ -26,13 +26,14 @@ export async function finished(
   { journal, text, signals, log, now }: RunState,
   returned: Returned | undefined,
 ): Promise<Conclusion | undefined> {
-  if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
-  const unread = "value" in returned ? unreadIn(journal, withEarly(text.fields, signals)) : [];
+  const isOver = journal.halt ? journal.halt.reason === "cancelled" : returned && "value" in returned;
+  const unread = isOver ? unreadIn(journal, withEarly(text.fields, signals)) : [];
   if (unread.length > 0)
-    log.warn("The workflow has returned, and its unread messages are dropped", {
+    log.warn("The run has ended, and its unread messages are dropped", {
       messages: unread.length,
       first: shownId(readMessage(unread[0] as Signal).name),
     });
+  if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
   const dropped = [...journal.open].filter(({ kind }) => kind !== "child").map(({ label }) => label);
   if (dropped.length > 0)
     log.warn("The workflow has returned before these waits. Await them, or use run.race", {
@@ -156,8 +157,14 @@ function failureOf(journal: Journal, at: number): JobFailure {
   return { message: cutErrorText(message), stack, attempt, at, error, step };
 }
 
-function acked({ context, delivery }: RunState, member: "done" | "cancelled", result?: string): Verdict {
+function acked(
+  { context, delivery, text }: RunState,
+  member: "done" | "cancelled",
+  result?: string,
+): Verdict {
   const keep = context.options.keepDone as Required<KeepDoneOptions>;
+  // The broker drops the other messages.
+  if (text.fields.early) text.set({ early: [] });
   const isMember = MEMBER_HEADER in delivery.headers;
   return { kind: "ack", keep: { ...keep, result }, keepIdMs: keep.forMs, ...(isMember && { member }) };
 }

@@ -1,0 +1,22 @@
+/** Faults that messages and streams have had, here or in other products. */
+import { expect, test } from "bun:test";
+import { app } from "./app.ts";
+
+test.each(["returns", "is cancelled"])(
+  "a run that %s drops the message that started it, with a warning",
+  async (end) => {
+    const one = await app("worker", (run) =>
+      run.id === "r" || end === "returns" ? 0 : run.sleep("nap", "1h"),
+    );
+    await one.platform.run(one.jobs.send(one.runs, "s", "note", 1, { start: { body: null } }));
+    await one.after();
+    await one.jobs.cancel(one.runs, "s");
+    await one.after();
+    expect(one.logs).toContain("The run has ended, and its unread messages are dropped");
+    expect((await one.jobs.find(one.runs, "s"))?.run?.inbox).toBeUndefined();
+    one.deploy(async (run) => [await run.receive("note", { timeout: 0 })]);
+    await one.jobs.restart(one.runs, "s");
+    await one.after();
+    expect((await one.jobs.find(one.runs, "s"))?.result).toEqual([undefined]);
+  },
+);
