@@ -229,7 +229,8 @@ export class Execution implements Engine {
       const call = this.#journal.calls[entry.call] as Call;
       // A step that was closed keeps what it has written, unless it may run again.
       const isKept =
-        (entry.type === "end" && !entry.error) || (call.isClosed && !this.#journal.mayRunAgain(call));
+        (entry.type === "end" && !entry.error) ||
+        (call.isClosed && !this.#journal.mayRunAgain(call, this.#replay.hasEnded));
       if (isStep(call)) text.endOutput(String(call.number), isKept);
     }
     if (entry.type === "start") setStatus(text, "running");

@@ -97,8 +97,11 @@ export class Journal {
   }
 
   /** True if a closed step may get another attempt: to find out whether it needs its undo, or after a redrive. */
-  mayRunAgain(call: Call): boolean {
-    return this.unsure.has(call) || this.halt?.reason === "failed" || this.#lastFailures().length > 0;
+  mayRunAgain(call: Call, hasReturned: boolean): boolean {
+    const mayBeRedriven = this.halt
+      ? this.halt.reason === "failed"
+      : !hasReturned && this.#lastFailures().length > 0;
+    return this.unsure.has(call) || mayBeRedriven;
   }
 
   #closedByHalt(): Call[] {

@@ -1,6 +1,7 @@
 /** Faults that messages and streams have had, here or in other products. */
 import { expect, test } from "bun:test";
-import { app } from "./app.ts";
+import { Page } from "../streams/page.ts";
+import { app, fail } from "./app.ts";
 
 test.each(["returns", "is cancelled"])(
   "a run that %s drops the message that started it, with a warning",
@@ -18,5 +19,25 @@ test.each(["returns", "is cancelled"])(
     await one.jobs.restart(one.runs, "s");
     await one.after();
     expect((await one.jobs.find(one.runs, "s"))?.result).toEqual([undefined]);
+  },
+);
+
+test.each(["stop", "cancel"])(
+  "a step keeps its text at a %s, also if another step has failed",
+  async (end) => {
+    const one = await app("worker", async (run, { io }) => {
+      run.step("optional", () => fail(), { maxAttempts: 1 }).catch(() => {});
+      const saying = run.step("say", ({ signal }) => {
+        run.write("text");
+        return io(50_000, signal);
+      });
+      await run.race([saying, run.receive("stop")]);
+    });
+    await one.work(60_000, async () => {
+      await one.platform.sleep(5_000);
+      await (end === "stop" ? one.jobs.send(one.runs, "r", "stop") : one.jobs.cancel(one.runs, "r"));
+    });
+    const page = await one.platform.run(new Page().follow(one.broker, one.platform, { sendsEdits: true }));
+    expect(page.shown).toBe("text");
   },
 );
