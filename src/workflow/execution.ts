@@ -256,6 +256,8 @@ export class Execution implements Engine {
     if (work.isFull && !isLeaving) return this.#wait(Infinity);
     const [call, outcome] = this.#attempts.takeEnded() ?? [];
     if (call !== undefined) {
+      // The step may have caused a signal, and the clock may not have moved.
+      this.#signalsAt = 0;
       if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
       return outcome && this.#settle(call, outcome);
     }

@@ -41,3 +41,11 @@ test.each(["stop", "cancel"])(
     expect(page.shown).toBe("text");
   },
 );
+
+test("a look without waiting finds the message that a step has sent in the same millisecond", async () => {
+  const one = await app("cron", async (run) => {
+    await run.step("send", (): Promise<unknown> => one.jobs.send(one.runs, "r", "note", "mine"));
+    return run.receive("note", { timeout: 0 });
+  });
+  expect((await one.after()).result).toBe("mine");
+});
