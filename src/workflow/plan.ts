@@ -152,8 +152,10 @@ function planOutcomes(journal: Journal, situation: Situation): Command[] {
     .filter((call) => !isUnstarted(call) && (call.dueAt ?? Infinity) <= now)
     .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
   const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
+  const lateAt = firstDue(timers) + CLOCK_SLACK_MS;
+  // Until then no signal can be late, whatever its sender's clock says.
   const known =
-    held.length > 0 ? held : [...answeredCalls(journal, signals, firstDue(timers) + CLOCK_SLACK_MS)];
+    held.length > 0 ? held : [...answeredCalls(journal, signals, now > lateAt ? lateAt : Infinity)];
   if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));
   if (open.some(isListening)) {
     // A signal that came in time must win against a timer, also against the second one.

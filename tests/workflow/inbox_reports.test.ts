@@ -1,5 +1,5 @@
 /** Faults that messages and streams have had, here or in other products. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Page } from "../streams/page.ts";
 import { app, fail } from "./app.ts";
 
@@ -48,4 +48,12 @@ test("a look without waiting finds the message that a step has sent in the same 
     return run.receive("note", { timeout: 0 });
   });
   expect((await one.after()).result).toBe("mine");
+});
+
+test("a look without waiting finds the message of a sender whose clock is ahead", async () => {
+  const one = await app("worker", (run) => run.receive("note", { timeout: 0 }));
+  const clock = spyOn(one.platform, "wallNow").mockReturnValue(one.platform.wallNow() + 5_000);
+  await one.platform.run(one.jobs.send(one.runs, "r", "note", "early"));
+  clock.mockRestore();
+  expect((await one.after()).result).toBe("early");
 });
