@@ -1,5 +1,6 @@
 /** Faults that messages and streams have had, here or in other products. */
 import { expect, spyOn, test } from "bun:test";
+import type { Run } from "../../src/mod.ts";
 import { Page } from "../streams/page.ts";
 import { app, fail } from "./app.ts";
 
@@ -56,4 +57,39 @@ test("a look without waiting finds the message of a sender whose clock is ahead"
   await one.platform.run(one.jobs.send(one.runs, "r", "note", "early"));
   clock.mockRestore();
   expect((await one.after()).result).toBe("early");
+});
+
+test("messages that start a run, or meet its run.continue, arrive once and in order", async () => {
+  const one = await app("worker", async (run, { see, io }) => {
+    const value = await run.receive("note");
+    await run.step("see", () => io(7).then(() => void see(value)));
+    return run.continue(null);
+  });
+  const values = Array.from({ length: 100 }, (_, n) => n);
+  await one.work(60_000, async () => {
+    for (const n of values) {
+      await one.jobs.send(one.runs, "s", "note", n, { start: { body: null } });
+      await one.platform.sleep(n % 13);
+    }
+  });
+  expect(one.seen).toEqual(values);
+});
+
+test("a blocked run keeps its messages and its text for the code that fits", async () => {
+  const code = async (run: Run) => {
+    for (const _ of [1, 2]) run.write(await run.receive<string>("note"));
+  };
+  const one = await app("worker", code);
+  await one.platform.run(one.jobs.send(one.runs, "r", "note", "a"));
+  await one.after();
+  one.deploy(async (run) => {
+    run.write("wrong");
+    await run.receive("other");
+  });
+  for (const name of ["note", "other"]) await one.platform.run(one.jobs.send(one.runs, "r", name, "b"));
+  expect((await one.after()).run?.status).toBe("blocked");
+  one.deploy(code);
+  await one.after("1h");
+  const page = await one.platform.run(new Page().follow(one.broker, one.platform, { sendsEdits: true }));
+  expect(page.shown).toBe("ab");
 });
