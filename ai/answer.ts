@@ -134,7 +134,10 @@ class ToolRound {
     const stop = run.receive("stop");
     const isDone = await Promise.race([Promise.all(results).then(() => true), stop.then(() => false)]);
     // Closes the calls that are still open.
-    void run.race([stop, ...steps]);
+    const open = calls.flatMap(
+      ({ toolCallId }, index) => (!this.outputs.has(toolCallId) && steps[index]) || [],
+    );
+    void run.race([stop, ...(isDone ? steps : open)]);
     return isDone;
   }
 

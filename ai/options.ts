@@ -52,6 +52,8 @@ export function resolveOptions<Tools extends ToolSet>(options: AnswerOptions<Too
   const refused = REFUSED.find((name) => name in sdk);
   if (refused !== undefined)
     throw invalid("option", refused, PURPOSE, "the run makes the calls. See maxSteps and maxAttempts");
+  if (!sdk.model)
+    throw invalid("model", sdk.model, PURPOSE, "expected a model. Options must not be a promise");
   validateValue("maxSteps", whole(1), maxSteps, PURPOSE);
   return { sdk, step: { maxAttempts, backoff }, maxSteps };
 }

@@ -33,6 +33,10 @@ const POST: v.GenericSchema<unknown, Post> = v.variant("name", [
   v.strictObject({ name: v.literal("stop"), value: v.object({ id: ID }) }),
 ]);
 
+interface Starting<Input> {
+  readonly start: NonNullable<SendOptions<Input>["start"]>;
+}
+
 /**
  * Serves one chat to `eddy/ai/client`. GET streams it, and POST sends it a message, an approval or a stop. It
  * checks no permission, so call it only for a user who may read and write this chat.
@@ -44,8 +48,9 @@ export async function chatResponse<Input>(
   chats: QueueRef<Input>,
   id: string,
   request: Request,
-  { start = { body: {} as Input } }: Pick<SendOptions<NoInfer<Input>>, "start"> = {},
+  ...[options]: Record<never, never> extends Input ? [Partial<Starting<Input>>?] : [Starting<NoInfer<Input>>]
 ): Promise<Response> {
+  const { start = { body: {} as Input } } = options ?? {};
   const { method, headers, signal } = request;
   if (!isJobId(storedId(id))) return refusal(400, "invalid-id", "The chat's id is empty or too long");
   if (method === "GET") {
@@ -70,8 +75,8 @@ export async function chatResponse<Input>(
     }
     const { name, value } = post.output;
     await assertKeepsHistory(chats, start.body);
-    const options = { id: value.id, ...(name === "message" && { start }) };
-    if ((await jobs.send(chats, id, name, value, options)) === "ended")
+    const sent = { id: value.id, ...(name === "message" && { start }) };
+    if ((await jobs.send(chats, id, name, value, sent)) === "ended")
       return refusal(409, "chat-ended", "The chat has ended. Begin a new one");
     return new Response(null, { status: 204 });
   } catch (error) {
@@ -91,7 +96,7 @@ async function assertKeepsHistory<Input>(chats: QueueRef<Input>, body: Input): P
   if (read.fault === undefined && JSON.stringify(Object(read.value).history) === JSON.stringify(history))
     return;
   throw new InvalidOptionError(
-    `The schema of queue ${chats.name} must accept the body of start, and keep a field history as it is`,
+    `The schema of queue ${chats.name} must accept the body of start, and keep a field history as it is. Use a loose object`,
   );
 }
 

@@ -48,7 +48,8 @@ export async function callTool(
   step: Step,
 ): Promise<ToolResult> {
   const tool = tools?.[toolName] as Tool | undefined;
-  if (tool?.execute === undefined)
+  if (tool === undefined) throw new NotSupportedError(`Tool ${toolName} no longer exists`);
+  if (tool.execute === undefined)
     throw new NotSupportedError(`Tool ${toolName} has no execute function. Tools cannot run in the browser`);
   const given: unknown = Reflect.get(toolsContext ?? {}, toolName);
   const checked = tool.contextSchema && (await asSchema(tool.contextSchema).validate?.(given));

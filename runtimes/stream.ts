@@ -5,7 +5,7 @@
  * ```ts
  * import { JobStream } from "eddy/stream";
  *
- * const stream = new JobStream({ url: "/live", token: () => fetch("/token").then((reply) => reply.text()) });
+ * const stream = new JobStream({ url: "/live", token: () => fetch("/token") });
  * const result = await stream.follow(() => console.log(stream.text));
  * ```
  *
@@ -18,8 +18,11 @@ export type { StreamPart };
 export interface JobStreamOptions {
   /** The address of `jobs.stream`, or of `/v1/stream`. */
   readonly url: string | URL;
-  /** A stream token. A function is called again when its token has expired. */
-  readonly token?: string | (() => string | PromiseLike<string>) | undefined;
+  /**
+   * A stream token, or a function that returns one, also as the text of a response. The function is called again
+   * when its token has expired, and after it has thrown.
+   */
+  readonly token?: string | (() => string | Response | PromiseLike<string | Response>) | undefined;
   /** Replaces the global `fetch`, for example to add headers. */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
@@ -44,10 +47,10 @@ interface ServerEvent {
 }
 
 /** The first and the longest pause after a failed connection, in milliseconds. */
-const RETRY_MS = { first: 250, most: 5_000 } as const;
+const RETRY_MS = { first: 250, most: 3_000 } as const;
 /** The server sends something every five seconds, so a connection that is silent for this long is broken. */
 const SILENCE_MS = 20_000;
-/** The server may refuse this many tokens in a row. A function can return a proxy's error page as one. */
+/** The server may refuse this many new tokens in a row. */
 const MOST_REFUSALS = 3;
 
 export class JobStream<Value = unknown, Result = unknown> {
@@ -173,7 +176,9 @@ export class JobStream<Value = unknown, Result = unknown> {
 
   async #connect(signal: AbortSignal): Promise<ReadableStreamDefaultReader<string>> {
     const { url, token, fetch: send = fetch } = this.#options;
-    this.#token ??= await (typeof token === "function" ? token() : token);
+    const given = this.#token ?? (await (typeof token === "function" ? token() : token));
+    if (typeof given === "object" && !given.ok) throw await errorOf(given, "for a token");
+    this.#token = typeof given === "object" ? await given.text() : given;
     const query = new URLSearchParams({ edits: "1", ...(this.#token && { token: this.#token }) });
     const address = `${url}${String(url).includes("?") ? "&" : "?"}${query}`;
     const headers = this.#lastEventId ? { "Last-Event-ID": this.#lastEventId } : {};
@@ -182,14 +187,19 @@ export class JobStream<Value = unknown, Result = unknown> {
     this.#refusals = status === 401 ? this.#refusals + 1 : 0;
     if (body && response.ok && response.headers.get("content-type")?.startsWith("text/event-stream"))
       return body.pipeThrough(new TextDecoderStream()).getReader();
-    const { error = "It has sent no events", code } = await response.json().catch(() => ({}));
-    const message = `The server has answered the stream's request with status ${status}. ${error}`;
     if (status === 401) this.#token = undefined;
     const needsToken = status === 401 && typeof token === "function" && this.#refusals <= MOST_REFUSALS;
-    const isBusy =
-      status === 408 || status === 429 || (status > 501 && code !== "not-configured") || status === 500;
-    throw needsToken || isBusy ? new Error(message) : new StreamError("refused", message);
+    throw await errorOf(response, "for the stream", needsToken);
   }
+}
+
+/** Returns a `StreamError`, unless another try may work. */
+async function errorOf(response: Response, purpose: string, mayPass = false): Promise<Error> {
+  const { status, ok } = response;
+  const { error = ok ? "It has no events" : "", code } = Object(await response.json().catch(() => ({})));
+  const message = `The request ${purpose} got status ${status}. ${error}`.trim();
+  const isBusy = [408, 429, 500].includes(status) || (status > 501 && code !== "not-configured");
+  return mayPass || isBusy ? new Error(message) : new StreamError("refused", message);
 }
 
 function eventOf(block: string): ServerEvent {

@@ -1,6 +1,6 @@
 /**
- * Makes a built package smaller in the ways that bundlers do not: they neither minify Lua and SQL, nor inline
- * most constants.
+ * Makes a built package smaller in the ways that bundlers do not: they do not minify Lua and SQL, inline most
+ * constants, or drop needless declarations of fields.
  * Usage: `node tools/compact_scripts.ts dist`.
  *
  * @module
@@ -22,6 +22,9 @@ const BUNDLED = ["src", "adapters", "runtimes/workers"];
 /** The declaration of a module's constant that is a number, or a product of numbers. */
 const NUMBER = /^(export )?const ([A-Z][A-Z\d_]*) = (\d[\d_.]*(?: \* \d[\d_.]*)*);$/gm;
 
+/** A class's field without a value, if the first level of the constructor that follows sets it. */
+const FIELD = /^ {4}(\w+);\n(?=(?: .*\n)*? {4}constructor\(.*\n(?: {8}.*\n)*? {8}this\.\1 = )/gm;
+
 const [built] = process.argv.slice(2);
 if (built === undefined) throw new Error("Missing folder. Pass the output folder of tsc, such as dist");
 
@@ -35,6 +38,9 @@ const rewrite = (folder: string, change: (text: string, file: string) => string)
 
 for (const [folder, unwanted] of Object.entries(UNWANTED))
   rewrite(folder, (text) => text.replace(unwanted, ""));
+
+// The assignment in the constructor creates the field.
+for (const folder of BUNDLED) rewrite(folder, (text) => text.replace(FIELD, ""));
 
 // esbuild inlines a constant only if its module has no imports. So all numbers move to one such module:
 // `const MOST_JOBS = 1_000;` becomes `import { $1000 as MOST_JOBS } from "../numbers.js";`.

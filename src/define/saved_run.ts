@@ -19,6 +19,8 @@ export interface CallOutcome {
   readonly isHidden?: true | undefined;
   readonly error?: PlainError | undefined;
   readonly stack?: string | undefined;
+  /** True if the function had this outcome before a rewind. */
+  readonly wasGiven?: boolean | undefined;
   /** The name of the signal that has brought a message. */
   readonly message?: string | undefined;
   /** Why a child has no result. */
@@ -156,7 +158,7 @@ export interface SavedRun {
   readonly awaits?: readonly OpenWait[] | undefined;
   /** How many children it had started when a wait last listed them for the broker. */
   readonly listed?: number | undefined;
-  /** Messages that came before the job, and so are not among its signals. */
+  /** Messages that are not among the job's signals: they came before the job, or outlast its end. */
   readonly early?: readonly Signal[] | undefined;
   /** True once it has taken the messages that were kept for it. */
   readonly hasTakenKept?: true | undefined;

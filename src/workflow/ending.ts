@@ -3,18 +3,17 @@
  *
  * @module
  */
-import { type JobMessage, type JobRef, MEMBER_HEADER, type Signal, type Verdict } from "../broker.ts";
+import { type JobMessage, type JobRef, MEMBER_HEADER, type Verdict } from "../broker.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
 import { lostResult, MOST_RESULT_LENGTH } from "../define/result.ts";
 import type { Control, Halt } from "../define/saved_run.ts";
 import { encodeValue } from "../define/values.ts";
 import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
-import { shownId } from "../names.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
 import { withFailureJob } from "../worker/failure_jobs.ts";
-import { MOST_REMEMBERED, readMessage, unreadIn, withEarly } from "./inbox.ts";
+import { MOST_REMEMBERED, unreadIn, withEarly } from "./inbox.ts";
 import { Journal } from "./journal.ts";
 import { lateWritesMs } from "./pages.ts";
 import type { Returned } from "./replay.ts";
@@ -23,16 +22,9 @@ import { type Conclusion, goingOn, type RunState, setStatus, suspended } from ".
 
 /** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */
 export async function finished(
-  { journal, text, signals, log, now }: RunState,
+  { journal, log, now }: RunState,
   returned: Returned | undefined,
 ): Promise<Conclusion | undefined> {
-  const isOver = journal.halt ? journal.halt.reason === "cancelled" : returned && "value" in returned;
-  const unread = isOver ? unreadIn(journal, withEarly(text.fields, signals)) : [];
-  if (unread.length > 0)
-    log.warn("The run has ended, and its unread messages are dropped", {
-      messages: unread.length,
-      first: shownId(readMessage(unread[0] as Signal).name),
-    });
   if (journal.halt !== undefined || returned === undefined) return halted(journal, now);
   const dropped = [...journal.open].filter(({ kind }) => kind !== "child").map(({ label }) => label);
   if (dropped.length > 0)
@@ -158,13 +150,17 @@ function failureOf(journal: Journal, at: number): JobFailure {
 }
 
 function acked(
-  { context, delivery, text }: RunState,
+  { context, delivery, journal, text, signals, log }: RunState,
   member: "done" | "cancelled",
   result?: string,
 ): Verdict {
   const keep = context.options.keepDone as Required<KeepDoneOptions>;
-  // The broker drops the other messages.
-  if (text.fields.early) text.set({ early: [] });
+  // The broker drops the job's signals, so its unread messages move to its record.
+  const unread = unreadIn(journal, withEarly(text.fields, signals));
+  if (unread.length > 0) {
+    text.set({ early: unread });
+    log.warn("The run has ended with unread messages. Its record keeps them", { messages: unread.length });
+  }
   const isMember = MEMBER_HEADER in delivery.headers;
   return { kind: "ack", keep: { ...keep, result }, keepIdMs: keep.forMs, ...(isMember && { member }) };
 }

@@ -473,7 +473,7 @@ export class Execution implements Engine {
       failure,
       isHeld,
     });
-    if (isAwaited) await this.#replay.deliver(call);
+    if (isAwaited) await this.#replay.deliver(call, outcome.wasGiven === true);
   }
 
   #close(call: Call): void {

@@ -247,7 +247,9 @@ export class Journal {
     const later = this.entries.slice(place).flatMap((entry): Entry[] => {
       if (!("call" in entry) || entry.call >= calls || entry.type === "close") return [];
       if (entry.type !== "end") return [entry];
-      return hasFailed({ outcome: entry }) ? [] : [{ ...entry, isHeld: true }];
+      return hasFailed({ outcome: entry })
+        ? []
+        : [{ ...entry, isHeld: true, wasGiven: !entry.isHeld || entry.wasGiven }];
     });
     return [...this.entries.slice(0, place), ...later];
   }

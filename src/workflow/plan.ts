@@ -129,7 +129,11 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   if (due.length > 0) return due.map((call) => ({ type: "start", call }));
 
   // Waits and children do not hold up a function that has ended, but steps do.
-  if (fn.hasEnded && work.length + running.size === 0) return [{ type: "finish" }];
+  if (fn.hasEnded && work.length + running.size === 0) {
+    // The record has to get the messages that came during the last steps.
+    const isStale = situation.hasTakenKept && situation.signalsAt < (journal.entries.at(-1)?.at ?? 0);
+    return [{ type: isStale ? "refresh" : "finish" }];
+  }
   if (open.length === 0 && !fn.hasEnded) return idle({ type: "block", reason: STUCK, until: deadlineAt });
   const waiting = [...open, ...work].filter((call) => !running.has(call));
   const until = Math.min(deadlineAt, firstDue(waiting));

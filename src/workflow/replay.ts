@@ -6,7 +6,7 @@
  */
 import type { CallEntry, CallOutcome, Halt } from "../define/saved_run.ts";
 import { decodeValue } from "../define/values.ts";
-import { NotSupportedError, StepError, stackOf, TooLargeError } from "../errors.ts";
+import { InvalidOptionError, NotSupportedError, StepError, stackOf, TooLargeError } from "../errors.ts";
 import { plainError } from "../util/plain_error.ts";
 import { errorOfChild } from "../waits/answers.ts";
 import type { StepWork } from "./attempts.ts";
@@ -110,18 +110,23 @@ export class Replay implements FunctionState {
         this.#differs(`throws ${this.halt.error.name} (${this.halt.error.message})`);
       else if (line.type === "call") this.#differs(this.hasEnded ? "returns" : "makes no call");
       else if (this.losers.has(line.call)) this.#differs("lets that call lose a race");
-      else await this.deliver(line.call);
+      else await this.deliver(line.call, true);
     }
     this.isRepeating = false;
   }
 
-  /** Gives the function the outcome that is next in the journal. */
-  deliver(call: Call): Promise<void> {
+  /**
+   * Gives the function the outcome that is next in the journal.
+   *
+   * @param isRepeat true if the function has had this outcome before.
+   */
+  async deliver(call: Call, isRepeat: boolean): Promise<void> {
     const made = this.#made.get(call) as MadeCall;
     const { value, error, failure } = call.outcome as CallOutcome;
     made.place = this.#position++;
     for (const loser of made.races.flat()) if (loser !== call) this.#lose(loser);
-    return this.#turn(() => {
+    this.isRepeating = isRepeat;
+    await this.#turn(() => {
       const thrown = failure
         ? errorOfChild({ queue: call.queue as string, id: call.id as string }, failure)
         : error && new StepError(call.name, structuredClone(error));
@@ -129,6 +134,7 @@ export class Replay implements FunctionState {
       this.#thrownBy.set(thrown, call);
       made.reject(thrown);
     });
+    this.isRepeating = false;
   }
 
   async #turn(begin: () => void): Promise<void> {
@@ -195,6 +201,11 @@ export class Replay implements FunctionState {
       for (const { races } of made) races.push(calls);
       return Promise.race(made.map(({ promise }, index) => promise.then(() => index)));
     }
+    const taken = calls.find((call, index) => index !== first && call.outcome?.message && !this.isOpen(call));
+    if (taken !== undefined)
+      throw new InvalidOptionError(
+        `run.race would drop the message that an earlier run.receive("${taken.name}") has taken. Call receive within the race`,
+      );
     for (const call of calls) this.#lose(call);
     return Promise.resolve(first);
   }

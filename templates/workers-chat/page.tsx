@@ -31,7 +31,7 @@ function Page() {
           required
         />
         <button type="submit">Send</button>
-        <button type="button" onClick={stop} disabled={status !== "submitted" && status !== "streaming"}>
+        <button type="button" onClick={stop}>
           Stop
         </button>
       </form>

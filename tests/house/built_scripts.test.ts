@@ -70,3 +70,14 @@ test("each constant that the build moves keeps its value", async () => {
   expect(moved.length).toBeGreaterThan(100);
   expect(moved.filter(([found, expected]) => found !== expected)).toEqual([]);
 });
+
+test("an object has the same fields without their declarations", async () => {
+  const fieldsIn = async (path: string): Promise<object> => {
+    const { BrokerRefusedError } = await import(path);
+    return { ...new BrokerRefusedError("redis", "open", "No") };
+  };
+  expect(readFileSync(join(built, "src/errors.js"), "utf8")).not.toMatch(/^ +verb;$/m);
+  expect(await fieldsIn(join(built, "src/errors.js"))).toStrictEqual(
+    await fieldsIn(join(ROOT, "src/errors.ts")),
+  );
+});

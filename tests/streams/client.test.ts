@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
+import { JobStream, type JobStreamOptions } from "../../runtimes/stream.ts";
 import {
   defineWorker,
   PermanentError,
@@ -11,7 +12,6 @@ import {
   streamResponse,
   streamToken,
 } from "../../src/mod.ts";
-import { JobStream, type JobStreamOptions } from "../../runtimes/stream.ts";
 import { untilTrue } from "../scenarios/waits.ts";
 
 const stops: (() => unknown)[] = [];
@@ -107,7 +107,7 @@ test("resumes after a 502, an expired token and a pause, and fetches only what i
   const { state, say, token, open } = await serve();
   const long = "x".repeat(50_000);
   let tokens = 0;
-  const stream = open({ token: () => token(++tokens === 1 ? "1s" : "1h") });
+  const stream = open({ token: async () => new Response(await token(++tokens === 1 ? "1s" : "1h")) });
   await say(long);
   const pause = new AbortController();
   const following = stream.follow(() => {}, pause.signal);
@@ -139,6 +139,9 @@ test("throws the failure of its job, and refusals that a retry cannot help", asy
   expect(await failure(open({ token: "wrong" }))).toMatch(/^refused: .*401.*missing or wrong/);
   expect(await failure(open({ token: () => "wrong" }))).toMatch(/^refused: .*401/);
   expect(await failure(open({ url }))).toMatch(/^refused: .*no events/);
+  const statuses = [502, 503, 403];
+  const fromRoute = open({ token: () => new Response("<h1>Sorry</h1>", { status: statuses.shift()! }) });
+  expect(await failure(fromRoute)).toBe("refused: The request for a token got status 403.");
   state.status = 403;
   expect(await failure(open())).toMatch(/^refused: .*403/);
 }, 30_000);

@@ -62,7 +62,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
       await send(one, value[0]!, value, { id: value[1] });
     expect((await one.find()).run?.inbox?.map(({ value }) => value)).toHaveLength(6);
     expect((await one.after()).result).toEqual(["b1", "b2", "a1", "b3", "a2"]);
-    expect(one.logs).toContain("The run has ended, and its unread messages are dropped");
+    expect(one.logs).toContain("The run has ended with unread messages. Its record keeps them");
     expect(await send(one, "a")).toBe("ended");
   });
 

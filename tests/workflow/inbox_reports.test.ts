@@ -5,7 +5,7 @@ import { Page } from "../streams/page.ts";
 import { app, fail } from "./app.ts";
 
 test.each(["returns", "is cancelled"])(
-  "a run that %s drops the message that started it, with a warning",
+  "a run that %s keeps its unread message for a restart, with a warning",
   async (end) => {
     const one = await app("worker", (run) =>
       run.id === "r" || end === "returns" ? 0 : run.sleep("nap", "1h"),
@@ -14,14 +14,54 @@ test.each(["returns", "is cancelled"])(
     await one.after();
     await one.jobs.cancel(one.runs, "s");
     await one.after();
-    expect(one.logs).toContain("The run has ended, and its unread messages are dropped");
-    expect((await one.jobs.find(one.runs, "s"))?.run?.inbox).toBeUndefined();
+    expect(one.logs).toContain("The run has ended with unread messages. Its record keeps them");
+    expect((await one.jobs.find(one.runs, "s"))?.run?.inbox).toMatchObject([{ name: "note", value: 1 }]);
     one.deploy(async (run) => [await run.receive("note", { timeout: 0 })]);
     await one.jobs.restart(one.runs, "s");
     await one.after();
-    expect((await one.jobs.find(one.runs, "s"))?.result).toEqual([undefined]);
+    expect((await one.jobs.find(one.runs, "s"))?.result).toEqual([1]);
   },
 );
+
+test("a message that comes during a drain's last step stays in the record", async () => {
+  const one = await app("cron", async (run, { io }) => {
+    await run.receive("item", { timeout: 0 });
+    await run.step("check out", () => io(500));
+  });
+  const job = await one.work(60_000, () =>
+    one.platform.sleep(200).then(() => one.jobs.send(one.runs, "r", "item", "late")),
+  );
+  expect(job.run).toMatchObject({ status: "done", inbox: [{ name: "item", value: "late" }] });
+});
+
+test("a race refuses to drop a message that an earlier receive has taken", async () => {
+  const one = await app("worker", async (run, { io }) => {
+    const calls = [run.receive("note"), run.sleep("late", "1s")];
+    await run.step("slow", () => io(10_000));
+    return run.race(calls);
+  });
+  const job = await one.work(60_000, () =>
+    one.platform.sleep(5_000).then(() => one.jobs.send(one.runs, "r", "note")),
+  );
+  expect(job.failure?.message).toContain('would drop the message that an earlier run.receive("note")');
+});
+
+test("a resume does not repeat what the function wrote after the failure", async () => {
+  let isDown = true;
+  const one = await app("worker", async (run, { io }) => {
+    const [first] = await Promise.allSettled([
+      run.step("a", () => isDown && fail(), { maxAttempts: 1 }).then(() => run.write("a")),
+      run.step("b", () => io(100)).then(() => run.write("b")),
+    ]);
+    if (first.status === "rejected") throw first.reason;
+  });
+  await one.after();
+  isDown = false;
+  await one.jobs.resume(one.runs, "r");
+  await one.after();
+  const page = await one.platform.run(new Page().follow(one.broker, one.platform, { sendsEdits: true }));
+  expect(page.shown).toBe("ba");
+});
 
 test.each(["stop", "cancel"])(
   "a step keeps its text at a %s, also if another step has failed",
