@@ -26,7 +26,8 @@ const STOPPED: ToolOutput = {
  * Lets the model answer, and appends its messages and the results of its tools to `messages`. Call it between
  * the steps of a workflow. It receives the messages `stop` and `approval`, and writes to the run's stream.
  *
- * @throws {StepError} after the last attempt of a model call. Every tool call in `messages` has a result then.
+ * @throws {StepError} after the last attempt of a model call. Every tool call in `messages` has a result
+ * then.
  */
 export async function answer<Tools extends ToolSet>(
   run: AnyRun,

@@ -12,7 +12,9 @@ import { type AnswerOptions, PURPOSE, resolveOptions } from "./options.ts";
 import type { ChatChunk, UserMessage } from "./protocol.ts";
 
 export type ChatOptions<Tools extends ToolSet = ToolSet> = AnswerOptions<Tools> & {
-  /** The model forgets the oldest turns beyond this many characters of JSON. Default 200,000, at most 300,000. */
+  /**
+   * The model forgets the oldest turns beyond this many characters of JSON. Default 200,000, at most 300,000.
+   */
   readonly maxHistory?: number | undefined;
 };
 
@@ -30,7 +32,8 @@ const ENDS = {
 } as const satisfies Record<string, ChatChunk>;
 
 /**
- * Returns a workflow whose runs are chats. A run's body is an object, to which the chat adds the field `history`.
+ * Returns a workflow whose runs are chats. A run's body is an object, to which the chat adds the field
+ * `history`.
  *
  * @param given the options, or a function that returns them. It is called in each replay, and does no I/O.
  */

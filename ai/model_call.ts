@@ -91,7 +91,9 @@ export class ModelCall {
   }
 }
 
-/** Returns the messages as plain JSON. The SDK would take an approval in them as a request to run its tool. */
+/**
+ * Returns the messages as plain JSON. The SDK would take an approval in them as a request to run its tool.
+ */
 function withoutApprovals(messages: readonly { readonly content: unknown }[]): ModelMessage[] {
   const plain: { content: { type: string }[] }[] = JSON.parse(JSON.stringify(messages));
   for (const one of plain) one.content = one.content.filter(({ type }) => !type.startsWith("tool-approval"));

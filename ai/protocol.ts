@@ -1,5 +1,5 @@
 /**
- * What a chat's page and its run send to each other. Has only types, so that the browser can import it.
+ * The types of the data that a chat's page and its run exchange. The browser imports this file too.
  *
  * @module
  */
@@ -25,7 +25,7 @@ export type Post =
   | { readonly name: "stop"; readonly value: { readonly id: string } };
 
 /**
- * A value in the run's stream. A turn begins with `user`, and ends with `finish`, `abort` or `error`. Plain text
- * in the stream continues the delta before it.
+ * A value in the run's stream. A turn begins with `user`, and ends with `finish`, `abort` or `error`. Plain
+ * text in the stream continues the delta before it.
  */
 export type ChatChunk = { readonly type: "user"; readonly message: UserMessage } | UIMessageChunk;

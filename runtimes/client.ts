@@ -111,8 +111,8 @@ export interface RunClient {
   /** Returns a run's journal, or undefined if it has none. */
   journal(queue: AnyQueue, id: string): Promise<SavedJournal | undefined>;
   /**
-   * Adds a message to a run's inbox, once however often the request is sent. The value is JSON, by default true.
-   * A full inbox is tried again for `retryForMs`, and then is an error with the code `"inbox-full"`.
+   * Adds a message to a run's inbox, once however often the request is sent. The value is JSON, by default
+   * true. A full inbox is tried again for `retryForMs`, and then is an error with the code `"inbox-full"`.
    */
   send<Input>(
     queue: ClientQueue<Input>,

@@ -19,8 +19,8 @@ export interface JobStreamOptions {
   /** The address of `jobs.stream`, or of `/v1/stream`. */
   readonly url: string | URL;
   /**
-   * A stream token, or a function that returns one, also as the text of a response. The function is called again
-   * when its token has expired, and after it has thrown.
+   * A stream token, or a function that returns one, also as the text of a response. The function is called
+   * again when its token has expired, and after it has thrown.
    */
   readonly token?: string | (() => string | Response | PromiseLike<string | Response>) | undefined;
   /** Replaces the global `fetch`, for example to add headers. */

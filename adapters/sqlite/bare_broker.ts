@@ -1,6 +1,6 @@
 /**
- * The broker inside a queue's Durable Object. Its bundle lacks the parts of `SqliteBroker` that only users and
- * files need: the checks of options, the list of queues, diagnostics, and `file_support.ts`.
+ * The broker inside a queue's Durable Object. Its bundle lacks the parts of `SqliteBroker` that only users
+ * and files need: the checks of options, the list of queues, diagnostics, and `file_support.ts`.
  *
  * @module
  */

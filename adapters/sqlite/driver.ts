@@ -53,8 +53,8 @@ export interface SqlSource {
   /** Reports the change of a job to watches outside of this process. Never throws. */
   readonly reportChange?: (queue: string, id: string) => void;
   /**
-   * Passes a text to those watches, and returns false if there are none. Absent if some readers could not hear it,
-   * as with a file. Queues have no `publish` then.
+   * Passes a text to those watches, and returns false if there are none. Absent if some readers could not
+   * hear it, as with a file. Queues have no `publish` then.
    */
   readonly publish?: (queue: string, id: string, text: string) => boolean;
   /**

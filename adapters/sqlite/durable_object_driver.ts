@@ -39,7 +39,9 @@ const buffers = new WeakMap<ObjectStorage, Buffered>();
 /** The storages that a broker uses. */
 const used = new WeakSet<ObjectStorage>();
 
-/** The outbox and the sockets of each queue object's storage, for `enqueueSync` and for other brokers on it. */
+/**
+ * The outbox and the sockets of each queue object's storage, for `enqueueSync` and for other brokers on it.
+ */
 export const forwardings: WeakMap<object, Forwarding> = new WeakMap();
 
 /** True if a broker uses this storage, so its object has a queue. */

@@ -1,6 +1,6 @@
 /**
- * The parts of a connection that only a file needs: waiting for other processes, polling for their commits, and
- * advice in errors. `SqliteBroker` passes them, so the bundle of a queue's Durable Object lacks them.
+ * The parts of a connection that only a file needs: waiting for other processes, polling for their commits,
+ * and advice in errors. `SqliteBroker` passes them, so the bundle of a queue's Durable Object lacks them.
  *
  * @module
  */

@@ -46,8 +46,9 @@ export class Visitor {
   }
 
   /**
-   * Asks after a pause, and stops the answer. Returns the milliseconds until the first token and until the stop
-   * shows. With `isWatched`, the first token counts on another page, whose stream has been open all the time.
+   * Asks after a pause, and stops the answer. Returns the milliseconds until the first token and until the
+   * stop shows. With `isWatched`, the first token counts on another page, whose stream has been open all the
+   * time.
    */
   async interrupt(pauseMs: number, isWatched: boolean): Promise<readonly [number, number]> {
     const chat = this.#chat;

@@ -1,6 +1,6 @@
 /**
- * Moves the messages that are kept for runs. A run looks for them only once, so they must arrive before it does,
- * and must stay while it is at the old broker.
+ * Moves the messages that are kept for runs. A run looks for them only once, so they must arrive before it
+ * does, and must stay while it is at the old broker.
  *
  * @module
  */
@@ -23,8 +23,8 @@ import { sameBroker } from "./same_broker.ts";
 type Sides = MovingQueue & { readonly from: Broker; readonly to: Broker };
 
 /**
- * Moves the messages of the ids that `leaves` accepts, and returns their number. May be repeated after a crash
- * at any point, because a run receives no message twice.
+ * Moves the messages of the ids that `leaves` accepts, and returns their number. May be repeated after a
+ * crash at any point, because a run receives no message twice.
  */
 export async function moveKept(
   sides: Sides,

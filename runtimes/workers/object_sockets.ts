@@ -1,6 +1,6 @@
 /**
- * The WebSockets over which an object reports to streams. The runtime keeps them and their tags while the object
- * hibernates, so a watch takes neither memory, nor rows, nor billed time.
+ * The WebSockets over which an object reports to streams. The runtime keeps them and their tags while the
+ * object hibernates, so a watch takes neither memory, nor rows, nor billed time.
  *
  * A socket needs a ticket, which only a call of the object returns. So a forwarded request cannot open one.
  *

@@ -130,9 +130,9 @@ export interface Job<Body = unknown> {
   /** Saves how far the job is, as any JSON value. It can be looked up while the job runs. */
   progress(value: unknown): void;
   /**
-   * Adds text or a JSON value to the job's stream, which a browser can follow. The text of a saved step stays.
-   * Other text is replaced when the handler runs again, so nothing shows twice. A job with text or progress is
-   * kept for an hour after it is done, unless `keepDone` says otherwise.
+   * Adds text or a JSON value to the job's stream, which a browser can follow. The text of a saved step
+   * stays. Other text is replaced when the handler runs again, so nothing shows twice. A job with text or
+   * progress is kept for an hour after it is done, unless `keepDone` says otherwise.
    *
    * @throws {TooLargeError} if the job has written 250,000 characters.
    */

@@ -140,7 +140,9 @@ export function createApp(options: AppOptions): Hono {
   });
 }
 
-/** Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}. */
+/**
+ * Creates the app for one invocation with a limit of requests. Its bundle has no {@linkcode ProcessParts}.
+ */
 export function createInvocationApp(options: Omit<AppOptions, "worker" | "requireToken">): Hono {
   const checked = validate(APP, { ...options, requireToken: true }, "for the HTTP app");
   const { broker, platform } = checked;

@@ -79,7 +79,8 @@ export interface SignalMethods {
    * Adds a signal to the job that `find` would return. Wakes the queue's watches if that makes the job ready.
    * It should not scan the queue.
    *
-   * @param reserve lowers {@linkcode MOST_SIGNALS_LENGTH} by this many characters for this call. Needs `commit`.
+   * @param reserve lowers {@linkcode MOST_SIGNALS_LENGTH} by this many characters for this call. Needs
+   * `commit`.
    */
   signal?(id: string, name: string, value: string, reserve?: number): Promise<SignalResult>;
 }

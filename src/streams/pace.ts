@@ -10,7 +10,9 @@ export const LIVE_MS = 100;
 /** A job publishes its text this often, in milliseconds. After a pause, so many texts may go at once. */
 export const PUBLISH_MS = 200;
 export const PUBLISH_BURST = 4;
-/** When a job saves published text, in milliseconds: at the latest, if nobody listens, and if no more comes. */
+/**
+ * When a job saves published text, in milliseconds: at the latest, if nobody listens, and if no more comes.
+ */
 export const SAVE_PUBLISHED_MS = { latest: 15_000, unheard: 2_000, quiet: 1_000 } as const;
 
 /** Text, progress and notes get requests of their own until a drain has used this share of its requests. */

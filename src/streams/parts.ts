@@ -1,6 +1,6 @@
 /**
- * A stream is stored as one text. A value in it is its JSON between two marks. The browser client imports this
- * file too.
+ * A stream is stored as one text. A value in it is its JSON between two marks. The browser client imports
+ * this file too.
  *
  * @module
  */

@@ -387,7 +387,7 @@ export class Execution implements Engine {
     const { text } = this.work;
     if (!this.#canRead) return false;
     try {
-      const { signals, write } = await takeKept(this.#context.readRecords, this.#job.delivery.id, this.#now);
+      const { signals, write } = await takeKept(this.#context.readRecords, this.#job.delivery);
       text.set({ early: [...signals, ...(text.fields.early ?? [])], hasTakenKept: true });
       if (write !== undefined) text.put(write);
       return true;

@@ -1,6 +1,6 @@
 /**
- * The messages of a run. Each is a signal of its job, named after the message's id. The journal knows which of
- * them the run has received. Pure.
+ * The messages of a run. Each is a signal of its job, named after the message's id. The journal knows which
+ * of them the run has received. Pure.
  *
  * @module
  */

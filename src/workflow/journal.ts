@@ -96,7 +96,9 @@ export class Journal {
     return next && `it started "${next.call.label}" after "${this.script[failed]?.call.label}" had failed`;
   }
 
-  /** True if a closed step may get another attempt: to find out whether it needs its undo, or after a redrive. */
+  /**
+   * True if a closed step may get another attempt: to find out whether it needs its undo, or after a redrive.
+   */
   mayRunAgain(call: Call, hasReturned: boolean): boolean {
     const mayBeRedriven = this.halt
       ? this.halt.reason === "failed"

@@ -1,10 +1,10 @@
 /**
- * Keeps the messages for a run that does not exist yet, in one record per id. The run takes them with its first
- * `receive`. The record comes due when its last message expires.
+ * Keeps the messages for a run that does not exist yet, in one record per id. The run takes them with its
+ * first `receive`. The record comes due when its last message expires.
  *
  * @module
  */
-import type { BrokerQueue, QueueRecord, RecordPage, RecordQuery, Signal } from "../broker.ts";
+import type { BrokerQueue, Delivery, QueueRecord, RecordPage, RecordQuery, Signal } from "../broker.ts";
 import { hashOf } from "../util/hash.ts";
 import type { Write } from "./pages.ts";
 
@@ -43,13 +43,12 @@ async function readKept(
   return { name, version: record?.version, messages };
 }
 
-/** Returns a run's messages, with the write that empties their record. A worker then deletes that. */
+/** Returns the messages that a run came in time for, and the write that has a worker delete their record. */
 export async function takeKept(
   read: (query: RecordQuery) => Promise<RecordPage>,
-  id: string,
-  now: number,
+  { id, enqueuedAt }: Pick<Delivery, "id" | "enqueuedAt">,
 ): Promise<{ readonly signals: Signal[]; readonly write?: Write }> {
-  const { name, version, messages } = await readKept(read, id, now);
+  const { name, version, messages } = await readKept(read, id, enqueuedAt);
   const signals = messages.map(({ signal }) => signal);
   const value = JSON.stringify({ id, messages: [] } satisfies Kept);
   return version === undefined

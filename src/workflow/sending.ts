@@ -51,7 +51,9 @@ export interface Recipient {
   readonly requestTimeoutMs: number;
   /** @throws {QueueAbsentError} if the queue does not exist, and `create` is false. */
   open(create: boolean): Promise<BrokerQueue>;
-  /** Checks a job. Returns a function that enqueues it with a saved text, and returns false for a duplicate. */
+  /**
+   * Checks a job. Returns a function that enqueues it with a saved text, and returns false for a duplicate.
+   */
   plan(job: { readonly id: string; readonly body: unknown }): Promise<(saved: string) => Promise<boolean>>;
 }
 

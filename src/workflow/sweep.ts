@@ -60,7 +60,7 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   const ofList = records.find(({ name }) => name.startsWith(DUE));
   if (ofList !== undefined) await sweepList(deps, ofList);
   const kept = records.filter(({ name }) => name.startsWith(KEPT_PREFIX));
-  if (kept.length > 0 && !(await dropKept(deps, kept))) return false;
+  for (const record of kept.slice(0, MOST_OWNERS)) if (!(await dropKept(deps, record))) return false;
   if (hasMore && owners.length > MOST_OWNERS) {
     // So many owners may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
@@ -79,20 +79,17 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   return true;
 }
 
-/** Deletes the messages whose runs have not come in time. Returns false if one of the records has changed. */
-async function dropKept({ queue, send, log }: SweepDeps, records: readonly QueueRecord[]): Promise<boolean> {
-  const writes = records.map(({ name, version }) => ({
-    name,
-    ifVersion: version,
-    version,
-    value: undefined,
-  }));
-  if (!(await send("writeRecords", () => queue.writeRecords(writes, [])))) return false;
-  for (const { id, messages } of records.map(keptIn)) {
-    const fields = { queue: queue.name, job: shownId(id), messages: messages.length };
-    if (messages.length > 0)
-      ignoreRejection(log?.("warn", "No run has come for these messages, so they are dropped", fields));
-  }
+/** Deletes kept messages, unless their run has come and may yet take them. Returns false after a conflict. */
+async function dropKept({ queue, send, now, log }: SweepDeps, record: QueueRecord): Promise<boolean> {
+  const { id, messages } = keptIn(record);
+  const job = messages.length > 0 ? await send("find", () => queue.find(id)) : undefined;
+  const isKept = job !== undefined && job.state !== "done";
+  const change = isKept ? { dueInMs: LONGEST_GAP_MS } : { value: undefined };
+  const write = { ...record, ifVersion: record.version, version: String(now), ...change };
+  if (!(await send("writeRecords", () => queue.writeRecords([write], [])))) return false;
+  const fields = { queue: queue.name, job: shownId(id), messages: messages.length };
+  if (messages.length > 0 && !isKept)
+    ignoreRejection(log?.("warn", "No run has taken these messages, so they are dropped", fields));
   return true;
 }
 

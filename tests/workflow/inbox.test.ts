@@ -207,6 +207,17 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect([await recordNames(one, "inbox:"), one.logs]).toEqual([[], []]);
   });
 
+  test("a run that came in time gets its kept message, however late it receives", async () => {
+    const one = await app(host, (run) =>
+      run.sleep("first", "3 days").then(() => run.receive("note", { timeout: 0 })),
+    );
+    await send(one, "note", "paid", { keep: "1h" }, "later");
+    await one.jobs.enqueue(one.runs, null, { id: "later" });
+    for (const pause of ["0s", "2h", "2 days", "1 day", "1h"]) await one.after(pause);
+    expect((await one.jobs.find(one.runs, "later"))?.result).toBe("paid");
+    expect([await recordNames(one, "inbox:"), one.logs]).toEqual([[], []]);
+  });
+
   test("kept messages fill up, and expire with a warning", async () => {
     const one = await app(host, listens);
     const early = () => send(one, "note", "x".repeat(60_000), { keep: "1h" }, "later");
@@ -214,7 +225,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
     await expect(early()).rejects.toThrow("its inbox is full");
     await one.after("2h");
     expect(await recordNames(one, "inbox:")).toEqual([]);
-    expect(one.logs).toEqual(["No run has come for these messages, so they are dropped"]);
+    expect(one.logs).toEqual(["No run has taken these messages, so they are dropped"]);
   });
 });
 

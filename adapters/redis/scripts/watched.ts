@@ -5,9 +5,9 @@
  * kind is `e` if only the job's end matters, and otherwise `s`. An empty id stands for all jobs. Every script
  * reads the field with the queue's state, so a queue without watches pays no command.
  *
- * A report is `e ID` or `s ID` on the channel `jobs`. A watch that takes published texts has the kind `p`, and
- * listens on `jobs:ID` instead. The texts arrive there as `p TEXT`. So do its reports, because over HTTP a
- * second channel would take a second connection.
+ * A report is `e ID` or `s ID` on the channel `jobs`. A watch that takes published texts has the kind `p`,
+ * and listens on `jobs:ID` instead. The texts arrive there as `p TEXT`. So do its reports, because over HTTP
+ * a second channel would take a second connection.
  *
  * @module
  */
