@@ -24,7 +24,7 @@ const RETRY_MS = 2_000;
 /** `Bun.serve` cuts a connection that is silent for ten seconds. */
 const KEEP_ALIVE_MS = 5_000;
 /** The time between two polls of a job whose changes the broker reports, in milliseconds. */
-const SAFETY_MS = { running: 5_000, waitingRun: 30_000 } as const;
+const SAFETY_MS = { runningJob: 5_000, run: 30_000 } as const;
 /** The first poll waits this long for the subscription, in milliseconds. */
 const WATCH_WITHIN_MS = 500;
 /** How long after its token a job may appear, in milliseconds. Its enqueue may still be in flight. */
@@ -124,8 +124,8 @@ class Follower {
       const activity = activityOf(job);
       this.#cpuLeftMs -= POLL_CPU_MS + activity.size * CHARACTER_CPU_MS;
       // Saves are reported, and claims are not. A run saves something whenever it goes on.
-      const isRun = activity.kind === "waiting" && this.#saved.run !== undefined;
-      const safetyMs = activity.kind === "running" ? SAFETY_MS.running : isRun && SAFETY_MS.waitingRun;
+      const isRun = activity.kind !== "sleeping" && this.#saved.run !== undefined;
+      const safetyMs = isRun ? SAFETY_MS.run : activity.kind === "running" && SAFETY_MS.runningJob;
       const pauseMs = (this.reports.areReported && safetyMs) || pollInMs(activity, events.changedAt, now);
       // Without reports, the browser may as well do the waiting.
       if (!this.reports.areReported && isOver(now + pauseMs)) return yield `retry: ${pauseMs}\n\n`;
