@@ -32,8 +32,8 @@ const RETRIES_MS = [250, 1_000, 2_000, 4_000];
 /**
  * Returns an instance of the SDK's `Chat` whose messages and status follow a run. Sends no request yet.
  *
- * It is no `ChatTransport`, because the SDK tells a transport of no stop during an approval, aborts it in the
- * same way for a stop and for an unmount, and lets it add no user's message to the page.
+ * A `ChatTransport` would not do. It cannot tell a stop from an unmount, does not hear of a stop during an
+ * approval, and cannot add a user's message to the page.
  */
 export function createChat<Class extends ChatClass>(
   Chat: Class,
@@ -89,7 +89,7 @@ class Link {
   #streamError: Error | undefined;
   /** The number of POSTs in flight. */
   #posts = 0;
-  /** True if the run owes the page something. */
+  /** True while the page waits for an answer. */
   #isBusy = false;
   #posting: Promise<unknown> = Promise.resolve();
   #listening: Promise<void> | undefined;
@@ -117,7 +117,7 @@ class Link {
     const open = last && !last.hasEnded ? last.question.id : undefined;
     this.#stopped = open ?? this.#sent.keys().next().value;
     if (this.#stopped === undefined) return;
-    // The run ignores a second stop with the id of this answer, which would end the next one.
+    // With the answer's id, a second click is a repeat. Otherwise it would stop the next answer.
     const id = open ?? newId;
     await this.#post({ name: "stop", value: { id } }, () => (this.#stopped = undefined));
   }
@@ -174,7 +174,7 @@ class Link {
     const { url, fetch: send = fetch } = this.#options;
     const init = { method: "POST", headers: { "Content-Type": "application/json" }, body };
     const response = await send(String(url), init).catch(() => undefined);
-    // A login page has the status 200.
+    // Only 204 counts, because a redirect to a login page ends with 200.
     if (response?.status === 204) return;
     const { error = "Could not reach the chat" } = (await response?.json().catch(() => ({}))) ?? {};
     if ((response && response.status < 500) || tries === RETRIES_MS.length)

@@ -69,7 +69,7 @@ export interface Client {
   ): Promise<ClientResult<Result>>;
   /** With this signature, a stand-in may return any value. */
   result(queue: AnyQueue, id: string, options?: ResultOptions): Promise<unknown>;
-  /** Deletes a job, or asks a run to end. Returns the state that it was in, or undefined if it was not found. */
+  /** Deletes a job, or asks a run to end. Returns its earlier state, or undefined if it was not found. */
   cancel(queue: AnyQueue, id: string): Promise<JobState | undefined>;
   /**
    * Makes a delayed job or a dead letter ready now. Returns the state that it was in, or undefined if it was

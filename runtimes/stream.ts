@@ -154,7 +154,7 @@ export class JobStream<Value = unknown, Result = unknown> {
           pauseMs = Number(all.findLast(({ retry }) => retry)?.retry ?? pauseMs);
           const events = all.filter(({ event }) => event);
           if (events.length === 0) continue;
-          // The last event's id would make the server refuse a run that is resumed.
+          // The server refuses the id `end`, but a failed run may be resumed and followed again.
           this.#lastEventId = events.findLast(({ id }) => id !== "end")?.id ?? this.#lastEventId;
           [failures, this.error] = [0, undefined];
           yield events;

@@ -54,7 +54,8 @@
  * one may run, the time of the last claim and the rate's interval in `answer`). The kind `ended` has the ids
  * of acked jobs that had signals.
  *
- * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for claims.
+ * `eddy_records` has the records, such as schedules. The column `records` of `eddy_queues` sums them up for
+ * claims.
  *
  * `eddy_buffer` is empty, except in a Durable Object. See `buffer/mod.ts`.
  *

@@ -82,8 +82,8 @@ export interface HandlerOptions {
    */
   readonly keepDone?: KeepDoneOptions;
   /**
-   * A queue that gets one job for each dead letter of this one, and for each run that is cancelled. Its body is a
-   * `FailedJob`.
+   * A queue that gets one job for each dead letter of this one, and for each run that is cancelled. Its body
+   * is a `FailedJob`.
    */
   readonly onFailure?: QueueRef;
   /**

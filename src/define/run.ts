@@ -28,8 +28,8 @@ export interface RunStepOptions<T = unknown> extends StepOptions {
   /** The longest time of one attempt. */
   readonly timeout?: Duration | undefined;
   /**
-   * Takes back the step's work if the run fails, is cancelled or passes its deadline. It runs as a step, with the
-   * workflow's attempts and timeout.
+   * Takes back the step's work if the run fails, is cancelled or passes its deadline. It runs as a step, with
+   * the workflow's attempts and timeout.
    */
   readonly undo?: ((value: T, step: Step) => unknown) | undefined;
   /** True to keep the step's value out of `find`, the dashboard and `eddy job`. The journal still has it. */

@@ -27,7 +27,7 @@ export interface Watch {
 }
 
 export interface JobWatch extends Watch {
-  /** True if the job was neither done nor a dead letter when the watch began. That saves the caller a `find`. */
+  /** True if the job was neither done nor a dead letter when the watch began. That saves a `find`. */
   readonly isBeforeEnd?: boolean | undefined;
 }
 

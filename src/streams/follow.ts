@@ -109,7 +109,7 @@ class Follower {
     const isOver = (at: number): boolean =>
       this.#cpuLeftMs <= 0 || broker.requests >= mostRequests || at >= endsAt;
     await queue.open();
-    // Eddy's client does not come back after the end, so it mostly follows jobs that go on.
+    // Subscribing first saves a poll. An EventSource often comes for a job that has ended, and needs none.
     if (sendsEdits) await this.reports.begin(WATCH_WITHIN_MS);
     // A reader that stops reading suspends this loop, perhaps until after the token has expired.
     while (!signal.aborted && platform.wallNow() < grant.expiresAt) {

@@ -1,9 +1,11 @@
 /**
  * Brings the text that a job has not saved yet to its readers, on brokers that can publish.
  *
- * A published text has all that the broker has not confirmed, so it makes up for a lost one. It names its
- * draft. Within a draft, a stream only grows. A job begins a new one in each delivery, and whenever it takes
- * text back. Readers use only the draft that is saved with the job.
+ * Each published text includes everything since the last confirmed save, so a lost one does no harm.
+ *
+ * A draft is a random id for one version of a stream. While the id stays the same, the stream only grows. A
+ * job gets a new id in each delivery, and whenever it removes text. Readers ignore published text whose id
+ * differs from the one that is saved with the job.
  *
  * @module
  */

@@ -7,7 +7,7 @@
 /** The shortest time between two saves, and between two polls, in milliseconds. */
 export const LIVE_MS = 100;
 
-/** A job publishes its text this often, in milliseconds. After a pause, so many texts may go at once. */
+/** A job publishes its text this often, in milliseconds. After a pause, a burst may go at once. */
 export const PUBLISH_MS = 200;
 export const PUBLISH_BURST = 4;
 /**

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** Unicode reserves this character for internal use. Text that has it anyway doubles it. */
+/** Unicode reserves this character for internal use. Where text has it anyway, it is doubled. */
 const MARK = "\uffff";
 
 export type StreamPart<Value = unknown> =

@@ -10,7 +10,7 @@ import { pageName, STREAM_PAGE_LENGTH } from "../workflow/pages.ts";
 import { MOST_OUTPUT, textOf } from "./chunks.ts";
 import type { UnsavedText } from "./live.ts";
 
-/** One read must get beyond the text that a reader has to compare, and the longest value behind it. */
+/** One read has to cover the reader's text that is not final, and the longest value after that. */
 const MOST_PAGES = Math.ceil((2.5 * MOST_OUTPUT) / STREAM_PAGE_LENGTH);
 
 /** A stretch of a stream. Positions count characters from the stream's beginning. */

@@ -256,7 +256,7 @@ export class Execution implements Engine {
     if (work.isFull && !isLeaving) return this.#wait(Infinity);
     const [call, outcome] = this.#attempts.takeEnded() ?? [];
     if (call !== undefined) {
-      // The step may have caused a signal, and the clock may not have moved.
+      // The step may have sent a signal to this run, so the known signals are out of date.
       this.#signalsAt = 0;
       if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
       return outcome && this.#settle(call, outcome);

@@ -36,14 +36,14 @@ async function readKept(
   readonly version?: string | undefined;
   readonly messages: KeptMessage[];
 }> {
-  // A record's name is as short as an id.
+  // A record's name may have only 200 characters.
   const name = `${KEPT_PREFIX}${id.slice(0, 180)}:${hashOf(id)}`;
   const [record] = (await read({ kind: "named", names: [name] })).records;
   const messages = record ? keptIn(record).messages.filter(({ until }) => until > now) : [];
   return { name, version: record?.version, messages };
 }
 
-/** Returns the messages that a run came in time for, and the write that has a worker delete their record. */
+/** Returns the messages that had not expired at the run's enqueue, and a write that empties their record. */
 export async function takeKept(
   read: (query: RecordQuery) => Promise<RecordPage>,
   { id, enqueuedAt }: Pick<Delivery, "id" | "enqueuedAt">,

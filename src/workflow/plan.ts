@@ -157,7 +157,7 @@ function planOutcomes(journal: Journal, situation: Situation): Command[] {
     .sort((a, b) => (a.dueAt as number) - (b.dueAt as number));
   const held = open.flatMap((call) => (call.outcome ? [[call, call.outcome] as const] : []));
   const lateAt = firstDue(timers) + CLOCK_SLACK_MS;
-  // Until then no signal can be late, whatever its sender's clock says.
+  // Before that time no signal is late, even if its sender's clock is ahead.
   const known =
     held.length > 0 ? held : [...answeredCalls(journal, signals, now > lateAt ? lateAt : Infinity)];
   if (known.length > 0) return known.map(([call, outcome]) => ({ type: "settle", call, outcome }));

@@ -68,7 +68,7 @@ const SEND = options({
   keep: v.optional(v.unknown()),
 });
 
-/** A run whose id is taken may take this many tries to appear, with this pause in milliseconds. */
+/** How often to look for a run that another sender is starting, and the pause between looks. */
 const APPEARS = { tries: 5, pauseMs: 100 } as const;
 
 /** See `Producer.send`. */

@@ -17,7 +17,10 @@ import { lua } from "./lua.ts";
 /** A field that has this many characters watches all jobs, instead of growing further. */
 const MOST_LENGTH = 4_000;
 
-/** Arguments: generation; the job's id; the kind; for how many milliseconds. Reply: `ok`, 1 if the job may have ended. */
+/**
+ * Arguments: generation; the job's id; the kind; for how many milliseconds.
+ * Reply: `ok`, 1 if the job may have ended.
+ */
 export const WATCH_JOB =
   HEAD +
   lua`
