@@ -15,6 +15,7 @@ import { connectBroker } from "../runtimes/brokers.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../src/broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../src/define/queue.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";
+import { PARTITION_QUEUE } from "../src/diagnostics.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../src/errors.ts";
 import { didYouMean } from "../src/util/validate.ts";
 import type { Context } from "./command.ts";
@@ -173,7 +174,7 @@ const LIST_TIMEOUT_MS = 10_000;
 export async function listQueues(broker: Broker): Promise<readonly string[]> {
   const names = await offered(broker, broker, "listing queues", broker.queues)(LIST_TIMEOUT_MS);
   // Something of another program may look like a queue.
-  return names.filter(isQueueName);
+  return names.filter((name) => isQueueName(name) && name !== PARTITION_QUEUE);
 }
 
 /**

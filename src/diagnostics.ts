@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isQueueName } from "./names.ts";
 
 /**
  * - `ok`: the check passed.
@@ -47,6 +48,14 @@ export function scratchName(wallNow: number, random: number): ScratchName {
 /** True if {@linkcode scratchName} made this name. */
 export function isScratchName(name: string): name is ScratchName {
   return /^eddy-doctor-\d{13}-\d{1,9}$/.test(name);
+}
+
+/** Holds the record by which a store knows its partition. It has no jobs. */
+export const PARTITION_QUEUE = "eddy-partition";
+
+/** False for Eddy's own queues, and for something of another program that a broker lists. */
+export function isUsersQueue(name: string): boolean {
+  return isQueueName(name) && !isScratchName(name) && name !== PARTITION_QUEUE;
 }
 
 /** Returns when a scratch queue was created, in Unix milliseconds. */

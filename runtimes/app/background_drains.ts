@@ -4,11 +4,12 @@
  * @module
  */
 import type { BudgetOptions } from "../../src/drain/drain.ts";
+import type { Drain as Via } from "../../src/partitions/drains.ts";
 
 type Budget = BudgetOptions & { readonly maxMs: number };
 
 /** Runs a drain. `onStart` receives a function that makes it poll its queues. */
-type Drain = (budget: Budget, onStart: (wake: () => void) => void) => Promise<unknown>;
+type Drain = (budget: Budget, onStart: (wake: () => void) => void, via?: Via) => Promise<unknown>;
 
 /** A request that had to wait starts no drain with less time than this, in milliseconds. */
 const LEAST_MS = 250;
@@ -30,8 +31,8 @@ export class BackgroundDrains {
    * Drains within `maxMs` from now. A running drain may be about to end, so the newest request that finds one
    * drains again after it.
    */
-  async request(budget: Budget): Promise<void> {
-    if (this.#running === undefined) return await this.#run(budget);
+  async request(budget: Budget, via?: Via): Promise<void> {
+    if (this.#running === undefined) return await this.#run(budget, via);
     const endsAt = this.#now() + budget.maxMs;
     this.#wake?.();
     this.#resume?.(false);
@@ -39,14 +40,18 @@ export class BackgroundDrains {
       this.#resume = resolve;
     });
     const leftMs = Math.floor(endsAt - this.#now());
-    if (isItsTurn && leftMs >= LEAST_MS) await this.request({ ...budget, maxMs: leftMs });
+    if (isItsTurn && leftMs >= LEAST_MS) await this.request({ ...budget, maxMs: leftMs }, via);
   }
 
-  async #run(budget: Budget): Promise<void> {
+  async #run(budget: Budget, via?: Via): Promise<void> {
     try {
-      this.#running = this.#drain(budget, (wake) => {
-        this.#wake = wake;
-      });
+      this.#running = this.#drain(
+        budget,
+        (wake) => {
+          this.#wake = wake;
+        },
+        via,
+      );
       await this.#running;
     } finally {
       this.#running = undefined;

@@ -6,6 +6,7 @@
 
 import * as v from "valibot";
 import { InvalidOptionError } from "../../src/errors.ts";
+import { splitPath } from "../../src/http/partitions.ts";
 import { callable, options, validate } from "../../src/util/validate.ts";
 import type { Host, RouteHandler, Tokens } from "./host.ts";
 import { apiToken } from "./options.ts";
@@ -54,7 +55,7 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
       ? { token: token || apiToken(host.env) || crypto.randomUUID(), readToken: crypto.randomUUID() }
       : configuredTokens(host, token);
     const headers = new Headers(request.headers);
-    const path = pathname.slice(base.length);
+    const [scope, path] = splitPath(pathname.slice(base.length));
     // A stream has a token of its own.
     if (authorize !== undefined && path !== "/v1/stream") {
       const access = token && (await hasBearer(request, token)) ? true : await admit(request, authorize);
@@ -63,7 +64,7 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
     }
 
     const isPage = ["", "/", "/dashboard"].includes(path);
-    url.pathname = isPage ? "/dashboard/" : path;
+    url.pathname = scope + (isPage ? "/dashboard/" : path);
     const { method, body, signal } = request;
     api ??= host.api(tokens);
     const served = await api(

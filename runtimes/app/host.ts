@@ -5,6 +5,8 @@
  */
 import type { BudgetOptions, DrainDeps, DrainReport } from "../../src/drain/drain.ts";
 import type { Producer } from "../../src/enqueue/producer.ts";
+import type { Drain } from "../../src/partitions/drains.ts";
+import type { Platform } from "../../src/platform.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
 import type { QueueObjectStub } from "../workers/object_protocol.ts";
@@ -51,8 +53,12 @@ export interface Tokens {
   readonly readToken?: string;
 }
 
+/** The optional argument `via` takes the place of `hostedDrain`, so that partitions can share a budget. */
 export interface Host extends Runner {
   readonly env: Variables;
+  platform(): Platform;
+  drain(options?: DrainOptions, via?: Drain): Promise<DrainReport>;
+  scheduled(event?: ScheduledEvent, via?: Drain): Promise<void>;
   withPorts<T>(
     work: (ports: Pick<DrainDeps, "broker" | "platform">, stopping?: AbortSignal) => Promise<T>,
   ): Promise<T>;
@@ -61,7 +67,7 @@ export interface Host extends Runner {
   /** Returns the HTTP API with the dashboard's files. */
   api(tokens: Tokens): RouteHandler;
   /** Drains within the budget, by default for as long as the host allows after a response. */
-  drainInBackground(budget: BudgetOptions): Promise<void>;
+  drainInBackground(budget: BudgetOptions, via?: Drain): Promise<void>;
   /** Keeps the invocation alive after its response. */
   waitUntil(work: Promise<unknown>): void;
 }

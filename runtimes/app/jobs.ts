@@ -8,6 +8,8 @@ import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
+import { streamPartition } from "../../src/http/partitions.ts";
+import { assertKey } from "../../src/partitions/list.ts";
 import type { RunQuery } from "../../src/run_list/producer_methods.ts";
 import { streamResponse } from "../../src/streams/response.ts";
 import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
@@ -18,16 +20,13 @@ import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";
 import type { Host, RouteHandler, Runner } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
+import type { Partitions } from "./partition_options.ts";
+import { partitionedHost, partitionRequired } from "./partitioned_host.ts";
 import { reportingSettings } from "./routes.ts";
 import { unlistedHandlerCheck } from "./unlisted_handlers.ts";
 
-/** An app's jobs. No method needs `this`, so each can be passed as a callback. */
-export interface Jobs extends ProducerMethods, Runner {
-  readonly kind: "eddy-jobs";
-  /** Returns the worker's definition, for example for `testWorker`. */
-  worker(): WorkerDefinition;
-  /** Returns the option `broker`, for Eddy's commands. */
-  brokerOption(): JobsOptions["broker"];
+/** The methods that an app has, and each of its partitions. None needs `this`, so each can be a callback. */
+export interface JobsMethods extends ProducerMethods, Pick<Runner, "drain" | "start"> {
   /**
    * Starts a drain that goes on after the response, and returns at once. A failure is logged, and leaves the
    * jobs in their queues. `maxMs` is the default of `budget.maxMs`: 50 seconds, and 25 on Cloudflare Workers.
@@ -35,57 +34,106 @@ export interface Jobs extends ProducerMethods, Runner {
   drainInBackground(options?: { readonly maxMs?: number; readonly budget?: BudgetOptions | undefined }): void;
   /** Returns a route that drains, for a scheduler that sends `CRON_SECRET` as a Bearer token. */
   cron(options?: CronOptions): RouteHandler;
-  /** Returns a route that serves the dashboard and the HTTP API. */
-  dashboard(options?: DashboardOptions): RouteHandler;
   /** Returns a token with which a browser can follow one job. Sends no request. */
   streamToken(queue: { readonly name: string }, id: string, options?: StreamTokenOptions): Promise<string>;
   /** A route that sends the server-sent events of the job that `?token=` names. */
   readonly stream: RouteHandler;
 }
 
+/** The jobs in one of an app's brokers. */
+export interface Partition extends JobsMethods {
+  /** Undefined in an app without the option `partitions`. */
+  readonly name: string | undefined;
+}
+
+/** An app's jobs. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
+export interface Jobs extends JobsMethods, Runner {
+  readonly kind: "eddy-jobs";
+  /** Returns the worker's definition, for example for `testWorker`. */
+  worker(): WorkerDefinition;
+  /** Returns the option `broker`, for Eddy's commands. */
+  brokerOption(): JobsOptions["broker"];
+  /** Returns the option `partitions`, for Eddy's commands. */
+  partitionsOption(): Partitions | undefined;
+  /** Returns a route that serves the dashboard and the HTTP API. */
+  dashboard(options?: DashboardOptions): RouteHandler;
+  /**
+   * Returns the partition of a key, such as a customer's id. Sends no request.
+   *
+   * @throws {InvalidOptionError} if the key is no text, or the option `place` names no partition.
+   */
+  for(key: string): Partition;
+  /** All partitions. An app without that option has one. */
+  readonly partitions: readonly Partition[];
+}
+
 const BACKGROUND = options({ maxMs: v.optional(whole(1)), budget: v.optional(BUDGET, {}) });
 
 export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOptions): Jobs {
   const settings = resolveSettings(given);
-  const host = createHost(settings);
-  const { drain, scheduled, start, close, QueueObject } = host;
+  const { partitions } = settings;
+  const partitioned = partitions && partitionedHost(createHost, settings, partitions);
+  const host = partitioned ?? createHost(settings);
   const worker = () => settings.worker(host.env);
+  const onEnqueued = unlistedHandlerCheck(worker);
   const secret = () => {
     const found = settings.streamSecret || apiToken(host.env);
     if (found !== undefined) return found;
     throw new InvalidOptionError("Streams need a secret. Set EDDY_TOKEN, or pass streamSecret to createJobs");
   };
-  const producer = lazyProducer(host.produce, unlistedHandlerCheck(worker));
+  const stream = reportingSettings((request) =>
+    (partitioned?.in(streamPartition(partitioned.list, request)) ?? host).withPorts((ports, stopping) =>
+      streamResponse({ ...ports, secret: secret(), stopping }, request),
+    ),
+  );
   const withWorkflows = <Query extends RunQuery>(query: Query): Query => {
     if (!isRecord(query) || "queue" in query) return query;
     const queue = worker().queues.flatMap(({ handler }) => (handler.workflow ? handler.queue : []));
     return queue.length > 0 ? { queue, ...query } : query;
   };
+
+  const methodsOn = (own: Host, partition?: string): JobsMethods => {
+    const producer = lazyProducer(own.produce, onEnqueued);
+    return {
+      ...producer,
+      list: async (query = {}) => producer.list(withWorkflows(query)),
+      bulk: async (action, query, options) => producer.bulk(action, withWorkflows(query), options),
+      drain: (options) => own.drain(options),
+      start: own.start,
+      drainInBackground(options = {}) {
+        const { maxMs, budget } = validate(BACKGROUND, options, "to drain in the background");
+        const { log = consoleLog } = worker();
+        const report = (error: unknown) =>
+          log("error", "Could not drain. The jobs wait for the next drain", { error: describeThrown(error) });
+        own.waitUntil(own.drainInBackground({ ...budget, maxMs: budget.maxMs ?? maxMs }).catch(report));
+      },
+      cron: (options = {}) => cronRoute(own, options),
+      async streamToken(...args) {
+        if (partitioned && partition === undefined) throw partitionRequired();
+        return await streamToken({ secret: secret(), platform: { wallNow: Date.now }, partition }, ...args);
+      },
+      stream,
+    };
+  };
+  const methods = methodsOn(host);
+  const only: Partition = { ...methods, name: undefined };
+  const byName = new Map<string, Partition>(
+    partitioned?.list.names.map((name) => [name, { ...methodsOn(partitioned.in(name), name), name }]),
+  );
   return {
     kind: "eddy-jobs",
-    ...producer,
-    list: async (query = {}) => producer.list(withWorkflows(query)),
-    bulk: async (action, query, options) => producer.bulk(action, withWorkflows(query), options),
-    drain,
-    scheduled,
-    start,
-    close,
-    QueueObject,
+    ...methods,
+    scheduled: (event) => host.scheduled(event),
+    close: host.close,
+    QueueObject: host.QueueObject,
     worker,
     brokerOption: () => settings.broker,
-    drainInBackground(options = {}) {
-      const { maxMs, budget } = validate(BACKGROUND, options, "to drain in the background");
-      const { log = consoleLog } = worker();
-      const report = (error: unknown) =>
-        log("error", "Could not drain. The jobs wait for the next drain", { error: describeThrown(error) });
-      host.waitUntil(host.drainInBackground({ ...budget, maxMs: budget.maxMs ?? maxMs }).catch(report));
-    },
-    cron: (options = {}) => cronRoute(host, options),
+    partitionsOption: () => partitions,
     dashboard: (options = {}) => dashboardRoute(host, options),
-    streamToken: async (...args) =>
-      streamToken({ secret: secret(), platform: { wallNow: Date.now } }, ...args),
-    stream: reportingSettings((request) =>
-      host.withPorts((ports, stopping) => streamResponse({ ...ports, secret: secret(), stopping }, request)),
-    ),
+    for(key) {
+      assertKey(key);
+      return partitions ? (byName.get(partitions.list.of(key)) as Partition) : only;
+    },
+    partitions: partitions ? [...byName.values()] : [only],
   };
 }

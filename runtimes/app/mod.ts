@@ -12,7 +12,7 @@ export * from "../../src/mod.ts";
 export type { CronOptions } from "./cron_route.ts";
 export type { Authorization, DashboardOptions } from "./dashboard_route.ts";
 export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
-export type { Jobs } from "./jobs.ts";
+export type { Jobs, Partition } from "./jobs.ts";
 export type { ProducerMethods } from "./lazy_producer.ts";
 export type { JobsOptions } from "./options.ts";
 

@@ -9,6 +9,7 @@ import type { WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
 import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
+import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { Platform } from "../../src/platform.ts";
 import { callable, oneOf, options, validate } from "../../src/util/validate.ts";
 import type { EventListener } from "../../src/worker/events.ts";
@@ -16,16 +17,16 @@ import { withListener } from "../../src/worker/listeners.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../broker_spec.ts";
 import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
 import type { WorkersPlan } from "../workers/limits.ts";
+import { type Partitions, partitionsOf, type Variables } from "./partition_options.ts";
 
-/** The environment variables of a process, or the bindings of a Worker. */
-export type Variables = Readonly<Record<string, string | undefined>>;
+export type { Variables };
 
 // A type parameter instead would keep handlers from using the object that they are passed to.
 // deno-lint-ignore no-explicit-any
 type OwnEnv = /* biome-ignore lint/suspicious/noExplicitAny: only the caller knows its bindings */ any;
 
 /** With `queues`, it also takes the options of `defineWorker`. */
-export interface JobsOptions extends WorkerOptions {
+export interface JobsOptions extends WorkerOptions, PartitionOptions {
   /** The queues with their handlers. An app that only enqueues needs neither these nor `worker`. */
   readonly queues?: readonly HandlerParts[];
   /** Instead of `queues`: a worker's definition, or a function from the environment to one. */
@@ -35,6 +36,11 @@ export interface JobsOptions extends WorkerOptions {
    * `EDDY_QUEUE`, else Upstash's variables, else the file `eddy.sqlite`.
    */
   readonly broker?: string | ((env: OwnEnv, platform: Platform) => Broker | Promise<Broker>) | undefined;
+  /**
+   * Instead of `broker`: several brokers by their names. `jobs.for(key)` chooses one. On Cloudflare Workers,
+   * `"objects:NAME"` stands for Durable Objects with that prefix.
+   */
+  readonly partitions?: Readonly<Record<string, JobsOptions["broker"]>> | undefined;
   /** Receives the events of every worker and drain of these jobs, also in a Durable Object. */
   readonly on?: EventListener | undefined;
   /** Signs the tokens of streams. Default: `EDDY_HTTP_TOKEN` or `EDDY_TOKEN`. */
@@ -52,6 +58,9 @@ export interface JobsOptions extends WorkerOptions {
 export interface Settings
   extends Required<Pick<JobsOptions, "broker" | "streamSecret" | "plan" | "timelines">> {
   readonly hasWorker: boolean;
+  readonly partitions: Partitions | undefined;
+  /** Set if `broker` is that of one partition. */
+  readonly partition?: string;
   /** @throws {InvalidOptionError} if there are no handlers. */
   worker(env: Variables): WorkerDefinition;
 }
@@ -68,6 +77,9 @@ export function resolveSettings(given: JobsOptions): Settings {
       v.optional(v.unknown()),
     ),
     broker: v.optional(BROKER),
+    partitions: v.optional(v.record(v.string(), v.optional(BROKER), "brokers by their names")),
+    hashed: v.optional(v.array(v.string("a partition's name"), "a list of partitions")),
+    place: v.optional(callable()),
     on: v.optional(callable()),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
@@ -80,6 +92,9 @@ export function resolveSettings(given: JobsOptions): Settings {
   );
   const {
     broker,
+    partitions: _partitions,
+    hashed: _hashed,
+    place: _place,
     on,
     streamSecret,
     plan = "free",
@@ -94,6 +109,7 @@ export function resolveSettings(given: JobsOptions): Settings {
     streamSecret,
     plan,
     timelines,
+    partitions: partitionsOf(given),
     hasWorker: source !== undefined,
     worker(env) {
       if (source !== undefined) return withListener(definitionOf(source, env), on);

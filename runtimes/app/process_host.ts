@@ -9,6 +9,7 @@ import { getPath } from "hono/utils/url";
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import { logIn } from "../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
 import { withListener } from "../../src/worker/listeners.ts";
 import { describeBroker } from "../broker_spec.ts";
@@ -17,6 +18,7 @@ import { sharedConnection } from "./connections.ts";
 import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
 import { DRAIN_MS, type Host, type RouteHandler, type StartOptions, type Tokens } from "./host.ts";
 import { brokerSpec, type Settings } from "./options.ts";
+import { variablesIn } from "./partition_options.ts";
 import { whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
 
@@ -49,26 +51,28 @@ export function processHost(settings: Settings): Host {
       return process.env;
     },
     waitUntil,
+    platform: () => detectRuntime().platform,
     withPorts: (work) => session().then(({ ports, stopping }) => work(ports, stopping)),
     produce: async (work, onClose) => (await session()).produce(work, onClose),
-    async drain(options = {}) {
+    async drain(options = {}, via) {
       assertMayRunJobs();
-      return (await session()).drain(options);
+      return (await session()).drain(options, {}, via);
     },
     // As a callback it may get any argument, so other fields are not refused.
     async start(options?: StartOptions) {
       validateValue("on", v.optional(callable()), options?.on, "to start a worker");
       // An error would keep a preview from serving its pages.
       const allowed = mayRunJobs() ? worker() : { ...worker(), queues: [] };
-      return (await session()).start(withListener(allowed, options?.on));
+      const log = allowed.log ?? (settings.partition ? logIn(settings.partition, consoleLog) : undefined);
+      return (await session()).start(withListener({ ...allowed, log }, options?.on));
     },
-    async drainInBackground({ maxMs = DRAIN_MS, ...budget }) {
-      if (mayRunJobs()) await (await session()).background.request({ ...budget, maxMs });
+    async drainInBackground({ maxMs = DRAIN_MS, ...budget }, via) {
+      if (mayRunJobs()) await (await session()).background.request({ ...budget, maxMs }, via);
     },
-    async scheduled() {
+    async scheduled(_event, via) {
       if (!mayRunJobs()) return;
       const { log = consoleLog } = worker();
-      log("info", "Drained", { ...(await (await session()).drain({})) });
+      log("info", "Drained", { ...(await (await session()).drain({}, {}, via)) });
     },
     api(tokens) {
       const apis = new WeakMap<object, Promise<RouteHandler>>();
@@ -108,13 +112,16 @@ export function processHost(settings: Settings): Host {
   };
 }
 
-async function openSession({ broker }: Settings, worker: () => WorkerDefinition): Promise<Session> {
+async function openSession(
+  { broker, partition }: Settings,
+  worker: () => WorkerDefinition,
+): Promise<Session> {
   const { platform, openBroker } = detectRuntime();
   if (typeof broker === "function") {
     const connection = await sharedConnection(broker, async () => broker(process.env, platform));
     return new Session(connection, platform, worker);
   }
-  const spec = brokerSpec(broker, process.env);
+  const spec = brokerSpec(broker, variablesIn(partition, process.env));
   const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
   if (host !== undefined) {
     const why = `Cannot keep jobs in ${describeBroker(spec)} on ${host}: they are lost with the instance`;

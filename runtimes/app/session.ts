@@ -8,6 +8,7 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { type DrainReport, type HostOptions, hostedDrain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
+import type { Drain } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
@@ -36,9 +37,9 @@ export class Session {
     this.ports = { broker: connection.broker, platform };
     this.producer = new Producer(this.ports);
     this.background = new BackgroundDrains(
-      async (budget, onStart) => {
+      async (budget, onStart, via) => {
         if (this.stopping.aborted || this.running !== undefined) return;
-        await this.drain({ budget }, { onStart, countsLeft: false });
+        await this.drain({ budget }, { onStart, countsLeft: false }, via);
       },
       () => platform.now(),
     );
@@ -70,14 +71,18 @@ export class Session {
     this.producer = new Producer(this.ports);
   }
 
-  async drain(options: DrainOptions, hostOptions: HostOptions = {}): Promise<DrainReport> {
+  async drain(
+    options: DrainOptions,
+    hostOptions: HostOptions = {},
+    via: Drain = hostedDrain,
+  ): Promise<DrainReport> {
     const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
     const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
     const budget = { ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
     const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
     // Elsewhere the signals belong to the app: a listener would keep its server from ending.
     const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;
-    const draining = hostedDrain(definition, { ...options, ...this.ports, budget, signal }, hostOptions);
+    const draining = via(definition, { ...options, ...this.ports, budget, signal }, hostOptions);
     this.#drains.add(draining);
     try {
       return await draining;

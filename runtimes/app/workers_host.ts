@@ -7,11 +7,10 @@
 import { env as bindings, waitUntil } from "cloudflare:workers";
 import { dashboard } from "../../dashboard/mod.ts";
 import type { Broker } from "../../src/broker.ts";
-import { drain } from "../../src/drain/drain.ts";
+import { hostedDrain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { createCronHandler } from "../workers/cron.ts";
 import { createWorkersHandler } from "../workers/handler.ts";
 import { Invocations } from "../workers/invocations.ts";
 import { workersLimits } from "../workers/limits.ts";
@@ -20,6 +19,8 @@ import { queueObject } from "../workers/queue_object.ts";
 import type { ObjectNamespace } from "../workers/types.ts";
 import { DRAIN_MS, type Host } from "./host.ts";
 import type { Settings, Variables } from "./options.ts";
+import { objectOptions } from "./partition_objects.ts";
+import { objectPrefix, variablesIn } from "./partition_options.ts";
 import { warningObject } from "./warning_object.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
@@ -51,10 +52,12 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
     const platform = invocations.platform(ctx, "request");
     return invocations.withBroker(env, platform, (broker) => work({ broker, platform }));
   };
-  const drainNow: Host["drain"] = (given = {}) => {
+  const drainNow: Host["drain"] = (given = {}, via = hostedDrain) => {
     const budget = { ...given.budget, maxMs: given.budget?.maxMs ?? DRAIN_MS };
-    return withPorts((ports) => drain(definition(env), { ...given, ...ports, budget }));
+    return withPorts((ports) => via(definition(env), { ...given, ...ports, budget }, {}));
   };
+
+  const objects = objectOptions(settings);
 
   let shared: SharedCalls | undefined;
   /** Opens a connection that closes when all of its calls have ended. */
@@ -74,6 +77,7 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
 
   return {
     env,
+    platform: () => invocations.platform(ctx, "request"),
     waitUntil: (work) => waitUntil(work),
     produce(work) {
       shared ??= share();
@@ -83,15 +87,25 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
     },
     withPorts,
     drain: drainNow,
-    async drainInBackground(budget) {
+    async drainInBackground(budget, via) {
       // The objects run their jobs themselves.
       if (namespaceOf(settings) !== undefined) return;
       const share = Math.floor(workersLimits(plan, "request").requests * BACKGROUND_SHARE);
       const { maxMs = BACKGROUND_MS, maxRequests = share } = budget;
-      await drainNow({ budget: { ...budget, maxMs, maxRequests } });
+      await drainNow({ budget: { ...budget, maxMs, maxRequests } }, via);
     },
-    scheduled: (event = { cron: "", scheduledTime: Date.now() }) =>
-      createCronHandler({ ...options, drain: namespaceOf(settings) ? false : {} }).scheduled(event, env, ctx),
+    async scheduled(event, via = hostedDrain) {
+      const platform = invocations.platform(ctx, "cron");
+      if (namespaceOf(settings) !== undefined) return await invocations.addSchedules(env, platform);
+      const report = await invocations.withBroker(env, platform, (broker) =>
+        via(definition(env), { broker, platform }, { countsLeft: false }),
+      );
+      invocations.log("info", "Drained", {
+        cron: event?.cron ?? "",
+        partition: settings.partition,
+        ...report,
+      });
+    },
     api({ token, readToken }) {
       const api = createWorkersHandler({
         ...options,
@@ -106,20 +120,22 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
     },
     async close() {},
     QueueObject: hasWorker
-      ? warningObject(queueObject({ definition, plan }), () => definition(env))
-      : queueObject({ plan }),
+      ? warningObject(queueObject({ ...objects, definition, plan }), () => definition(env))
+      : queueObject({ ...objects, plan }),
   };
 }
 
 /** Returns the binding of the queues' objects, unless another broker is named. */
-function namespaceOf({ broker }: Settings): ObjectNamespace | undefined {
-  return broker || env.EDDY_BROKER ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
+function namespaceOf({ broker, partition }: Settings): ObjectNamespace | undefined {
+  const isOther = partition === undefined ? broker || env.EDDY_BROKER : objectPrefix(broker) === undefined;
+  return isOther ? undefined : (bindings as { EDDY_QUEUE?: ObjectNamespace }).EDDY_QUEUE;
 }
 
 async function connect(settings: Settings, platform: Platform, connectUrl: ConnectUrl): Promise<Broker> {
   const { broker } = settings;
   if (typeof broker === "function") return await broker(env, platform);
   const namespace = namespaceOf(settings);
-  if (namespace !== undefined) return new DurableObjectBroker({ namespace });
-  return await connectUrl(broker, env, platform);
+  if (namespace === undefined)
+    return await connectUrl(broker, variablesIn(settings.partition, env), platform);
+  return new DurableObjectBroker({ namespace, objectName: (queue) => (objectPrefix(broker) ?? "") + queue });
 }

@@ -65,9 +65,11 @@ export interface QueueObjectOptions<Env> {
   readonly on?: EventListener;
   /**
    * Returns the stub of the object that gets the follow-ups for another queue. Default: the object of this
-   * class that is named after that queue.
+   * class that is named after that queue. `source` is the queue that sends them.
    */
-  readonly objectOf?: (queue: string, env: Env, ownId: ObjectId) => unknown;
+  readonly objectOf?: (queue: string, env: Env, ownId: ObjectId, source: string) => unknown;
+  /** Returns the worker as this object runs it. Default: `definition` as it is. */
+  readonly adapt?: (definition: WorkerDefinition, env: Env, ownId: ObjectId) => WorkerDefinition;
 }
 
 /** The class of an object that keeps a queue. */
@@ -109,7 +111,8 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         () => this.#relay.dueAt,
       );
       const stubOf = (route: Route): unknown =>
-        options.objectOf?.(route.target, env, ctx.id as ObjectId) ?? findObject(ctx, env, route);
+        options.objectOf?.(route.target, env, ctx.id as ObjectId, route.source) ??
+        findObject(ctx, env, route);
       this.#relay = new OutboxRelay({
         outbox: this.#queues.outbox,
         sender: String(ctx.id),
@@ -121,9 +124,10 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
       });
       if (options.definition !== undefined) {
         this.#alarm.recall();
+        const definition = definitionOf(options.definition, env);
         this.#runs = makeRuns(
           options,
-          definitionOf(options.definition, env),
+          options.adapt?.(definition, env, ctx.id as ObjectId) ?? definition,
           ctx,
           this.#queues,
           this.#alarm,

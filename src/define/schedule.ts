@@ -68,6 +68,8 @@ export interface WorkerSchedules {
   ): Promise<TakeSchedule>;
   /** True if it declares none for the queue, but a main record of this version may stand for some. */
   hasLeftovers(queue: string, version: string): boolean;
+  /** Returns schedules that declare none, for a worker that only runs those created at run time. */
+  withoutDeclared?(): WorkerSchedules;
   /** Returns the keeper for an open queue with records. For a worker, it stores the declarations first. */
   keep(queue: BrokerQueue, context: ScheduleContext, requestTimeoutMs: number): Promise<ScheduleKeeper>;
 }

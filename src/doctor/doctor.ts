@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, isQueueName, type QueueSettings } from "../broker.ts";
+import type { Broker, BrokerQueue, QueueSettings } from "../broker.ts";
 import {
   type Diagnostics,
   type Finding,
   isScratchName,
+  isUsersQueue,
   ok,
   type ScratchName,
   scratchCreatedAt,
@@ -95,7 +96,7 @@ async function checkStore(options: DoctorOptions): Promise<Progress> {
     findings.push(...(await runChecks(broker.queue(name, SETTINGS), diagnostics, options)));
     findings.push(await cleanUp(diagnostics, name));
   }
-  const others = listed.queues.filter((name) => isQueueName(name) && !isScratchName(name));
+  const others = listed.queues.filter(isUsersQueue);
   return { findings: [...findings, ...listed.findings], queues: [...new Set([...declared, ...others])] };
 }
 

@@ -42,6 +42,15 @@ export interface DrainLimits extends BudgetLimits {
   readonly cpuMsPerJob: number;
 }
 
+/** The part of a budget that the drains of other partitions have used. */
+export interface Spent {
+  readonly ms: number;
+  readonly requests: number;
+  readonly jobs: number;
+}
+
+export const NOTHING_SPENT: Spent = { ms: 0, requests: 0, jobs: 0 };
+
 /** A job that starts within this share of the drain's time has the whole time. */
 const EARLY_SHARE = 0.05;
 /** The share of the remaining time that batches leave unplanned. */
@@ -63,6 +72,8 @@ export class DrainBudget implements Budget {
   readonly #startedAt: number;
   readonly #startedAtWall: number;
   readonly #requestsBefore: number;
+  /** False if another drain has used a part of the budget. */
+  readonly #isFirst: boolean;
   readonly #costs = new Map<string, RequestCosts>();
   #queues: readonly QueueState[] = [];
   #surveyedInMs = 0;
@@ -93,16 +104,17 @@ export class DrainBudget implements Budget {
   #isClosed = false;
   readonly connections: Semaphore;
 
-  constructor(platform: Platform, broker: Broker, limits: DrainLimits) {
+  constructor(platform: Platform, broker: Broker, limits: DrainLimits, spent: Spent = NOTHING_SPENT) {
     // One connection stays free, so that leases can be renewed.
     this.connections = new Semaphore(Math.max(1, platform.limits.connections - 1));
     this.#platform = platform;
     this.#broker = broker;
     this.#limits = limits;
     this.whole = new WholeBudget(this, limits);
-    this.#startedAt = platform.now();
-    this.#startedAtWall = platform.wallNow();
-    this.#requestsBefore = broker.requests;
+    this.#startedAt = platform.now() - spent.ms;
+    this.#startedAtWall = platform.wallNow() - spent.ms;
+    this.#requestsBefore = broker.requests - spent.requests;
+    this.#isFirst = spent.ms + spent.requests === 0;
   }
 
   /** Call after the first survey, so that its time is not taken for the time of opening. */
@@ -440,7 +452,7 @@ export class DrainBudget implements Budget {
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void {
     this.#claims += 1;
     if (deliveries.length === 0) this.countPoll();
-    if (this.#claims === 1) this.#firstReplyMs = this.elapsedMs;
+    if (this.#claims === 1 && this.#isFirst) this.#firstReplyMs = this.elapsedMs;
     const costs = this.costsOf(queue);
     if (deliveries.length === 0) this.whole.release(queue);
     if (!this.isRemote || this.#platform.requestMeter === undefined) return;
@@ -460,7 +472,7 @@ export class DrainBudget implements Budget {
     const wasChosen = this.whole.release(queue);
     // Other queues use requests even if their claims have not returned yet.
     const isOnlyClaim = this.#claims === 1 && this.#queues.length === 1;
-    const wasAlone = this.#started === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
+    const wasAlone = this.#isFirst && this.#started === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
     this.costsOf(queue).record(run);
     this.ended += 1;
     if (lacked === undefined) return undefined;

@@ -29,8 +29,7 @@ import { OutOfBudgetError } from "../worker/job_budget.ts";
 import { eventsOf } from "../worker/listeners.ts";
 import { WorkerLoop, type WorkerLoopDeps } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
-import type { DrainLimits } from "./budget.ts";
-import { DrainBudget } from "./budget.ts";
+import { DrainBudget, type DrainLimits, NOTHING_SPENT, type Spent } from "./budget.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
 import { buildReport, type DrainReport } from "./report.ts";
@@ -119,6 +118,8 @@ export interface HostOptions {
   readonly onStart?: (wake: () => void) => void;
   /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWaitMs`. */
   readonly lingerMs?: number;
+  /** Counts against the budget. The report's `ms` and `requests` include it. */
+  readonly spent?: Spent;
 }
 
 /**
@@ -141,14 +142,22 @@ export function drain(definition: WorkerDefinition, deps: DrainDeps): Promise<Dr
 export async function hostedDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
-  { mayRunAlone = true, countsLeft = true, onStart, lingerMs, ...forLoop }: HostOptions,
+  {
+    mayRunAlone = true,
+    countsLeft = true,
+    onStart,
+    lingerMs,
+    spent = NOTHING_SPENT,
+    ...forLoop
+  }: HostOptions,
 ): Promise<DrainReport> {
   validateValue("worker", DEFINITION, definition, "to drain");
   const { budget: given } = validate(DEPS, deps, "to drain");
   const { broker, platform, signal } = deps;
   const queues = chosenQueues(definition, deps.queues);
-  const limits = resolveBudget(given, platform);
-  const budget = new DrainBudget(platform, broker, limits);
+  const whole = resolveBudget(given, platform);
+  const limits = { ...whole, maxJobs: whole.maxJobs - spent.jobs };
+  const budget = new DrainBudget(platform, broker, limits, spent);
   const events = eventsOf(definition, deps.on);
   let failure: Error | undefined;
   let failures = 0;
@@ -185,7 +194,7 @@ export async function hostedDrain(
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
   const turns = new Turns(loopDeps, loop, idle.wanted);
-  const moreRequests = await turns.openFirst(limits);
+  const moreRequests = await turns.openFirst(limits, spent.requests);
   budget.opened(loop.state.queues, moreRequests);
   if (mayRunAlone) budget.whole.choose(loop.state.queues, () => platform.random());
 

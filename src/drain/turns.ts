@@ -45,10 +45,12 @@ export class Turns {
   /**
    * Opens all queues or, if the budget is too small for that, those whose turn it is. Returns how many more
    * requests that can take in another turn.
+   *
+   * @param spent the requests that were used before this drain.
    */
-  async openFirst({ maxRequests, maxJobs }: BudgetLimits): Promise<number> {
+  async openFirst({ maxRequests, maxJobs }: BudgetLimits, spent: number): Promise<number> {
     const { queues, broker, platform, budget } = this.#deps;
-    const count = Math.max(1, Math.min(maxJobs, Math.floor(maxRequests / REQUESTS_PER_QUEUE)));
+    const count = Math.max(1, Math.min(maxJobs, Math.floor((maxRequests - spent) / REQUESTS_PER_QUEUE)));
     if (count >= this.#unopened.length) {
       await this.#loop.open(this.#unopened.splice(0));
       return 0;

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, isQueueName } from "../broker.ts";
+import type { Broker, BrokerQueue } from "../broker.ts";
 import { defaultSettings, queue } from "../define/queue.ts";
-import { isScratchName } from "../diagnostics.ts";
+import { isUsersQueue } from "../diagnostics.ts";
 import { type QueueReading, readQueue } from "../history/activity.ts";
 import type { Platform } from "../platform.ts";
 
@@ -58,9 +58,7 @@ export class OtherQueues {
     // An invocation of a Worker has few requests, and remembers nothing for the next one.
     if (this.#platform.limits.requests !== Number.POSITIVE_INFINITY) return [];
     const names = (await this.#broker.queues?.(LIST_TIMEOUT_MS)) ?? [];
-    const others = names.filter(
-      (name) => isQueueName(name) && !isScratchName(name) && !this.#declared.includes(name),
-    );
+    const others = names.filter((name) => isUsersQueue(name) && !this.#declared.includes(name));
     return await Promise.all(
       others.slice(0, MOST).map(async (name) => {
         const opened = this.#broker.queue(name, { ...defaultSettings(queue(name)), create: false });

@@ -12,6 +12,9 @@ import { idOf } from "./jobs.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, parametersOf, refuseOtherMethods } from "./request.ts";
 
+/** Tells an app that it serves one of several partitions. See `partitions.ts`. */
+export const PARTITION_HEADER = "eddy-partition";
+
 export const STREAM = options({ token: v.string("a stream token") });
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
 
@@ -37,7 +40,8 @@ export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSi
     const queue = await registry.find(c.req.param("queue"));
     const { expiresInMs } = await jsonOptionsOf(c.req.raw, STREAM_TOKEN);
     const id = idOf(c);
-    const token = await streamToken(signer(), queue, id, { expiresIn: expiresInMs });
+    const partition = c.req.header(PARTITION_HEADER);
+    const token = await streamToken({ ...signer(), partition }, queue, id, { expiresIn: expiresInMs });
     return c.json({ queue: queue.name, id, token });
   });
   refuseOtherMethods(routes, path, CHANGE);

@@ -4,9 +4,9 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, hasRecords, isQueueName, MOST_RECORDS } from "../broker.ts";
+import { type Broker, type BrokerQueue, hasRecords, MOST_RECORDS } from "../broker.ts";
 import { STATUSES } from "../define/status.ts";
-import { isScratchName } from "../diagnostics.ts";
+import { isUsersQueue } from "../diagnostics.ts";
 import { NotSupportedError } from "../errors.ts";
 import { oneOf, whole } from "../util/validate.ts";
 import type { ControlTarget } from "../workflow/target.ts";
@@ -49,7 +49,7 @@ export function assertHasWorkflows({ name, capabilities }: Pick<Broker, "name" |
 /** Returns the queues to look at if the caller knows of no workflow. */
 export async function allQueueNames(broker: Broker): Promise<string[]> {
   const names = await broker.queues?.(10_000);
-  if (names !== undefined) return names.filter((name) => isQueueName(name) && !isScratchName(name));
+  if (names !== undefined) return names.filter(isUsersQueue);
   throw new NotSupportedError(`The ${broker.name} broker cannot list its queues. Name the workflow's queue`);
 }
 

@@ -52,6 +52,7 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     namesOf: (queue) => [...(byQueue.get(queue)?.keys() ?? [])],
     digestOf: async (queue, context) => (await declaredOf(queue, context)).digest,
     hasLeftovers: (queue, version) => !byQueue.has(queue) && !version.startsWith(hashOf("")),
+    withoutDeclared: () => schedules(),
     async start(queue, opened, context, requestTimeoutMs) {
       const declared = await declaredOf(queue.name, context);
       if (opened === undefined || !hasRecords(opened))

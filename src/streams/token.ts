@@ -13,6 +13,8 @@ export interface StreamSigner {
   /** Signs the tokens. Use a long random text, because anyone with a token can test guesses of it. */
   readonly secret: string;
   readonly platform: Pick<Platform, "wallNow">;
+  /** The partition of the jobs. Tokens name it. */
+  readonly partition?: string | undefined;
 }
 
 export interface StreamTokenOptions {
@@ -38,7 +40,7 @@ const encoder = new TextEncoder();
  * @throws {InvalidOptionError} when an argument cannot be used.
  */
 export async function streamToken(
-  { secret, platform }: StreamSigner,
+  { secret, platform, partition }: StreamSigner,
   queue: { readonly name: string },
   id: string,
   options: StreamTokenOptions = {},
@@ -49,7 +51,8 @@ export async function streamToken(
   assertKnownFields("create a stream token", "", options, FIELDS);
   const validMs = durationMs("expiresIn", options.expiresIn ?? "1h", PURPOSE);
   const now = platform.wallNow();
-  const content = toBase64Url(encoder.encode(JSON.stringify([queue.name, storedId(id), now, now + validMs])));
+  const fields = [queue.name, storedId(id), now, now + validMs, ...(partition ? [partition] : [])];
+  const content = toBase64Url(encoder.encode(JSON.stringify(fields)));
   const signature = await crypto.subtle.sign("HMAC", await keyOf(secret), encoder.encode(content));
   return `${content}.${toBase64Url(new Uint8Array(signature))}`;
 }
@@ -61,8 +64,21 @@ export async function readToken(secret: string, token: string): Promise<Grant | 
   if (content === undefined || signature === undefined) return undefined;
   if (!(await crypto.subtle.verify("HMAC", key, fromBase64Url(signature), encoder.encode(content))))
     return undefined;
-  const [queue, id, issuedAt, expiresAt] = JSON.parse(new TextDecoder().decode(fromBase64Url(content)));
+  const [queue, id, issuedAt, expiresAt] = fieldsOf(content) as [string, string, number, number];
   return { queue, id, issuedAt, expiresAt };
+}
+
+/** Returns the partition that a token names, without checking its signature. */
+export function partitionOfToken(token: string): unknown {
+  try {
+    return fieldsOf(token.split(".")[0] as string)[4];
+  } catch {
+    return undefined;
+  }
+}
+
+function fieldsOf(content: string): unknown[] {
+  return JSON.parse(new TextDecoder().decode(fromBase64Url(content)));
 }
 
 function keyOf(secret: string): Promise<CryptoKey> {

@@ -140,7 +140,8 @@ export type EddyEvent =
     }
   | { readonly type: "stopped" };
 
-export type EventListener = (event: EddyEvent) => void;
+/** In an app with partitions, each event names its own. */
+export type EventListener = (event: EddyEvent & { readonly partition?: string }) => void;
 
 /** Passes events on to listeners. */
 export class Events {
@@ -196,6 +197,8 @@ export interface QueueCounters {
 
 export interface QueueStats extends QueueCounters {
   readonly queue: string;
+  /** Set in an app with partitions. */
+  readonly partition?: string;
   /** Handlers running now. */
   readonly running: number;
   /** Deliveries claimed and not settled, including running ones. */

@@ -6,7 +6,7 @@
 import type { WorkerDefinition } from "../define/worker.ts";
 import { type EventListener, Events } from "./events.ts";
 
-interface WithListeners extends WorkerDefinition {
+export interface WithListeners extends WorkerDefinition {
   readonly listeners?: readonly EventListener[];
 }
 

@@ -94,6 +94,7 @@ const SIZES = shape<QueueSizes>({
 
 const STATS = shape<QueueStats>({
   queue: text,
+  partition: v.optional(text),
   claims: described(count, "Claims that were answered"),
   emptyClaims: described(count, "Claims that brought no job"),
   received: described(count, "Deliveries received"),

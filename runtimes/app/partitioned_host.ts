@@ -1,0 +1,125 @@
+/**
+ * The host of an app with partitions. It has one ordinary host for each.
+ *
+ * @module
+ */
+import type { BudgetOptions, DrainReport } from "../../src/drain/drain.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import { partitionsApp } from "../../src/http/partitions.ts";
+import { type Admit, admission } from "../../src/partitions/admission.ts";
+import { definitionIn, listenerIn } from "../../src/partitions/definition.ts";
+import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
+import type { PartitionList } from "../../src/partitions/list.ts";
+import { startWorkers } from "../../src/partitions/workers.ts";
+import { consoleLog } from "../console_log.ts";
+import type { DrainOptions, Host, RouteHandler, StartOptions } from "./host.ts";
+import type { Settings } from "./options.ts";
+import type { Partitions } from "./partition_options.ts";
+
+export interface PartitionedHost extends Host {
+  readonly list: PartitionList;
+  /** Returns the host of one partition. */
+  in(name: string): Host;
+}
+
+export function partitionRequired(): InvalidOptionError {
+  return new InvalidOptionError("These jobs have partitions. Call this method on jobs.for(key)");
+}
+
+export function partitionedHost(
+  createHost: (settings: Settings) => Host,
+  settings: Settings,
+  { list, brokers }: Partitions,
+): PartitionedHost {
+  // It never connects.
+  const base = createHost(settings);
+  const hosts = new Map(
+    list.names.map((partition) => {
+      const worker: Settings["worker"] = (env) => definitionIn(list, partition, settings.worker(env));
+      const broker = brokers[partition] as Settings["broker"];
+      return [partition, createHost({ ...settings, partitions: undefined, partition, broker, worker })];
+    }),
+  );
+  const hostOf = (name: string): Host => hosts.get(name) as Host;
+  let closing = new AbortController();
+  /** The checks and workers that `close` waits for. */
+  const pending = new Set<Promise<unknown>>();
+  const tracked = <T>(work: Promise<T>): Promise<T> => {
+    const ended: Promise<unknown> = Promise.allSettled([work]).then(() => pending.delete(ended));
+    pending.add(ended);
+    return work;
+  };
+  const check = admission(list, (name, work) => hostOf(name).withPorts(({ broker }) => work(broker)));
+  const admit: Admit = (name) => tracked(check(name));
+
+  /** Returns the ways to run the jobs of these partitions. */
+  const runnerOf = (
+    names: readonly string[],
+  ): Pick<Host, "drain" | "drainInBackground" | "scheduled" | "start"> => {
+    const drainEach = (
+      budget: BudgetOptions | undefined,
+      run: (host: Host, via: Drain) => Promise<unknown>,
+    ): Promise<DrainReport> =>
+      drainPartitions(names, admit, (name, via) => run(hostOf(name), via), base.platform(), budget);
+    return {
+      drain: (options: DrainOptions = {}) =>
+        drainEach(options.budget, (host, via) => host.drain(options, via)),
+      async drainInBackground(budget) {
+        await drainEach(budget, (host, via) => host.drainInBackground(budget, via));
+      },
+      async scheduled(event) {
+        await drainEach(undefined, (host, via) => host.scheduled(event, via));
+      },
+      async start(options?: StartOptions) {
+        const definition = settings.worker(base.env);
+        const on = options?.on;
+        const start = async (name: string) => {
+          await admit(name);
+          return await hostOf(name).start({ on: typeof on === "function" ? listenerIn(name, on) : on });
+        };
+        const log = definition.log ?? consoleLog;
+        const starting = startWorkers(names, start, {
+          definition,
+          platform: base.platform(),
+          log,
+          signal: closing.signal,
+        });
+        void tracked(starting.then(({ done }) => done));
+        return await starting;
+      },
+    };
+  };
+
+  return {
+    ...runnerOf(list.names),
+    list,
+    get env() {
+      return base.env;
+    },
+    platform: base.platform,
+    waitUntil: base.waitUntil,
+    QueueObject: base.QueueObject,
+    produce: () => Promise.reject(partitionRequired()),
+    withPorts: () => Promise.reject(partitionRequired()),
+    api(tokens) {
+      const apps = new Map(list.names.map((name) => [name, hostOf(name).api(tokens)]));
+      return partitionsApp({ list, admit, appOf: (name) => apps.get(name) as RouteHandler });
+    },
+    async close() {
+      closing.abort("the jobs were closed");
+      closing = new AbortController();
+      // A handler that is finishing may still enqueue into another partition.
+      await Promise.all(pending);
+      await Promise.all([...hosts.values()].map((host) => host.close()));
+    },
+    in(name) {
+      const host = hostOf(name);
+      return {
+        ...host,
+        ...runnerOf([name]),
+        produce: (work, onClose) => admit(name).then(() => host.produce(work, onClose)),
+        withPorts: (work) => admit(name).then(() => host.withPorts(work)),
+      };
+    },
+  };
+}

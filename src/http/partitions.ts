@@ -1,0 +1,103 @@
+/**
+ * Serves the HTTP apps of all partitions at one address: each below `/partitions/NAME`, and below `/for/KEY`
+ * for its keys. So any client of the API can reach a partition by its URL alone.
+ *
+ * @module
+ */
+import { isEddyError } from "../errors.ts";
+import type { Admit } from "../partitions/admission.ts";
+import type { PartitionList } from "../partitions/list.ts";
+import { partitionOfToken } from "../streams/token.ts";
+import { PARTITION_HEADER } from "./streams.ts";
+
+export interface PartitionApps {
+  readonly list: PartitionList;
+  readonly admit: Admit;
+  appOf(name: string): (request: Request) => Response | Promise<Response>;
+}
+
+/** Splits a path into the part that selects a partition, if it has one, and the path within the app. */
+export function splitPath(path: string): [scope: string, rest: string] {
+  const scope = /^\/(?:partitions|for)\/[^/]+/.exec(path)?.[0] ?? "";
+  return [scope, path.slice(scope.length)];
+}
+
+export function partitionsApp({
+  list,
+  appOf,
+  admit,
+}: PartitionApps): (request: Request) => Promise<Response> {
+  return async (request) => {
+    const url = new URL(request.url);
+    const [scope, path] = splitPath(url.pathname);
+    url.pathname = path;
+    const forward = async (name: string): Promise<Response> => {
+      const { method, body, signal } = request;
+      const headers = new Headers(request.headers);
+      headers.set(PARTITION_HEADER, name);
+      return await appOf(name)(
+        new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
+      );
+    };
+    // Only callers with a token may learn the partitions' names.
+    const answer = async (status: number, body: object): Promise<Response> => {
+      const asked = new Request(new URL("/v1/access", url), { headers: request.headers });
+      const access = await appOf(list.first)(asked);
+      return access.ok ? Response.json(body, { status }) : access;
+    };
+
+    // Only the signed token may choose here, because ids repeat between partitions.
+    if (path === "/v1/stream") return await forward(streamPartition(list, request));
+    if (/^\/(?:dashboard(?:\/|$)|v1\/access$)|^\/?$/.test(path)) return await forward(list.first);
+    let names = list.names;
+    try {
+      if (scope !== "") names = [chosen(list, scope)];
+    } catch (error) {
+      if (!isEddyError(error)) throw error;
+      return await answer(404, { error: error.message, code: "unknown-partition" });
+    }
+    if (path === "/health") return await health(names.map((name) => admit(name).then(() => forward(name))));
+    if (path === "/v1/partitions" && request.method === "GET")
+      return await answer(200, { partitions: names });
+    if (scope === "") {
+      const error = "This app has partitions. Begin the path with /for/KEY or /partitions/NAME";
+      return await answer(400, { error, code: "partition-required", partitions: names });
+    }
+    const name = names[0] as string;
+    try {
+      await admit(name);
+    } catch (error) {
+      if (!isEddyError(error)) throw error;
+      const code = error.code === "invalid-option" ? "not-configured" : error.code;
+      return await answer(503, { error: error.message, code });
+    }
+    return await forward(name);
+  };
+}
+
+function chosen(list: PartitionList, scope: string): string {
+  const [, kind, text] = scope.split("/") as [string, string, string];
+  if (kind === "partitions") return list.named(text);
+  let key = "";
+  try {
+    key = decodeURIComponent(text);
+  } catch {
+    // It is refused like a missing key.
+  }
+  return list.of(key);
+}
+
+/** Returns the partition that a request's stream token names. The signature is checked there. */
+export function streamPartition(list: PartitionList, request: Request): string {
+  const named = partitionOfToken(new URLSearchParams(request.url.split("?")[1]).get("token") ?? "");
+  return list.names.find((name) => name === named) ?? list.first;
+}
+
+/** A restart does not help a partition that is down, so the app counts as healthy while any is up. */
+async function health(probes: readonly Promise<Response>[]): Promise<Response> {
+  const results = await Promise.allSettled(probes);
+  const responses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+  const up = responses.filter(({ ok }) => ok).length;
+  if (up > 0) return Response.json({ status: up < probes.length ? "partial" : "ok" });
+  return responses[0] ?? Response.json({ status: "broker-unreachable" }, { status: 503 });
+}

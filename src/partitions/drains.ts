@@ -1,0 +1,130 @@
+/**
+ * Drains all partitions within one budget.
+ *
+ * Time can be shared, so partitions drain side by side if nothing else is limited. Otherwise they take turns in
+ * a random order, and each gets what the earlier ones have left.
+ *
+ * @module
+ */
+import { NOTHING_SPENT } from "../drain/budget.ts";
+import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../drain/drain.ts";
+import { BrokerError } from "../errors.ts";
+import { DRAIN_COUNTS, named } from "../history/entries.ts";
+import type { Platform } from "../platform.ts";
+import type { Admit } from "./admission.ts";
+import { listenerIn, logIn } from "./definition.ts";
+
+export type Drain = typeof hostedDrain;
+
+/** The reasons for a drain's end. The report of several drains has the earliest in this list. */
+const ENDS: readonly DrainEnd[] = ["signal", "time", "requests", "jobs", "limits", "paused", "empty"];
+const USED_UP: readonly DrainEnd[] = ENDS.slice(0, 4);
+/** A turn needs requests to check its partition, to open a queue, and to claim and settle a job. */
+const LEAST_REQUESTS = 12;
+
+/**
+ * Calls `run` for each partition that the budget has room for, and adds up the reports.
+ *
+ * @param run drains a partition with the given function, in place of `hostedDrain`.
+ * @throws the first error, after the other partitions have been drained.
+ */
+export async function drainPartitions(
+  names: readonly string[],
+  admit: Admit,
+  run: (name: string, drain: Drain) => Promise<unknown>,
+  platform: Platform,
+  budget: BudgetOptions = {},
+): Promise<DrainReport> {
+  const { limits } = platform;
+  const takesTurns = [budget?.maxRequests, budget?.maxJobs, limits.requests, limits.cpuMs].some(
+    Number.isFinite,
+  );
+  const startedAt = platform.now();
+  const reports: DrainReport[] = [];
+  const failures: unknown[] = [];
+  let requests = 0;
+  let usedUp: DrainEnd | undefined;
+
+  const drain = async (
+    name: string,
+    ...[definition, deps, host]: Parameters<Drain>
+  ): Promise<DrainReport> => {
+    const { maxRequests = deps.platform.limits.requests } = deps.budget ?? {};
+    const spent =
+      takesTurns && requests + reports.length > 0
+        ? { ms: platform.now() - startedAt, requests, jobs: sum(reports, "jobs") }
+        : NOTHING_SPENT;
+    const before = deps.broker.requests;
+    let report: DrainReport | undefined;
+    try {
+      const own = {
+        log: logIn(name, deps.log ?? deps.platform.log ?? (() => {})),
+        on: deps.on && listenerIn(name, deps.on),
+      };
+      report = await hostedDrain(definition, { ...deps, ...own }, { ...host, spent });
+      reports.push(report);
+      return report;
+    } finally {
+      requests += report ? report.requests - spent.requests : deps.broker.requests - before;
+      if (report && USED_UP.includes(report.stopped)) usedUp = report.stopped;
+      else if (maxRequests - requests < LEAST_REQUESTS) usedUp = "requests";
+    }
+  };
+  const take = async (name: string): Promise<void> => {
+    try {
+      const checkedWith = await admit(name);
+      requests += checkedWith;
+      await run(name, (...args) => drain(name, ...args));
+    } catch (error) {
+      // The rest of a budget may be too small to open the queues.
+      if (error instanceof RangeError && takesTurns && reports.length > 0) usedUp = "requests";
+      else failures.push(inPartition(name, error));
+    }
+  };
+
+  const waiting = [...names];
+  if (!takesTurns) await Promise.all(waiting.splice(0).map(take));
+  while (waiting.length > 0 && usedUp === undefined)
+    await take(waiting.splice(Math.floor(platform.random() * waiting.length), 1)[0] as string);
+  if (failures.length > 0) throw failures[0];
+  const missed = reports.length < names.length ? usedUp : undefined;
+  return { ...joined(reports, missed), requests, ms: Math.floor(platform.now() - startedAt) };
+}
+
+function inPartition(name: string, error: unknown): unknown {
+  if (error instanceof BrokerError) error.message = `Partition ${name}: ${error.message}`;
+  return error;
+}
+
+/**
+ * Adds up the reports of partitions.
+ *
+ * @param missed the reason if some partitions had no turn. Nobody knows what is left in them.
+ */
+export function joined(reports: readonly DrainReport[], missed?: DrainEnd): DrainReport {
+  const left = (field: "left" | "leftReady" | "leftDelayed" | "leftHeld"): number | null =>
+    missed !== undefined || reports.some((report) => report[field] === null) ? null : sum(reports, field);
+  const stopped = missed ?? ENDS.find((end) => reports.some((report) => report.stopped === end)) ?? "empty";
+  const nextDueMs = Math.min(...reports.map((report) => report.nextDueMs ?? Infinity));
+  return {
+    ...named(
+      DRAIN_COUNTS,
+      DRAIN_COUNTS.map((field) => sum(reports, field)),
+    ),
+    requests: sum(reports, "requests"),
+    ms: Math.max(0, ...reports.map(({ ms }) => ms)),
+    stopped,
+    left: left("left"),
+    leftReady: left("leftReady"),
+    leftDelayed: left("leftDelayed"),
+    leftHeld: left("leftHeld"),
+    nextDueMs: USED_UP.includes(stopped) || nextDueMs === Infinity ? null : nextDueMs,
+  };
+}
+
+function sum(
+  reports: readonly DrainReport[],
+  field: Exclude<keyof DrainReport, "stopped" | "noRoomFor">,
+): number {
+  return reports.reduce((total, report) => total + (report[field] ?? 0), 0);
+}
