@@ -41,7 +41,8 @@ export function partitionedHost(
     }),
   );
   const hostOf = (name: string): Host => hosts.get(name) as Host;
-  let closing = new AbortController();
+  // Workers allow no AbortController before the first request.
+  let closing: AbortController | undefined;
   /** The checks and workers that `close` waits for. */
   const pending = new Set<Promise<unknown>>();
   const tracked = <T>(work: Promise<T>): Promise<T> => {
@@ -78,6 +79,7 @@ export function partitionedHost(
           return await hostOf(name).start({ on: typeof on === "function" ? listenerIn(name, on) : on });
         };
         const log = definition.log ?? consoleLog;
+        closing ??= new AbortController();
         const starting = startWorkers(names, start, {
           definition,
           platform: base.platform(),
@@ -106,8 +108,8 @@ export function partitionedHost(
       return partitionsApp({ list, admit, appOf: (name) => apps.get(name) as RouteHandler });
     },
     async close() {
-      closing.abort("the jobs were closed");
-      closing = new AbortController();
+      closing?.abort("the jobs were closed");
+      closing = undefined;
       // A handler that is finishing may still enqueue into another partition.
       await Promise.all(pending);
       await Promise.all([...hosts.values()].map((host) => host.close()));

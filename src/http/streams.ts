@@ -13,7 +13,7 @@ import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, parametersOf, refuseOtherMethods } from "./request.ts";
 
 /** Tells an app that it serves one of several partitions. See `partitions.ts`. */
-export const PARTITION_HEADER = "eddy-partition";
+export const PARTITION_HEADER = "x-eddy-partition";
 
 export const STREAM = options({ token: v.string("a stream token") });
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
