@@ -5,6 +5,7 @@
  */
 
 import type { Bench } from "../support/bench.ts";
+import { capacity } from "./capacity.ts";
 import { chat } from "./chat.ts";
 import { cold } from "./cold.ts";
 import { core } from "./core.ts";
@@ -42,6 +43,7 @@ export const BENCHES: readonly Bench[] = [
   latency,
   idle,
   depth,
+  capacity,
   list,
   growth,
   fleet,

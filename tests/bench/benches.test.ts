@@ -24,6 +24,7 @@ const FIGURES: Readonly<Record<string, number>> = {
   latency: 14,
   idle: 6,
   depth: 15,
+  capacity: 10,
   list: 12,
   growth: 12,
   fleet: 8,
