@@ -76,6 +76,13 @@ const SUCCESS: Readonly<Record<number, string>> = {
 /** Errors that most operations have. The document describes them once. */
 const SHARED_ERRORS = byStatus(COMMON_ERRORS);
 
+const PARTITIONS = [
+  "In an app with partitions, begin each path with `/partitions/NAME`, or with `/for/KEY` for a key's partition.",
+  "`GET /v1/partitions` lists the names, and `GET /for/KEY/v1/partitions` returns the key's.",
+  "A path without a prefix gets 400 with the code `partition-required` and the list `partitions`.",
+  "An unknown name gets 404 with the code `unknown-partition`.",
+].join(" ");
+
 /** Returns the OpenAPI document. */
 export function openApi(): OpenApi {
   const paths: Record<string, Record<string, DescribedOperation>> = {};
@@ -88,7 +95,7 @@ export function openApi(): OpenApi {
     info: {
       title: "Eddy",
       version: VERSION,
-      description: "Background jobs: enqueue, watch and change them.",
+      description: `Background jobs: enqueue, watch and change them.\n\n${PARTITIONS}`,
     },
     // The app may be mounted below a path. This document is beside its other paths.
     servers: [{ url: "." }],
