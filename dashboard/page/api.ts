@@ -53,6 +53,11 @@ export interface History {
 /** One job or run. Callers who may only read get no notes. */
 export type Job = Omit<JobDetails, "body" | "notes"> & Partial<Pick<JobDetails, "notes">>;
 
+/** `GET /v1/partitions`. Below a partition's path, it has only that name. */
+export interface PartitionNames {
+  readonly partitions: readonly [string, ...string[]];
+}
+
 export type { DrainReport, QueueRules };
 
 /** A request that was refused or got no response. */
@@ -72,6 +77,11 @@ export class ApiError extends Error {
     this.status = status;
     this.code = code;
   }
+}
+
+/** Returns the app's partitions if it refused a request that named none. */
+export function partitionsOf(error: ApiError | undefined): readonly string[] | undefined {
+  return error?.code === "partition-required" ? (error.reply as PartitionNames).partitions : undefined;
 }
 
 const TOKEN = "eddy-token";
@@ -152,7 +162,7 @@ function get<T>(path: string, signal: AbortSignal): Promise<T> {
 }
 
 /** Returns the queues of all pages of `v1/queues`, with their history if `minutes` is given. */
-async function allQueues(path: string, minutes: number | undefined, signal: AbortSignal): Promise<QueuePage> {
+export async function allQueues(path: string, signal: AbortSignal, minutes?: number): Promise<QueuePage> {
   const pages: QueuePage[] = [];
   for (let cursor: number | undefined = 0; cursor !== undefined; cursor = pages.at(-1)?.cursor)
     pages.push(await get(`${path}?cursor=${cursor}${minutes ? `&minutes=${minutes}` : ""}`, signal));
@@ -176,7 +186,7 @@ export function queuesWithHistory(minutes: number): Read<QueuePage> {
   let dueAt = 0;
   return async (path, signal) => {
     const isDue = performance.now() >= dueAt;
-    const page = await allQueues(path, isDue ? minutes : undefined, signal);
+    const page = await allQueues(path, signal, isDue ? minutes : undefined);
     if (isDue) dueAt = performance.now() + HISTORY_EVERY_MS;
     history = page.history ?? history;
     return { queues: page.queues, history };
@@ -235,8 +245,8 @@ export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Re
       } catch (error) {
         if (signal.aborted) return;
         setState((last) => ({ ...(last.path === path ? last : { path }), error: error as ApiError }));
-        // Another token is needed first.
-        if ((error as ApiError).status === 401) return;
+        // Another token or another path is needed first.
+        if ((error as ApiError).status === 401 || partitionsOf(error as ApiError)) return;
       }
       if (signal.aborted || everyMs === Infinity) return;
       afterPause(everyMs, () => isLive && next(), signal);

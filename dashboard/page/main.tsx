@@ -7,13 +7,14 @@
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Access, useIsReader } from "./access.ts";
-import { hasToken, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
+import { hasToken, partitionsOf, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
 import { ApiPage } from "./pages/api.tsx";
 import { DrainsPage } from "./pages/drains.tsx";
 import { FindPage } from "./pages/find.tsx";
 import { JobPage } from "./pages/job.tsx";
+import { PartitionsPage } from "./pages/partitions.tsx";
 import { QueuePage } from "./pages/queue.tsx";
 import { QueuesPage } from "./pages/queues.tsx";
 import { RunsPage } from "./pages/runs.tsx";
@@ -22,6 +23,7 @@ import { SignInPage } from "./pages/sign_in.tsx";
 import type { RangeProps } from "./parts/chart.tsx";
 import { Questions } from "./parts/dialog.tsx";
 import { Icon, Mark } from "./parts/icon.tsx";
+import { MAY_BE_PARTITION, PartitionBar, usePartition } from "./parts/partition.tsx";
 import { go, linkTo, type Route, useRoute } from "./route.ts";
 import { isDark, switchTheme } from "./theme.ts";
 
@@ -46,10 +48,17 @@ function App(): JSX.Element | null {
 
   const problem = access.error ?? error;
   if (problem?.status === 401) return <SignInPage wasRefused={problem.hadToken} />;
-  if (board === undefined && problem === undefined) return null;
+  // A slow partition still shows its name and the way back.
+  if (board === undefined && problem === undefined && !(isKnown && MAY_BE_PARTITION)) return null;
+  const partitions = partitionsOf(error);
   return (
     <Access.Provider value={access.data?.access}>
-      <Frame board={board} problem={problem?.message} range={{ minutes, onChange: setMinutes }} />
+      <Frame
+        board={partitions ? undefined : board}
+        partitions={partitions}
+        problem={(partitions ? access.error : problem)?.message}
+        range={{ minutes, onChange: setMinutes }}
+      />
       <Questions queues={data?.queues ?? []} />
     </Access.Provider>
   );
@@ -65,11 +74,17 @@ const PAGES = [
 
 interface FrameProps {
   readonly board: Board | undefined;
+  /** The names of all partitions, if the page is their overview. */
+  readonly partitions: readonly string[] | undefined;
   readonly problem: string | undefined;
   readonly range: RangeProps;
 }
 
-function Frame({ board, problem, range }: FrameProps) {
+function Frame({ board, partitions, problem, range }: FrameProps) {
+  const isOverview = partitions !== undefined;
+  const partition = usePartition(isOverview);
+  // All partitions together are polled as often as a single one on its own page.
+  const everyMs = QUEUES_POLL_MS * (partitions?.length ?? 1);
   const route = useRoute();
   const isAsleep = useIsAsleep();
   const [section = ""] = route.path;
@@ -77,9 +92,12 @@ function Frame({ board, problem, range }: FrameProps) {
   const place = route.path.join("/");
   const isFirst = useRef(true);
 
+  useEffect(() => {
+    document.title = [...route.path.slice(1).reverse(), partition ?? [], "Eddy"].flat().join(" · ");
+  }, [place, partition]);
+
   // Each page begins at its heading, also for screen readers.
   useEffect(() => {
-    document.title = [...route.path.slice(1).reverse(), "Eddy"].join(" · ");
     if (!isFirst.current) {
       scrollTo(0, 0);
       main.current?.querySelector("h1")?.focus({ preventScroll: true });
@@ -92,23 +110,26 @@ function Frame({ board, problem, range }: FrameProps) {
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
         Skip to the page
       </button>
+      {partition !== undefined && <PartitionBar label={partition} />}
       <header class="top">
         <a class="home" href={linkTo([])} aria-label="Eddy, all queues">
           <Mark /> Eddy
         </a>
-        <nav aria-label="Pages">
-          {PAGES.map(([path, label]) => (
-            <a
-              key={path}
-              href={linkTo(path === "" ? [] : [path])}
-              aria-current={path === section || (path === "" && section === "queues") ? "page" : undefined}
-            >
-              {label}
-            </a>
-          ))}
-        </nav>
-        <Finder board={board} />
-        <Switches />
+        {!isOverview && (
+          <nav aria-label="Pages">
+            {PAGES.map(([path, label]) => (
+              <a
+                key={path}
+                href={linkTo(path === "" ? [] : [path])}
+                aria-current={path === section || (path === "" && section === "queues") ? "page" : undefined}
+              >
+                {label}
+              </a>
+            ))}
+          </nav>
+        )}
+        {!isOverview && <Finder board={board} />}
+        <Switches everyMs={everyMs} />
       </header>
       <main ref={main} id="main" tabIndex={-1}>
         {isAsleep && (
@@ -121,6 +142,7 @@ function Frame({ board, problem, range }: FrameProps) {
             {problem}
           </p>
         )}
+        {isOverview && <PartitionsPage names={partitions} everyMs={everyMs} />}
         {board !== undefined && <Page board={board} route={route} range={range} />}
       </main>
     </>
@@ -202,7 +224,7 @@ function Finder({ board }: { readonly board: Board | undefined }) {
   );
 }
 
-function Switches() {
+function Switches({ everyMs }: { readonly everyMs: number }) {
   const isReader = useIsReader();
   const [isLive, setIsLive] = useState(true);
   const [dark, setDark] = useState(isDark);
@@ -227,7 +249,7 @@ function Switches() {
         class="live"
         aria-pressed={isLive}
         onClick={toggleLive}
-        title="New figures every 2 seconds while you use the page"
+        title={`New figures every ${everyMs / 1_000} seconds while you use the page`}
       >
         <i /> Live
       </button>
