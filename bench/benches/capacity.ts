@@ -46,7 +46,8 @@ async function postgresStore(): Promise<Store> {
     async read() {
       const [row] = await sql`select array(select pid from pg_stat_activity) as pids,
         pg_current_wal_insert_lsn() - '0/0' as log, pg_database_size(current_database()) as size`;
-      const cpuUs = (row?.pids as number[]).reduce((sum, pid) => sum + cpuUsOf(pid), 0);
+      const pids: number[] = row?.pids;
+      const cpuUs = pids.reduce((sum, pid) => sum + cpuUsOf(pid), 0);
       return { cpuUs, logBytes: Number(row?.log), heldBytes: Number(row?.size) };
     },
     stop: () => sql.end().then(() => server.stop()),

@@ -16,6 +16,9 @@ export interface PartitionApps {
   appOf(name: string): (request: Request) => Response | Promise<Response>;
 }
 
+/** The paths that every partition's app answers alike, even if its store is down. */
+const WITHOUT_STORE = /^\/(?:dashboard(?:\/.*)?|openapi\.json|v1\/access)?$/;
+
 /** Splits a path into the part that selects a partition, if it has one, and the path within the app. */
 export function splitPath(path: string): [scope: string, rest: string] {
   const scope = /^\/(?:partitions|for)\/[^/]+/.exec(path)?.[0] ?? "";
@@ -39,16 +42,24 @@ export function partitionsApp({
         new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
       );
     };
+    const fromAnyApp = async (own: URL, method: string): Promise<Response> => {
+      const ask = async (name: string) =>
+        await appOf(name)(new Request(own, { method, headers: request.headers }));
+      for (const name of list.names.slice(0, -1)) {
+        const response = await ask(name).catch(() => undefined);
+        if (response !== undefined && response.status < 500) return response;
+      }
+      return await ask(list.names.at(-1) as string);
+    };
     // Only callers with a token may learn the partitions' names.
     const answer = async (status: number, body: object): Promise<Response> => {
-      const asked = new Request(new URL("/v1/access", url), { headers: request.headers });
-      const access = await appOf(list.first)(asked);
+      const access = await fromAnyApp(new URL("/v1/access", url), "GET");
       return access.ok ? Response.json(body, { status }) : access;
     };
 
     // Only the signed token may choose here, because ids repeat between partitions.
     if (path === "/v1/stream") return await forward(streamPartition(list, request));
-    if (/^\/(?:dashboard(?:\/|$)|v1\/access$)|^\/?$/.test(path)) return await forward(list.first);
+    if (WITHOUT_STORE.test(path)) return await fromAnyApp(url, request.method);
     let names = list.names;
     try {
       if (scope !== "") names = [chosen(list, scope)];

@@ -3,15 +3,14 @@
  *
  * @module
  */
-import { InvalidOptionError } from "../errors.ts";
 import type { PartitionList } from "./list.ts";
-import { checkMembership, type WithBroker } from "./membership.ts";
+import { checkMembership, type WithBroker, WrongListError } from "./membership.ts";
 
 /** Rejects if the partition is down or belongs to another list. Returns the requests that it took to find out. */
 export type Admit = (name: string) => Promise<number>;
 
 export function admission(list: PartitionList, withBroker: WithBroker): Admit {
-  const verdicts = new Map<string, InvalidOptionError | "admitted">();
+  const verdicts = new Map<string, WrongListError | "admitted">();
   const started = new Map<string, Promise<number>>();
 
   const check = async (name: string): Promise<number> => {
@@ -24,7 +23,7 @@ export function admission(list: PartitionList, withBroker: WithBroker): Admit {
         }),
       );
     } catch (error) {
-      if (error instanceof InvalidOptionError) verdicts.set(name, error);
+      if (error instanceof WrongListError) verdicts.set(name, error);
       throw error;
     }
     verdicts.set(name, "admitted");

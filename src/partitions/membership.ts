@@ -1,6 +1,6 @@
 /**
  * Refuses a process that would look for a key's jobs in the wrong store. Each store keeps a record of its name
- * and of the hashed partitions. The record is written at the store's first use, and never changes.
+ * and of the hashed partitions. The records are written at the first use of a list, and never change.
  *
  * @module
  */
@@ -13,6 +13,9 @@ import type { PartitionList } from "./list.ts";
 /** Calls `work` with the broker of a partition. */
 export type WithBroker = <T>(name: string, work: (broker: Broker) => Promise<T>) => Promise<T>;
 
+/** The stores do not fit the list of this process. Trying again does not help. */
+export class WrongListError extends InvalidOptionError {}
+
 interface Membership {
   readonly name: string;
   readonly hashed: readonly string[];
@@ -24,7 +27,7 @@ const SETTINGS = defaultSettings({ dedupeWindowMs: 0 });
 /**
  * Checks that a partition's store belongs to this list. Only a new store needs another partition to be up.
  *
- * @throws {InvalidOptionError} if it does not.
+ * @throws {WrongListError} if it does not.
  */
 export async function checkMembership(
   list: PartitionList,
@@ -34,25 +37,17 @@ export async function checkMembership(
   const isMember = (one: string): Promise<boolean> =>
     withBroker(one, (broker) => hasRecord(list, one, broker));
   if (await isMember(name)) return;
-  if (
-    !(await anyOf(
-      list.names.filter((other) => other !== name),
-      isMember,
-    ))
-  ) {
-    const used = await firstUsed(list, withBroker);
-    // Another process may have begun to use the store since its record was read.
-    if (used !== undefined && !(await isMember(used))) {
-      throw new InvalidOptionError(
-        `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty stores only`,
-      );
-    }
+  const others = list.names.filter((other) => other !== name);
+  const isFirstUse = !(await anyOf(others, isMember));
+  const used = isFirstUse ? await firstUsed(list, withBroker) : undefined;
+  // Another process may have begun to use the store since its record was read.
+  if (used !== undefined && !(await isMember(used))) {
+    throw new WrongListError(
+      `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty stores only`,
+    );
   }
-  await withBroker(name, async (broker) => {
-    const value = JSON.stringify({ name, hashed: list.hashed } satisfies Membership);
-    const write = { name: RECORD, ifVersion: undefined, version: "1", value };
-    if (!(await (await open(name, broker)).writeRecords([write], []))) await hasRecord(list, name, broker);
-  });
+  for (const one of isFirstUse ? [name, ...others] : [name])
+    await withBroker(one, (broker) => addRecord(list, one, broker));
 }
 
 /** True if one partition is a member. One that is down only matters if no other is. */
@@ -65,7 +60,7 @@ async function anyOf(
     try {
       if (await isMember(name)) return true;
     } catch (error) {
-      if (error instanceof InvalidOptionError) throw error;
+      if (error instanceof WrongListError) throw error;
       failures.push(error);
     }
   }
@@ -90,20 +85,28 @@ async function hasJobs(broker: Broker): Promise<boolean> {
   return false;
 }
 
-/** @throws {InvalidOptionError} if the store has a record that does not fit. */
+/** @throws {WrongListError} if the store has a record that does not fit. */
 async function hasRecord(list: PartitionList, name: string, broker: Broker): Promise<boolean> {
   const { records } = await (await open(name, broker)).readRecords({ kind: "named", names: [RECORD] });
   if (records[0] === undefined) return false;
   const stored = JSON.parse(records[0].value) as Membership;
   if (stored.name !== name) {
-    throw new InvalidOptionError(
+    throw new WrongListError(
       `The broker of partition ${name} is the store of partition ${stored.name}. Give each partition its own store, and keep its name`,
     );
   }
   if (String(stored.hashed) === String(list.hashed)) return true;
-  throw new InvalidOptionError(
+  throw new WrongListError(
     `Partition ${name} belongs to the list ${stored.hashed.join(", ")}, but this process hashes keys over ${list.hashed.join(", ")}. Keep those partitions, and pass hashed: ${JSON.stringify(stored.hashed)}`,
   );
+}
+
+async function addRecord(list: PartitionList, name: string, broker: Broker): Promise<void> {
+  const value = JSON.stringify({ name, hashed: list.hashed } satisfies Membership);
+  const write = { name: RECORD, ifVersion: undefined, version: "1", value };
+  const queue = await open(name, broker);
+  // If another process was faster, its record has to fit.
+  if (!(await queue.writeRecords([write], []))) await hasRecord(list, name, broker);
 }
 
 async function open(name: string, broker: Broker): Promise<Required<BrokerQueue>> {

@@ -40,6 +40,14 @@ test("a missing variable fails its partition, and does not lead to the default b
   expect(await jobs.for("a").enqueue(mails, 1)).toMatchObject({ duplicate: false });
 });
 
+test("a first partition without a broker keeps back neither the dashboard nor a new partition", async () => {
+  await app(files("a", "b")).for("a").enqueue(mails, 1);
+  const jobs = app({ a: undefined, ...files("b", "c") }, { hashed: ["a", "b"] });
+  const route = jobs.dashboard({ authorize: () => true });
+  for (const path of ["/", "/openapi.json", "/v1/access", "/v1/partitions", "/partitions/c/v1/queues"])
+    expect([path, (await route(new Request(`http://localhost${path}`))).status]).toEqual([path, 200]);
+});
+
 test("close waits for enqueues that nobody awaits", async () => {
   const jobs = app(files("a", "b"));
   const calls = ["a", "b", "a"].map((key) => jobs.for(key).enqueue(mails, 1));
@@ -55,12 +63,12 @@ describe("a process with another list", () => {
     ["another order", () => files("b", "a"), "belongs to the list a, b"],
     ["swapped stores", () => ({ a: file("b"), b: file("a") }), "is the store of partition"],
   ])("is refused: %s", async (_, partitions, message) => {
-    await fill(app(files("a", "b")), 1);
+    await app(files("a", "b")).for("b").enqueue(mails, 1);
     const jobs = app(partitions());
     for (const one of jobs.partitions) await expect(one.enqueue(mails, 1)).rejects.toThrow(message);
     await expect(jobs.drain()).rejects.toThrow(message);
     await expect(jobs.start()).rejects.toThrow(message);
-    expect(await app(files("a", "b")).drain()).toMatchObject({ acked: 2 });
+    expect(await app(files("a", "b")).drain()).toMatchObject({ acked: 1 });
   });
 
   test("leaves no mark on the new store", async () => {
