@@ -91,9 +91,11 @@ async function endlessWaits(
   for (const { handler, options } of queues) {
     const queue = broker.queue(handler.queue.name, options.settings) as Required<BrokerQueue>;
     await queue.open();
+    // First, so that a job that comes due between the two calls is not missed by both.
+    const delayed = await queue.peek("delayed", MOST_JOBS);
     const { ready, waiting = 0, held } = await queue.sizes();
     if (ready - waiting + held > 0) return undefined;
-    for (const job of await queue.peek("delayed", MOST_JOBS)) {
+    for (const job of delayed) {
       const waits = readSaved(job.saved).status === "paused" ? [] : waitingFor(job);
       if (waits === undefined || waits.some(({ until }) => until !== undefined)) return undefined;
       all.push(...waits);
