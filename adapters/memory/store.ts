@@ -635,7 +635,7 @@ export class QueueStore {
         job.suspect = false;
         if (verdict.isFree) job.attempts -= 1;
         if (job.unique !== undefined) this.#ids.hold(job);
-        if (this.#rules.perKey?.ordered && job.inTurn) this.#turns.returned(job);
+        if ((verdict.keepsTurn || this.#rules.perKey?.ordered) && job.inTurn) this.#turns.returned(job);
         else this.#endTurn(job, true, now);
         this.#position += 1;
         job.position = this.#position;

@@ -67,6 +67,7 @@ export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): ob
         ...common,
         delay: wholeMs(verdict.delayMs),
         free: verdict.isFree ? 1 : 0,
+        turn: verdict.keepsTurn || undefined,
         wait: verdict.wait,
         error: storable(verdict.error),
       };

@@ -115,7 +115,8 @@ export function settleAll(
         break;
       default:
         // With the rule `ordered`, a job keeps its turn while it waits for its retry.
-        if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered) sql.endTurn.run(seq);
+        if (delivery.key !== undefined && !tables.state.rules.perKey?.ordered)
+          if (verdict.kind === "dead" || !verdict.keepsTurn) sql.endTurn.run(seq);
         if (move(tables, seq, verdict, [saved ?? null, added || null], mayHaveMailbox, now)) news.push(queue);
         if (delivery.key !== undefined) callNext(tables, delivery.key, now);
     }

@@ -88,7 +88,7 @@ declare
   _delay bigint := _verdict->>'delay';
   _keep jsonb := _verdict->'keep';
   _wait jsonb := _verdict->'wait';
-  _ordered boolean := coalesce((_queue.rules->'perKey'->>'ordered')::boolean, false);
+  _keeps_turn boolean := _verdict ? 'turn' or coalesce((_queue.rules->'perKey'->>'ordered')::boolean, false);
   _lease eddy.leases;
   _job eddy.jobs;
 begin
@@ -130,15 +130,14 @@ begin
         if eddy.ends_wait(_wait->'names', _job.signals::jsonb, (_wait->>'seen')::int)
         then _delay := 0; end if;
       end if;
-      -- With the rule "ordered", the job keeps its turn.
       update eddy.jobs set place = nextval('eddy.places'), suspect = false, is_paced = null,
         attempts = attempts - (_verdict->>'free')::int,
         wait_names = nullif(_wait->'names', '[]'),
         signals = case when _wait->'forgets' <> '[]' then eddy.signals_after(_wait, signals::jsonb) else signals end,
         children = case when _wait is null or _wait->'keepsChildren' = 'true' then children
           else nullif(_wait->'children', '[]') end,
-        turn = case when _ordered then turn - 2 when _delay = 0 and key is not null then 1 end,
-        state = case when _delay > 0 then 'delayed' when key is null or _ordered then 'ready' else 'line' end,
+        turn = case when _keeps_turn then turn - 2 when _delay = 0 and key is not null then 1 end,
+        state = case when _delay > 0 then 'delayed' when key is null or _keeps_turn then 'ready' else 'line' end,
         due_at = case when _delay > 0 then _now + _delay end
       where place = _place;
     end if;
