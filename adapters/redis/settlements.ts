@@ -156,8 +156,8 @@ function argsOf(verdict: Settlement["verdict"], delivery: Delivery): string[] {
     case "release":
       return ["g"];
     case "retry": {
-      const { isFree, delayMs, wait } = verdict;
-      const retry = `${isFree ? "f" : "r"}${wholeMs(delayMs)}`;
+      const { isFree, delayMs, keepsTurn, wait } = verdict;
+      const retry = `${isFree ? "f" : "r"}${wholeMs(delayMs)}${keepsTurn ? ">" : ""}`;
       if (wait === undefined) return [retry];
       const [names = "", children = ""] = waitTexts(wait);
       const forgets = wait.forgets?.join(" ") ?? "";

@@ -24,6 +24,7 @@ import { lua } from "./lua.ts";
  * - `?`: a wait. Its names and children as in `waits.ts`, how many signals the delivery had, and the names to
  *   forget. The children are `=` if they stay.
  * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
+ * - `>`, without an argument: the job of a retry keeps its key's turn.
  * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
  *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
@@ -42,6 +43,7 @@ local function read_verdict()
     verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg()), forgets = arg()}
   end
   verdict.id_ms = string.match(text, '#(%d+)')
+  verdict.keeps_turn = contains(text, '>')
   verdict.is_tied = contains(text, '!')
   for i = 1, tonumber(string.match(text, '%*(%d+)') or 0) do
     verdict.follow_ups[i] = {queue = arg(), window = arg(), group = arg(), when = arg(), record = arg()}
@@ -65,11 +67,11 @@ local function keep_all(finished)
 end
 
 -- Returns the job of a retry, or nil if it has joined the line of its key.
-local function turn_of_retry(record, delay)
+local function turn_of_retry(record, delay, keeps_turn)
   local _, key = marks(record)
   if not key then return record end
   local line = line_of(state, key)
-  if state.ordered then
+  if keeps_turn or state.ordered then
     line.up = line.up + 1
     return delay > 0 and signed(record, '>') or record
   end
@@ -77,10 +79,10 @@ local function turn_of_retry(record, delay)
   return delay > 0 and record or admit(state, record)
 end
 
-local function retry(record, delay, is_free)
+local function retry(record, delay, is_free, keeps_turn)
   local _, at, attempts, _, level, rest = read(record)
   local later = record_of(places(state, 1), at, is_free and attempts or attempts + 1, '0', level, rest)
-  if state.keys then later = turn_of_retry(later, delay) end
+  if state.keys then later = turn_of_retry(later, delay, keeps_turn) end
   if not later then return end
   track(state, later)
   if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now + delay), later}) end
@@ -148,7 +150,7 @@ local function carry_out(record, verdict, finished, follow_ups)
   if not death.why and (verdict.kind == 'r' or verdict.kind == 'f') then
     local delay = verdict.number
     if verdict.wait then record, delay = begin_wait(record, delay, verdict.wait) end
-    return retry(record, delay, verdict.kind == 'f')
+    return retry(record, delay, verdict.kind == 'f', verdict.keeps_turn)
   end
   leave(state, record, 'held')
   if death.why then note_member(record, 'dead') end
