@@ -104,6 +104,23 @@ export const keyCases: readonly ConformanceCase[] = [
     },
   },
   {
+    name: "keys: a retry with `keepsTurn` holds up its key until the job is claimed or cancelled",
+    needs: ["keys", "commit", "cancel", "runNow"],
+    async run({ open }) {
+      const { queue, other } = await open();
+      const keepsTurn = { kind: "retry", delayMs: LONG_MS, isFree: true, keepsTurn: true } as const;
+      await put(queue, ...of("a", 4));
+      await settle(queue, [await takeOne(queue)], keepsTurn);
+      await settle(queue, [await takeOne(queue)], keepsTurn);
+      await put(other, job("a5", { key: "a" }), ...of("b", 1));
+      same(await oneByOne(other), ["b1"], "while two jobs keep their turns");
+      await other.cancel!("a2");
+      same(await oneByOne(other), [], "while one does");
+      await other.runNow!("a1");
+      same(await oneByOne(other), ["a1", "a3", "a4", "a5"], "afterwards");
+    },
+  },
+  {
     name: "keys: with `ordered`, a lease that expires does not change the order",
     needs: ["keys", "fenced"],
     async run({ open, shortMs, passShort }) {

@@ -15,10 +15,10 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 328,
-  sqlite: 342,
-  redis: 342,
-  postgres: 342,
+  memory: 329,
+  sqlite: 343,
+  redis: 343,
+  postgres: 343,
   nats: 240,
   rabbitmq: 97,
 } as const;
