@@ -47,6 +47,7 @@ const MOST_IDS = 1_000;
 
 interface JobFlags {
   readonly delayMs?: number;
+  readonly maxDelayMs?: number;
   readonly expiresMs?: number;
   readonly priority?: Priority;
   readonly key?: string;
@@ -93,6 +94,10 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     },
     delay: { kind: "duration", help: "start jobs after this time, such as 90s, 10m or 2h" },
     "delay-ms": millisecondsAlias("delay", 0),
+    "max-delay": {
+      kind: "duration",
+      help: "the longest that --unique latest puts a job off",
+    },
     expires: {
       kind: "duration",
       help: "drop jobs that have not started after this time",
@@ -100,7 +105,7 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     unique: {
       kind: "choice",
       of: ["untilStarted", "latest"],
-      help: "the id keeps out other jobs only until this one starts; latest replaces the job that waits",
+      help: "free the id when the job starts; latest replaces the job that waits",
     },
     key: {
       kind: "text",
@@ -141,8 +146,12 @@ first ${MOST_IDS.toLocaleString("en")} for standard input).`,
     const definition = defineQueue(name, worker, { codec, found: known?.found });
     if (flags.tag.length > 0 && hasPlainHandler(definition))
       throw new UsageError(`Cannot use --tag: ${name} is no workflow, and only runs have tags. Use --key`);
+    const { "max-delay": maxDelayMs } = flags;
+    if (maxDelayMs !== undefined && (flags.unique !== "latest" || !flags.delay || flags.delay > maxDelayMs))
+      throw new UsageError("--max-delay needs --unique latest, and a --delay that is no longer");
     const job: JobFlags = {
       ...(flags.delay === undefined ? {} : { delayMs: flags.delay }),
+      ...(maxDelayMs === undefined ? {} : { maxDelayMs }),
       ...(flags.expires === undefined ? {} : { expiresMs: flags.expires }),
       priority: flags.priority as Priority,
       ...(flags.key === undefined ? {} : { key: checkFlag("key", ID, flags.key) }),

@@ -30,7 +30,18 @@ export const LISTED_HEADER = "eddy_listed";
 /** The run's tags, stored like ids, with a space between them. */
 export const TAGS_HEADER = "eddy_tags";
 
-const MARKS = [CHECKED_HEADER, UNIQUE_HEADER, CHILD_HEADER, RUN_HEADER, LISTED_HEADER, TAGS_HEADER];
+/** When a job with `maxDelay` has to be ready, in Unix milliseconds. */
+export const DEADLINE_HEADER = "eddy_deadline";
+
+const MARKS = [
+  CHECKED_HEADER,
+  DEADLINE_HEADER,
+  UNIQUE_HEADER,
+  CHILD_HEADER,
+  RUN_HEADER,
+  LISTED_HEADER,
+  TAGS_HEADER,
+];
 
 export function withoutMark(headers: Headers): Headers {
   if (!MARKS.some((mark) => mark in headers)) return headers;

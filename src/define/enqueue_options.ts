@@ -46,10 +46,17 @@ export interface EnqueueOptions {
   readonly tags?: readonly string[] | undefined;
   /** `delayMs` as a duration, such as `"90s"`, `"1h30m"` or `"3 days"`. */
   readonly delay?: Duration | undefined;
+  /** `maxDelayMs` as a duration. */
+  readonly maxDelay?: Duration | undefined;
   /** `expiresMs` as a duration. */
   readonly expires?: Duration | undefined;
   /** How long the job waits before it can run, in milliseconds. Default 0. */
   readonly delayMs?: number | undefined;
+  /**
+   * With `unique: "latest"` and a delay: the job is ready at most this long after the first of the enqueues that
+   * replace each other, in milliseconds. Costs one more request. Not for `job.enqueue`. By default unlimited.
+   */
+  readonly maxDelayMs?: number | undefined;
   /**
    * After this time the job is of no use, in milliseconds from now. If it has not started by then, it is
    * dropped and reported. The worker's clock decides, so leave room for clocks that differ. By default it

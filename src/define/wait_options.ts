@@ -21,4 +21,6 @@ export interface WaitOptions {
   readonly timeout?: Duration | Date | undefined;
 }
 
-export interface InvokeOptions extends WaitOptions, Omit<EnqueueOptions, "id" | "unique"> {}
+export interface InvokeOptions
+  extends WaitOptions,
+    Omit<EnqueueOptions, "id" | "unique" | "maxDelay" | "maxDelayMs"> {}

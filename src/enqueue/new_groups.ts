@@ -55,7 +55,7 @@ export async function planEnqueue(
 
   const [members, encoded] = await Promise.all([
     checkAndEncode(target, queue, jobs),
-    checkAndEncode(target, whenDone.queue, [whenDone.job]),
+    checkAndEncode({ ...target, findsJobs: false }, whenDone.queue, [whenDone.job]),
   ]);
   const id = platform.randomId();
   const size = members.length;

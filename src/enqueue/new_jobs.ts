@@ -19,6 +19,7 @@ import {
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
 import {
   CHECKED_HEADER,
+  DEADLINE_HEADER,
   LISTED_HEADER,
   NO_UNIQUE_RUNS,
   RUN_HEADER,
@@ -53,7 +54,7 @@ const HEADERS = v.pipe(
       v.string(HEADER_NAME_HELP),
       v.check((name) => isHeaderName(name) && !name.startsWith("eddy-"), HEADER_NAME_HELP),
       v.check(
-        (name) => name !== TAGS_HEADER && name !== LISTED_HEADER,
+        (name) => name !== TAGS_HEADER && name !== LISTED_HEADER && name !== DEADLINE_HEADER,
         "a name that Eddy does not use itself",
       ),
     ),
@@ -99,11 +100,16 @@ export const JOB_OPTIONS = {
   key: v.optional(ID),
   tags: v.optional(v.pipe(v.array(ID, TAGS_HELP), v.maxLength(10, TAGS_HELP))),
   delayMs: v.optional(whole(0, undefined, "whole milliseconds")),
+  maxDelayMs: v.optional(whole(1, undefined, "whole milliseconds")),
   expiresMs: v.optional(whole(1, undefined, "whole milliseconds")),
   priority: v.optional(oneOf(["high", "normal", "low"])),
   headers: v.optional(HEADERS),
 };
-export const JOB_DURATIONS: DurationNames = { delay: "delayMs", expires: "expiresMs" };
+export const JOB_DURATIONS: DurationNames = {
+  delay: "delayMs",
+  maxDelay: "maxDelayMs",
+  expires: "expiresMs",
+};
 const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
 
 /** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
@@ -118,6 +124,8 @@ export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): bool
 export interface Target {
   readonly broker: Pick<Broker, "name" | "capabilities">;
   readonly platform: Pick<Platform, "randomId" | "wallNow" | "log">;
+  /** True if the caller looks up the job that each one replaces, as `maxDelay` needs. */
+  readonly findsJobs?: boolean | undefined;
   /** Default: the platform's. */
   readonly log?: LogSink | undefined;
 }
@@ -159,7 +167,7 @@ export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => 
  * @throws {NotSupportedError} when the broker cannot do what an option asks for.
  */
 export function toNewJobs(
-  { broker, platform }: Target,
+  { broker, platform, findsJobs }: Target,
   queue: Pick<QueueRef, "name" | "schema">,
   jobs: readonly unknown[],
   encode: (body: unknown, purpose: string) => RawBody,
@@ -179,6 +187,7 @@ export function toNewJobs(
       headers = {},
       priority = "normal",
       delayMs = 0,
+      maxDelayMs,
       expiresMs,
     } = validate(JOB, inMilliseconds(job, JOB_DURATIONS, purpose), purpose);
     const isRun = hasWorkflow || tags.length > 0;
@@ -192,6 +201,23 @@ export function toNewJobs(
       mustSupport(broker, "unique", "unique", purpose);
       if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
       if (isRun) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
+    }
+    if (maxDelayMs !== undefined) {
+      if (unique !== "latest" || delayMs === 0 || delayMs > maxDelayMs)
+        throw invalid(
+          "maxDelayMs",
+          maxDelayMs,
+          purpose,
+          'it needs unique: "latest", and a delay that is no longer',
+        );
+      if (!findsJobs)
+        throw invalid(
+          "maxDelayMs",
+          maxDelayMs,
+          purpose,
+          "only a producer can find the job that waits. Use its enqueue",
+        );
+      headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
     }
     if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
     if (delayMs > 0) mustSupport(broker, "delay", "delayMs", purpose);

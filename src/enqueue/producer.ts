@@ -44,6 +44,7 @@ import type { SavedJournal } from "../workflow/check.ts";
 import type { RestartOptions } from "../workflow/control.ts";
 import type { RunStatus } from "../workflow/details.ts";
 import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/sending.ts";
+import { hasDeadline, withinDeadline } from "./max_delay.ts";
 import { planEnqueue } from "./new_groups.ts";
 import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
@@ -77,6 +78,7 @@ export class Producer {
   readonly #jobs: SingleJobs;
   readonly #requestIds: NumberedIds;
   readonly #shared = new Map<BrokerQueue, SharedRequests>();
+  #lastLookups: Promise<void> | undefined;
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: ProducerDeps) {
@@ -201,7 +203,7 @@ export class Producer {
       requestId === undefined
         ? this.#target
         : {
-            broker: this.#broker,
+            ...this.#target,
             platform: { randomId: repeatableIds(requestId), wallNow: () => this.#platform.wallNow() },
           };
     const newJobs = toNewJobs(target, queue, jobs, (body, purpose) => {
@@ -390,16 +392,17 @@ export class Producer {
   }
 
   get #target() {
-    return { broker: this.#broker, platform: this.#platform };
+    return { broker: this.#broker, platform: this.#platform, findsJobs: true };
   }
 
   /** Sends jobs that were checked, in as few requests as the limits allow. */
   async #send(
     definition: QueueRef,
-    jobs: readonly NewJob[],
+    given: readonly NewJob[],
     requestId?: string,
   ): Promise<readonly Enqueued[]> {
-    if (jobs.length === 0) return [];
+    if (given.length === 0) return [];
+    const jobs = given.some(hasDeadline) ? await this.#withinDeadlines(definition, given) : given;
     if (!this.#broker.capabilities.has("lastingIds")) this.#assertIdsLast(definition, jobs);
     const queue = await this.#queues.get(definition);
     const { maxBodyBytes, maxEnqueue } = queue.limits;
@@ -419,6 +422,19 @@ export class Producer {
     }
     this.#jobs.enqueuedAt = this.#platform.now();
     return done;
+  }
+
+  /** Calls end in their order. Otherwise a slow lookup would let an older body replace a newer one. */
+  async #withinDeadlines(queue: QueueRef, jobs: readonly NewJob[]): Promise<NewJob[]> {
+    const finding = jobs.map((job) => (hasDeadline(job) ? this.#jobs.waiting(queue, job.id) : undefined));
+    const ended = Promise.allSettled([this.#lastLookups, ...finding]).then(() => {});
+    this.#lastLookups = ended;
+    // On Workers a later call may belong to another invocation, which must not wait for this one.
+    if (this.#platform.defer === undefined)
+      void Promise.resolve().then(() => (this.#lastLookups = undefined));
+    await ended;
+    const waiting = await Promise.all(finding);
+    return jobs.map((job, index) => withinDeadline(job, waiting[index], this.#platform.wallNow()));
   }
 
   /**

@@ -133,6 +133,16 @@ export class SingleJobs {
     return found && wholeDetailsOf(await this.#openQueue(queue), found, isWorkflow(queue));
   }
 
+  /** Returns the job with this stored id that is delayed or ready. */
+  async waiting(queue: QueueName, id: string): Promise<PeekedJob | undefined> {
+    try {
+      return await this.#call(queue, "find", (opened) => opened.find?.(id, ["delayed", "ready"]));
+    } catch (error) {
+      if (error instanceof QueueAbsentError) return undefined;
+      throw error;
+    }
+  }
+
   async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
     const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
     return found && journalOf(await this.#openQueue(queue), found).catch(refuseLost(id, "read"));

@@ -200,6 +200,7 @@ const TAGS_HELP = "percent-encoded texts, with commas between them";
 export const JOB_HEADERS = options({
   "eddy-id": JOB_OPTIONS.id,
   "eddy-delay-ms": v.optional(wholeText(0, undefined, "whole milliseconds")),
+  "eddy-max-delay-ms": v.optional(wholeText(1, undefined, "whole milliseconds")),
   "eddy-expires-ms": v.optional(wholeText(1, undefined, "whole milliseconds")),
   "eddy-priority": JOB_OPTIONS.priority,
   "eddy-key": JOB_OPTIONS.key,
@@ -209,7 +210,11 @@ export const JOB_HEADERS = options({
 const JOB_HEADERS_AS_SENT = v.pipe(
   v.record(v.string(), v.string()),
   v.transform((headers): unknown => withDecodedIds(headers)),
-  withTextDurations(JOB_HEADERS, { "eddy-delay": "eddy-delay-ms", "eddy-expires": "eddy-expires-ms" }),
+  withTextDurations(JOB_HEADERS, {
+    "eddy-delay": "eddy-delay-ms",
+    "eddy-max-delay": "eddy-max-delay-ms",
+    "eddy-expires": "eddy-expires-ms",
+  }),
 );
 const OWN_HEADERS = v.record(
   v.custom<string>((name) => {
@@ -224,7 +229,7 @@ const OWN_HEADERS = v.record(
 const LISTS = options({ tags: JOB_OPTIONS.tags, headers: JOB_OPTIONS.headers });
 
 /** Says how a job's options are given. */
-export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and ${HEADER_PREFIX}NAME`;
+export const JOB_OPTIONS_HELP = `A job's options are the headers eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and ${HEADER_PREFIX}NAME`;
 
 /**
  * Returns a job's options from the headers that begin with `eddy-`. Refuses unknown ones, which would be
@@ -242,6 +247,7 @@ export function jobOptionsOf(headers: Headers): EnqueueOptions {
   return {
     id,
     delayMs: given["eddy-delay-ms"],
+    maxDelayMs: given["eddy-max-delay-ms"],
     expiresMs: given["eddy-expires-ms"],
     priority: given["eddy-priority"],
     key: given["eddy-key"],

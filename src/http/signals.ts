@@ -40,7 +40,7 @@ import {
 /** A sender may write each character as an escape of six bytes. */
 const MOST_BYTES = 6 * MOST_SIGNAL_LENGTH;
 
-const { id: MESSAGE_ID, unique: _, ...START } = JOB_OPTIONS;
+const { id: MESSAGE_ID, unique: _, maxDelayMs: _maxDelayMs, ...START } = JOB_OPTIONS;
 export const MESSAGE = withDurations(
   options({
     value: v.optional(v.unknown()),

@@ -129,3 +129,15 @@ test("other brokers refuse by name", () => {
   const producer = new Producer({ broker, platform });
   expect(() => producer.with({})).toThrow("The memory broker cannot enqueue within your transaction");
 });
+
+test("maxDelay finds the job that waits, also within a transaction", async () => {
+  const { client, begin, end } = await Object.values(LIBRARIES)[0]!(server.url);
+  const producer = new Producer({ broker: new PostgresBroker({ client, schema: "debounced" }), platform });
+  for (const time of ["1h", "9h"]) {
+    const options = { id: "doc", unique: "latest", delay: time, maxDelay: time } as const;
+    await begin(async (tx) => void (await producer.with(tx).enqueue(orders, { n: 1 }, options)));
+  }
+  const { dueAt = 0, enqueuedAt = 0 } = (await producer.find(orders, "doc")) ?? {};
+  expect(Math.round((dueAt - enqueuedAt) / 3_600_000)).toBe(1);
+  await end();
+});

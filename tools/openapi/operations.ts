@@ -136,7 +136,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Enqueues the request's body, or one job per line",
     description:
-      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number. `eddy-id-encoded` and `eddy-key-encoded` take percent-encoded UTF-8. `eddy-delay` and `eddy-expires` take durations such as `1h30m`.",
+      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number. `eddy-id-encoded` and `eddy-key-encoded` take percent-encoded UTF-8. `eddy-delay`, `eddy-max-delay` and `eddy-expires` take durations such as `1h30m`.",
     headers: JOB_HEADERS,
     responses: {
       200: v.union([response.COMPONENTS.Enqueued, response.COMPONENTS.EnqueuedLines]),
