@@ -122,6 +122,7 @@ export {
 } from "./errors.ts";
 export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
 export { shownId, storedId } from "./names.ts";
+export type { PausedKey, PauseKeyOptions } from "./paused_keys/changes.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";

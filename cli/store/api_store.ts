@@ -147,6 +147,10 @@ function apiQueue(api: Api, name: string): ManagedQueue {
     clear: (states) => field("clear", "cleared", { states }),
     pause: (forMs) => field("pause", "paused", { forMs }),
     resume: () => field("resume", "paused", {}),
+    pauseKey: (key, forMs) => field("pause", "key", { key, forMs }),
+    // Earlier versions of the API would resume the whole queue. They refuse the first request.
+    resumeKey: (key) => field("paused-keys", "keys").then(() => field("resume", "key", { key })),
+    pausedKeys: () => field("paused-keys", "keys"),
     async groups() {
       const all: GroupDetails[] = [];
       for (;;) {

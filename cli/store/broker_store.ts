@@ -18,6 +18,7 @@ import { shown, shownWithBody } from "../../src/http/queues.ts";
 import { asJson, shownJob } from "../../src/http/shown_job.ts";
 import { assertTakesMessages } from "../../src/http/signals.ts";
 import { storedId } from "../../src/names.ts";
+import { pausedKeys, pauseKey, resumeKey } from "../../src/paused_keys/changes.ts";
 import type { Platform } from "../../src/platform.ts";
 import { actOnRuns } from "../../src/run_list/bulk.ts";
 import { listRuns } from "../../src/run_list/list.ts";
@@ -181,6 +182,9 @@ export function managedQueue(
       return pause(forMs);
     },
     resume: () => able("resume", queue.resume)(),
+    pauseKey: (key, forMs) => pauseKey({ broker, queue, platform }, key, { forMs }),
+    resumeKey: (key) => resumeKey({ broker, queue, platform }, key),
+    pausedKeys: () => pausedKeys({ broker, queue, platform }),
     groups: async () => (await allGroups(queue)).map((group) => groupDetailsOf(queue.name, group)),
     group: (id) => findGroup(queue, id),
     cancelGroup: (id) => cancelGroup(queue, id),

@@ -8,6 +8,7 @@ import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../src/
 import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { ListedJob } from "../../src/http/queues.ts";
+import type { PausedKey } from "../../src/paused_keys/changes.ts";
 import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../src/run_list/types.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
@@ -80,6 +81,9 @@ export interface ManagedQueue {
   clear(states: readonly ClearedState[]): Promise<number>;
   pause(forMs: number | undefined): Promise<unknown>;
   resume(): Promise<unknown>;
+  pauseKey(key: string, forMs: number | undefined): Promise<unknown>;
+  resumeKey(key: string): Promise<unknown>;
+  pausedKeys(): Promise<readonly PausedKey[]>;
   groups(): Promise<readonly GroupDetails[]>;
   group(id: string): Promise<GroupDetails | undefined>;
   cancelGroup(id: string): Promise<boolean>;

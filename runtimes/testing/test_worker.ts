@@ -19,6 +19,7 @@ import {
   type QueueRef,
   type WorkerDefinition,
 } from "../../src/mod.ts";
+import { ENDLESS } from "../../src/paused_keys/store.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import { type JobWait, waitingFor } from "../../src/waits/details.ts";
@@ -53,6 +54,9 @@ type Control =
   | "runNow"
   | "pause"
   | "resume"
+  | "pauseKey"
+  | "resumeKey"
+  | "pausedKeys"
   | "restart"
   | "delete"
   | "journal"
@@ -69,7 +73,7 @@ export interface TestWorker extends Pick<Producer, Control> {
    * Runs all jobs until each is done or dead. Skips the time until delayed jobs and retries are due. Returns
    * the results in the order in which the jobs were enqueued, and then those of jobs that handlers enqueued.
    * Sleeps and timeouts pass too. A job that waits for a signal without a timeout stays in its queue,
-   * and so does a paused run.
+   * and so do a paused run and the jobs of a key that is paused without an end.
    *
    * @throws {RangeError} if a job would wait forever for a child that the worker has no handler for.
    * @throws {Error} if a run is blocked, or has broken a rule. So does `pass`.
@@ -96,7 +100,8 @@ async function endlessWaits(
     const { ready, waiting = 0, held } = await queue.sizes();
     if (ready - waiting + held > 0) return undefined;
     for (const job of delayed) {
-      const waits = readSaved(job.saved).status === "paused" ? [] : waitingFor(job);
+      const isPaused = readSaved(job.saved).status === "paused" || (job.dueAt ?? 0) >= ENDLESS - 1_000;
+      const waits = isPaused ? [] : waitingFor(job);
       if (waits === undefined || waits.some(({ until }) => until !== undefined)) return undefined;
       all.push(...waits);
     }
@@ -222,6 +227,9 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
     runNow: checked(producer.runNow),
     pause: checked(producer.pause),
     resume: checked(producer.resume),
+    pauseKey: checked(producer.pauseKey),
+    resumeKey: checked(producer.resumeKey),
+    pausedKeys: checked(producer.pausedKeys),
     restart: checked(producer.restart),
     delete: checked(producer.delete),
     journal: checked(producer.journal),

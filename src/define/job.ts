@@ -5,6 +5,7 @@
  */
 
 import type { GroupCounts, Priority } from "../broker.ts";
+import type { PauseKeyOptions } from "../paused_keys/changes.ts";
 import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
 import type { Log } from "./log.ts";
@@ -86,6 +87,14 @@ export interface Job<Body = unknown> {
    * @throws {BrokerError} if the broker cannot be reached.
    */
   pauseQueue(options: { readonly forMs: number }): Promise<void>;
+  /**
+   * Pauses this job's key for all workers, for a time or until it is resumed. Other keys go on, and so do jobs
+   * that have started. A pause that ends later stays.
+   *
+   * @throws {InvalidOptionError} if the job has no key.
+   * @throws {NotSupportedError} if the broker has no keys.
+   */
+  pauseKey(options?: PauseKeyOptions): Promise<void>;
   /**
    * Runs a part of the work once, and saves what it returns. When the job runs again, after a retry, a crash
    * or the end of a drain, the saved result is returned instead. Repeated names are numbered. A step that

@@ -26,6 +26,13 @@ import {
   listGroups,
 } from "../groups/lookup.ts";
 import { shownId } from "../names.ts";
+import {
+  type PausedKey,
+  type PauseKeyOptions,
+  pausedKeys,
+  pauseKey,
+  resumeKey,
+} from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import {
   actOnAll,
@@ -263,6 +270,29 @@ export class Producer {
    */
   resume(queue: QueueName, id: string): Promise<RunStatus> {
     return this.#jobs.resume(queue, id);
+  }
+
+  /**
+   * Starts no more jobs of this key, for a time or until `resumeKey`. A pause that ends later stays.
+   *
+   * @throws {NotSupportedError} when the broker has no keys. So do the next two methods.
+   * @throws {TooLargeError} when the queue has 1,000 paused keys.
+   */
+  async pauseKey(queue: QueueName, key: string, options?: PauseKeyOptions): Promise<void> {
+    const opened = await this.#queues.get(queue);
+    // A key can be paused before the queue's first job.
+    if (opened.opensOnEnqueue) await opened.open();
+    await pauseKey({ ...this.#target, queue: opened }, key, options);
+  }
+
+  /** Ends the pause of a key, if it has one. */
+  async resumeKey(queue: QueueName, key: string): Promise<void> {
+    await resumeKey({ ...this.#target, queue: await this.#existing.get(queue) }, key);
+  }
+
+  /** Returns the paused keys, and when their pauses end. */
+  async pausedKeys(queue: QueueName): Promise<readonly PausedKey[]> {
+    return pausedKeys({ ...this.#target, queue: await this.#existing.get(queue) });
   }
 
   /**

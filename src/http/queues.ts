@@ -11,11 +11,12 @@ import { toText } from "../define/body.ts";
 import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { LIMITS } from "../define/options.ts";
 import { readSaved } from "../define/saved.ts";
-import { mustSupport } from "../enqueue/new_jobs.ts";
+import { ID, mustSupport } from "../enqueue/new_jobs.ts";
 import { peekJobs } from "../enqueue/peek.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
 import { activityOf, type QueueActivity, type QueueReading } from "../history/activity.ts";
 import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
+import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
 import { toBase64 } from "../util/base64.ts";
@@ -72,7 +73,8 @@ export const CLEAR = options({
     v.minLength(1, 'at least one of "ready", "delayed", "dead" and "done"'),
   ),
 });
-export const PAUSE = options({ forMs: v.optional(whole(1, undefined, "whole milliseconds")) });
+export const PAUSE = options({ forMs: FOR_MS, key: v.optional(ID) });
+export const RESUME = options({ key: v.optional(ID) });
 const IN_BODY = "Options are JSON in the request's body";
 
 export interface QueueRouteOptions {
@@ -192,7 +194,11 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   routes.post("/queues/:queue/pause", async (c) => {
     assertNoParameters(c, IN_BODY);
     const queue = await registry.open(c.req.param("queue"));
-    const { forMs } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE, { for: "forMs" }));
+    const { forMs, key } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE, { for: "forMs" }));
+    if (key !== undefined) {
+      await pauseKey({ broker: registry.broker, queue, platform }, key, { forMs });
+      return c.json({ queue: queue.name, paused: true, forMs, key });
+    }
     const pause = supported(queue, "pause", queue.pause);
     if (forMs !== undefined) mustSupport(registry.broker, "rate", "forMs", "for a pause");
     await pause(forMs);
@@ -200,11 +206,23 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   });
 
   routes.post("/queues/:queue/resume", async (c) => {
+    assertNoParameters(c, IN_BODY);
+    const queue = await registry.open(c.req.param("queue"));
+    const { key } = await jsonOptionsOf(c.req.raw, RESUME);
+    if (key === undefined) await supported(queue, "resume", queue.resume)();
+    else await resumeKey({ broker: registry.broker, queue, platform }, key);
+    return c.json({ queue: queue.name, paused: false, key });
+  });
+
+  routes.get("/queues/:queue/paused-keys", async (c) => {
     assertNoParameters(c);
     const queue = await registry.open(c.req.param("queue"));
-    await supported(queue, "resume", queue.resume)();
-    return c.json({ queue: queue.name, paused: false });
+    return c.json({
+      queue: queue.name,
+      keys: await pausedKeys({ broker: registry.broker, queue, platform }),
+    });
   });
+  refuseOtherMethods(routes, "/queues/:queue/paused-keys", READ);
 
   routes.post("/queues/:queue/limits", async (c) => {
     assertNoParameters(c, IN_BODY);

@@ -7,7 +7,7 @@
 
 /**
  * Claims report the version of the record with this name. Once all declared schedules are stored, that
- * version begins with their digest, followed by `:` or `!`.
+ * version begins with their digest, followed by `:` or `!`. The core may add more to its end.
  */
 export const MAIN_RECORD = "main";
 /** The most records that one call reads or writes. */

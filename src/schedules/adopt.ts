@@ -8,6 +8,7 @@
  */
 import { type BrokerQueue, hasRecords, MAIN_RECORD, type NewJob, type QueueRecord } from "../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
+import { isManifest } from "../paused_keys/store.ts";
 import { type Entry, hasSameTimes, readEntry, recordName } from "./entry.ts";
 import { type Change, ScheduleStore, type StorePlatform } from "./store.ts";
 
@@ -24,9 +25,10 @@ export async function readUpgraded(
   for (;;) {
     const found = await store.named([MAIN_RECORD, ...names]);
     const main = found.get(MAIN_RECORD);
-    if (main !== undefined) return { main, records: names.flatMap((name) => found.get(name) ?? []) };
+    const version = main?.version;
+    if (isManifest(main)) return { main, records: names.flatMap((name) => found.get(name) ?? []) };
     await adoptAll(store);
-    await store.write([store.manifestChange(undefined, { history: [] })]);
+    await store.write([store.manifestChange(version, { history: [] })]);
   }
 }
 
@@ -38,7 +40,7 @@ export async function rescueSchedules(
 ): Promise<void> {
   if (!hasRecords(queue) || queue.lacksJobIndex || !STATES.some((state) => states.includes(state))) return;
   const store = new ScheduleStore(queue, platform);
-  if ((await store.named([MAIN_RECORD])).size === 0) await adoptAll(store);
+  if (!isManifest((await store.named([MAIN_RECORD])).get(MAIN_RECORD))) await adoptAll(store);
 }
 
 /** Searches the whole queue for schedules, and adopts them. */

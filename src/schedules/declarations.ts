@@ -4,6 +4,7 @@
  * @module
  */
 import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
+import { isManifest } from "../paused_keys/store.ts";
 import { adoptAll } from "./adopt.ts";
 import { DECLARED, isForgotten, readEntry, removed, type Template } from "./entry.ts";
 import { type Manifest, nextStep, type Phase, versionPrefix } from "./manifest.ts";
@@ -81,7 +82,7 @@ export class Declarations {
   async #read(isAbsent: boolean): Promise<Manifest> {
     const main = isAbsent ? undefined : (await this.#store.named([MAIN_RECORD])).get(MAIN_RECORD);
     this.#seen = main?.version;
-    if (main !== undefined) return JSON.parse(main.value);
+    if (isManifest(main)) return JSON.parse(main.value);
     await adoptAll(this.#store);
     // Noted at once, because a drain may have no request left for more.
     return (await this.#write([], { history: [] })) ?? (await this.#read(false));

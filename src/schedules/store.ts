@@ -13,6 +13,7 @@ import {
   type RecordQuery,
   type RecordWrite,
 } from "../broker.ts";
+import { markOf } from "../paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
 import type { Send } from "../workflow/pages.ts";
 import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
@@ -73,7 +74,7 @@ export class ScheduleStore {
   }
 
   manifestChange(ifVersion: string | undefined, manifest: Manifest, dueInMs?: number): Change {
-    const version = versionPrefix(manifest) + this.platform.randomId();
+    const version = versionPrefix(manifest) + this.platform.randomId() + markOf(ifVersion);
     return { write: { name: MAIN_RECORD, ifVersion, version, value: JSON.stringify(manifest), dueInMs } };
   }
 

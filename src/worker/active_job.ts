@@ -16,12 +16,14 @@ import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_opt
 import type { RunsWorkflows, Workflow } from "../define/workflow.ts";
 import { planFollowUps } from "../enqueue/new_groups.ts";
 import { mustSupport } from "../enqueue/new_jobs.ts";
+import { InvalidOptionError } from "../errors.ts";
 import { shownHeaders, tiesOf } from "../groups/headers.ts";
 import { JobCalls } from "../job_steps/job_calls.ts";
 import { never } from "../job_steps/steps/call.ts";
 import { reportSkipped } from "../job_steps/steps/skipped.ts";
 import type { Steps } from "../job_steps/steps/steps.ts";
 import { shownId } from "../names.ts";
+import type { PauseKeyOptions } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import { tagsOf } from "../run_list/entries.ts";
 import { storedForm } from "../streams/chunks.ts";
@@ -216,6 +218,13 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     }
     this.spending?.countRequest(true);
     await this.#context.pause(forMs);
+  }
+
+  async pauseKey(options: PauseKeyOptions = {}): Promise<void> {
+    const { key } = this;
+    if (key === undefined)
+      throw new InvalidOptionError(`Job ${this.id} has no key to pause. Use job.pauseQueue`);
+    await this.#context.pauseKey(key, options, () => this.spending?.countRequest(true));
   }
 
   step<T>(name: string, run: () => unknown, options?: StepOptions): Promise<T> {

@@ -213,7 +213,9 @@ export interface QueueStats extends QueueCounters {
 
 /** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
 export function reportedAs(verdict: Verdict): Verdict["kind"] {
-  return verdict.kind === "retry" && verdict.wait !== undefined ? "release" : verdict.kind;
+  return verdict.kind === "retry" && (verdict.wait ?? verdict.keepsTurn) !== undefined
+    ? "release"
+    : verdict.kind;
 }
 
 /** The counter of each verdict. */

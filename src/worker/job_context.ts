@@ -7,6 +7,7 @@ import type { Broker, BrokerQueue, RecordPage, RecordQuery, Signal } from "../br
 import type { LogSink } from "../define/log.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
+import type { PauseKeyOptions } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import type { JobBudget } from "./job_budget.ts";
 
@@ -27,6 +28,8 @@ export interface JobContext<Job = never> {
   readonly budget: JobBudget | undefined;
   /** Pauses the queue for a time, for all workers. */
   pause(forMs: number): Promise<void>;
+  /** Pauses a key for all workers. Calls `countRequest` before each request. */
+  pauseKey(key: string, options: PauseKeyOptions, countRequest: () => void): Promise<void>;
   /** Has the broker store what a job saved, within this time. */
   save(job: Job, withinMs: number): void;
   /** Undefined if the broker cannot publish. */

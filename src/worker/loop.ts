@@ -379,6 +379,7 @@ export class WorkerLoop implements JobRunner {
       deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
       budget,
       pause: (forMs) => outsideHandlers(platform, () => consumer.pause(forMs)),
+      pauseKey: (...pause) => outsideHandlers(platform, () => consumer.keys.pause(...pause)),
       save: (job, withinMs) => consumer.save(job, withinMs),
       publish:
         queue.publish &&

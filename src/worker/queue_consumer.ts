@@ -32,6 +32,7 @@ import type { Action, PlannedClaim } from "./decide.ts";
 import { reportedAs } from "./events.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import { OutOfBudgetError } from "./job_budget.ts";
+import { KeyGate } from "./key_gate.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { Claim, HeldJob, Lease, OutgoingSave, OutgoingVerdict, Request } from "./records.ts";
@@ -57,6 +58,7 @@ export interface QueueConsumerDeps extends HandlerRunnerDeps {
 export class QueueConsumer {
   readonly state: QueueState;
   readonly handlers: HandlerRunner;
+  readonly keys: KeyGate;
   readonly #deps: QueueConsumerDeps;
   readonly #schedules: ScheduleLink;
   readonly #leaseIds: NumberedIds;
@@ -75,6 +77,7 @@ export class QueueConsumer {
     this.#deps = deps;
     this.state = deps.state;
     this.handlers = new HandlerRunner(deps);
+    this.keys = new KeyGate(deps);
     this.#schedules = new ScheduleLink(deps);
     this.#leaseIds = new NumberedIds(deps.leasePrefix + deps.platform.randomId());
   }
@@ -194,12 +197,16 @@ export class QueueConsumer {
     // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
     const canRide = this.#failures === 0 && abandon === undefined;
     const history = canRide ? this.#deps.recorder?.sendWith(request, now) : undefined;
+    const fail = (error: unknown): void => this.#failed(request, asError(error));
     sendRequest(queue, broker, history ? "exchange" : verb, request, signal, memo, history?.write).then(
       (reply) => {
         history?.confirm(reply.history);
-        this.#answered(request, reply);
+        const reading = reply.claimed && this.keys.refresh(reply.claimed);
+        // If that fails, the request is sent again and brings the same jobs.
+        if (reading) reading.then(() => this.#answered(request, reply), fail);
+        else this.#answered(request, reply);
       },
-      (error: unknown) => this.#failed(request, asError(error)),
+      fail,
     );
   }
 
@@ -256,6 +263,8 @@ export class QueueConsumer {
     const membership = job.delivery.headers[MEMBER_HEADER];
     if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
       state.worker.pollAgain(readMembership(membership).target);
+    // The next claim shows that a blocker's record is due.
+    if (verdict.kind === "retry" && verdict.keepsTurn) state.pollNow();
     if (verdict.kind === "retry")
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }
@@ -311,6 +320,7 @@ export class QueueConsumer {
         if (this.#schedules.adopts(job) || this.handlers.finishUnrun(job, now)) continue;
         (job.isLastChance ? state.lastChances : state.waiting).push(job);
       }
+      this.keys.putBack(now);
     }
     joinAloneLine(state, got);
 

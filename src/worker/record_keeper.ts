@@ -1,11 +1,12 @@
 /**
  * Handles the due records of one queue, beside its consumer. It makes no request unless a claim's reply shows
- * that one is due. This class knows the records of runs. The keeper of `eddy/schedules` adds schedules.
+ * that one is due. This class knows those of runs and paused keys. `eddy/schedules` adds schedules.
  *
  * @module
  */
 import type { BrokerQueue, RecordPage, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
+import { tendBlockers } from "../paused_keys/blockers.ts";
 import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
 import type { Send } from "../workflow/pages.ts";
 import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
@@ -88,10 +89,11 @@ export class RecordKeeper implements ScheduleKeeper {
     host.failed(error, givesUp ? undefined : pauseMs);
   }
 
-  protected readonly sweep = (due: RecordPage): Promise<boolean> => {
+  protected readonly sweep = async (due: RecordPage): Promise<boolean> => {
     const { platform, log } = this.context;
     const keepDoneMs = this.#host?.keepDoneMs;
-    return sweepDue({ queue: this.#queue, send: this.send, now: platform.wallNow(), keepDoneMs, log }, due);
+    const deps = { queue: this.#queue, send: this.send, platform, now: platform.wallNow(), keepDoneMs, log };
+    return (await tendBlockers(deps, due.records)) && sweepDue(deps, due);
   };
 
   protected readonly send: Send = async (verb, call, requests = 1) => {

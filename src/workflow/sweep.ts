@@ -16,6 +16,7 @@ import {
 import type { LogSink } from "../define/log.ts";
 import { readSaved } from "../define/saved.ts";
 import { shownId } from "../names.ts";
+import { PAUSES } from "../paused_keys/store.ts";
 import { DUE } from "../run_list/due.ts";
 import { unlistCleared } from "../run_list/removal.ts";
 import { sweepList } from "../run_list/sweep.ts";
@@ -48,9 +49,9 @@ export interface SweepDeps {
   readonly log?: LogSink | undefined;
 }
 
-/** True for a due record that belongs to runs, and not to a schedule. */
+/** True for a due record that belongs to runs or to paused keys, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
-  return [OWNERS.after, DUE, KEPT_PREFIX].some((prefix) => name.startsWith(prefix));
+  return [OWNERS.after, DUE, KEPT_PREFIX, PAUSES].some((prefix) => name.startsWith(prefix));
 }
 
 /** Handles some of the due records of runs. Returns false if another worker is doing the same. */

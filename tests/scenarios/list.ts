@@ -8,6 +8,7 @@ import * as v from "valibot";
 import { jobFor, PermanentError, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
 import { GROUP_SCENARIOS } from "./groups.ts";
+import { KEY_SCENARIOS } from "./keys.ts";
 import { LOOKUP_SCENARIOS } from "./lookups.ts";
 import type { App, Scenario } from "./scenario.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
@@ -275,6 +276,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   ...GROUP_SCENARIOS,
   ...WAIT_SCENARIOS,
+  ...KEY_SCENARIOS,
   ...LOOKUP_SCENARIOS,
   ...WORKFLOW_SCENARIOS,
   {

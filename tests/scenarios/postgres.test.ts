@@ -1,5 +1,6 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
+import { KEY_SCENARIOS } from "./keys.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
 import { WAIT_SCENARIOS } from "./waits.ts";
@@ -12,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => engine?.stop());
 
 for (const mode of MODES) {
-  testScenarios("Postgres", mode, [...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
+  testScenarios("Postgres", mode, [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
     const sql = engine.client(1);
     await sql`drop schema if exists eddy cascade`;
     await sql.end();

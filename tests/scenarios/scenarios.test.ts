@@ -8,6 +8,7 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { testInWorkerd } from "./in_workerd.ts";
+import { KEY_SCENARIOS } from "./keys.ts";
 import { SCENARIOS } from "./list.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
@@ -19,12 +20,12 @@ afterAll(() => rmSync(folder, { recursive: true }));
 
 const sqlite = () => new SqliteBroker({ database: bunSqlite({ file: join(folder, crypto.randomUUID()) }) });
 testScenarios("SQLite", "a long-lived worker", SCENARIOS, sqlite);
-testScenarios("SQLite", "drains", [...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], sqlite);
+testScenarios("SQLite", "drains", [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], sqlite);
 for (const mode of MODES)
   testScenarios(
     "memory",
     mode,
-    WAIT_SCENARIOS,
+    [...KEY_SCENARIOS, ...WAIT_SCENARIOS],
     () => new MemoryBroker({ now: () => performance.now(), wallNow: Date.now }),
   );
 

@@ -21,7 +21,7 @@ import { LIST_GROUPS } from "../../src/http/groups.ts";
 import { HISTORY } from "../../src/http/history_route.ts";
 import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { SHARD } from "../../src/http/monitoring.ts";
-import { CLEAR, LIST, PAUSE, PEEK, REDRIVE } from "../../src/http/queues.ts";
+import { CLEAR, LIST, PAUSE, PEEK, REDRIVE, RESUME } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
 import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
 import { MESSAGE } from "../../src/http/signals.ts";
@@ -331,16 +331,24 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "POST /v1/queues/{queue}/pause": {
     id: "pauseQueue",
     tag: "Queues",
-    summary: "Starts no more jobs of the queue, until it is resumed or `forMs` have passed",
+    summary: "Starts no more jobs of the queue or of one `key`, until it is resumed or `forMs` have passed",
     options: PAUSE,
     responses: { 200: response.PAUSED },
-    errors: ["not-supported"],
+    errors: ["not-supported", "too-large"],
   },
   "POST /v1/queues/{queue}/resume": {
     id: "resumeQueue",
     tag: "Queues",
-    summary: "Ends a pause",
+    summary: "Ends the pause of the queue, or of one `key`",
+    options: RESUME,
     responses: { 200: response.PAUSED },
+    errors: ["not-supported"],
+  },
+  "GET /v1/queues/{queue}/paused-keys": {
+    id: "listPausedKeys",
+    tag: "Queues",
+    summary: "Returns the queue's paused keys",
+    responses: { 200: response.PAUSED_KEYS },
     errors: ["not-supported"],
   },
   "POST /v1/queues/{queue}/limits": {

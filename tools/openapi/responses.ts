@@ -462,7 +462,11 @@ export const JOBS = v.object({ queue: text, state: STATE, jobs: v.array(LISTED_J
 export const SCHEDULES = v.object({ queue: text, schedules: v.array(SCHEDULE) });
 export const REDRIVEN = v.object({ queue: text, ...redriven, absent: v.optional(redriven.absent) });
 export const CLEARED = v.object({ queue: text, cleared: described(count, "The number of deleted jobs") });
-export const PAUSED = v.object({ queue: text, paused: flag, forMs: v.optional(ms) });
+export const PAUSED = v.object({ queue: text, paused: flag, forMs: v.optional(ms), key: v.optional(text) });
+export const PAUSED_KEYS = v.object({
+  queue: text,
+  keys: v.array(v.object({ key: text, until: v.optional(time) })),
+});
 export const LIMITED = v.object({ queue: text, rules: RULES });
 export const ENQUEUED_BATCH = v.object({ jobs: v.array(ENQUEUED) });
 export const CHANGED_JOB = v.object({

@@ -1,0 +1,48 @@
+/**
+ * Wakes the blockers of keys that were resumed early. Workers call it when records of pauses are due.
+ *
+ * A verdict cannot check that its key is still paused. So it reports its blocker in a record that is due at
+ * once, and the blocker moves from there into the record of the pauses. A resume in between is a conflict.
+ *
+ * @module
+ */
+import type { BrokerQueue, QueueRecord } from "../broker.ts";
+import { type Blocker, PAUSES, type PauseStore, readPauses, wakeAt, writePauses } from "./store.ts";
+
+/** One call handles this many, so that a short drain gets to write. */
+const MOST_WAKES = 4;
+const MOST_REPORTS = 500;
+
+/** Takes all records that are due. Returns false if another worker is doing the same. */
+export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[]): Promise<boolean> {
+  const own = due.filter(({ name }) => name.startsWith(PAUSES));
+  if (own.length === 0) return true;
+  const reports = own.filter(({ name }) => name !== PAUSES).slice(0, MOST_REPORTS);
+  const pauses = await readPauses(store);
+  const texts = [...pauses.blockers.map((one) => JSON.stringify(one)), ...reports.map(({ value }) => value)];
+  const all = new Set([...new Set(texts)].map((text): Blocker => JSON.parse(text)));
+  const now = store.platform.wallNow();
+  const early = [...all].filter((blocker) => blocker.until > now && wakeAt(pauses, blocker) <= now);
+  for (const blocker of early.slice(0, MOST_WAKES)) {
+    blocker.hiddenUntil = await wake(store, blocker, now);
+    if (blocker.hiddenUntil === undefined) all.delete(blocker);
+  }
+  const deletes = reports.map((one) => ({ ...one, ifVersion: one.version, value: undefined }));
+  return (await writePauses(store, { ...pauses, blockers: [...all] }, deletes)) !== undefined;
+}
+
+/**
+ * The job may have been cancelled or replaced, and several jobs can have its id. So this wakes only those that
+ * are due at about the end of the pause. If it meets another one, it returns when to try again.
+ */
+async function wake({ queue, send }: PauseStore, blocker: Blocker, now: number): Promise<number | undefined> {
+  const { id, key, until } = blocker;
+  // The delay began when the verdict arrived, and on the broker's clock.
+  const slackMs = 5_000 + (until - now) / 100;
+  for (;;) {
+    const job = await send("find", () => (queue as Required<BrokerQueue>).find(id, ["delayed"]));
+    if (job?.dueAt === undefined) return undefined;
+    if (job.key !== key || Math.abs(job.dueAt - until) > slackMs) return Math.max(job.dueAt, now + 1_000);
+    await send("runNow", () => (queue as Required<BrokerQueue>).runNow(id));
+  }
+}
