@@ -7,6 +7,7 @@ import type { Platform } from "../src/platform.ts";
 import type { EnvFiles } from "./env_files.ts";
 import type { Flags, ParsedArgs } from "./flags.ts";
 import type { Io } from "./io.ts";
+import type { PartitionChoice } from "./partitions/choice.ts";
 import type { Shell } from "./shell.ts";
 
 /** The runtime, streams and environment that a command runs with. */
@@ -16,6 +17,9 @@ export interface Context {
   readonly platform: Platform;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly envFiles?: EnvFiles;
+  readonly partition?: PartitionChoice | undefined;
+  /** Keeps a result for the command's `printSum`. Only set while it runs in every partition. */
+  readonly addToSum?: (part: unknown) => void;
   /**
    * Registers a text that is printed if a second signal ends the process. Returns a function that removes it.
    */
@@ -35,6 +39,12 @@ export interface Command<F extends Flags = Flags> {
   readonly flags: F;
   /** Options in the worker's file that users may look for among the flags. */
   readonly fileOptions?: readonly string[];
+  /** True if the command runs once in each partition. Otherwise it needs a flag that chooses one. */
+  inEveryPartition?(args: ParsedArgs<F>): boolean;
+  /** True if `--json` prints any number of values, one per line. */
+  readonly printsJsonLines?: boolean | undefined;
+  /** Prints the sum of what the partitions have passed to `addToSum`. */
+  printSum?(io: Io, parts: ReadonlyMap<string, unknown>): void;
   /** Runs the command and returns the exit code. An error is printed, and becomes 2 (`UsageError`) or 1. */
   run(context: Context, args: ParsedArgs<F>): Promise<number>;
 }

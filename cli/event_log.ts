@@ -6,6 +6,7 @@
 
 import type { LogSink } from "../src/define/log.ts";
 import { BrokerRefusedError } from "../src/errors.ts";
+import { logIn } from "../src/partitions/definition.ts";
 import type { Platform } from "../src/platform.ts";
 import type { EddyEvent } from "../src/worker/events.ts";
 import { JobTotals } from "./job_totals.ts";
@@ -16,16 +17,26 @@ const FIELD = { ack: "acked", retry: "retried", dead: "dead", release: "released
 export class EventLog {
   readonly #log: LogSink;
   readonly #totals: JobTotals;
+  readonly #platform: Pick<Platform, "now" | "setTimer">;
+  readonly #partitions = new Map<string, EventLog>();
   #loggedRefusal = false;
 
   constructor(platform: Pick<Platform, "now" | "setTimer">, log: LogSink) {
+    this.#platform = platform;
     this.#log = log;
     this.#totals = new JobTotals(platform, log);
   }
 
+  /** Returns a new log for a partition's worker. Its lines name the partition. */
+  in(partition: string): EventLog {
+    const own = new EventLog(this.#platform, logIn(partition, this.#log));
+    this.#partitions.set(partition, own);
+    return own;
+  }
+
   /** Returns the last line after a second signal: how many jobs the process still holds. */
   heldBehind(): string {
-    const { held } = this.#totals;
+    const held = [this, ...this.#partitions.values()].reduce((sum, one) => sum + one.#totals.held, 0);
     if (held === 0) return "Ended at once. No job was running";
     return held === 1
       ? "Ended at once. 1 job runs again when its lease expires"
@@ -93,7 +104,7 @@ export class EventLog {
 
   /** Logs what is not logged yet. May be called twice. */
   close(): void {
-    this.#totals.close();
+    for (const one of [this, ...this.#partitions.values()]) one.#totals.close();
   }
 
   #finished(event: EddyEvent & { type: "finished" }): void {

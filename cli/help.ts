@@ -6,6 +6,7 @@
 import { BROKER_HELP, type Command, MISUSED } from "./command.ts";
 import { ENV_FLAGS } from "./env_files.ts";
 import { currentFlags, type Flag, type Flags } from "./flags.ts";
+import { keyFlagOf, PARTITION_FLAGS } from "./partitions/choice.ts";
 import type { Shell } from "./shell.ts";
 
 /** The commands with a script in package.json and a task in deno.json. The others run as `eddy COMMAND`. */
@@ -29,7 +30,7 @@ export function commandHelp(command: Command, words: Words): string {
   const exits = Object.entries({ ...command.exits, [MISUSED]: "invalid usage" });
   const brokers =
     "broker" in command.flags
-      ? `Brokers, their credentials and --env-file: see \`${words.start.any} --help\`.`
+      ? `Brokers, their credentials, --partition, --${keyFlagOf(command.flags)} and --env-file: see \`${words.start.any} --help\`.`
       : "";
   return [
     command.summary,
@@ -62,6 +63,9 @@ ${columns(lines)}
 
 Flags of every command:
 ${columns(flagRows(ENV_FLAGS))}
+
+Flags for an app with partitions (in pause, --for is --for-key):
+${columns(flagRows(PARTITION_FLAGS))}
 
 ${BROKER_HELP}
 

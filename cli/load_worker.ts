@@ -9,6 +9,7 @@ import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Jobs } from "../runtimes/app/jobs.ts";
 import type { JobsOptions } from "../runtimes/app/options.ts";
+import type { Partitions } from "../runtimes/app/partition_options.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";
 import { describeThrown } from "../src/errors.ts";
 import { asError } from "../src/util/async.ts";
@@ -113,6 +114,18 @@ export function brokerOfWorker({ shell }: Context): string | undefined {
   throw new UsageError("The worker's file creates its broker in a function. Pass its URL with --broker");
 }
 
+/** The option `partitions` of the `createJobs` that a command has loaded. */
+const partitionOptions = new WeakMap<Context["shell"], Partitions | undefined>();
+
+export function partitionsOfWorker({ shell }: Context): Partitions | undefined {
+  return partitionOptions.get(shell);
+}
+
+/** Returns a context in which the worker's file chooses no broker. Its options are kept by the shell. */
+export function withoutWorker(context: Context): Context {
+  return { ...context, shell: { ...context.shell }, partition: undefined };
+}
+
 function isJobs(value: unknown): value is Jobs {
   return (value as Partial<Jobs> | null)?.kind === "eddy-jobs";
 }
@@ -121,10 +134,9 @@ async function exportOf(file: string, { env, shell }: Context): Promise<unknown>
   const importNatively = () => import(pathToFileURL(file).href);
   const loading = shell.importFile?.(file, importNatively) ?? importNatively();
   const module = (await loading) as { default?: unknown };
-  const jobs = isDefinition(module.default)
-    ? undefined
-    : [module.default, ...Object.values(module)].find(isJobs);
-  if (jobs !== undefined && typeof module.default !== "function") {
+  const jobs = [module.default, ...Object.values(module)].find(isJobs);
+  partitionOptions.set(shell, jobs?.partitionsOption());
+  if (jobs !== undefined && !isDefinition(module.default) && typeof module.default !== "function") {
     brokerOptions.set(shell, jobs.brokerOption());
     return jobs.worker();
   }

@@ -69,6 +69,9 @@ export interface QueueCommand<F extends Flags> {
   readonly exits?: Readonly<Record<number, string>>;
   /** The flags that only this command has. */
   readonly flags?: F;
+  /** True if it is about the whole queue when no argument follows `QUEUE`. It then runs in every partition. */
+  readonly isForWholeQueue?: boolean;
+  readonly printsJsonLines?: boolean;
   /** True to create a missing file or queue. By default a missing one is an error. */
   makes?(args: QueueArgs<F>): boolean;
   /** Throws a `UsageError` if the command line is wrong. Called before the broker is opened. */
@@ -90,6 +93,8 @@ export function defineQueueCommand<const F extends Flags = Record<never, never>>
     about: command.about,
     exits: { 0: "success", 1: FAILED_HELP, ...command.exits },
     flags,
+    inEveryPartition: ({ positionals }) => command.isForWholeQueue === true && positionals.length === 1,
+    printsJsonLines: command.printsJsonLines,
     async run(context, { flags: given, positionals }) {
       const [name, ...others] = positionals;
       if (others.length > 0 && rest === undefined) {

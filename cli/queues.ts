@@ -22,6 +22,8 @@ import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";
 import { brokerOfWorker, loadWorker, WORKER_FILES } from "./load_worker.ts";
+import { chosenPartitions, withPartitions } from "./partitions/brokers.ts";
+import { PartitionNeeded } from "./partitions/choice.ts";
 import { printable } from "./printable.ts";
 
 /**
@@ -30,6 +32,7 @@ import { printable } from "./printable.ts";
  * @param onWarning receives reasons why the broker could lose jobs, such as a Redis without an append-only
  * file. Ignored by default, because most commands do not enqueue.
  * @throws {UsageError} when `--broker` cannot be used.
+ * @throws {PartitionNeeded} when the worker has partitions, and none is chosen.
  */
 export async function withBroker<T>(
   context: Context,
@@ -37,6 +40,21 @@ export async function withBroker<T>(
   use: (broker: Broker, spec: BrokerSpec) => Promise<T>,
   onWarning: (text: string) => void = () => {},
 ): Promise<T> {
+  const partitions = chosenPartitions(context, flag);
+  if (partitions !== undefined) {
+    if (context.partition === undefined) throw new PartitionNeeded(partitions.names);
+    const name = partitions.names[0] as string;
+    return await withPartitions(
+      context,
+      partitions,
+      async ({ admit, open }) => {
+        await admit(name);
+        const { broker, spec } = await open(name);
+        return await use(broker, spec);
+      },
+      (text) => onWarning(text),
+    );
+  }
   const spec = chosen(flag ?? brokerOfWorker(context), context.env);
   const broker = await connectBroker(spec, context.shell, onWarning);
   try {

@@ -9,7 +9,8 @@ import type { DoctorReport } from "../src/doctor/doctor.ts";
 import { isToken } from "../src/http/auth.ts";
 import type { Context } from "./command.ts";
 import { UsageError } from "./flags.ts";
-import { LOGIN_ADVICE, mayBeLogin } from "./store/api.ts";
+import { PartitionNeeded } from "./partitions/choice.ts";
+import { LOGIN_ADVICE, mayBeLogin, urlIn } from "./store/api.ts";
 
 /** The findings about a store. The broker is null if the API did not name it. */
 export interface Diagnosis {
@@ -33,6 +34,7 @@ const REPORT = v.object({
   ),
   cursor: v.optional(v.number()),
 });
+const PARTITIONED = v.object({ code: v.literal("partition-required"), partitions: v.array(v.string()) });
 const NOT_CONFIGURED = v.object({ code: v.literal("not-configured"), error: v.string() });
 
 /**
@@ -40,8 +42,11 @@ const NOT_CONFIGURED = v.object({ code: v.literal("not-configured"), error: v.st
  *
  * @throws {UsageError} if the address or the token is malformed.
  */
-export async function remoteDoctor(address: string, { env, platform }: Context): Promise<Diagnosis> {
-  const url = routeOf(address);
+export async function remoteDoctor(
+  address: string,
+  { env, platform, partition }: Context,
+): Promise<Diagnosis> {
+  const url = routeOf(address, partition);
   const token = env.EDDY_HTTP_TOKEN || env.EDDY_TOKEN;
   if (token && !isToken(token))
     throw new UsageError("Invalid EDDY_HTTP_TOKEN or EDDY_TOKEN: expected printable ASCII without spaces");
@@ -71,13 +76,13 @@ export async function remoteDoctor(address: string, { env, platform }: Context):
   return { target: url.origin, broker: last?.broker ?? null, findings };
 }
 
-function routeOf(address: string): URL {
+function routeOf(address: string, partition: Context["partition"]): URL {
   if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
     throw new UsageError("Invalid --url: expected the address of the HTTP API, such as https://HOST");
   const url = new URL(address);
   if (url.username !== "" || url.password !== "")
     throw new UsageError("Invalid --url: it contains credentials. Put the token into EDDY_HTTP_TOKEN");
-  url.pathname = `${url.pathname.replace(/\/+$/, "")}/v1/doctor`;
+  url.pathname = `${urlIn(partition, url).pathname.replace(/\/+$/, "")}/v1/doctor`;
   return url;
 }
 
@@ -85,6 +90,7 @@ function routeOf(address: string): URL {
 async function read(response: Response): Promise<DoctorReport | Finding> {
   const body: unknown = await response.json().catch(() => undefined);
   if (response.ok && v.is(REPORT, body)) return body;
+  if (v.is(PARTITIONED, body)) throw new PartitionNeeded(body.partitions);
   if (v.is(NOT_CONFIGURED, body)) return failed("api", body.error);
   const { status } = response;
   const advice = mayBeLogin(status, Object(body)) ? `. ${LOGIN_ADVICE}` : "";

@@ -3,16 +3,15 @@
  *
  * @module
  */
-import { isEddyError, noError } from "../src/errors.ts";
 import { didYouMean, isPlain } from "../src/util/validate.ts";
-import { type Command, type Context, FAILED, MISUSED } from "./command.ts";
+import { type Command, type Context, MISUSED } from "./command.ts";
 import { ENV_FLAGS, loadEnvFiles } from "./env_files.ts";
-import { CommandError, parseFlags, UsageError } from "./flags.ts";
-import { commandHelp, invocation, overview } from "./help.ts";
-import { InputError } from "./io.ts";
+import { parseFlags } from "./flags.ts";
+import { commandHelp, overview } from "./help.ts";
+import { withPartitionFlags } from "./partitions/choice.ts";
+import { runInPartitions } from "./partitions/run.ts";
 import { printable } from "./printable.ts";
-import { placesOf } from "./stack_trace.ts";
-import { StoppedError } from "./stop_signal.ts";
+import { report } from "./report.ts";
 import { VERSION } from "./version.ts";
 
 /** Loads each command by its name. */
@@ -50,9 +49,13 @@ export async function runCommand(
       io.out(commandHelp(command, context.shell));
       return 0;
     }
-    const parsed = parseFlags({ ...command.flags, ...ENV_FLAGS }, rest, command.fileOptions);
+    const parsed = parseFlags(
+      { ...withPartitionFlags(command.flags), ...ENV_FLAGS },
+      rest,
+      command.fileOptions,
+    );
     const envFiles = await loadEnvFiles(parsed.flags, context.shell, io);
-    return await command.run({ ...context, envFiles }, parsed);
+    return await runInPartitions(command, { ...context, envFiles }, parsed);
   } catch (error) {
     return report(error, name, context);
   }
@@ -67,62 +70,4 @@ function wrongCommand(name: string, known: readonly string[]): string {
 function asksForHelp(args: readonly string[]): boolean {
   const end = args.indexOf("--");
   return args.slice(0, end < 0 ? undefined : end).some((arg) => arg === "--help" || arg === "-h");
-}
-
-/** Prints an error and returns the exit code. */
-function report(error: unknown, name: string, { io, shell }: Context): number {
-  if (error instanceof UsageError) {
-    io.err(printable(error.message));
-    io.err(`See \`${invocation(name, shell)} --help\`.`);
-    return MISUSED;
-  }
-  const lines = linesOf(error);
-  for (const line of lines) io.err(printable(line));
-  // Users of a script cannot pass Deno's flags themselves, so they get a hint that fits the script.
-  const flags = new Set(lines.join(" ").match(/--allow-[a-z]+/g));
-  if (flags.size > 0 && shell.permissionHint !== undefined)
-    io.err(shell.permissionHint(name, [...flags].join(" and ")));
-  return error instanceof StoppedError ? error.code : FAILED;
-}
-
-/** The end of Deno's message about a missing permission. It only helps users who typed `deno run`. */
-const RUN_AGAIN = /, run again with the (--allow-[a-z]+) flag/;
-
-/**
- * Returns an error as lines for the user. Eddy's own errors show their message, and system errors their code,
- * call and path. Other errors show only their class and stack, because their message may contain a job's body
- * or a token.
- */
-function linesOf(error: unknown): string[] {
-  if (isEddyError(error) || error instanceof StoppedError || error instanceof InputError) {
-    return [error.message];
-  }
-  if (error instanceof CommandError) return [error.message, ...stackOf(error.cause)];
-  if (!(error instanceof Error)) return [`Failed: ${noError(error)}`];
-  // Deno's message names the file, variable or host.
-  if (error.name === "NotCapable") {
-    return [`Missing permission: ${error.message.replace(RUN_AGAIN, " ($1)")}`];
-  }
-  const failed = systemFault(error) ?? `${classOf(error)} in Eddy or in the worker's code`;
-  return [`Failed: ${failed}`, ...stackOf(error)];
-}
-
-/** Returns an error's stack as lines. Empty for Eddy's own errors, whose messages say enough. */
-function stackOf(error: unknown): string[] {
-  return isEddyError(error) ? [] : placesOf(error).map((place) => `    at ${place}`);
-}
-
-/** Returns the text for an error of the operating system: `ENOENT: open the/path`. */
-function systemFault(error: Error): string | undefined {
-  const { code, syscall, path } = error as { code?: unknown; syscall?: unknown; path?: unknown };
-  if (typeof code !== "string" || !/^E[A-Z0-9]+$/.test(code)) return undefined;
-  const call = [syscall, path].filter((part) => typeof part === "string" && part !== "").join(" ");
-  return call === "" ? code : `${code}: ${call}`;
-}
-
-/** Returns the name of an error's class, or its `name` if the class is just `Error`. */
-function classOf(error: Error): string {
-  const name = error.constructor?.name ?? "";
-  const said = name === "" || name === "Error" ? error.name : name;
-  return /^[\w$.]{1,100}$/.test(said) ? said : "Error";
 }

@@ -35,6 +35,7 @@ still comes from FILE.`,
     url: URL_FLAG,
     json: JSON_FLAG,
   },
+  inEveryPartition: () => true,
   async run(context, { flags, positionals }) {
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
     const api = chosenApi(flags, context);

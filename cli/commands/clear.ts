@@ -12,6 +12,7 @@ export default defineQueueCommand({
   summary: "Delete all jobs of a state",
   about:
     "Deleted jobs cannot be restored, and the steps of a run are not undone. Running jobs are not affected.",
+  isForWholeQueue: true,
   flags: {
     state: {
       kind: "list",

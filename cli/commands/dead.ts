@@ -11,6 +11,8 @@ export default defineQueueCommand({
   summary: "Show dead letters and why they failed",
   about:
     "The oldest comes first, or with --newest the newest. `redrive` requeues dead letters, `clear --state failed` deletes them.",
+  isForWholeQueue: true,
+  printsJsonLines: true,
   flags: { ...PEEK_FLAGS, newest: { kind: "switch", help: "show the newest first" } },
   run: (at, { flags }) => peekAt("dead", at, flags),
 });

@@ -31,6 +31,7 @@ from EDDY_HTTP_TOKEN, or else from EDDY_TOKEN.`,
     strict: { kind: "switch", help: "treat warnings as failures" },
     ...QUEUE_FLAGS,
   },
+  inEveryPartition: () => true,
   async run(context, { flags, positionals }) {
     if (positionals.length > 0) throw new UsageError("Too many arguments: use --broker or --url");
     if (flags.url !== undefined && (flags.broker ?? flags.worker) !== undefined)

@@ -25,10 +25,13 @@ import { EventLog } from "../event_log.ts";
 import { millisecondsAlias, UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
 import { printingLog } from "../log.ts";
+import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
+import { PartitionNeeded } from "../partitions/choice.ts";
+import { type Drained, drainOpened, drainRemote } from "../partitions/drain.ts";
 import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { checkSources, defineQueue, openQueue, withBroker } from "../queues.ts";
-import { chosenApi, request } from "../store/api.ts";
+import { type Api, chosenApi, request } from "../store/api.ts";
 import { logStrayFaults } from "../stray_faults.ts";
 
 /** The exit code if ready jobs are left, whatever keeps them back. */
@@ -86,15 +89,26 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
       maxJobs: flags["max-jobs"],
     };
     const queues = flags.queue.length === 0 ? undefined : flags.queue;
-    const finish = (report: DrainReport) => {
+    const finish = ({ report, hasFailed }: Drained) => {
+      if (report === undefined) return FAILED;
       io.out(flags.json ? JSON.stringify(report) : readable(report));
-      return exitCode(report);
+      return hasFailed ? FAILED : exitCode(report);
     };
-    const api = chosenApi(flags, context);
-    if (api !== undefined) {
+    if (chosenApi(flags, context) !== undefined) {
       if (positionals.length > 0) throw new UsageError("Use either --url or FILE, not both");
       const body = { ...budget, queues };
-      return finish(await request<DrainReport>(api, "/drain", { expects: "stopped", body, signal: null }));
+      const ask = (at: Context): Promise<DrainReport> =>
+        request<DrainReport>(chosenApi(flags, at) as Api, "/drain", {
+          expects: "stopped",
+          body,
+          signal: null,
+        });
+      try {
+        return finish({ report: await ask(context) });
+      } catch (error) {
+        if (!(error instanceof PartitionNeeded)) throw error;
+        return finish(await drainRemote(context, error.names, ask));
+      }
     }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);
     for (const name of flags.queue) defineQueue(name, definition);
@@ -111,6 +125,18 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
     const forget = platform.onStop((reason) => stop.abort(reason));
     const forgetWords = context.atSecondSignal(() => events.heldBehind());
     try {
+      const partitions = chosenPartitions(context, flags.broker);
+      if (partitions !== undefined) {
+        const deps = { platform, log, signal: stop.signal, budget, queues };
+        const drained = await withPartitions(
+          context,
+          partitions,
+          (opened) => drainOpened(context, opened, definition, deps, events),
+          (text, partition) => log("warn", text, { partition }),
+        );
+        events.close();
+        return finish(drained);
+      }
       const report = await withBroker(
         context,
         flags.broker,
@@ -134,7 +160,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
         (text) => log("warn", text, {}),
       );
       events.close();
-      return finish(report);
+      return finish({ report });
     } catch (error) {
       if (!(error instanceof BrokerRefusedError) || !events.loggedRefusal) throw asMisuse(error);
       io.err("Stopped: the broker refused the worker. See the log");

@@ -20,6 +20,7 @@ export default defineQueueCommand({
   summary: "Show the groups that have not ended",
   about: "Shows all groups whose members were enqueued to QUEUE, or the one with this ID.",
   exits: { 1: `the queue has no such group, or the command ${FAILED_HELP}` },
+  isForWholeQueue: true,
   flags: { cancel: { kind: "switch", help: "drop the group and its whenDone job; its members go on" } },
   check(args) {
     if (args.flags.cancel || args.rest.length > 0) ONE_ID.check(args);

@@ -12,6 +12,8 @@ export default defineQueueCommand({
   summary: "Show jobs without claiming them",
   about:
     "The job that would be claimed first comes first. Jobs that sleep, wait or retry are among the delayed ones.",
+  isForWholeQueue: true,
+  printsJsonLines: true,
   flags: {
     state: {
       kind: "choice",

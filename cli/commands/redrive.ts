@@ -16,6 +16,7 @@ export default defineQueueCommand({
   about: `Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0. A run that started
 anything after its failure, such as an undo, stays a dead letter and is named on standard error. Use \`restart\` for it.`,
   exits: { 1: `an ID is not a dead letter or is refused, or the command ${FAILED_HELP}` },
+  isForWholeQueue: true,
   flags: {
     limit: {
       kind: "count",

@@ -38,6 +38,7 @@ with its zone, or Unix milliseconds.
 --action changes nothing without --yes. It prints how many runs it would change, and the command that does so.`,
   exits: { 0: "success", 1: `the action was refused for a run, or the command ${FAILED_HELP}` },
   flags: FLAGS,
+  inEveryPartition: ({ flags }) => flags.cursor === undefined,
   async run(context, { flags, positionals: queues }) {
     const now = context.platform.wallNow();
     const filter = readFilter(flags, now);

@@ -50,6 +50,7 @@ schedule with this NAME:
 export default defineCommand({
   ...changeOne,
   args: "[QUEUE [ACTION NAME]]",
+  inEveryPartition: ({ positionals }) => positionals.length <= 1,
   async run(context, args) {
     const { positionals, flags } = args;
     if (positionals.length > 1) return await changeOne.run(context, args);

@@ -6,8 +6,10 @@
 import type { KeyRules, QueueSizes } from "../../src/broker.ts";
 import { defineCommand, FAILED_HELP } from "../command.ts";
 import { exactDuration, shownDuration } from "../duration.ts";
+import type { Io } from "../io.ts";
 import { printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
+import type { CountedQueue } from "../store/store.ts";
 import { withStore } from "../store/with_store.ts";
 import { table } from "../table.ts";
 
@@ -19,27 +21,47 @@ export default defineCommand({
 says if a queue is paused, which limits it has, and how many of its ready jobs wait for another one of their key.`,
   exits: { 0: "success", 1: FAILED_HELP },
   flags: QUEUE_FLAGS,
+  inEveryPartition: () => true,
   async run(context, { flags, positionals }) {
     return await withStore(context, flags, positionals, async (store) => {
       const rows = await store.sizes();
+      context.addToSum?.(rows);
       if (flags.json) context.io.out(JSON.stringify(rows));
-      else if (rows.length === 0) context.io.out("There are no queues yet");
-      else {
-        const cells = rows.map((row) => [
-          printable(row.queue),
-          row.ready,
-          row.delayed,
-          row.held,
-          row.dead,
-          row.absent ? "not created yet" : notesOf(row).join("; "),
-        ]);
-        for (const line of table(["queue", "ready", "delayed", "running", "failed", ""], cells))
-          context.io.out(line);
-      }
+      else printRows(context.io, rows);
       return 0;
     });
   },
+  printSum(io, parts) {
+    const queues = Map.groupBy([...parts.values()].flat() as CountedQueue[], (row) => row.queue);
+    const sums = [...queues].map(([queue, rows]) => {
+      const sum = (state: "ready" | "delayed" | "held" | "dead"): number =>
+        rows.reduce((total, row) => total + row[state], 0);
+      return {
+        queue,
+        ready: sum("ready"),
+        delayed: sum("delayed"),
+        held: sum("held"),
+        dead: sum("dead"),
+        paused: false,
+      };
+    });
+    io.out(io.style("bold", printable(`Sum of ${[...parts.keys()].join(", ")}`)));
+    printRows(io, sums);
+  },
 });
+
+function printRows(io: Io, rows: readonly CountedQueue[]): void {
+  const cells = rows.map((row) => [
+    printable(row.queue),
+    row.ready,
+    row.delayed,
+    row.held,
+    row.dead,
+    row.absent ? "not created yet" : notesOf(row).join("; "),
+  ]);
+  if (rows.length === 0) io.out("There are no queues yet");
+  else for (const line of table(["queue", "ready", "delayed", "running", "failed", ""], cells)) io.out(line);
+}
 
 /** Returns what can keep a queue's ready jobs waiting: a pause, other jobs of their key, and limits. */
 export function notesOf({ paused, pauseEndsInMs, waiting, rules = {} }: QueueSizes): string[] {

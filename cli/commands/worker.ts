@@ -33,6 +33,8 @@ import { EventLog } from "../event_log.ts";
 import { UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
 import { printingLog } from "../log.ts";
+import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
+import { type AppOf, type Served, type Started, startInPartitions } from "../partitions/worker.ts";
 import { checkSources, withBroker } from "../queues.ts";
 import { logStrayFaults } from "../stray_faults.ts";
 
@@ -90,6 +92,22 @@ With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOK
     }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);
     const http = httpOptions(flags.http, context, flags["max-body-bytes"]);
+    const task: Work = { context, definition, log, http, wait: flags.wait };
+    const queues = definition.queues.map((one) => one.handler.queue.name).join(",");
+    const partitions = chosenPartitions(context, flags.broker);
+    if (partitions !== undefined) {
+      log("info", "Starting", { worker: file, partitions: partitions.names.join(","), queues });
+      const deps = { definition, platform: context.platform, log, waits: flags.wait };
+      return await withPartitions(
+        context,
+        partitions,
+        (opened) =>
+          work(task, (events, signal, appOf) =>
+            startInPartitions(opened, { ...deps, signal }, events, appOf),
+          ),
+        (text, partition) => log("warn", text, { partition }),
+      );
+    }
     return await withBroker(
       context,
       flags.broker,
@@ -98,9 +116,12 @@ With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOK
         log("info", isExample ? "There is no ./worker.ts, so the example starts" : "Starting", {
           worker: file,
           broker: describeBroker(spec),
-          queues: definition.queues.map((one) => one.handler.queue.name).join(","),
+          queues,
         });
-        return await work({ context, definition, broker, log, http, wait: flags.wait });
+        return await work(task, async (events, stopping, appOf) => {
+          const running = await start(task, broker, events, stopping);
+          return { running, app: running && appOf && (() => appOf({ broker, definition, log }, running)) };
+        });
       },
       (text) => log("warn", text, {}),
     );
@@ -157,14 +178,16 @@ function addressOf(flag: string): Address {
 interface Work {
   readonly context: Context;
   readonly definition: WorkerDefinition;
-  readonly broker: Broker;
   readonly log: LogSink;
   readonly http: HttpChoice | undefined;
   readonly wait: boolean;
 }
 
-async function work(task: Work): Promise<number> {
-  const { context, log } = task;
+/** Starts the worker, or those of all partitions. */
+type Begin = (events: EventLog, stopping: AbortSignal, appOf: AppOf | undefined) => Promise<Started>;
+
+async function work(task: Work, begin: Begin): Promise<number> {
+  const { context, log, http } = task;
   const forgetStrays = logStrayFaults(log);
   const stopping = new AbortController();
   let running: RunningWorker | undefined;
@@ -181,11 +204,16 @@ async function work(task: Work): Promise<number> {
     // Listen first. If the address is taken, no job may lose an attempt.
     if (task.http !== undefined)
       server = await context.shell.serve(task.http.address, (request) => answer(request));
-    running = await start(task, events, stopping.signal);
+    const started = await begin(
+      events,
+      stopping.signal,
+      http && ((served, worker) => appOf(context, served, http, worker, stopping.signal)),
+    );
+    running = started.running;
     if (running === undefined) return 0;
     if (stopping.signal.aborted) await running.stop(String(stopping.signal.reason));
-    if (server !== undefined && task.http !== undefined) {
-      answer = await appOf(task, task.http, running, stopping.signal);
+    if (server !== undefined && started.app !== undefined) {
+      answer = await started.app();
       log("info", "Serving HTTP", { url: server.url, dashboard: `${server.url}/dashboard/` });
     }
     await running.done;
@@ -209,6 +237,7 @@ async function work(task: Work): Promise<number> {
  */
 async function start(
   task: Work,
+  broker: Broker,
   events: EventLog,
   stopping: AbortSignal,
 ): Promise<RunningWorker | undefined> {
@@ -216,7 +245,7 @@ async function start(
   for (let failures = 1; ; failures += 1) {
     try {
       const running = await startWorker(task.definition, {
-        broker: task.broker,
+        broker,
         platform,
         log: task.log,
         on: events.listener,
@@ -253,19 +282,19 @@ function pause(platform: Context["platform"], ms: number, signal: AbortSignal): 
 const STARTING = { error: "The worker is starting. Try again in a moment", code: "starting" };
 
 async function appOf(
-  task: Work,
+  { platform }: Context,
+  { broker, definition, log }: Served,
   http: HttpChoice,
-  worker: RunningWorker,
+  worker: RunningWorker | undefined,
   stopping: AbortSignal,
 ): Promise<FetchHandler> {
-  const { broker, definition, log } = task;
   // Its page is large, and workers without HTTP do not need it.
   const { dashboard } = await import("../../dashboard/mod.ts");
   const app = createApp({
     definition,
     broker,
-    platform: task.context.platform,
-    worker,
+    platform,
+    ...(worker && { worker }),
     requireToken: http.token !== undefined,
     ...(http.token === undefined ? {} : { token: http.token }),
     ...(http.readToken === undefined ? {} : { readToken: http.readToken }),

@@ -7,6 +7,7 @@ import { isToken } from "../../src/http/auth.ts";
 import type { Platform } from "../../src/platform.ts";
 import type { Context } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
+import { assertPartition, type PartitionChoice, PartitionNeeded } from "../partitions/choice.ts";
 
 export interface Api {
   /** The address of the HTTP API, with the path that it is mounted at. */
@@ -41,7 +42,7 @@ export class ApiError extends CommandError {
  *
  * @throws {UsageError} if the address or the token is malformed, or other flags name a broker.
  */
-export function chosenApi(flags: TargetFlags, { env, platform, shell }: Context): Api | undefined {
+export function chosenApi(flags: TargetFlags, { env, platform, shell, partition }: Context): Api | undefined {
   if (flags.url === undefined) return undefined;
   if (flags.broker !== undefined || flags.worker !== undefined || flags["any-queue"]) {
     throw new UsageError("Use either --url or the flags for a broker, not both");
@@ -61,7 +62,33 @@ export function chosenApi(flags: TargetFlags, { env, platform, shell }: Context)
   const token = variable && env[variable];
   if (token && !isToken(token))
     throw new UsageError(`Invalid ${variable}: expected printable ASCII without spaces`);
-  return { url, token, platform };
+  return { url: urlIn(partition, url), token, platform };
+}
+
+/** Returns the address of a partition's API. */
+export function urlIn({ name, key }: PartitionChoice = {}, url: URL): URL {
+  const text = name ?? key;
+  if (text === undefined) return url;
+  if (text === "." || text === "..")
+    throw new UsageError(`A URL cannot contain the key ${text}. Use --partition`);
+  const scope = `${name === undefined ? "for" : "partitions"}/${encodeURIComponent(text)}`;
+  return new URL(`${url.origin}${url.pathname.replace(/\/+$/, "")}/${scope}`);
+}
+
+/**
+ * Returns the choice if the app has partitions, and otherwise undefined.
+ *
+ * @throws {UsageError} if it has no partition of that name.
+ */
+export async function partitionAt(api: Api, choice: PartitionChoice): Promise<PartitionChoice | undefined> {
+  const { partitions } = await request<{ partitions: string[] }>(api, "/partitions", {
+    expects: "partitions",
+  }).catch((error) => {
+    if (error instanceof ApiError && error.status === 404) return { partitions: [] };
+    throw error;
+  });
+  assertPartition(choice.name, partitions);
+  return partitions.length > 0 ? choice : undefined;
 }
 
 export interface ApiRequest<Reply> {
@@ -103,6 +130,7 @@ export async function request<Reply>(
   const reply = Object(await response.json().catch(() => undefined));
   if (response.ok && expects in reply) return reply;
   if (response.ok) throw new CommandError(`${origin} is not the HTTP API of a worker. Correct --url`);
+  if (reply.code === "partition-required") throw new PartitionNeeded(reply.partitions);
   const { status } = response;
   const advice = mayBeLogin(status, reply) ? `. ${LOGIN_ADVICE}` : "";
   throw new ApiError(`${origin} ${refusalText(status, reply, Boolean(token))}${advice}`, status, reply);

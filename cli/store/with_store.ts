@@ -4,8 +4,10 @@
  * @module
  */
 import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { definitionIn } from "../../src/partitions/definition.ts";
 import { announceBroker } from "../broker_notice.ts";
 import type { Context } from "../command.ts";
+import { chosenPartitions } from "../partitions/brokers.ts";
 import { defineQueue, knownWorker, type QueueFlags, withBroker } from "../queues.ts";
 import { chosenApi, type TargetFlags } from "./api.ts";
 import { apiStore } from "./api_store.ts";
@@ -31,6 +33,8 @@ export async function withStore<T>(
   if (api !== undefined) return await use(apiStore(api, names), undefined);
   return await withBroker(context, flags.broker, (broker, spec) => {
     announceBroker(context, flags, spec);
-    return use(brokerStore({ broker, spec, worker, named }, context), worker);
+    const chosen = chosenPartitions(context, flags.broker);
+    const own = worker && chosen ? definitionIn(chosen.list, chosen.names[0] as string, worker) : worker;
+    return use(brokerStore({ broker, spec, worker: own, named }, context), own);
   });
 }
