@@ -12,10 +12,12 @@ import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../s
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
+import { withoutWorker } from "../load_worker.ts";
 import { FamilyMove } from "../move/families.ts";
 import { type Move, moveQueue, type Result } from "../move/queue.ts";
 import { assertRunsCanMove } from "../move/runs.ts";
 import { sameBroker } from "../move/same_broker.ts";
+import { PARTITION_FLAGS } from "../partitions/choice.ts";
 import { counted, printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import {
@@ -57,6 +59,7 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
     worker,
     "any-queue": anyQueue,
     json,
+    ...PARTITION_FLAGS,
   },
   async run(context, { flags, positionals }) {
     const { env, io } = context;
@@ -80,7 +83,7 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
           }
         }
       }
-      return await atSide("to", "TO_", context, flags.to, async (to, toSpec) => {
+      return await atSide("to", "TO_", withoutWorker(context), flags.to, async (to, toSpec) => {
         if (isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
         for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];

@@ -7,6 +7,7 @@ import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({
   name: "pause",
+  isForWholeQueue: true,
   rest: "[ID]",
   summary: "Stop workers from claiming a queue's jobs, or pause one run",
   about: `Running jobs continue, and new jobs can be enqueued. The pause lasts until \`resume\`, also across restarts. A queue

@@ -10,6 +10,7 @@ import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({
   name: "resume",
+  isForWholeQueue: true,
   rest: "[ID]",
   summary: "End the pause of a queue, or resume one run",
   about: `Workers notice it at once if the broker notifies them, otherwise within seconds.

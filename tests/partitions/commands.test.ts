@@ -263,3 +263,23 @@ describe("with --url", () => {
     expect(await at.run(...enqueue, "--partition", "a")).toEqual(refused("has no partitions"));
   });
 });
+
+describe("pause, resume and move", () => {
+  test("a queue is paused in every partition, and --for stays a time", async () => {
+    await using at = await filled();
+    const paused = { paused: true, forMs: 600_000 };
+    expect(await at.json("pause", "mails", "--for", "10m")).toMatchObject({ a: paused, b: paused });
+    expect(await at.json("resume", "mails")).toMatchObject({ a: { paused: false }, b: { paused: false } });
+    expect(await at.run("pause", "mails", "one")).toEqual(refused("Pass --for-key KEY"));
+    await at.run("pause", "mails", "--for-key", keyOf("b"));
+    expect(await at.json("stats", "mails")).toMatchObject({ a: [{ paused: false }], b: [{ paused: true }] });
+  });
+
+  test("move takes one partition or one store, and only its own flags choose the target", async () => {
+    await using at = await filled({ ".env": "TO_EDDY_BROKER=sqlite:new.sqlite" });
+    expect(await at.run("move")).toEqual(refused(NEEDED));
+    expect(await at.json("move", "mails", "--partition", "b")).toMatchObject([{ moved: 2 }]);
+    expect(await at.json("move", "mails", "--from", "sqlite:a.sqlite")).toMatchObject([{ moved: 1 }]);
+    expect(await at.json("stats", "mails", "--broker", "sqlite:new.sqlite")).toMatchObject([{ ready: 3 }]);
+  });
+});
