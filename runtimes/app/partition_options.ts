@@ -56,9 +56,10 @@ export function objectPrefix(broker: unknown): string | undefined {
   return name && `${name}/`;
 }
 
-/** Returns the variables as a partition's broker reads them: `EDDY_BROKER_TOKEN_A` before `EDDY_BROKER_TOKEN`. */
+/** Returns the variables with a partition's own login: `EDDY_BROKER_TOKEN_A` before `EDDY_BROKER_TOKEN`. */
 export function variablesIn(partition: string | undefined, env: Variables): Variables {
   if (partition === undefined) return env;
-  const suffix = `_${partition.toUpperCase()}`;
-  return new Proxy({}, { get: (_, name: string) => env[name + suffix] || env[name] });
+  const own = (name: string) =>
+    /^EDDY_(BROKER|NATS)_/.test(name) && env[`${name}_${partition.toUpperCase()}`];
+  return new Proxy({}, { get: (_, name: string) => own(name) || env[name] });
 }

@@ -67,7 +67,7 @@ export async function drainPartitions(
     } finally {
       requests += report ? report.requests - spent.requests : deps.broker.requests - before;
       if (report && USED_UP.includes(report.stopped)) usedUp = report.stopped;
-      else if (maxRequests - requests < LEAST_REQUESTS) usedUp = "requests";
+      else if (requests > 0 && maxRequests - requests < LEAST_REQUESTS) usedUp = "requests";
     }
   };
   const take = async (name: string): Promise<void> => {

@@ -124,6 +124,12 @@ describe("a drain", () => {
     });
   });
 
+  test("needs no requests for stores in the process", async () => {
+    const jobs = app(files("a", "b"));
+    await fill(jobs, 1);
+    expect(await jobs.drain({ budget: { maxRequests: 5 } })).toMatchObject({ acked: 2, stopped: "empty" });
+  });
+
   test("gives every partition a turn beside a long backlog", async () => {
     const jobs = app(files("a", "b"));
     await fill(jobs, 100);
