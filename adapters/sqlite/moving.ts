@@ -12,10 +12,9 @@ import { levelOf } from "../kit/levels.ts";
 import { MOST_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS } from "../kit/remembered.ts";
 import { forgetDone } from "./done.ts";
-import type { SqlRow } from "./driver.ts";
+import type { SqlRow, SqlStatement } from "./driver.ts";
 import { forgetSeen, seenRowsOf } from "./enqueue.ts";
 import { isTaken, UNTIL_STARTED } from "./ids.ts";
-import { rowsOf } from "./inspect.ts";
 import { callNext, placeOfNew } from "./keys.ts";
 import { startLease, takeBackRunOut } from "./leases.ts";
 import { peekedOf, storedBody, storedHeaders } from "./rows.ts";
@@ -47,12 +46,17 @@ export function moveOut(
 
 function newBatch(tables: Tables, limit: number, now: number): MovedBatch | undefined {
   takeBackRunOut(tables, now, limit, MOST_MOVED_BYTES);
-  const rows: SqlRow[] = [];
-  for (const state of ["ready", "delayed", "dead"] as const) {
-    rows.push(...rowsOf(tables, state, limit - rows.length, "", now));
-  }
-  if (rows.length === 0) return undefined;
   const { sql, queue } = tables;
+  const rows: SqlRow[] = [];
+  // Reads only their numbers. The saved work of all these jobs might not fit into memory.
+  const add = (statement: SqlStatement, ...params: number[]): number =>
+    rows.push(...statement.all(queue, ...params, limit - rows.length));
+  for (const level of [0, 1, 2]) add(sql.firstReady, level);
+  add(sql.dueRows, now);
+  add(sql.firstWaiting);
+  add(sql.delayedUpTo, now, Number.MAX_SAFE_INTEGER);
+  add(sql.deadUpTo, Number.MAX_SAFE_INTEGER);
+  if (rows.length === 0) return undefined;
   const keys = new Set<string>();
   const putAside = (seq: number) => {
     const row = sql.putAside.get(seq);

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { PURPOSE_OF, QUEUE_METHODS, type QueueMethod } from "../../adapters/kit/wrap_queue.ts";
+import { QUEUE_METHODS, type QueueMethod } from "../../adapters/kit/wrap_queue.ts";
 import {
   MAX_JOB_BYTES,
   MAX_VALUE_BYTES,
@@ -15,10 +15,8 @@ import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import type { BrokerLimits, QueueSettings } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 
-/** The verbs that an object accepts. It offers neither moving nor the watch of a whole queue. */
-export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter(
-  (method) => method !== "watch" && PURPOSE_OF[method] !== "moving",
-);
+/** The verbs that an object accepts. It does not offer the watch of a whole queue. */
+export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter((method) => method !== "watch");
 
 export type ObjectVerb = QueueMethod;
 

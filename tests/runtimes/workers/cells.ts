@@ -30,7 +30,6 @@ export const CELLS = {
       waits: "an object answers at once",
       queues: "a namespace does not list its objects",
       wake: "an object runs its handlers itself, and a drain from outside ends by itself",
-      moveOut: "the command line cannot reach an object",
       simulatedTime: "the object goes by its own clock",
     },
     shortMs: 2000,
