@@ -39,6 +39,7 @@ import { historyRoute } from "./history_route.ts";
 import { jobRoutes } from "./jobs.ts";
 import { joinedHistory } from "./joined_history.ts";
 import { METRICS_TYPE, metricsOf, ownMetricsOf } from "./monitoring.ts";
+import { moveRoute } from "./move.ts";
 import { ProcessRegistry } from "./process_registry.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
@@ -231,6 +232,7 @@ function assemble(
   app.route("/v1", eventRoute(registry, respondWithEvents));
   app.route("/v1", drainRoute({ registry, definition, broker, platform, log, stopping, lock, drains }));
   app.route("/v1", doctorRoute(registry, platform));
+  app.route("/v1", moveRoute(registry, maxRequestBytes));
   app.route("/v1", historyRoute({ registry, platform, history, reportHistory }));
   app.get("/metrics", async (c) =>
     c.text(

@@ -21,6 +21,7 @@ import { LIST_GROUPS } from "../../src/http/groups.ts";
 import { HISTORY } from "../../src/http/history_route.ts";
 import { RESULT, SHOW } from "../../src/http/jobs.ts";
 import { SHARD } from "../../src/http/monitoring.ts";
+import { MOVE } from "../../src/http/move.ts";
 import { CLEAR, LIST, PAUSE, PEEK, REDRIVE, RESUME } from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
 import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
@@ -401,6 +402,15 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     options: DOCTOR,
     responses: { 200: response.DOCTOR_REPORT },
     errors: [],
+  },
+  "POST /v1/move": {
+    id: "move",
+    tag: "Worker",
+    summary: "Carries a call of `eddy move` to the broker. Without a call, describes the broker",
+    description: "Only for that command. The arguments and values of calls may change with each release.",
+    options: MOVE,
+    responses: { 200: response.MOVE_REPLY },
+    errors: ["unknown-queue"],
   },
   "POST /v1/drain": {
     id: "drain",

@@ -453,6 +453,14 @@ export const DOCTOR_REPORT = shape<DoctorReport>({
   ),
   cursor: v.optional(described(count, "Present if queues are left to check. Send it with the next request")),
 });
+export const MOVE_REPLY = v.union([
+  v.object({ value: v.unknown() }),
+  v.object({
+    broker: text,
+    capabilities: v.array(text),
+    queues: v.array(v.object({ name: text, dedupeWindowMs: ms })),
+  }),
+]);
 export const QUEUES = v.object({
   queues: v.array(QUEUE),
   history: v.optional(described(HISTORY, "The history of these queues, with `minutes`")),
