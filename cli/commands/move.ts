@@ -5,18 +5,22 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
 import { type QueueDefinition, queue as queueNamed } from "../../src/define/queue.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
 import { GroupMove, type MovingQueue } from "../../src/groups/moving.ts";
+import { isSameStore } from "../../src/schedules/move.ts";
+import { ScheduleStore } from "../../src/schedules/store.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { withoutWorker } from "../load_worker.ts";
 import { FamilyMove } from "../move/families.ts";
+import { intoObject } from "../move/into_objects.ts";
 import { type Move, moveQueue, type Result } from "../move/queue.ts";
 import { assertRunsCanMove } from "../move/runs.ts";
 import { sameBroker } from "../move/same_broker.ts";
+import { atSide, workerAt } from "../move/sides.ts";
+import { WorkerBroker } from "../move/worker_broker.ts";
 import { PARTITION_FLAGS } from "../partitions/choice.ts";
 import { counted, printable } from "../printable.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
@@ -28,7 +32,6 @@ import {
   listQueues,
   openQueue,
   refuseAbsent,
-  withBroker,
 } from "../queues.ts";
 
 /** The exit code if workers still hold jobs. */
@@ -47,7 +50,9 @@ The old queues pause while it runs. So do the new ones that get parents or child
 If the command is interrupted, run it again: no job is lost, and none runs twice.
 
 The credentials for --from are in the usual variables. Those for --to are in the same variables with TO_ in front, such as
-TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and leave out --to.`,
+TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and leave out --to.
+For Durable Objects, give the address of their Worker's HTTP API as worker:https://HOST/PATH, and its token in EDDY_TOKEN or
+TO_EDDY_TOKEN.`,
   exits: {
     0: "all jobs were moved",
     1: FAILED_HELP,
@@ -65,15 +70,20 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
     const { env, io } = context;
     if (!(flags.to || env.TO_EDDY_BROKER || env.TO_UPSTASH_REDIS_REST_URL))
       throw new UsageError("Missing --to BROKER");
-    const known = await knownWorker(flags, context);
+    // A Worker reports its queues itself, and its code may only run at Cloudflare.
+    const isFromWorker = workerAt("from", context, flags.from) !== undefined;
+    if (isFromWorker && flags.worker !== undefined)
+      throw new UsageError("Use either --worker or --from worker:URL, not both");
+    const known = isFromWorker ? undefined : await knownWorker(flags, context);
     const definition = known?.definition;
     const named = [...new Set(positionals)].map((name) =>
       defineQueue(name, definition, { found: known?.found }),
     );
-    return await atSide("from", "", context, flags.from, async (from, fromSpec) => {
-      assertThere(fromSpec);
+    return await atSide("from", context, flags.from, async (from, fromSpec) => {
+      if (fromSpec !== undefined) assertThere(fromSpec);
       const sources: Source[] = [];
-      for (const queue of named.length > 0 ? named : await allQueues(from, definition, io)) {
+      for (const given of named.length > 0 ? named : await allQueues(from, definition, io)) {
+        const queue = from instanceof WorkerBroker ? from.define(given.name) : given;
         try {
           sources.push({ definition: queue, queue: await openQueue(from, queue, definition, false) });
         } catch (error) {
@@ -83,15 +93,18 @@ TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and le
           }
         }
       }
-      return await atSide("to", "TO_", withoutWorker(context), flags.to, async (to, toSpec) => {
-        if (isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
+      return await atSide("to", withoutWorker(context), flags.to, async (to, toSpec) => {
+        if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
         for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];
-        for (const source of sources)
+        for (const source of sources) {
+          const target = await openQueue(to, source.definition, definition, true);
           pairs.push({
             source: source.queue,
-            target: await openQueue(to, source.definition, definition, true),
+            target: to instanceof WorkerBroker ? intoObject(target) : target,
           });
+        }
+        if (isFromWorker && to instanceof WorkerBroker) await assertOtherObjects(context, pairs);
         const groups = new GroupMove(pairs);
         const families = new FamilyMove(from, to, pairs, context.platform);
         const openAll = async (): Promise<BrokerQueue[]> =>
@@ -133,6 +146,13 @@ interface Source {
   readonly queue: BrokerQueue;
 }
 
+/** Addresses do not show this. A Worker may have several, and two Workers may share their objects. */
+async function assertOtherObjects({ platform }: Context, pairs: readonly MovingQueue[]): Promise<void> {
+  for (const { source, target } of pairs)
+    if (await isSameStore(new ScheduleStore(target, platform), new ScheduleStore(source, platform)))
+      throw sameBroker();
+}
+
 /** Opens all queues of a broker. Returns only the named ones if the credentials reach no further. */
 async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<BrokerQueue[]> {
   try {
@@ -141,27 +161,6 @@ async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<
   } catch (error) {
     if (!(error instanceof NotSupportedError || error instanceof BrokerRefusedError)) throw error;
     return named.map(({ queue }) => queue);
-  }
-}
-
-/** Opens the broker of a flag. Its credentials are in variables that begin with `prefix`. */
-async function atSide(
-  flag: "from" | "to",
-  prefix: string,
-  context: Context,
-  value: string | undefined,
-  use: (broker: Broker, spec: BrokerSpec) => Promise<number>,
-): Promise<number> {
-  const env = new Proxy(context.env, { get: (all, name) => all[prefix + String(name)] });
-  try {
-    return await withBroker({ ...context, env }, value, use);
-  } catch (error) {
-    if (error instanceof Error) {
-      error.message = error.message
-        .replaceAll("--broker", `--${flag}`)
-        .replace(/(?<!\w)(?=EDDY_(?:BROKER|NATS)|UPSTASH_REDIS)/g, prefix);
-    }
-    throw error;
   }
 }
 

@@ -4,7 +4,7 @@
  * repeated after a crash.
  *
  * 1. All old queues are paused, because any job may become a parent. This pause ends by itself after a crash.
- * 2. Running members end their runs.
+ * 2. Running members end their runs, and Durable Objects deliver their outboxes.
  * 3. Before a member moves, its queue and those of its relatives are paused for good, at both brokers.
  * 4. When all have arrived, the relatives of jobs that were cancelled meanwhile are notified. The pauses end.
  *
@@ -26,7 +26,9 @@ import { shownId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
 import { sleep } from "../../src/util/async.ts";
 import { type Link, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
+import { hasOutgoing } from "./outboxes.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
+import { WorkerBroker } from "./worker_broker.ts";
 
 /** The length of the pause that ends by itself, in milliseconds. It is renewed after a third. */
 const PAUSE_MS = 60_000;
@@ -50,6 +52,8 @@ export class FamilyMove {
   /** The queues by name. Both are empty if the old broker cannot have families. */
   readonly #sources: Side;
   readonly #targets: Side;
+  /** The old queues that have an outbox. */
+  readonly #senders: readonly FullQueue[];
   /** The queues that are paused for good. */
   readonly #stopped = new Set<FullQueue>();
   #renewAt = -Infinity;
@@ -67,6 +71,7 @@ export class FamilyMove {
       from,
       queues.filter(({ source }) => source.moveOut).map(({ source }) => source),
     );
+    this.#senders = from instanceof WorkerBroker ? [...this.#sources.values()] : [];
     this.#targets = sideOf(
       to,
       queues.map(({ target }) => target),
@@ -94,7 +99,7 @@ export class FamilyMove {
     this.#assertMovable(links);
     await this.#stop(this.#sources, links);
     const deadline = this.#platform.now() + WAIT_MS;
-    while (await this.#isMemberHeld()) {
+    while ((await this.#isMemberHeld()) || (await hasOutgoing(this.#senders))) {
       if (this.#platform.now() >= deadline) return false;
       await sleep(this.#platform, POLL_MS, undefined);
     }
@@ -196,6 +201,7 @@ export class FamilyMove {
     const members = links.flatMap(({ parent, child }) => [parent, child]);
     const hasArrived = await lookUp(this.#targets, members);
     const missing = members.filter((member) => !hasArrived(member));
+    if (missing.length > 0 && (await hasOutgoing(this.#senders))) return false;
     if (missing.some(await lookUp(this.#sources, missing))) return false;
     for (const { parent, child } of links) {
       if (hasArrived(parent) === hasArrived(child)) continue;

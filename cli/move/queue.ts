@@ -1,3 +1,4 @@
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -30,9 +31,12 @@ import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
 import { sameBroker } from "./same_broker.ts";
+import { WorkerBroker } from "./worker_broker.ts";
 
 /** The most jobs that travel together. */
 const BATCH_SIZE = 1_000;
+/** The same through a Worker, which has 10 ms of CPU time for a request on the free plan. */
+const WORKER_BATCH_SIZE = 100;
 
 export interface Move {
   readonly from: Broker;
@@ -71,8 +75,11 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   let grouped = 0;
   let moved = 0;
   let messages = 0;
+  const size = from instanceof WorkerBroker || to instanceof WorkerBroker ? WORKER_BATCH_SIZE : BATCH_SIZE;
+  // The pages of one batch may take longer than the pause lasts.
+  const paged = { target, source: keepingPaused(source, families) };
   await families.keepPaused();
-  for (let batch = await moveOut(BATCH_SIZE); batch; batch = await moveOut(BATCH_SIZE, batch.id)) {
+  for (let batch = await moveOut(size); batch; batch = await moveOut(size, batch.id)) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job) || !hasRecords(source));
     if (jobs.length < batch.jobs.length) {
       // A batch that an earlier release left in flight hides its schedules from a search.
@@ -91,7 +98,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
       const ids = new Set(jobs.map(({ id }) => id));
       messages += await moveKept(move, platform, (id) => ids.has(id));
       const arrive = (): Promise<number> => moveIn({ id: batch.id, jobs: jobs.map(compact) });
-      moved += await withPages(move, platform, jobs, () => withListings(move, platform, jobs, arrive));
+      moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
       io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
@@ -121,6 +128,14 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   };
 }
 
+function keepingPaused(source: BrokerQueue, families: FamilyMove): BrokerQueue {
+  return wrapQueue(
+    source,
+    () => ({}),
+    (_, call) => families.keepPaused().then(call),
+  );
+}
+
 /** Returns why a batch cannot be moved, if anything prevents that. */
 async function faultOf(
   { id, jobs }: MovedBatch,
@@ -130,7 +145,8 @@ async function faultOf(
   if ((await target.moveOut?.(0))?.id === id) return sameBroker();
   try {
     assertTakesRuns(to, source.name, jobs);
-    for (const job of jobs) assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
+    for (const job of jobs.map(compact))
+      assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
     await families.assertWhole(source, jobs);
     return undefined;
   } catch (error) {
@@ -144,9 +160,16 @@ function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQu
   const { steps, group } = readSaved(job.saved);
   if (steps !== undefined || group !== undefined) mustSupport(to, "save", "a saved step or a group", purpose);
   if (job.unique !== undefined) mustSupport(to, "unique", "unique", purpose);
-  if (byteLength(body) <= limits.maxBodyBytes) return;
+  if (byteLength(body) > limits.maxBodyBytes) {
+    throw new CommandError(
+      `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
+    );
+  }
+  const { id, key = "", headers, saved = "" } = job;
+  const bytes = byteLength(body) + byteLength(id + key + JSON.stringify(headers) + saved);
+  if (bytes <= (limits.maxJobBytes ?? Infinity)) return;
   throw new CommandError(
-    `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
+    `The ${to.name} broker takes ${limits.maxJobBytes} bytes of body and saved work, but there are ${bytes} ${purpose}. Let that job finish, or cancel it`,
   );
 }
 
