@@ -29,6 +29,7 @@ import { offered } from "../queues.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
+import { copyPauses, dropPauses, unblocked } from "./paused_keys.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
 import { sameBroker } from "./same_broker.ts";
 import { WorkerBroker } from "./worker_broker.ts";
@@ -69,6 +70,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   // Schedules go first, so that they add no more jobs at the old broker.
   await rescueSchedules(source, platform);
   let schedules = await moveOwnSchedules(context, move);
+  const pauses = await copyPauses(move, platform);
   const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
   const showProgress = steadyProgress(io, platform);
   let taken = 0;
@@ -97,7 +99,8 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
       await families.prepareFor(source, jobs);
       const ids = new Set(jobs.map(({ id }) => id));
       messages += await moveKept(move, platform, (id) => ids.has(id));
-      const arrive = (): Promise<number> => moveIn({ id: batch.id, jobs: jobs.map(compact) });
+      const arrive = async (): Promise<number> =>
+        moveIn({ id: batch.id, jobs: (await unblocked(source, platform, jobs)).map(compact) });
       moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
@@ -118,6 +121,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     );
   }
   const held = (await source.sizes?.())?.held ?? 0;
+  if (held === 0) await dropPauses(source, platform, pauses);
   return {
     queue: source.name,
     moved,

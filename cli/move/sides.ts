@@ -6,6 +6,7 @@
 import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import type { Broker } from "../../src/broker.ts";
 import type { Context } from "../command.ts";
+import { UsageError } from "../flags.ts";
 import { withBroker } from "../queues.ts";
 import { WORKER_SCHEME, WorkerApi } from "./worker_api.ts";
 import { WorkerBroker } from "./worker_broker.ts";
@@ -31,6 +32,8 @@ export async function atSide(
   const [flag, prefix] = [`--${side}`, PREFIX[side]];
   const address = workerAt(side, context, value);
   if (address !== undefined) {
+    if (context.partition !== undefined)
+      throw new UsageError(`Name the partition in the address: end ${flag} with /partitions/NAME`);
     const api = new WorkerApi(address, flag, prefix, context);
     return await use(new WorkerBroker(api, await api.offer()));
   }

@@ -8,6 +8,7 @@ import { isToken } from "../../src/http/auth.ts";
 import type { MoveOffer } from "../../src/http/move.ts";
 import type { Context } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
+import { PartitionNeeded } from "../partitions/choice.ts";
 import { type Api, ApiError, type ApiRequest, request } from "../store/api.ts";
 
 /** A bare `https://` means Redis. */
@@ -16,8 +17,6 @@ export const WORKER_SCHEME = "worker:";
 export class WorkerApi {
   readonly origin: string;
   readonly #api: Api;
-  /** The query of the address. Each request has it. */
-  readonly #search: string;
   readonly #flag: string;
   /** The variable that has the token. */
   readonly #variable: string;
@@ -42,8 +41,6 @@ export class WorkerApi {
     if (!isToken(token))
       throw new UsageError(`Invalid ${this.#variable}: expected printable ASCII without spaces`);
     this.origin = url.origin;
-    this.#search = url.search;
-    url.search = "";
     this.#api = { url, token, platform };
   }
 
@@ -65,8 +62,12 @@ export class WorkerApi {
 
   async #send<Reply>(options: ApiRequest<Reply>): Promise<Reply> {
     try {
-      return await request(this.#api, `/move${this.#search}`, options);
+      return await request(this.#api, "/move", options);
     } catch (error) {
+      if (error instanceof PartitionNeeded)
+        throw new UsageError(
+          `The Worker has partitions. End ${this.#flag} with /partitions/NAME, for one of ${error.names.join(", ")}`,
+        );
       if (!(error instanceof CommandError)) throw error;
       throw new CommandError(this.#explained(error));
     }

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { BrokerQueue, QueueRecord } from "../broker.ts";
+import type { BrokerQueue, MovedJob, QueueRecord } from "../broker.ts";
 import { type Blocker, PAUSES, type PauseStore, readPauses, wakeAt, writePauses } from "./store.ts";
 
 /** One call handles this many, so that a short drain gets to write. */
@@ -31,18 +31,24 @@ export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[
   return (await writePauses(store, { ...pauses, blockers: [...all] }, deletes)) !== undefined;
 }
 
-/**
- * The job may have been cancelled or replaced, and several jobs can have its id. So this wakes only those that
- * are due at about the end of the pause. If it meets another one, it returns when to try again.
- */
+/** Wakes the blocker if it is still there. If another job with its id hides it, returns when to try again. */
 async function wake({ queue, send }: PauseStore, blocker: Blocker, now: number): Promise<number | undefined> {
-  const { id, key, until } = blocker;
-  // The delay began when the verdict arrived, and on the broker's clock.
-  const slackMs = 5_000 + (until - now) / 100;
+  const { id } = blocker;
   for (;;) {
     const job = await send("find", () => (queue as Required<BrokerQueue>).find(id, ["delayed"]));
     if (job?.dueAt === undefined) return undefined;
-    if (job.key !== key || Math.abs(job.dueAt - until) > slackMs) return Math.max(job.dueAt, now + 1_000);
+    if (!isBlocker(job, blocker, now)) return Math.max(job.dueAt, now + 1_000);
     await send("runNow", () => (queue as Required<BrokerQueue>).runNow(id));
   }
+}
+
+/** Several jobs can have a blocker's id. The right one is due at about the end of the pause. */
+export function isBlocker(
+  job: Pick<MovedJob, "id" | "key" | "dueAt">,
+  { id, key, until }: Blocker,
+  now: number,
+): boolean {
+  // The delay began when the verdict arrived, and on the broker's clock.
+  const slackMs = 5_000 + (until - now) / 100;
+  return job.id === id && job.key === key && Math.abs((job.dueAt ?? 0) - until) <= slackMs;
 }

@@ -48,22 +48,22 @@ async function setUp() {
     rules: { requests: 50, connections: 6, frozenClock: true },
   });
   const { origin } = await workerd.url();
-  const site = (base: string, search: string, token: string) => {
+  const site = (base: string, token: string) => {
     // biome-ignore lint/suspicious/noExplicitAny: each method has another result
     const call = async (...args: unknown[]): Promise<any> => {
       const init = { method: "POST", body: JSON.stringify(args) };
-      return (await workerd.json<{ value: unknown }>(`/test${search}`, init)).value;
+      return (await workerd.json<{ value: unknown }>(`${base}/test`, init)).value;
     };
     // biome-ignore lint/suspicious/noExplicitAny: each path has another response
     const get = (path: string): Promise<any> =>
-      workerd.json(`${base}/v1${path}${search}`, { headers: { authorization: `Bearer ${token}` } });
+      workerd.json(`${base}/v1${path}`, { headers: { authorization: `Bearer ${token}` } });
     const sizes = async (name: string) =>
       (await get("/queues")).queues.find((one: { queue: string }) => one.queue === name).sizes;
     const reach = (name: string, id: string, status: string) =>
       until(`${id} is ${status}`, async () => (await call("find", name, id))?.run?.status === status);
-    return { address: `worker:${origin}${base}${search}`, token, call, get, sizes, reach };
+    return { address: `worker:${origin}${base}`, token, call, get, sizes, reach };
   };
-  const app = site("/admin/jobs", "", TOKEN);
+  const app = site("/admin/jobs", TOKEN);
   const broker = postgres.connect();
   const open = async (name: string) => {
     const queue = broker.queue(name, SETTINGS) as Required<BrokerQueue>;
@@ -78,7 +78,7 @@ async function setUp() {
     },
   };
   return {
-    ...{ origin, app, pg, other: site("", "?site=other", `other-${TOKEN}`) },
+    ...{ origin, app, pg, other: site("/other", `other-${TOKEN}`) },
     allSteps: async (): Promise<string[]> => [...steps, ...(await app.call("steps"))].sort(),
     setFaults: (faults: Faults) => app.call("faults", faults),
     async [Symbol.asyncDispose]() {

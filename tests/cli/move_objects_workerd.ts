@@ -1,6 +1,6 @@
 /**
  * A Worker with two sets of objects. `createJobs` serves one below `/admin/jobs`. `createWorkersHandler` serves
- * the other to requests with `?site=other`. Tests call the producers and set faults below `/test`.
+ * the other below `/other`. Tests call the producers and set faults at `test` below each.
  *
  * @module
  */
@@ -78,11 +78,11 @@ async function control(request: Request, namespace: ObjectNamespace, ctx: Invoca
 export default {
   async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
     const url = new URL(request.url);
-    const isOther = url.search === "?site=other";
-    if (url.pathname === "/test")
+    const isOther = url.pathname.startsWith("/other/");
+    if (url.pathname.endsWith("/test"))
       return Response.json({ value: await control(request, isOther ? env.OTHER : env.EDDY_QUEUE, ctx) });
     if (!isOther) return await dashboard(request);
-    url.search = "";
+    url.pathname = url.pathname.slice("/other".length);
     return await other.fetch(new Request(url, request), env, ctx);
   },
 };

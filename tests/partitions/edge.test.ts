@@ -2,6 +2,7 @@
 /** Partitions on workerd, with the limits of the free plan. */
 import { afterEach, expect, test } from "bun:test";
 import { resolve } from "node:path";
+import { eddy, scratch } from "../cli/process.ts";
 import { eventually } from "../support/eventually.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { Workerd } from "../support/workerd.ts";
@@ -39,10 +40,22 @@ async function check(bindings: Record<string, string>) {
     );
   }
   expect((await workerd.records()).filter(({ refused, error }) => refused > 0 || error !== null)).toEqual([]);
+  return workerd;
 }
 
-test("in Durable Objects, children stay in their partition", async () => {
-  await check({ A: "objects:a", B: "objects:b", C: "objects:c", D: "objects:d" });
+test("in Durable Objects, children stay in their partition, and one partition can be moved out", async () => {
+  const workerd = await check({ A: "objects:a", B: "objects:b", C: "objects:c", D: "objects:d" });
+
+  await using folder = await scratch();
+  const from = `worker:${(await workerd.url()).origin}`;
+  const move = (address: string) =>
+    eddy(["move", "edits", "--from", address, "--to", `sqlite:${folder.file("b")}`], {
+      env: { EDDY_TOKEN: "secret" },
+    });
+  const init = { method: "POST", headers: { ...headers, "eddy-delay": "1h" }, body: "{}" };
+  for (const name of ["a", "b"]) await workerd.json(`/partitions/${name}/v1/queues/edits/jobs`, init);
+  expect((await move(from)).err).toContain("End --from with /partitions/NAME, for one of a, b, c, d");
+  expect((await move(`${from}/partitions/b`)).out).toBe("Moved 1 job of edits\n");
 }, 60_000);
 
 test("on four Redis databases with their own tokens, one cron drains all", async () => {
