@@ -5,7 +5,7 @@
  */
 
 import type { RedisSource, RedisSources } from "../adapters/redis/sources.ts";
-import { readAddress, takeOnEvictions, URL_FORM } from "../adapters/redis/tcp/address.ts";
+import { originOf, readAddress, splitHosts, take, takeOnEvictions } from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 
 /** The kind of a broker, and how to reach it. */
@@ -18,6 +18,7 @@ export type BrokerSpec =
       readonly token: string;
       readonly sources?: RedisSources;
       readonly onEvictions?: "refuse" | "ignore";
+      readonly prefix?: string;
     }
   | { readonly kind: "redis-tcp"; readonly url: string; readonly sources?: RedisSources }
   | { readonly kind: "postgres"; readonly url: string }
@@ -131,7 +132,7 @@ export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
     }
     return { kind: "rabbitmq", url: text };
   }
-  if (/^rediss?:/i.test(text)) return overTcp(text, refuse);
+  if (/^rediss?[:+]/i.test(text)) return overTcp(text, refuse);
   if (/^wss?:/i.test(text)) {
     const cluster = natsCluster(text, refuse);
     return { kind: "nats", ...cluster, url: cluster.urls[0] as string, login: natsLogin(env) };
@@ -175,16 +176,23 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
   }
   const sources = takeSources(url.searchParams, refuse);
   const onEvictions = takeOnEvictions(url.searchParams, refuse);
-  const settings = { ...(sources && { sources }), ...(onEvictions && { onEvictions }) };
+  const prefix = take(url.searchParams, "prefix");
+  const settings = {
+    ...(sources && { sources }),
+    ...(onEvictions && { onEvictions }),
+    ...(prefix !== undefined && { prefix }),
+  };
   return { kind: "redis", url: url.href.replace(/\/$/, ""), token, ...settings };
 }
 
 function overTcp(text: string, refuse: Refuse): ChosenBroker {
-  if (!URL.canParse(text)) refuse("malformed URL", URL_FORM);
-  const url = new URL(text);
-  const sources = takeSources(url.searchParams, refuse);
-  readAddress(url.href, refuse);
-  return { kind: "redis-tcp", url: url.href, ...(sources && { sources }) };
+  // The class URL cannot read several hosts.
+  const [query = ""] = /\?[^#]*/.exec(text) ?? [];
+  const params = new URLSearchParams(query);
+  const sources = takeSources(params, refuse);
+  const url = sources ? text.replace(query, params.size > 0 ? `?${params}` : "") : text;
+  readAddress(url, refuse);
+  return { kind: "redis-tcp", url, ...(sources && { sources }) };
 }
 
 /**
@@ -337,8 +345,8 @@ export function describeBroker(spec: BrokerSpec | OneNodeSpec): string {
     case "redis":
       return new URL(spec.url).origin;
     case "redis-tcp": {
-      const { protocol, host, pathname } = new URL(spec.url);
-      return `${protocol}//${host}${/^\/\d+$/.test(pathname) ? pathname : ""}`;
+      const { pathname } = new URL(splitHosts(spec.url)[0] as string);
+      return `${originOf(spec.url)}${/^\/\d+$/.test(pathname) ? pathname : ""}`;
     }
     case "postgres":
       return `postgres://${new URL(spec.url).host}`;

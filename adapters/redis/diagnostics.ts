@@ -31,8 +31,8 @@ const NEARLY_FULL = 0.9;
 
 const IS_CLUSTER = warning(
   "cluster",
-  "Redis is in cluster mode. Eddy follows no redirects, and a second shard would separate its queues",
-  "Keep to one shard, or use a Redis without cluster mode",
+  "Redis is in cluster mode. With this URL, a second shard would separate Eddy's queues",
+  "Keep to one shard, or move the jobs to redis+cluster://HOST",
 );
 
 /** Returns the doctor's access to a Redis. */
@@ -59,7 +59,7 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
         checkEviction(field("maxmemory_policy"), onEvictions === "ignore"),
         checkDurability(field("aof_enabled")),
         checkMemory(Number(field("used_memory")), Number(field("maxmemory"))),
-        ...(field("cluster_enabled") === "1" ? [IS_CLUSTER] : []),
+        ...(field("cluster_enabled") === "1" && prefix[0] !== "{" ? [IS_CLUSTER] : []),
       ];
     },
     async deleteScratch(name) {

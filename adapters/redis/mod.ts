@@ -3,7 +3,8 @@
  * does. `tcp/mod.ts` reaches the same data at a `redis://` address.
  *
  * **Keys.** For the queue `emails` and the prefix `eddy`, every key begins with `eddy:{emails}:`. A cluster
- * keeps such keys together.
+ * keeps such keys together. With `redis+cluster://`, keys begin with `{eddy}:{emails}:`, which keeps all queues
+ * together.
  *
  * - `queue` (hash): `generation`, a random mark that is lost with the data; `place`, a counter; `paused`;
  *   `memo`; `largest`, the size of the largest record so far; `passed:1` and `passed:2`, how often normal and
@@ -48,9 +49,9 @@
  *
  * `tests/adapters/redis_features_cost.test.ts` measures what keys and limits add.
  *
- * **Follow-ups to other queues** need a Redis without cluster mode, such as Upstash, because a cluster may
- * keep each queue on another node. If Redis refuses such a job, the acked job becomes a dead letter that says
- * so.
+ * **Follow-ups to other queues** need `redis+cluster://` or a Redis without cluster mode, such as Upstash.
+ * Otherwise a cluster may keep each queue on another node. If Redis refuses such a job, the acked job becomes
+ * a dead letter that says so.
  *
  * **Other producers.** Any Redis client can enqueue: `RPUSH eddy:{emails}:inbox BODY`. An idle worker finds
  * the job at its next poll, or at once after `PUBLISH eddy:{emails}:wake 1`. Such a job has normal priority,

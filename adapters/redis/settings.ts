@@ -23,7 +23,7 @@ export interface RedisSettings {
   /**
    * How long a subscription may be silent before it is tested, in milliseconds. Default 60,000. If the server
    * sends signs of life, as the development gateway does every 2,000, a test follows as soon as two of them
-   * are missing.
+   * are missing. With a cluster or sentinels, the default is 2,000.
    */
   readonly watchSilenceMs?: number;
   /** The largest body in bytes. Default 1,048,576. */

@@ -31,6 +31,11 @@ test.each([
   expect(String(await server.command("INFO", "keyspace")).match(/db\d+/g)).toEqual([database]);
 });
 
+test("a URL may give the prefix", async () => {
+  await open("?prefix=shop");
+  expect(await server.command("KEYS", "*")).toEqual(["shop:{mail}:queue"]);
+});
+
 test.each([
   ["?family=5", "Use family=4"],
   ["?db=one", "db is not a database number"],

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { createClient } from "@redis/client";
 import { program } from "../programs/program.ts";
@@ -17,6 +18,8 @@ export interface RedisOptions {
    * false.
    */
   readonly persist?: boolean;
+  /** The lines of a sentinel's configuration file. With them, the server is a sentinel. */
+  readonly sentinel?: readonly string[];
 }
 
 export type Reply = string | number | null | Reply[];
@@ -26,6 +29,7 @@ export class RedisServer {
   readonly url: string;
   readonly #directory: string;
   readonly #settings: readonly string[];
+  readonly #password: string | undefined;
   #process: KeptProcess | undefined;
 
   private constructor(port: number, directory: string, options: RedisOptions) {
@@ -42,7 +46,11 @@ export class RedisServer {
       "maxmemory-policy": "noeviction",
       ...options.config,
     };
-    this.#settings = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
+    this.#password = settings.requirepass;
+    const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
+    const file = `${directory}/sentinel.conf`;
+    if (options.sentinel) writeFileSync(file, `${options.sentinel.join("\n")}\n`);
+    this.#settings = options.sentinel ? [file, ...flags, "--sentinel"] : flags;
   }
 
   static start(options: RedisOptions): Promise<RedisServer> {
@@ -82,6 +90,7 @@ export class RedisServer {
   async command(...args: (string | Uint8Array)[]): Promise<Reply> {
     const client = createClient({
       url: this.url,
+      password: this.#password ?? "",
       RESP: 2,
       disableClientInfo: true,
       socket: { reconnectStrategy: false },

@@ -41,7 +41,7 @@ local function read_group(prefix, id)
     prefix = prefix, id = id, key = key, counts = numbers_of(counts), moving = moving,
     on_dead = on_dead, on_cancelled = on_cancelled, target = target, window = window, when = when,
     outer = rest <= #head and string.sub(head, rest),
-    entry = job .. '|' .. string.match(prefix, '{([^}]+)}') .. '|' .. id,
+    entry = job .. '|' .. string.match(prefix, '{([^}]+)}:$') .. '|' .. id,
     restore = {'HSET', key, 'counts', counts, 'moving', moving},
   }
   return loaded[key]

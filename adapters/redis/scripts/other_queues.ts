@@ -4,7 +4,7 @@ import { POSTING } from "./sending.ts";
 
 /** The Lua code that adds jobs and messages to any queue of the broker. Needs `ADD`. */
 export const OTHER_QUEUES = lua`
-local function prefix_of(name) return string.match(PREFIX, '^[^{]*') .. '{' .. name .. '}:' end
+local function prefix_of(name) return (string.gsub(PREFIX, '[^{]+:$', name .. '}:')) end
 
 -- Returns an error that would keep jobs out of another queue however often the ack is sent.
 local function lasting_error(q)

@@ -14,7 +14,7 @@ import { lua } from "./lua.ts";
 
 /** The part that notes messages. */
 export const SENDING = lua`
-local function name_of(q) return string.match(q.prefix, '{([^}]+)}') end
+local function name_of(q) return string.match(q.prefix, '{([^}]+)}:$') end
 
 local function mark_related(q)
   if not q.related then set_field(q, 'related', '1') end

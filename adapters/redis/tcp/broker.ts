@@ -5,10 +5,16 @@
  */
 import { BaseRedisBroker } from "../broker.ts";
 import { Connection } from "../connection.ts";
-import { resolveSettings } from "../settings.ts";
+import { refusal, resolveSettings } from "../settings.ts";
+import { ClusterFinder, clusterSettings } from "./cluster.ts";
+import { FailoverTransport, type Finder } from "./failover.ts";
 import { type RedisTcpOptions, resolveEndpoint } from "./options.ts";
+import { SentinelFinder } from "./sentinel.ts";
 import { type Library, useLibrary } from "./socket.ts";
 import { TcpTransport } from "./transport.ts";
+
+/** The test of a silent subscription is how an idle process learns that its primary hangs or has changed. */
+const GROUP_SILENCE_MS = 2_000;
 
 export class TcpBroker extends BaseRedisBroker {
   constructor(library: Library, options: RedisTcpOptions) {
@@ -16,7 +22,17 @@ export class TcpBroker extends BaseRedisBroker {
     const endpoint = resolveEndpoint(options);
     const login = { url: `${endpoint.origin}/${endpoint.database}`, token: endpoint.username };
     const { onEvictions = endpoint.onEvictions ?? "refuse" } = options;
-    const settings = resolveSettings({ ...options, onEvictions });
-    super(new Connection({ ...settings, ...login }, new TcpTransport(endpoint)));
+    const { prefix = endpoint.prefix ?? "eddy" } = options;
+    if (prefix !== (endpoint.prefix ?? prefix)) throw refusal("the URL has another prefix than the option");
+    const defaults = endpoint.group && { watchSilenceMs: options.watchSilenceMs ?? GROUP_SILENCE_MS };
+    let settings = resolveSettings({ ...options, ...defaults, onEvictions, prefix });
+    let finder: Finder | undefined;
+    if (endpoint.group === "sentinel") finder = new SentinelFinder();
+    if (endpoint.group === "cluster") {
+      finder = new ClusterFinder(library, settings.prefix);
+      settings = clusterSettings(settings);
+    }
+    const transport = finder ? new FailoverTransport(endpoint, finder) : new TcpTransport(endpoint);
+    super(new Connection({ ...settings, ...login }, transport));
   }
 }

@@ -1,11 +1,12 @@
 /**
  * The Redis broker for `redis://` and `rediss://`, on Bun, Node and Deno. It needs `@redis/client`.
  *
- * Its scripts and keys are those of `eddy/adapters/redis`, so the two can share a queue.
+ * Its scripts and keys are those of `eddy/adapters/redis`, so the two can share a queue. It also follows the
+ * primary that sentinels name, and that of a cluster. Only on a cluster do the keys differ.
  *
  * @module
  */
-import { createClient, ErrorReply } from "@redis/client";
+import { createClient, createCluster, ErrorReply } from "@redis/client";
 import { TcpBroker } from "./broker.ts";
 import type { RedisTcpOptions } from "./options.ts";
 
@@ -29,6 +30,6 @@ export class RedisTcpBroker extends TcpBroker {
    * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisTcpOptions) {
-    super({ createClient, ErrorReply }, options);
+    super({ createClient, createCluster, ErrorReply }, options);
   }
 }

@@ -7,10 +7,13 @@ import { readFileSync } from "node:fs";
 import { assertKnownFields } from "../../../src/util/validate.ts";
 import { checkOptions, checkText } from "../../kit/checks.ts";
 import { type RedisSettings, refusal, SETTINGS, WHAT } from "../settings.ts";
-import { type RedisAddress, readAddress } from "./address.ts";
+import { type RedisAddress, type RedisNode, readAddress } from "./address.ts";
 
 export interface RedisTcpOptions extends RedisSettings {
-  /** `redis://USER:PASSWORD@HOST:PORT/DATABASE`, or `rediss://` for TLS. Only the host is required. */
+  /**
+   * `redis://USER:PASSWORD@HOST:PORT/DATABASE`, or `rediss://` for TLS. Only the host is required. A cluster is
+   * `redis+cluster://HOST,HOST`, and sentinels are `redis+sentinel://HOST,HOST?name=PRIMARY`.
+   */
   readonly url: string;
   /** For `rediss://`. The URL can name files instead: `?ca=FILE&cert=FILE&key=FILE`. */
   readonly tls?: RedisTls;
@@ -73,6 +76,12 @@ export function resolveEndpoint(options: RedisTcpOptions): Endpoint {
     throw refusal(`${name} is not in PEM format; expected a text with -----BEGIN`);
   }
   return { ...address, tls };
+}
+
+/** Returns the endpoint of one node of a cluster, of a sentinel, or of the primary that they name. */
+export function endpointAt(endpoint: Endpoint, { host, port }: RedisNode): Endpoint {
+  const origin = `redis${endpoint.isTls ? "s" : ""}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+  return { ...endpoint, host, port, origin };
 }
 
 function readPem(name: string, path: string): string {

@@ -9,11 +9,26 @@
 import { isIP } from "node:net";
 import type * as redis from "@redis/client";
 import { connectionFailure, RequestFailure } from "../errors.ts";
-import { isFromReplica, replyFailure, socketFailure } from "./errors.ts";
+import {
+  IS_CLUSTER,
+  isFromReplica,
+  isNotPrimary,
+  Outage,
+  passingFailure,
+  replyFailure,
+  socketFailure,
+} from "./errors.ts";
 import type { Endpoint } from "./options.ts";
 
-export type Library = Pick<typeof redis, "createClient" | "ErrorReply">;
+export type Library = Pick<typeof redis, "createClient" | "createCluster" | "ErrorReply">;
 export type LibraryClient = ReturnType<Library["createClient"]>;
+
+type ClientOptions = redis.RedisClientOptions<
+  redis.RedisModules,
+  redis.RedisFunctions,
+  redis.RedisScripts,
+  2
+>;
 
 let createClient: Library["createClient"];
 let ErrorReply: Library["ErrorReply"];
@@ -23,9 +38,38 @@ export function useLibrary(library: Library): void {
   ({ createClient, ErrorReply } = library);
 }
 
+/** Returns the library's options for one connection. The signal ends its socket. */
+export function clientOptions(
+  endpoint: Endpoint,
+  connectTimeout: number,
+  signal: AbortSignal,
+): ClientOptions {
+  const { host, port, family, username, password, database } = endpoint;
+  const plain = {
+    host,
+    port,
+    ...(family !== 0 && { family }),
+    connectTimeout,
+    reconnectStrategy: false,
+    signal,
+  } as const;
+  // Providers route by the server's name, which Node does not send by itself.
+  const secure = { tls: true, ...(isIP(host) === 0 && { servername: host }), ...endpoint.tls } as const;
+  return {
+    socket: endpoint.isTls ? { ...plain, ...secure } : plain,
+    ...(username !== "" && { username }),
+    password,
+    database,
+    RESP: 2,
+    disableClientInfo: true,
+    disableOfflineQueue: true,
+    commandOptions: { timeout: 0 },
+  };
+}
+
 export class RedisSocket {
   readonly #client: LibraryClient;
-  readonly #origin: string;
+  readonly #endpoint: Endpoint;
   readonly #onEnd: () => void;
   /** Resolves after the login, or when the connection has ended. */
   readonly #connecting = Promise.withResolvers<void>();
@@ -41,34 +85,18 @@ export class RedisSocket {
 
   /** Starts to connect. `onEnd` is called once, however the connection ends. */
   constructor(endpoint: Endpoint, connectTimeout: number, onEnd: () => void = () => {}) {
-    const { host, port, family, username, password, database } = endpoint;
-    const plain = {
-      host,
-      port,
-      ...(family !== 0 && { family }),
-      connectTimeout,
-      reconnectStrategy: false,
-      signal: this.#ending.signal,
-    } as const;
-    // Providers route by the server's name, which Node does not send by itself.
-    const secure = { tls: true, ...(isIP(host) === 0 && { servername: host }), ...endpoint.tls } as const;
-    this.#origin = endpoint.origin;
+    this.#endpoint = endpoint;
     this.#onEnd = onEnd;
-    this.#client = createClient({
-      socket: endpoint.isTls ? { ...plain, ...secure } : plain,
-      ...(username !== "" && { username }),
-      password,
-      database,
-      RESP: 2,
-      disableClientInfo: true,
-      disableOfflineQueue: true,
-      commandOptions: { timeout: 0 },
-    }) as unknown as LibraryClient;
+    const options = clientOptions(endpoint, connectTimeout, this.#ending.signal);
+    this.#client = createClient(options) as unknown as LibraryClient;
     const fail = (error: unknown): void => this.#end(failureOf("open", error));
     this.#client.on("error", fail);
     // Only the timer of a request keeps the process alive, so a script that enqueues ends by itself.
     this.#client.unref();
-    this.#client.connect().then(() => this.#connecting.resolve(), fail);
+    this.#client
+      .connect()
+      .then(() => (endpoint.group ? undefined : refuseShards(this.#client)))
+      .then(() => this.#connecting.resolve(), fail);
   }
 
   /** False if further requests need a new connection. */
@@ -83,25 +111,25 @@ export class RedisSocket {
    * @throws {BrokerError}
    */
   async request<T>(verb: string, timeoutMs: number, send: (client: LibraryClient) => Promise<T>): Promise<T> {
+    const { origin, group } = this.#endpoint;
     const timer = setTimeout(() => this.#end(connectionFailure(undefined, timeoutMs)), timeoutMs);
     this.#inFlight += 1;
     try {
       await this.#connecting.promise;
       if (this.#failure === undefined) return await send(this.#client);
     } catch (error) {
-      // After a failover, the same address leads a new connection to the new primary.
-      if (error instanceof ErrorReply && isFromReplica(error.message)) this.#isRetired = true;
-      throw (this.#failure ?? failureOf(verb, error)).during(verb, this.#origin);
+      const reply = error instanceof ErrorReply ? error.message : "";
+      // After a failover, a new connection leads to the new primary.
+      if (group ? isNotPrimary(reply) : isFromReplica(reply)) this.#isRetired = true;
+      const passing = group && passingFailure(reply);
+      throw (this.#failure ?? passing ?? failureOf(verb, error)).during(verb, origin);
     } finally {
       clearTimeout(timer);
       this.#inFlight -= 1;
       if (this.#isRetired) this.retire();
     }
     const { message, outcome } = this.#failure;
-    throw new RequestFailure(message, outcome === "refused" ? outcome : "unchanged").during(
-      verb,
-      this.#origin,
-    );
+    throw new Outage(message, outcome === "refused" ? outcome : "unchanged").during(verb, origin);
   }
 
   /** Closes the connection as soon as no request is in flight. */
@@ -116,7 +144,7 @@ export class RedisSocket {
 
   #end(failure: RequestFailure): void {
     if (this.#failure !== undefined) return;
-    this.#failure = failure;
+    this.#failure = new Outage(failure.message, failure.outcome);
     this.#connecting.resolve();
     this.#client.destroy();
     this.#ending.abort();
@@ -124,6 +152,23 @@ export class RedisSocket {
   }
 }
 
-function failureOf(verb: string, error: unknown): RequestFailure {
+/**
+ * A node of several shards would serve only some queues, under keys that `redis+cluster://` does not read. A
+ * user who may not ask learns of the cluster at the first redirect.
+ */
+async function refuseShards(client: LibraryClient): Promise<void> {
+  const ask = (...command: string[]): Promise<string> =>
+    client.sendCommand(command).then(String, (error: Error) => {
+      // These replies come unasked, just before Redis closes the connection.
+      if (/^(?:ERR max number of clients|DENIED)/.test(error.message)) throw error;
+      return "";
+    });
+  if (!(await ask("INFO", "cluster")).includes("cluster_enabled:1")) return;
+  const shards = Number(/^cluster_size:(\d+)/m.exec(await ask("CLUSTER", "INFO"))?.[1]);
+  if (shards > 1) throw new RequestFailure(IS_CLUSTER, "refused");
+}
+
+/** Returns the failure for an error of the library. */
+export function failureOf(verb: string, error: unknown): RequestFailure {
   return error instanceof ErrorReply ? replyFailure(verb, error.message) : socketFailure(error);
 }

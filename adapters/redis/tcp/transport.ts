@@ -54,12 +54,27 @@ export class TcpTransport implements Transport {
         }),
       subscribe: (watch) => {
         onRequest();
-        if (!this.#subscriber?.socket.isUsable)
-          this.#subscriber = new Subscriber(this.#endpoint, client, timeoutMs);
-        return this.#subscriber.subscribe(watch, timeoutMs);
+        return this.subscriber(client, timeoutMs).subscribe(watch, timeoutMs);
       },
     };
     return client;
+  }
+
+  /** False if the next request opens a new connection. */
+  get isConnected(): boolean {
+    return this.#socket?.isUsable === true && Date.now() - this.#usedAt <= MAX_IDLE_MS;
+  }
+
+  /** Returns the connection for subscriptions. A new one is tested through `client`. */
+  subscriber(client: RedisClient, timeoutMs: number): Subscriber {
+    if (!this.#subscriber?.socket.isUsable)
+      this.#subscriber = new Subscriber(this.#endpoint, client, timeoutMs);
+    return this.#subscriber;
+  }
+
+  /** Fails the requests in flight on the current connection. */
+  disconnect(): void {
+    this.#socket?.destroy();
   }
 
   close(): void {
