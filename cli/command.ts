@@ -115,6 +115,7 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
   memory:             keeps nothing; for trials within one process
   postgres://HOST/DB  Postgres
   redis://HOST        Redis; rediss:// for TLS
+                      redis+cluster://A,B or redis+sentinel://A,B?name=PRIMARY
   https://HOST        Redis over HTTP, as Upstash serves it
   wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
                       ?maxBytes=N sets the size of new streams

@@ -115,8 +115,16 @@ test("a URL of the wrong form, or with a wrong password, is refused with its cau
     expect(JSON.stringify([error, error.stack, error.cause])).not.toContain("hush");
     return error.message;
   };
-  for (const { port } of cluster.servers)
-    expect(await refusal(`redis://:${NODE_PASSWORD}@127.0.0.1:${port}`)).toContain("with redis+cluster://");
+  // Earlier releases could keep a queue on the node that owns its slot, so that node still serves it.
+  const opened = cluster.servers.map(({ port }) =>
+    connect("", { url: `redis://:${NODE_PASSWORD}@127.0.0.1:${port}` })
+      .queue("plain", LONG)
+      .open()
+      .then(() => "", String),
+  );
+  expect((await Promise.all(opened)).filter(Boolean)).toEqual(
+    Array(5).fill(expect.stringContaining("with redis+cluster://")),
+  );
   expect(await refusal(cluster.url.replace(NODE_PASSWORD, "hush"))).toContain(
     "refuses the user or the password",
   );

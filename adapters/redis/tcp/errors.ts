@@ -18,7 +18,7 @@ export class Outage extends RequestFailure {
   }
 }
 
-export const IS_CLUSTER =
+const IS_CLUSTER =
   "is a node of a Redis Cluster; begin the URL with redis+cluster://, or rediss+cluster:// for TLS";
 
 /** Error replies that a retry cannot fix, and what to say about the server. */

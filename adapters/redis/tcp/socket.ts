@@ -10,7 +10,6 @@ import { isIP } from "node:net";
 import type * as redis from "@redis/client";
 import { connectionFailure, RequestFailure } from "../errors.ts";
 import {
-  IS_CLUSTER,
   isFromReplica,
   isNotPrimary,
   Outage,
@@ -93,10 +92,7 @@ export class RedisSocket {
     this.#client.on("error", fail);
     // Only the timer of a request keeps the process alive, so a script that enqueues ends by itself.
     this.#client.unref();
-    this.#client
-      .connect()
-      .then(() => (endpoint.group ? undefined : refuseShards(this.#client)))
-      .then(() => this.#connecting.resolve(), fail);
+    this.#client.connect().then(() => this.#connecting.resolve(), fail);
   }
 
   /** False if further requests need a new connection. */
@@ -150,22 +146,6 @@ export class RedisSocket {
     this.#ending.abort();
     this.#onEnd();
   }
-}
-
-/**
- * A node of several shards would serve only some queues, under keys that `redis+cluster://` does not read. A
- * user who may not ask learns of the cluster at the first redirect.
- */
-async function refuseShards(client: LibraryClient): Promise<void> {
-  const ask = (...command: string[]): Promise<string> =>
-    client.sendCommand(command).then(String, (error: Error) => {
-      // These replies come unasked, just before Redis closes the connection.
-      if (/^(?:ERR max number of clients|DENIED)/.test(error.message)) throw error;
-      return "";
-    });
-  if (!(await ask("INFO", "cluster")).includes("cluster_enabled:1")) return;
-  const shards = Number(/^cluster_size:(\d+)/m.exec(await ask("CLUSTER", "INFO"))?.[1]);
-  if (shards > 1) throw new RequestFailure(IS_CLUSTER, "refused");
 }
 
 /** Returns the failure for an error of the library. */
