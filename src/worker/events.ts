@@ -127,8 +127,8 @@ export type QueueEvent =
   /** A handler ignored its aborted signal, and the worker no longer waits for it. The attempt is charged. */
   | { readonly type: "abandoned"; readonly queue: string; readonly jobId: string };
 
-/** An event of a worker or a drain. */
-export type EddyEvent =
+/** An event of a worker or a drain. In an app with partitions, it names its own. */
+export type EddyEvent = { readonly partition?: string } & (
   | QueueEvent
   /** The worker is stopping. Nothing is claimed or started any more. Running handlers get `graceMs`. */
   | {
@@ -138,10 +138,10 @@ export type EddyEvent =
       readonly running: number;
       readonly graceMs: number;
     }
-  | { readonly type: "stopped" };
+  | { readonly type: "stopped" }
+);
 
-/** In an app with partitions, each event names its own. */
-export type EventListener = (event: EddyEvent & { readonly partition?: string }) => void;
+export type EventListener = (event: EddyEvent) => void;
 
 /** Passes events on to listeners. */
 export class Events {
