@@ -16,6 +16,7 @@ import { UsageError } from "../flags.ts";
 import { withoutWorker } from "../load_worker.ts";
 import { FamilyMove } from "../move/families.ts";
 import { intoObject } from "../move/into_objects.ts";
+import { assertSamePartition } from "../move/partitions.ts";
 import { type Move, moveQueue, type Result } from "../move/queue.ts";
 import { assertRunsCanMove } from "../move/runs.ts";
 import { sameBroker } from "../move/same_broker.ts";
@@ -64,7 +65,7 @@ TO_EDDY_TOKEN.`,
     worker,
     "any-queue": anyQueue,
     json,
-    ...PARTITION_FLAGS,
+    partition: PARTITION_FLAGS.partition,
   },
   async run(context, { flags, positionals }) {
     const { env, io } = context;
@@ -95,6 +96,7 @@ TO_EDDY_TOKEN.`,
       }
       return await atSide("to", withoutWorker(context), flags.to, async (to, toSpec) => {
         if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
+        await assertSamePartition(from, to);
         for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];
         for (const source of sources) {

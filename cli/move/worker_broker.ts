@@ -22,13 +22,15 @@ export class WorkerBroker implements Broker {
   readonly name: string;
   readonly capabilities: ReadonlySet<Capability>;
   readonly requests = 0;
+  readonly partition: string | undefined;
   /** The queues that the Worker declares. Cloudflare does not list objects. */
   readonly definitions: readonly QueueDefinition[];
   readonly #api: WorkerApi;
 
-  constructor(api: WorkerApi, { broker, capabilities, queues }: MoveOffer) {
+  constructor(api: WorkerApi, { broker, partition, capabilities, queues }: MoveOffer) {
     this.#api = api;
     this.name = broker;
+    this.partition = partition;
     this.capabilities = new Set(capabilities);
     this.definitions = queues.map(({ name, dedupeWindowMs }) => queueNamed(name, { dedupeWindowMs }));
   }

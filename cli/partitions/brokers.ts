@@ -61,7 +61,11 @@ export async function withPartitions<T>(
     opened.set(name, opening);
     return opening;
   };
-  const admit = admission(list, async (name, work) => await work((await open(name)).broker));
+  const admit = admission(
+    list,
+    async (name, work) => await work((await open(name)).broker),
+    (text, name) => context.io.err(`Partition ${name}: ${text}`),
+  );
   try {
     return await use({ list, names, admit, open });
   } finally {

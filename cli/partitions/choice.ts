@@ -14,7 +14,7 @@ export interface PartitionChoice {
 
 export const PARTITION_FLAGS = {
   partition: { kind: "text", value: "NAME", help: "use only this partition" },
-  for: { kind: "text", value: "KEY", help: "use only the partition of this key" },
+  for: { kind: "text", value: "KEY", help: "use the partition of this key, to enqueue or to reach one job" },
 } as const satisfies Flags;
 
 /** Returns the name of the flag for a key. `--for` may already be a command's flag for a time. */
@@ -42,10 +42,9 @@ export function choiceOf(flags: Flags, { flags: given }: ParsedArgs<Flags>): Par
 export class PartitionNeeded extends UsageError {
   readonly names: readonly string[];
 
-  constructor(names: readonly string[], keyFlag = "for") {
-    super(
-      `This command needs one partition. Pass --${keyFlag} KEY, or --partition with ${names.join(" or ")}`,
-    );
+  constructor(names: readonly string[], keyFlag?: string) {
+    const byKey = keyFlag === undefined ? "" : `--${keyFlag} KEY, or `;
+    super(`This command needs one partition. Pass ${byKey}--partition with ${names.join(" or ")}`);
     this.names = names;
   }
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { type Command, type Context, FAILED } from "../command.ts";
-import type { Flags, ParsedArgs } from "../flags.ts";
+import { type Flags, type ParsedArgs, UsageError } from "../flags.ts";
 import type { Io } from "../io.ts";
 import { printable, printableJson } from "../printable.ts";
 import { linesOf } from "../report.ts";
@@ -17,15 +17,20 @@ type Args = ParsedArgs<Flags>;
 /** The command first runs as given, so that an app without partitions gets no further request. */
 export async function runInPartitions(command: Command, context: Context, args: Args): Promise<number> {
   let partition = choiceOf(command.flags, args);
+  const keyFlag = keyFlagOf(command.flags);
+  if (partition?.key !== undefined && command.inEveryPartition?.(args)) {
+    throw new UsageError(
+      `--${keyFlag} does not select one customer's jobs: this command would affect all keys of the partition. Remove the flag, or use --partition`,
+    );
+  }
   const api = partition && chosenApi(args.flags as unknown as TargetFlags, context);
   if (partition && api) partition = await partitionAt(api, partition);
   try {
     return await command.run({ ...context, partition }, args);
   } catch (error) {
     if (!(error instanceof PartitionNeeded)) throw error;
-    // The jobs of a key are in one partition.
-    if (args.flags.key !== undefined || !command.inEveryPartition?.(args))
-      throw new PartitionNeeded(error.names, keyFlagOf(command.flags));
+    if (!command.inEveryPartition?.(args))
+      throw new PartitionNeeded(error.names, "broker" in command.flags ? keyFlag : undefined);
     return await runInEach(error.names, command, context, args);
   }
 }

@@ -37,7 +37,7 @@ export function partitionsOf(given: Given): Partitions | undefined {
   const unprefixed = list.hashed.find((name) => objectPrefix(partitions[name]) === "");
   if (unprefixed !== undefined && list.hashed.length > 1) {
     throw new InvalidOptionError(
-      `Partition ${unprefixed} has the objects from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${unprefixed}"], or write "objects:${unprefixed}"`,
+      `Partition ${unprefixed} has the objects from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${unprefixed}"]. Only if they have no jobs, write "objects:${unprefixed}" instead`,
     );
   }
   // A variable may be missing while the app is built, so only a use of the partition fails.

@@ -50,7 +50,11 @@ export function partitionedHost(
     pending.add(ended);
     return work;
   };
-  const check = admission(list, (name, work) => hostOf(name).withPorts(({ broker }) => work(broker)));
+  const check = admission(
+    list,
+    (name, work) => hostOf(name).withPorts(({ broker }) => work(broker)),
+    (text, partition) => consoleLog("warn", text, { partition }),
+  );
   const admit: Admit = (name) => tracked(check(name));
 
   /** Returns the ways to run the jobs of these partitions. */

@@ -54,7 +54,7 @@ const WORKER = options(FIELDS);
 
 /** Returns the names of the options of {@linkcode defineWorker}. */
 export function workerFields(): string[] {
-  return Object.keys(FIELDS);
+  return [...Object.keys(FIELDS), "grace"];
 }
 
 /**

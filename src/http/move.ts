@@ -12,6 +12,7 @@ import { fromBase64, toBase64 } from "../util/base64.ts";
 import { options } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
+import { PARTITION_HEADER } from "./streams.ts";
 
 /** The methods of a queue that a move needs. */
 export const MOVE_VERBS = [
@@ -43,6 +44,7 @@ export const MOVE = options({
 /** The reply to a request without a call. */
 export interface MoveOffer {
   readonly broker: string;
+  readonly partition?: string | undefined;
   readonly capabilities: readonly Capability[];
   readonly queues: readonly { readonly name: string; readonly dedupeWindowMs: number }[];
 }
@@ -68,6 +70,7 @@ export function moveRoute(registry: QueueRegistry, maxRequestBytes: number): Hon
       const { broker, names } = registry;
       return c.json({
         broker: broker.name,
+        partition: c.req.header(PARTITION_HEADER),
         capabilities: [...broker.capabilities],
         queues: names.map((name) => ({ name, dedupeWindowMs: registry.define(name).dedupeWindowMs })),
       } satisfies MoveOffer);

@@ -3,25 +3,38 @@
  *
  * @module
  */
+import { BrokerError } from "../errors.ts";
 import type { PartitionList } from "./list.ts";
 import { checkMembership, type WithBroker, WrongListError } from "./membership.ts";
 
 /** Rejects if the partition is down or belongs to another list. Returns the requests that it took to find out. */
 export type Admit = (name: string) => Promise<number>;
 
-export function admission(list: PartitionList, withBroker: WithBroker): Admit {
+const NEW_STORE =
+  "This partition has a new store. If it had jobs before, they are in the old one: check its URL, or run eddy move";
+
+export function admission(
+  list: PartitionList,
+  withBroker: WithBroker,
+  warn: (text: string, partition: string) => void,
+): Admit {
   const verdicts = new Map<string, WrongListError | "admitted">();
   const started = new Map<string, Promise<number>>();
 
   const check = async (name: string): Promise<number> => {
     let requests = 0;
     try {
-      await checkMembership(list, name, (other, work) =>
+      const isNew = await checkMembership(list, name, (other, work) =>
         withBroker(other, async (broker) => {
           const before = broker.requests;
           return await work(broker).finally(() => (requests += broker.requests - before));
+        }).catch((error: unknown) => {
+          if (other !== name && error instanceof BrokerError)
+            error.message = `The first use of partition ${name} needs partition ${other}. ${error.message}`;
+          throw error;
         }),
       );
+      if (isNew) warn(NEW_STORE, name);
     } catch (error) {
       if (error instanceof WrongListError) verdicts.set(name, error);
       throw error;

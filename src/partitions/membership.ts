@@ -5,9 +5,9 @@
  * @module
  */
 import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
-import { defaultSettings } from "../define/queue.ts";
+import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { isUsersQueue, PARTITION_QUEUE } from "../diagnostics.ts";
-import { InvalidOptionError } from "../errors.ts";
+import { BrokerRefusedError, InvalidOptionError, QueueAbsentError } from "../errors.ts";
 import type { PartitionList } from "./list.ts";
 
 /** Calls `work` with the broker of a partition. */
@@ -16,16 +16,18 @@ export type WithBroker = <T>(name: string, work: (broker: Broker) => Promise<T>)
 /** The stores do not fit the list of this process. Trying again does not help. */
 export class WrongListError extends InvalidOptionError {}
 
-interface Membership {
+export interface Membership {
   readonly name: string;
   readonly hashed: readonly string[];
 }
 
 const RECORD = "membership";
-const SETTINGS = defaultSettings({ dedupeWindowMs: 0 });
+const DELETION = { name: RECORD, ifVersion: "1", version: "1", value: undefined };
+const SETTINGS = defaultSettings(defineQueue(PARTITION_QUEUE));
 
 /**
- * Checks that a partition's store belongs to this list. Only a new store needs another partition to be up.
+ * Checks that a partition's store belongs to this list. The first use of a list needs all stores to be up, and
+ * a store that joins later needs one other. Returns true if the store has just joined.
  *
  * @throws {WrongListError} if it does not.
  */
@@ -33,21 +35,48 @@ export async function checkMembership(
   list: PartitionList,
   name: string,
   withBroker: WithBroker,
-): Promise<void> {
+): Promise<boolean> {
   const isMember = (one: string): Promise<boolean> =>
     withBroker(one, (broker) => hasRecord(list, one, broker));
-  if (await isMember(name)) return;
+  if (await isMember(name)) return false;
   const others = list.names.filter((other) => other !== name);
-  const isFirstUse = !(await anyOf(others, isMember));
-  const used = isFirstUse ? await firstUsed(list, withBroker) : undefined;
+  if (await anyOf(others, isMember)) return await withBroker(name, (broker) => addRecord(list, name, broker));
+  const used = await firstUsed(list, withBroker);
   // Another process may have begun to use the store since its record was read.
   if (used !== undefined && !(await isMember(used))) {
     throw new WrongListError(
       `Partition ${used} has jobs from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${used}"], or hash over empty stores only`,
     );
   }
-  for (const one of isFirstUse ? [name, ...others] : [name])
-    await withBroker(one, (broker) => addRecord(list, one, broker));
+  const added: string[] = [];
+  try {
+    for (const one of [name, ...others])
+      if (await withBroker(one, (broker) => addRecord(list, one, broker))) added.push(one);
+  } catch (error) {
+    // The records of a list that was refused would keep out the corrected one.
+    for (const one of error instanceof WrongListError ? added : [])
+      await withBroker(one, async (broker) => (await open(one, broker)).writeRecords([DELETION], []));
+    throw error;
+  }
+  return false;
+}
+
+/** Returns the record of a store, if it has one. Creates nothing. */
+export async function membershipOf(broker: Broker): Promise<Membership | undefined> {
+  const queue = broker.queue(PARTITION_QUEUE, { ...SETTINGS, create: false });
+  try {
+    if (queue.readRecords !== undefined) await queue.open();
+  } catch (error) {
+    // A login that is limited to some queues cannot be that of a partition.
+    if (error instanceof QueueAbsentError || error instanceof BrokerRefusedError) return undefined;
+    throw error;
+  }
+  return hasRecords(queue) ? await read(queue as Required<BrokerQueue>) : undefined;
+}
+
+async function read(queue: Required<BrokerQueue>): Promise<Membership | undefined> {
+  const { records } = await queue.readRecords({ kind: "named", names: [RECORD] });
+  return records[0] && JSON.parse(records[0].value);
 }
 
 /** True if one partition is a member. One that is down only matters if no other is. */
@@ -87,9 +116,8 @@ async function hasJobs(broker: Broker): Promise<boolean> {
 
 /** @throws {WrongListError} if the store has a record that does not fit. */
 async function hasRecord(list: PartitionList, name: string, broker: Broker): Promise<boolean> {
-  const { records } = await (await open(name, broker)).readRecords({ kind: "named", names: [RECORD] });
-  if (records[0] === undefined) return false;
-  const stored = JSON.parse(records[0].value) as Membership;
+  const stored = await read(await open(name, broker));
+  if (stored === undefined) return false;
   if (stored.name !== name) {
     throw new WrongListError(
       `The broker of partition ${name} is the store of partition ${stored.name}. Give each partition its own store, and keep its name`,
@@ -101,12 +129,13 @@ async function hasRecord(list: PartitionList, name: string, broker: Broker): Pro
   );
 }
 
-async function addRecord(list: PartitionList, name: string, broker: Broker): Promise<void> {
+/** Returns false if another process was faster. Its record then has to fit. */
+async function addRecord(list: PartitionList, name: string, broker: Broker): Promise<boolean> {
   const value = JSON.stringify({ name, hashed: list.hashed } satisfies Membership);
   const write = { name: RECORD, ifVersion: undefined, version: "1", value };
-  const queue = await open(name, broker);
-  // If another process was faster, its record has to fit.
-  if (!(await queue.writeRecords([write], []))) await hasRecord(list, name, broker);
+  const isAdded = await (await open(name, broker)).writeRecords([write], []);
+  if (!isAdded) await hasRecord(list, name, broker);
+  return isAdded;
 }
 
 async function open(name: string, broker: Broker): Promise<Required<BrokerQueue>> {

@@ -223,7 +223,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   async pauseKey(options: PauseKeyOptions = {}): Promise<void> {
     const { key } = this;
     if (key === undefined)
-      throw new InvalidOptionError(`Job ${this.id} has no key to pause. Use job.pauseQueue`);
+      throw new InvalidOptionError(`Job ${this.id} has no key to pause. Enqueue it with the option key`);
     await this.#context.pauseKey(key, options, () => this.spending?.countRequest(true));
   }
 

@@ -252,3 +252,7 @@ test("enqueues although the worker cannot be defined in this process", async () 
   };
   expect(await create({ worker }).enqueue(doubles, 1)).toMatchObject({ duplicate: false });
 });
+
+test("takes the worker's grace as a duration", () => {
+  expect(create({ queues: [doubles], grace: "5s" }).worker().graceMs).toBe(5_000);
+});

@@ -90,6 +90,22 @@ describe("a process with another list", () => {
   });
 });
 
+test("a list that was refused at its first use does not keep out the corrected one", async () => {
+  await expect(
+    app({ a: file("b"), b: file("b") })
+      .for("a")
+      .enqueue(mails, 1),
+  ).rejects.toThrow("its own store");
+  expect(await fill(app(files("a", "b")), 1)).toHaveLength(2);
+});
+
+test("an error at the first use names the partition that is down", async () => {
+  const jobs = app({ a: file("a"), b: file("missing/b") });
+  await expect(jobs.for("a").enqueue(mails, 1)).rejects.toThrow(
+    "The first use of partition a needs partition b",
+  );
+});
+
 test("a store with jobs keeps its keys", async () => {
   await scratch.create({ broker: file("a") }).enqueue(mails, 1, { id: "old" });
   await expect(app(files("a", "b")).for("b").enqueue(mails, 1)).rejects.toThrow('Pass hashed: ["a"]');

@@ -103,7 +103,6 @@ describe("with the worker's file", () => {
       ["job", "mails", "one"],
       ["redrive", "mails", "one"],
       ["groups", "mails", "one"],
-      ["runs", "--key", "acme"],
       ["schedules", "reports", "trigger", "yearly"],
       ["top", "--count", "1"],
     ])
@@ -116,7 +115,9 @@ describe("with the worker's file", () => {
     await using at = await app(TWO, { "plain.ts": workerFile("") });
     expect(await at.run("stats", "--partition", "c")).toEqual(refused("Invalid --partition"));
     expect(await at.run("stats", "--partition", "a", "--for", "k")).toEqual(refused("not both"));
-    expect(await at.run("stats", "--for", "k", "--broker", "memory:")).toEqual(refused("not both"));
+    expect(await at.run("job", "mails", "1", "--for", "k", "--broker", "memory:")).toEqual(
+      refused("not both"),
+    );
     expect(await at.run("stats", "--for", "k", "--any-queue")).toEqual(refused("Remove --any-queue"));
     const plain = ["enqueue", "mails", "1", "--worker", "plain.ts"];
     expect(await at.run(...plain, "--partition", "a")).toEqual(refused("has no partitions"));
@@ -245,7 +246,9 @@ describe("with --url", () => {
     const url = ["--url", await urlOf(worker)];
     expect(await at.run("enqueue", "mails", "4", ...url)).toEqual(refused(NEEDED));
     expect(await at.run("stats", "--partition", "c", ...url)).toEqual(refused("Invalid --partition"));
-    expect(await at.run("stats", "--for", "..", ...url)).toEqual(refused("cannot contain the key"));
+    expect(await at.run("job", "mails", "1", "--for", "..", ...url)).toEqual(
+      refused("cannot contain the key"),
+    );
     await at.run("enqueue", "mails", "4", "--for", keyOf("b"), ...url);
     expect(await at.json("stats", "mails", ...url)).toMatchObject({
       a: [{ queue: "mails" }],
@@ -271,13 +274,50 @@ describe("pause, resume and move", () => {
     expect(await at.json("pause", "mails", "--for", "10m")).toMatchObject({ a: paused, b: paused });
     expect(await at.json("resume", "mails")).toMatchObject({ a: { paused: false }, b: { paused: false } });
     expect(await at.run("pause", "mails", "one")).toEqual(refused("Pass --for-key KEY"));
-    await at.run("pause", "mails", "--for-key", keyOf("b"));
+    await at.run("pause", "mails", "--partition", "b");
     expect(await at.json("stats", "mails")).toMatchObject({ a: [{ paused: false }], b: [{ paused: true }] });
+  });
+
+  test("a key is paused in every partition", async () => {
+    await using at = await filled();
+    await at.run("pause", "mails", "--key", "acme");
+    const paused = { keys: [{ key: "acme" }] };
+    expect(await at.json("pause", "mails", "--list")).toMatchObject({ a: paused, b: paused });
+  });
+
+  test("--for is refused where it would seem to select one customer's jobs", async () => {
+    await using at = await filled();
+    for (const args of [
+      ["pause", "mails", "--for-key"],
+      ["resume", "mails", "--for"],
+      ["clear", "mails", "--state", "ready", "--for"],
+    ])
+      expect(await at.run(...args, keyOf("b"))).toEqual(refused("would affect all keys"));
+    expect(await at.run("move", "--to", "memory:", "--for", keyOf("b"))).toEqual(refused("Unknown flag"));
+  });
+
+  test("move refuses a store where the keys would not lead", async () => {
+    await using at = await filled();
+    await at.run("enqueue", "mails", "5", "--broker", "sqlite:old.sqlite");
+    for (const from of [
+      ["--partition", "b"],
+      ["--from", "sqlite:old.sqlite"],
+    ])
+      expect(await at.run("move", ...from, "--to", "sqlite:a.sqlite")).toEqual(
+        refused("into partition a", 1),
+      );
+  });
+
+  test("a partition's new store is announced once", async () => {
+    await using at = await filled({ "typo.ts": workerFile(TWO.replace("b.sqlite", "typo.sqlite")) });
+    const stats = async () => (await at.run("stats", "--worker", "typo.ts", "--partition", "b")).err;
+    expect(await stats()).toContain("Partition b: This partition has a new store");
+    expect(await stats()).not.toContain("new store");
   });
 
   test("move takes one partition or one store, and only its own flags choose the target", async () => {
     await using at = await filled({ ".env": "TO_EDDY_BROKER=sqlite:new.sqlite" });
-    expect(await at.run("move")).toEqual(refused(NEEDED));
+    expect(await at.run("move")).toEqual(refused("Pass --partition with a or b"));
     expect(await at.json("move", "mails", "--partition", "b")).toMatchObject([{ moved: 2 }]);
     expect(await at.json("move", "mails", "--from", "sqlite:a.sqlite")).toMatchObject([{ moved: 1 }]);
     expect(await at.json("stats", "mails", "--broker", "sqlite:new.sqlite")).toMatchObject([{ ready: 3 }]);

@@ -1,8 +1,9 @@
-// needs: postgres, redis
+// needs: nats, postgres, redis
 /** Many customers on four real stores. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { scratchJobs } from "../app/scratch.ts";
 import { eventually } from "../support/eventually.ts";
+import { startNats } from "../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { type RedisServer, startRedis } from "../support/redis_server.ts";
 import { shop } from "./shop.ts";
@@ -89,4 +90,20 @@ test("a partition that is down stops neither producers, drains, workers nor the 
   expect(await jobs.for("b").result(invoices, id)).toBe("invoice of late");
   await two.restart();
   expect(await jobs.for("a").result(invoices, "early")).toBe("invoice of early");
+}, 60_000);
+
+test("NATS can be a partition", async () => {
+  const nats = await startNats();
+  try {
+    const { invoices } = shop();
+    const partitions = { a: nats.url, b: `sqlite:${scratch.folder}/b.sqlite` };
+    const jobs = scratch.create({ queues: [invoices], partitions });
+    for (const own of jobs.partitions) await own.enqueue(invoices, "tea");
+    expect(await jobs.drain()).toMatchObject({ acked: 2 });
+    const swapped = scratch.create({ partitions: { a: partitions.b, b: partitions.a } });
+    await expect(swapped.partitions[1]!.enqueue(invoices, "tea")).rejects.toThrow("the store of partition a");
+    await Promise.all([jobs.close(), swapped.close()]);
+  } finally {
+    await nats.stop();
+  }
 }, 60_000);

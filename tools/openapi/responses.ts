@@ -457,6 +457,7 @@ export const MOVE_REPLY = v.union([
   v.object({ value: v.unknown() }),
   v.object({
     broker: text,
+    partition: v.optional(text),
     capabilities: v.array(text),
     queues: v.array(v.object({ name: text, dedupeWindowMs: ms })),
   }),
