@@ -24,7 +24,7 @@ export default defineCommand({
   summary: "Name the runs that a deploy would block",
   about: `Replays the journals of all unfinished runs against the workflows in FILE (default: ./worker.ts, .mts, .js or
 .mjs). No step runs, and nothing is written. With --url, the runs come from the deployed app, and the code
-still comes from FILE.`,
+still comes from FILE. That needs the full token, and fails if a state has more than 1,000 jobs.`,
   exits: {
     0: "all unfinished runs fit the code",
     1: "a run would be blocked or would fail, some could not be checked, or the command failed",

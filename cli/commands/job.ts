@@ -27,7 +27,8 @@ export default defineQueueCommand({
 is only there if its handler has the option keepDone.
 
 For the run of a workflow it also shows the journal: each call with its start, duration, and value or error. In the bars, █ is
-work, ─ is a wait, and ┄ is a wait that is drawn shorter than it was.`,
+work, ─ is a wait, and ┄ is a wait that is drawn shorter than it was. Values and errors are cut after 100 characters,
+except with --json.`,
   flags: {
     bodies: PEEK_FLAGS.bodies,
     journal: { kind: "switch", help: "print only the run's journal as JSON, with its body and all values" },

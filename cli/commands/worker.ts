@@ -48,13 +48,17 @@ export default defineCommand({
   name: "worker",
   args: "[FILE]",
   summary: "Run a worker until a stop signal comes",
-  about: `Runs the worker in FILE (default: ./worker.ts, .mts, .js or .mjs). Its default export is defineWorker(…), or a function
-that returns one for an environment.
+  about: `Runs the worker in FILE (default: ./worker.ts, .mts, .js or .mjs). It exports the object from createJobs. Or its default
+export is defineWorker(…), or a function that returns one for an environment.
 
 After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's graceMs (default 10000).
 
 With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN as
-\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.`,
+\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.
+Port 0 chooses a free port.
+
+--watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
+node_modules and hidden folders. On Deno it needs -A.`,
   exits: { 0: "stopped by a signal", 1: FAILED_HELP, ...SIGNAL_EXITS },
   flags: {
     broker: BROKER_FLAG,

@@ -1,7 +1,7 @@
-/** Checks the documentation without running it: its links, settings, error codes and file names. */
+/** Checks the documentation without running it: its links, settings and file names. */
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
-import { readdir, readFile } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
@@ -66,23 +66,6 @@ describe("links", () => {
       .filter((path) => !["README.md", "docs/README.md"].includes(path));
     expect(others.filter((path) => !listed.includes(path))).toEqual([]);
   });
-});
-
-test("docs/http-api.md lists every error code of the API with its status", async () => {
-  const folder = join(ROOT, "src/http");
-  const files = (await readdir(folder)).map((name) => join(folder, name));
-  files.push(join(ROOT, "runtimes/workers/handler.ts"), join(ROOT, "cli/commands/worker.ts"));
-  const source = (await Promise.all(files.map((file) => readFile(file, "utf8")))).join("\n");
-  const listed = [...pageAt("docs/http-api.md").text.matchAll(/^\| (\d{3}) +\| `([a-z-]+)` /gm)].map(
-    ([, status, code]) => `${status} ${code}`,
-  );
-  const refused = [...source.matchAll(/new Refusal\(\s*(\d{3}),\s*"([a-z-]+)"/g)].map(
-    ([, status, code]) => `${status} ${code}`,
-  );
-  expect(refused.length).toBeGreaterThan(20);
-  expect(refused.filter((one) => !listed.includes(one))).toEqual([]);
-  const others = [...source.matchAll(/\bcode: "([a-z-]+)"/g)].map(([, code]) => code);
-  expect(others.filter((code) => !listed.some((one) => one.endsWith(` ${code}`)))).toEqual([]);
 });
 
 test("source files that are named exist", async () => {

@@ -1,6 +1,6 @@
 /** Tests that the description of the HTTP API is complete, valid and up to date. */
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { openApi } from "../../tools/openapi/document.ts";
@@ -49,13 +49,16 @@ test("dashboard/openapi.json is up to date. Otherwise run: node tools/openapi/ma
   expect(written).toEqual(openApi());
 });
 
-test("docs/http-api.md has the same errors", () => {
-  const page = readFileSync(join(ROOT, "docs/http-api.md"), "utf8");
-  const rows = [...page.matchAll(/^\| (\d{3}) +\| `([\w-]+)` +\| (.*?) +\|$/gm)];
-  const described = Object.entries(ERRORS).map(([code, [status, meaning]]) => [
-    String(status),
-    code,
-    meaning,
-  ]);
-  expect(rows.map((row) => row.slice(1))).toEqual(described);
+test("every error code in the source is in tools/openapi/errors.ts, with its status", () => {
+  const files = readdirSync(join(ROOT, "src/http")).map((name) => `src/http/${name}`);
+  files.push("runtimes/workers/handler.ts", "cli/commands/worker.ts");
+  const source = files.map((file) => readFileSync(join(ROOT, file), "utf8")).join("\n");
+  const listed = Object.entries(ERRORS).map(([code, [status]]) => `${status} ${code}`);
+  const refused = [...source.matchAll(/new Refusal\(\s*(\d{3}),\s*"([a-z-]+)"/g)].map(
+    ([, status, code]) => `${status} ${code}`,
+  );
+  expect(refused.length).toBeGreaterThan(20);
+  expect(refused.filter((one) => !listed.includes(one))).toEqual([]);
+  const others = [...source.matchAll(/\bcode: "([a-z-]+)"/g)].map(([, code = ""]) => code);
+  expect(others.filter((code) => !(code in ERRORS))).toEqual([]);
 });

@@ -1,5 +1,5 @@
 /**
- * The errors of the HTTP API. `docs/http-api.md` has the same table, and a test compares them.
+ * The errors of the HTTP API. `npm run reference` lists them in `docs/http-api.md`.
  *
  * @module
  */

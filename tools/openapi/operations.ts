@@ -99,7 +99,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getMetrics",
     tag: "Worker",
     summary: "Returns metrics for Prometheus",
-    description: "With `shard=2/5`, jobs are counted in every fifth queue, starting with the second.",
+    description:
+      "With `shard=2/5`, jobs are counted in every fifth queue, starting with the second. If a Worker runs out of requests, `eddy_omitted_queues` says how many queues are missing.",
     parameters: METRICS,
     responses: { 200: "text/plain" },
   },
@@ -113,6 +114,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "streamEvents",
     tag: "Worker",
     summary: "Streams the events of the worker beside the API",
+    description:
+      "`event` is the type, and `data` is JSON without bodies and results. `types` is a list with commas. A slow reader loses events, and then gets the event `missed` with their number.",
     parameters: FILTERS,
     responses: { 200: "text/event-stream" },
     errors: ["unknown-queue", "not-supported"],
@@ -121,6 +124,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getHistory",
     tag: "Worker",
     summary: "Returns what the workers did, by minute, and the last drains",
+    description:
+      "Each column has one entry per minute, oldest first. `running`, `held`, the sizes and `requests` come from the worker beside the API. `drains` has the last 20 drains.",
     parameters: HISTORY,
     responses: { 200: response.HISTORY },
     errors: ["unknown-queue"],
@@ -129,6 +134,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "listQueues",
     tag: "Queues",
     summary: "Returns the sizes and counters of all queues",
+    description:
+      "Up to 100 queues that the worker does not declare come last, except on Cloudflare Workers. They can be read and changed, but take no new jobs.",
     parameters: LIST,
     responses: { 200: response.QUEUES },
   },
@@ -137,7 +144,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Enqueues the request's body, or one job per line",
     description:
-      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number. `eddy-id-encoded` and `eddy-key-encoded` take percent-encoded UTF-8. `eddy-delay`, `eddy-max-delay` and `eddy-expires` take durations such as `1h30m`.",
+      "Headers `eddy-header-NAME` become headers of the job. With the content type `application/x-ndjson` each line is a job, and `eddy-id` gets the line's number. `eddy-id-encoded` and `eddy-key-encoded` take percent-encoded UTF-8. `eddy-delay`, `eddy-max-delay` and `eddy-expires` take durations such as `1h30m`. `eddy-tags` is a list of percent-encoded tags with commas. Of more than 100,000 lines, the first 100,000 are enqueued, and the status is 413 with `unsentFrom`.",
     headers: JOB_HEADERS,
     responses: {
       200: v.union([response.COMPONENTS.Enqueued, response.COMPONENTS.EnqueuedLines]),
@@ -160,7 +167,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getJob",
     tag: "Jobs",
     summary: "Returns a job with all that is known of it",
-    description: "A run whose journal has outgrown its job has its calls only with `calls=true`.",
+    description:
+      "A run whose journal has outgrown its job has its calls only with `calls=true`. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
     parameters: SHOW,
     responses: { 200: response.COMPONENTS.Job },
     errors: ["not-supported"],
@@ -169,6 +177,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getResult",
     tag: "Jobs",
     summary: "Waits until the job is done, and returns its result",
+    description:
+      "The result is shown as JSON: a `Date` or `BigInt` becomes a text, a `Map` or `Set` a list, and bytes their size. `timeout` takes a duration such as `10s`.",
     parameters: RESULT,
     responses: { 200: response.RESULT_OF_JOB },
     errors: ["cut-off", "job-cancelled", "job-failed", "not-supported", "result-lost", "result-timeout"],
@@ -186,6 +196,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "runJobNow",
     tag: "Jobs",
     summary: "Makes a delayed job or a dead letter ready",
+    description: "For the run of a workflow, this ends its sleeps and backoffs.",
     responses: { 200: response.CHANGED_JOB },
     errors: ["job-done", "not-supported", "run-refused"],
   },
@@ -245,6 +256,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "getJournal",
     tag: "Jobs",
     summary: "Returns a run's whole journal, for a replay in a test",
+    description: "The read token does not allow this.",
     responses: { 200: response.JOURNAL },
     errors: ["not-supported", "run-refused"],
   },
@@ -252,7 +264,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "signalJob",
     tag: "Jobs",
     summary: "Gives a value to the job's `job.waitFor`. Only the first signal of a name counts",
-    description: "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`.",
+    description:
+      "The body is the value: any JSON of up to 64,000 characters. Without a body it is `true`. A job's signals may have 250,000 characters in all. A job that does not wait yet keeps the signal, but a signal for an unknown job is not kept.",
     responses: { 200: response.SIGNALLED },
     errors: [...OPTIONS_ERRORS, "not-supported"],
   },
@@ -261,7 +274,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Adds a message to a run's inbox, for `run.receive`",
     description:
-      "`value` is any JSON of up to 64,000 characters, by default `true`. The run receives only one message with this name and `id`. If there is no such run, either `start` enqueues it, or the message waits for it for `keepMs`.",
+      "`value` is any JSON of up to 64,000 characters, by default `true`. The run receives only one message with this name and `id`. If there is no such run, either `start` enqueues it, or the message waits for it for `keepMs`. `keep` takes a duration such as `1 day`. The inbox is full at 200,000 unread characters.",
     options: MESSAGE,
     responses: { 200: response.SENT },
     errors: ["not-supported", "run-refused", "invalid-body", "inbox-full"],
@@ -270,6 +283,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "createStreamToken",
     tag: "Jobs",
     summary: "Returns a token for the job's stream. By default it expires after an hour",
+    description:
+      "It is signed with the API's token. If the API has none, stream tokens last only until a restart.",
     options: STREAM_TOKEN,
     responses: { 200: response.STREAM_TOKEN },
   },
@@ -307,7 +322,9 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "GET /v1/queues/{queue}/{state}": {
     id: "listJobs",
     tag: "Jobs",
-    summary: "Returns the jobs of a state",
+    summary: "Returns the jobs that are `ready`, `delayed`, `held`, `dead` or `done`",
+    description:
+      "`search` looks in ids, keys and errors, and ignores case. `newest` puts the newest dead letters first.",
     parameters: PEEK,
     responses: { 200: response.JOBS },
     errors: ["not-supported"],
@@ -316,7 +333,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "redrive",
     tag: "Queues",
     summary: "Makes dead letters ready again",
-    description: "Use `ids` or `limit`, not both. Without them, all dead letters are made ready.",
+    description:
+      "Use `ids` or `limit`, not both. Without them, all dead letters are made ready. Each id takes one request to the broker, or two for a run. If a Worker runs out of requests, the status is 503: send the `remaining` ids again.",
     options: REDRIVE,
     responses: { 200: response.REDRIVEN },
     errors: ["no-dead-letter", "not-supported", "run-refused"],
@@ -333,6 +351,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "pauseQueue",
     tag: "Queues",
     summary: "Starts no more jobs of the queue or of one `key`, until it is resumed or `forMs` have passed",
+    description: "`for` takes a duration such as `10m`.",
     options: PAUSE,
     responses: { 200: response.PAUSED },
     errors: ["not-supported", "too-large"],
@@ -356,6 +375,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "setLimits",
     tag: "Queues",
     summary: "Replaces the queue's limits, until a worker brings those of its code",
+    description: "`{}` removes all limits. A rate's `per` takes a duration such as `10s`.",
     options: LIMITS,
     responses: { 200: response.LIMITED },
     errors: ["not-supported"],
@@ -416,6 +436,8 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "drain",
     tag: "Worker",
     summary: "Runs jobs within a budget, and returns the report",
+    description:
+      "It can wait for jobs that are due soon, until `maxWaitMs` after its start. With 0 it never waits. If `stopped` is `limits`, call it again later. `maxTime` and `maxWait` take durations such as `10s`.",
     options: DRAIN,
     responses: { 200: response.COMPONENTS.DrainReport },
     errors: ["unknown-queue", "draining", "not-supported"],
