@@ -1,5 +1,5 @@
 // needs: redis, release
-/** Pins what the templates are billed for: each count meets its bar, and the page on costs states it. */
+/** Pins what the templates are billed for: each count meets its bar, and the page on costs is true. */
 import { expect, test } from "bun:test";
 import type { Figure } from "../../bench/cost/figure.ts";
 import { objectTemplateCosts } from "../../bench/cost/object_template.ts";
@@ -14,16 +14,57 @@ const TOLERANCE = 0.15;
 const SLEEPERS = 1_000;
 const TIMEOUT_MS = 300_000;
 
-const rows = pageAt("docs/costs.md").text.matchAll(/^\| (.+?) +\| ([\d.,]+) /gm);
-const stated = new Map(
-  [...rows].map(([, name = "", value = ""]) => [name, Number(value.replaceAll(",", ""))]),
-);
+/** The counts that the page leaves out. */
+const UNSTATED: Readonly<Record<string, number>> = {
+  "a job, at one a minute, in a new isolate": 34,
+  "a job, at one a minute, without history": 32,
+  "a job with five steps, at one a minute": 65,
+  "an empty drain with schedules and delayed jobs, in a new isolate": 3,
+  "the average of such drains over an hour": 3,
+  "a month of ten queues and 200 jobs a day": 362_000,
+  "a dashboard poll with history": 5,
+  "the first /health of a minute": 3,
+  "a repeated /health": 0,
+  "written per job, at 23 a minute, without history": 4.0,
+  "written per job, at four an hour": 4.0,
+  "written per job with five steps": 9,
+  "read per dashboard poll, beside 2,000 delayed jobs": 11,
+  "a job with a sleep": 86,
+  "a job with a sleep, in batches of 16": 8.2,
+  "a job with a signal": 97,
+  "a job with a signal, beside the sleepers": 110,
+  "a job with a child": 86,
+  "a job with a child in another queue": 113,
+  "one of 40 children": 3.3,
+  "an empty drain, beside the sleepers": 3,
+  "written per job with a sleep": 21,
+  "written per job with a signal": 25,
+  "written per job with a child": 22,
+  "written per child, among 40": 4.8,
+  "read or written in an idle day, beside the sleepers": 0,
+  "an order, with job.step and keepDone": 111,
+  "an order, with job.step": 107,
+  "a page of 50 runs, by state": 16,
+  "written per order, with job.step and keepDone": 32,
+  "written per order, with job.step": 29,
+  "written per order when it expires, among 20": 3.5,
+  "read per page of 50 runs, by state": 166,
+};
 
-function check(figures: Figure[]) {
+/** Returns the counts in the page's table of this unit, by name. */
+function statedIn(unit: string): Map<string, number> {
+  const table = pageAt("docs/costs.md").text.split(`| what | ${unit} |`)[1]?.split("\n\n")[0] ?? "";
+  const rows = [...table.matchAll(/^\| (.+?) \| ([\d.]+) /gm)];
+  return new Map(rows.map(([, name = "", value]) => [name, Number(value)]));
+}
+
+function check(unit: string, figures: Figure[]) {
+  const stated = statedIn(unit);
   expect(figures.filter(({ value, most = Infinity }) => value > most)).toEqual([]);
-  const isStated = ({ name, value }: Figure) =>
-    Math.abs(value - (stated.get(name) ?? Infinity)) <= value * TOLERANCE;
-  expect(figures.filter((figure) => !isStated(figure))).toEqual([]);
+  const isExpected = ({ name, value }: Figure) =>
+    Math.abs(value - (stated.get(name) ?? UNSTATED[name] ?? Infinity)) <= value * TOLERANCE;
+  expect(figures.filter((figure) => !isExpected(figure))).toEqual([]);
+  expect([...stated.keys()].filter((name) => figures.every((figure) => figure.name !== name))).toEqual([]);
 }
 
 test(
@@ -31,7 +72,10 @@ test(
   async () => {
     const redis = await startRedisOverHttp();
     try {
-      check([...(await redisTemplateCosts(redis, 72, SLEEPERS)), ...(await redisWorkerCosts(redis, 30))]);
+      check("commands", [
+        ...(await redisTemplateCosts(redis, 72, SLEEPERS)),
+        ...(await redisWorkerCosts(redis, 30)),
+      ]);
     } finally {
       await redis.stop();
     }
@@ -39,4 +83,4 @@ test(
   TIMEOUT_MS,
 );
 
-test("rows of a Durable Object", async () => check(await objectTemplateCosts(SLEEPERS)), TIMEOUT_MS);
+test("rows of a Durable Object", async () => check("rows", await objectTemplateCosts(SLEEPERS)), TIMEOUT_MS);
