@@ -40,6 +40,8 @@ export interface DrainLimits extends BudgetLimits {
   /** The processor time for jobs and their steps together, and that of one job, in milliseconds. */
   readonly maxCpuMs: number;
   readonly cpuMsPerJob: number;
+  /** The hidden requests of one job, if they are declared. See request_costs.ts. */
+  readonly requestsPerJob?: number | undefined;
 }
 
 /** The part of a budget that the drains of other partitions have used. */
@@ -132,7 +134,8 @@ export class DrainBudget implements Budget {
     this.#queues = queues;
     this.#openedInMs = this.elapsedMs - this.#surveyedInMs;
     this.isRemote = this.#broker.requests > 0;
-    const least = this.requests + moreRequests + this.setAside + leastRequests(this.isRemote);
+    const forJob = leastRequests(this.isRemote) + this.#declared;
+    const least = this.requests + moreRequests + this.setAside + forJob;
     if (this.#limits.maxRequests >= least) return;
     const what = queues.length === 1 ? "a queue" : `${queues.length} queues`;
     throw new RangeError(
@@ -253,6 +256,7 @@ export class DrainBudget implements Budget {
     const { overranAfterMs = 0 } = readSaved(delivery.saved);
     if (overranAfterMs > 0 && this.workEndsAt - now < 2 * overranAfterMs && !this.#isEarly(now))
       return "time";
+    if (this.#declared > 0 && this.#started > 0 && this.#spareRequests < this.#declared) return "requests";
     const costs = this.costsOf(queue);
     const { earlier } = costs;
     const peak = costs.peak && Math.max(costs.peak, this.#leastPeak);
@@ -377,6 +381,10 @@ export class DrainBudget implements Budget {
     return !this.isRemote ? 0 : queue.claimSize.roundTripMs === undefined ? 2 : 1;
   }
 
+  get #declared(): number {
+    return this.#limits.requestsPerJob ?? 0;
+  }
+
   /** The requests that plans treat as spent. */
   get #assumedRequests(): number {
     return this.requests + this.#hidden + this.setAside;
@@ -480,7 +488,7 @@ export class DrainBudget implements Budget {
   }
 
   readMemo({ name, memo }: BrokerQueue): Measured | undefined {
-    const costs = new RequestCosts(memo);
+    const costs = new RequestCosts(memo, this.#limits.requestsPerJob);
     this.#costs.set(name, costs);
     return costs.earlier;
   }

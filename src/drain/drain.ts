@@ -55,6 +55,11 @@ export interface BudgetOptions {
    * than fit into `platform.limits.cpuMs`. No runtime lets a program measure this.
    */
   readonly cpuMsPerJob?: number | undefined;
+  /**
+   * The requests of one job that the drain cannot count, such as calls of bindings. The drain adds those that
+   * it counts. By default it learns this number from the requests that the platform refuses.
+   */
+  readonly requestsPerJob?: number | undefined;
 }
 
 export interface DrainDeps {
@@ -81,10 +86,13 @@ export const BUDGET_LIMITS = {
   maxWaitMs: v.optional(whole(0)),
 };
 
-export const BUDGET = options({
-  ...BUDGET_LIMITS,
+/** The options of a budget that say what one job costs. */
+export const JOB_COSTS = {
   cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
-});
+  requestsPerJob: v.optional(whole(0)),
+};
+
+export const BUDGET = options({ ...BUDGET_LIMITS, ...JOB_COSTS });
 
 const DEPS = options({
   ...PORTS,
@@ -329,6 +337,7 @@ function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimit
     // Where requests are limited, that limit ends a run of steps.
     maxCpuMs: Number.isFinite(limits.requests) ? Number.POSITIVE_INFINITY : limits.cpuMs,
     cpuMsPerJob: (cpuMsPerJob ?? 0) + OWN_CPU_MS_PER_JOB,
+    requestsPerJob: options.requestsPerJob,
     maxWaitMs: maxWaitMs ?? options.maxMs ?? DEFAULT_WAIT_MS,
     waitsForDelayed: maxWaitMs !== undefined || Number.isFinite(maxMs),
   };

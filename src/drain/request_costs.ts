@@ -3,7 +3,8 @@
  *
  * Some requests are hidden from a drain, such as chains of redirects and calls of bindings. They only show
  * when the platform refuses a request although the budget has room. The drain then assumes more of them per
- * job. Each later drain assumes a little less, because the handler may have changed.
+ * job. Each later drain assumes a little less, because the handler may have changed. A budget
+ * with `requestsPerJob` declares their number instead.
  *
  * @module
  */
@@ -23,17 +24,19 @@ export class RequestCosts {
   /** The moving average per job in this drain. Undefined before the first has ended. */
   #average: number | undefined;
   #peak: number | undefined;
+  readonly #isDeclared: boolean;
   hiddenPerJob: number;
   /** See {@linkcode Memo.needsWholeBudget}. */
   needsWholeBudget: boolean;
   /** The number of jobs that this drain has started. */
   started = 0;
 
-  constructor(memo: string | undefined) {
+  constructor(memo: string | undefined, declared?: number) {
+    this.#isDeclared = declared !== undefined;
     this.earlier = fromMemo(memo);
     this.#turn = turnIn(memo);
     const hidden = (this.earlier?.hiddenPerJob ?? 0) * HIDDEN.kept;
-    this.hiddenPerJob = hidden < HIDDEN.least ? 0 : hidden;
+    this.hiddenPerJob = declared ?? (hidden < HIDDEN.least ? 0 : hidden);
     this.needsWholeBudget = this.earlier?.needsWholeBudget ?? false;
   }
 
@@ -64,8 +67,9 @@ export class RequestCosts {
     this.#peak = Math.max(each, this.#peak ?? 0);
   }
 
-  /** Assumes at least this many hidden requests per job. */
+  /** Assumes at least this many hidden requests per job, unless their number is declared. */
   assumeHidden(perJob: number): void {
+    if (this.#isDeclared) return;
     this.hiddenPerJob = Math.min(HIDDEN.most, Math.max(this.hiddenPerJob, perJob));
   }
 
@@ -73,7 +77,8 @@ export class RequestCosts {
   memo(measured: Measured): string | undefined {
     const requestsPerJob = this.#average ?? this.earlier?.requestsPerJob;
     if (requestsPerJob === undefined) return undefined;
-    const { hiddenPerJob, needsWholeBudget } = this;
+    const hiddenPerJob = this.#isDeclared ? 0 : this.hiddenPerJob;
+    const { needsWholeBudget } = this;
     return withTurn(toMemo({ ...measured, requestsPerJob, hiddenPerJob, needsWholeBudget }), this.#turn);
   }
 }

@@ -216,6 +216,17 @@ describe("a budget of processor time", () => {
     ).toBe(20);
   });
 
+  test("that has no room for a job's declared requests is rejected", async () => {
+    const budget = { maxRequests: 20, requestsPerJob: 20 };
+    await expect(
+      drained(
+        new World(),
+        define(() => {}),
+        { budget },
+      ),
+    ).rejects.toThrow("maxRequests is 20; give");
+  });
+
   test("that is too small for a job is rejected", async () => {
     const world = new World({ simulated: { limits: { cpuMs: 10 } } });
     for (const [cpuMsPerJob, why] of [

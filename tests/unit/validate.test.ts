@@ -197,7 +197,7 @@ describe("a worker and a drain", () => {
       [{ queues: ["work", 5] }, "Invalid queues.1 5 to drain: expected a queue's name"],
       [
         { budget: null },
-        "Invalid budget null to drain: expected an object of maxMs, maxRequests, maxJobs, maxWaitMs, cpuMsPerJob",
+        "Invalid budget null to drain: expected an object of maxMs, maxRequests, maxJobs, maxWaitMs, cpuMsPerJob, requestsPerJob",
       ],
       [{ budget: { maxMS: 5 } }, 'Unknown option "budget.maxMS" to drain. Did you mean "maxMs"?'],
     ] as const) {
