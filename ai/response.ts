@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import type { Jobs } from "../runtimes/app/jobs.ts";
+import type { BaseJobs } from "../runtimes/app/jobs.ts";
 import { readBody } from "../src/define/body.ts";
 import type { QueueRef } from "../src/define/enqueue_options.ts";
 import { InvalidOptionError, isEddyError } from "../src/errors.ts";
@@ -45,7 +45,7 @@ interface Starting<Input> {
  * `{}`.
  */
 export async function chatResponse<Input>(
-  jobs: Pick<Jobs, "send" | "stream" | "streamToken">,
+  jobs: Pick<BaseJobs, "send" | "stream" | "streamToken">,
   chats: QueueRef<Input>,
   id: string,
   request: Request,

@@ -7,7 +7,7 @@
 import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import type { Jobs } from "../runtimes/app/jobs.ts";
+import type { Jobs } from "../runtimes/app/app_jobs.ts";
 import type { JobsOptions } from "../runtimes/app/options.ts";
 import type { Partitions } from "../runtimes/app/partition_options.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";

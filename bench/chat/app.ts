@@ -4,7 +4,7 @@
  * @module
  */
 import { chat, chatResponse } from "../../ai/mod.ts";
-import type { Jobs } from "../../runtimes/app/jobs.ts";
+import type { Jobs } from "../../runtimes/app/app_jobs.ts";
 import { queue } from "../../src/mod.ts";
 import { scripted } from "../../tests/ai/model.ts";
 

@@ -23,8 +23,8 @@ function templatePlugin(template: Template): BunPlugin {
       build.onResolve({ filter: /^measured-template$/ }, () => ({ path: index }));
       build.onResolve({ filter: /^eddy\// }, ({ path }) => ({
         path:
-          path === "eddy/app/objects"
-            ? resolve(ROOT, "runtimes/app/objects.ts")
+          path === "eddy/workers"
+            ? resolve(ROOT, "runtimes/app/workers_mod.ts")
             : resolve(ROOT, path.slice("eddy/".length), "mod.ts"),
       }));
       build.onResolve({ filter: /^\.\/worker\.ts$/ }, ({ importer }) =>

@@ -6,10 +6,11 @@
 
 import * as v from "valibot";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { splitPath } from "../../src/http/partitions.ts";
+import { partitionsApp, splitPath } from "../../src/http/partitions.ts";
 import { callable, options, validate } from "../../src/util/validate.ts";
 import type { Host, RouteHandler, Tokens } from "./host.ts";
 import { apiToken } from "./options.ts";
+import type { PartitionedHost } from "./partitioned_host.ts";
 import { hasBearer, refusal, reportingSettings } from "./routes.ts";
 
 /**
@@ -37,7 +38,14 @@ const DASHBOARD = options({
   token: v.optional(v.string("a text")),
 });
 
-export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandler {
+/** Returns the HTTP API of one broker, with the dashboard's files. */
+type ApiOf<Own> = (host: Own, tokens: Tokens) => RouteHandler;
+
+export function dashboardRoute<Own extends Host>(
+  host: Own | PartitionedHost<Own>,
+  apiOf: ApiOf<Own>,
+  given: DashboardOptions,
+): RouteHandler {
   const { basePath, token } = validate(DASHBOARD, given, "for the dashboard");
   const base = new URL(basePath, "http://localhost").pathname.replace(/\/+$/, "");
   const { authorize } = given;
@@ -66,7 +74,7 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
     const isPage = ["", "/", "/dashboard"].includes(path);
     url.pathname = scope + (isPage ? "/dashboard/" : path);
     const { method, body, signal } = request;
-    api ??= host.api(tokens);
+    api ??= wholeApi(host, apiOf, tokens);
     const served = await api(
       new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
     );
@@ -79,6 +87,17 @@ export function dashboardRoute(host: Host, given: DashboardOptions): RouteHandle
     if (!response.headers.has("Cache-Control")) response.headers.set("Cache-Control", "no-store");
     return response;
   });
+}
+
+function wholeApi<Own extends Host>(
+  host: Own | PartitionedHost<Own>,
+  apiOf: ApiOf<Own>,
+  tokens: Tokens,
+): RouteHandler {
+  if (!("hosts" in host)) return apiOf(host, tokens);
+  const { list, admit, hosts } = host;
+  const apps = new Map([...hosts].map(([name, own]) => [name, apiOf(own, tokens)]));
+  return partitionsApp({ list, admit, appOf: (name) => apps.get(name) as RouteHandler });
 }
 
 function configuredTokens({ env }: Host, given: string | undefined): Tokens {

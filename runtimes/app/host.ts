@@ -41,12 +41,13 @@ export interface Runner {
   start(): Promise<RunningWorker>;
   /** Stops the worker and the drains gracefully, and disconnects. The next call connects again. */
   close(): Promise<void>;
-  /** On Cloudflare Workers: the Durable Object that keeps and runs a queue's jobs. Export a subclass. */
-  readonly QueueObject: new (
-    ctx: ObjectContext,
-    env: never,
-  ) => QueueObjectStub & { alarm(): Promise<void> };
 }
+
+/** The class of the Durable Object that keeps and runs a queue's jobs. */
+export type ObjectClass = new (
+  ctx: ObjectContext,
+  env: never,
+) => QueueObjectStub & { alarm(): Promise<void> };
 
 export interface Tokens {
   readonly token: string;
@@ -64,8 +65,6 @@ export interface Host extends Runner {
   ): Promise<T>;
   /** @param onClose called by `close` to interrupt the work. `close` then waits for the work to end. */
   produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T>;
-  /** Returns the HTTP API with the dashboard's files. */
-  api(tokens: Tokens): RouteHandler;
   /** Drains within the budget, by default for as long as the host allows after a response. */
   drainInBackground(budget: BudgetOptions, via?: Drain): Promise<void>;
   /** Keeps the invocation alive after its response. */

@@ -16,12 +16,11 @@ import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts
 import { isRecord, options, validate, whole } from "../../src/util/validate.ts";
 import { consoleLog } from "../console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
-import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";
 import type { Host, RouteHandler, Runner } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
-import { partitionedHost, partitionRequired } from "./partitioned_host.ts";
+import { type PartitionedHost, partitionedHost, partitionRequired } from "./partitioned_host.ts";
 import { reportingSettings } from "./routes.ts";
 import { unlistedHandlerCheck } from "./unlisted_handlers.ts";
 
@@ -46,8 +45,8 @@ export interface Partition extends JobsMethods {
   readonly name: string | undefined;
 }
 
-/** An app's jobs. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
-export interface Jobs extends JobsMethods, Runner {
+/** The jobs of `eddy/workers`. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
+export interface BaseJobs extends JobsMethods, Runner {
   readonly kind: "eddy-jobs";
   /** Returns the worker's definition, for example for `testWorker`. */
   worker(): WorkerDefinition;
@@ -55,8 +54,6 @@ export interface Jobs extends JobsMethods, Runner {
   brokerOption(): JobsOptions["broker"];
   /** Returns the option `partitions`, for Eddy's commands. */
   partitionsOption(): Partitions | undefined;
-  /** Returns a route that serves the dashboard and the HTTP API. */
-  dashboard(options?: DashboardOptions): RouteHandler;
   /**
    * Returns the partition of a key, such as a customer's id. Sends no request.
    *
@@ -67,9 +64,19 @@ export interface Jobs extends JobsMethods, Runner {
   readonly partitions: readonly Partition[];
 }
 
+/** The jobs, and the parts that their dashboard and their Durable Object are made from. */
+export interface JobsParts<Own extends Host> {
+  readonly jobs: BaseJobs;
+  readonly settings: Settings;
+  readonly host: Own | PartitionedHost<Own>;
+}
+
 const BACKGROUND = options({ maxMs: v.optional(whole(1)), budget: v.optional(BUDGET, {}) });
 
-export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOptions): Jobs {
+export function jobsOn<Own extends Host>(
+  createHost: (settings: Settings) => Own,
+  given: JobsOptions,
+): JobsParts<Own> {
   const settings = resolveSettings(given);
   const { partitions } = settings;
   const partitioned = partitions && partitionedHost(createHost, settings, partitions);
@@ -120,20 +127,19 @@ export function jobsOn(createHost: (settings: Settings) => Host, given: JobsOpti
   const byName = new Map<string, Partition>(
     partitioned?.list.names.map((name) => [name, { ...methodsOn(partitioned.in(name), name), name }]),
   );
-  return {
+  const jobs: BaseJobs = {
     kind: "eddy-jobs",
     ...methods,
     scheduled: (event) => host.scheduled(event),
     close: host.close,
-    QueueObject: host.QueueObject,
     worker,
     brokerOption: () => settings.broker,
     partitionsOption: () => partitions,
-    dashboard: (options = {}) => dashboardRoute(host, options),
     for(key) {
       assertKey(key);
       return partitions ? (byName.get(partitions.list.of(key)) as Partition) : only;
     },
     partitions: partitions ? [...byName.values()] : [only],
   };
+  return { jobs, settings, host };
 }

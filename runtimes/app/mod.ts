@@ -4,15 +4,20 @@
  *
  * @module
  */
-import { type Jobs, jobsOn } from "./jobs.ts";
+import { NotSupportedError } from "../../src/errors.ts";
+import type { Jobs } from "./app_jobs.ts";
+import { dashboardRoute } from "./dashboard_route.ts";
+import type { ObjectClass } from "./host.ts";
+import { jobsOn } from "./jobs.ts";
 import type { JobsOptions } from "./options.ts";
 import { processHost } from "./process_host.ts";
 
 export * from "../../src/mod.ts";
+export type { Jobs } from "./app_jobs.ts";
 export type { CronOptions } from "./cron_route.ts";
 export type { Authorization, DashboardOptions } from "./dashboard_route.ts";
 export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
-export type { Jobs, Partition } from "./jobs.ts";
+export type { Partition } from "./jobs.ts";
 export type { ProducerMethods } from "./lazy_producer.ts";
 export type { JobsOptions } from "./options.ts";
 
@@ -30,5 +35,14 @@ export type { JobsOptions } from "./options.ts";
  * @throws {InvalidOptionError} when an option is unknown or cannot be used.
  */
 export function createJobs(options: JobsOptions = {}): Jobs {
-  return jobsOn(processHost, options);
+  const { jobs, host } = jobsOn(processHost, options);
+  return {
+    ...jobs,
+    dashboard: (given = {}) => dashboardRoute(host, (own, tokens) => own.api(tokens), given),
+    QueueObject: class {
+      constructor() {
+        throw new NotSupportedError("QueueObject runs only on Cloudflare Workers");
+      }
+    } as unknown as ObjectClass,
+  };
 }

@@ -8,10 +8,11 @@ import type { Broker } from "../../src/broker.ts";
 import type { WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
 import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
+import { type BudgetOptions, JOB_COSTS } from "../../src/drain/drain.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { Platform } from "../../src/platform.ts";
-import { callable, oneOf, options, validate } from "../../src/util/validate.ts";
+import { callable, flag, oneOf, options, validate } from "../../src/util/validate.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { withListener } from "../../src/worker/listeners.ts";
 import { type BrokerSpec, chooseBroker, UnusableBroker } from "../broker_spec.ts";
@@ -47,6 +48,13 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   readonly streamSecret?: string | undefined;
   /** The plan of your Cloudflare account. Default `"free"`. */
   readonly plan?: WorkersPlan;
+  /** What one job costs. It holds for crons, `drain`, `drainInBackground` and Durable Objects. */
+  readonly budget?: Pick<BudgetOptions, keyof typeof JOB_COSTS>;
+  /**
+   * On Cloudflare Workers, `false` removes Eddy's wrapper from the global `fetch`. Drains then count only
+   * `job.fetch`. Default `true`.
+   */
+  readonly patchFetch?: boolean;
   /**
    * The deployments that run jobs: timelines of Deno Deploy, environments of Vercel, and deploy contexts of
    * Netlify. Add only those with a database of their own. Default `["production"]`.
@@ -56,7 +64,9 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
 
 /** The checked options. */
 export interface Settings
-  extends Required<Pick<JobsOptions, "broker" | "streamSecret" | "plan" | "timelines">> {
+  extends Required<
+    Pick<JobsOptions, "broker" | "streamSecret" | "plan" | "budget" | "patchFetch" | "timelines">
+  > {
   readonly hasWorker: boolean;
   readonly partitions: Partitions | undefined;
   /** Set if `broker` is that of one partition. */
@@ -83,6 +93,8 @@ export function resolveSettings(given: JobsOptions): Settings {
     on: v.optional(callable()),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
+    budget: v.optional(options(JOB_COSTS)),
+    patchFetch: v.optional(flag),
     timelines: v.optional(v.array(v.string("a timeline's name"), "a list of timelines")),
   });
   validate(
@@ -98,6 +110,8 @@ export function resolveSettings(given: JobsOptions): Settings {
     on,
     streamSecret,
     plan = "free",
+    budget = {},
+    patchFetch = true,
     timelines = ["production"],
     worker,
     queues,
@@ -108,6 +122,8 @@ export function resolveSettings(given: JobsOptions): Settings {
     broker: broker || undefined,
     streamSecret,
     plan,
+    budget,
+    patchFetch,
     timelines,
     partitions: partitionsOf(given),
     hasWorker: source !== undefined,

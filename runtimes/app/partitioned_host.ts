@@ -5,19 +5,21 @@
  */
 import type { BudgetOptions, DrainReport } from "../../src/drain/drain.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { partitionsApp } from "../../src/http/partitions.ts";
 import { type Admit, admission } from "../../src/partitions/admission.ts";
 import { definitionIn, listenerIn } from "../../src/partitions/definition.ts";
 import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
 import type { PartitionList } from "../../src/partitions/list.ts";
 import { startWorkers } from "../../src/partitions/workers.ts";
 import { consoleLog } from "../console_log.ts";
-import type { DrainOptions, Host, RouteHandler, StartOptions } from "./host.ts";
+import type { DrainOptions, Host, StartOptions } from "./host.ts";
 import type { Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
 
-export interface PartitionedHost extends Host {
+export interface PartitionedHost<Own extends Host> extends Host {
   readonly list: PartitionList;
+  readonly admit: Admit;
+  /** The ordinary hosts by their partitions. They do not call `admit`. */
+  readonly hosts: ReadonlyMap<string, Own>;
   /** Returns the host of one partition. */
   in(name: string): Host;
 }
@@ -26,11 +28,11 @@ export function partitionRequired(): InvalidOptionError {
   return new InvalidOptionError("These jobs have partitions. Call this method on jobs.for(key)");
 }
 
-export function partitionedHost(
-  createHost: (settings: Settings) => Host,
+export function partitionedHost<Own extends Host>(
+  createHost: (settings: Settings) => Own,
   settings: Settings,
   { list, brokers }: Partitions,
-): PartitionedHost {
+): PartitionedHost<Own> {
   // It never connects.
   const base = createHost(settings);
   const hosts = new Map(
@@ -99,18 +101,15 @@ export function partitionedHost(
   return {
     ...runnerOf(list.names),
     list,
+    admit,
+    hosts,
     get env() {
       return base.env;
     },
     platform: base.platform,
     waitUntil: base.waitUntil,
-    QueueObject: base.QueueObject,
     produce: () => Promise.reject(partitionRequired()),
     withPorts: () => Promise.reject(partitionRequired()),
-    api(tokens) {
-      const apps = new Map(list.names.map((name) => [name, hostOf(name).api(tokens)]));
-      return partitionsApp({ list, admit, appOf: (name) => apps.get(name) as RouteHandler });
-    },
     async close() {
       closing?.abort("the jobs were closed");
       closing = undefined;

@@ -8,7 +8,7 @@ import process from "node:process";
 import { getPath } from "hono/utils/url";
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { InvalidOptionError, NotSupportedError } from "../../src/errors.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
 import { logIn } from "../../src/partitions/definition.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
 import { withListener } from "../../src/worker/listeners.ts";
@@ -22,7 +22,12 @@ import { variablesIn } from "./partition_options.ts";
 import { whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
 
-export function processHost(settings: Settings): Host {
+export interface ProcessHost extends Host {
+  /** Returns the HTTP API with the dashboard's files. */
+  api(tokens: Tokens): RouteHandler;
+}
+
+export function processHost(settings: Settings): ProcessHost {
   let definition: WorkerDefinition | undefined;
   const worker = () => (definition ??= settings.worker(process.env));
   let opening: Promise<Session> | undefined;
@@ -104,22 +109,17 @@ export function processHost(settings: Settings): Host {
         });
       await closing;
     },
-    QueueObject: class {
-      constructor() {
-        throw new NotSupportedError("QueueObject runs only on Cloudflare Workers");
-      }
-    } as unknown as Host["QueueObject"],
   };
 }
 
 async function openSession(
-  { broker, partition }: Settings,
+  { broker, partition, budget }: Settings,
   worker: () => WorkerDefinition,
 ): Promise<Session> {
   const { platform, openBroker } = detectRuntime();
   if (typeof broker === "function") {
     const connection = await sharedConnection(broker, async () => broker(process.env, platform));
-    return new Session(connection, platform, worker);
+    return new Session(connection, platform, worker, budget);
   }
   const spec = brokerSpec(broker, variablesIn(partition, process.env));
   const host = spec.kind === "sqlite" || spec.kind === "memory" ? hostWithoutDisk() : undefined;
@@ -130,7 +130,7 @@ async function openSession(
     );
   }
   const connection = await sharedConnection(JSON.stringify(spec), () => openBroker(spec, platform));
-  return new Session(connection, platform, worker);
+  return new Session(connection, platform, worker, budget);
 }
 
 async function isBrokerRefusal(response: Response): Promise<boolean> {

@@ -5,7 +5,12 @@
  */
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { type DrainReport, type HostOptions, hostedDrain } from "../../src/drain/drain.ts";
+import {
+  type BudgetOptions,
+  type DrainReport,
+  type HostOptions,
+  hostedDrain,
+} from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
 import type { Drain } from "../../src/partitions/drains.ts";
@@ -25,15 +30,22 @@ export class Session {
   running: RunningWorker | undefined;
   readonly #connection: Connection;
   readonly #definition: () => WorkerDefinition;
+  readonly #costs: BudgetOptions;
   readonly #stop = new AbortController();
   readonly #drains = new Set<Promise<DrainReport>>();
   /** The producer's pending calls, each with its `onClose`. */
   readonly #calls = new Map<Promise<unknown>, (() => void) | undefined>();
   #starting: Promise<RunningWorker> | undefined;
 
-  constructor(connection: Connection, platform: Platform, definition: () => WorkerDefinition) {
+  constructor(
+    connection: Connection,
+    platform: Platform,
+    definition: () => WorkerDefinition,
+    costs: BudgetOptions,
+  ) {
     this.#connection = connection;
     this.#definition = definition;
+    this.#costs = costs;
     this.ports = { broker: connection.broker, platform };
     this.producer = new Producer(this.ports);
     this.background = new BackgroundDrains(
@@ -78,7 +90,7 @@ export class Session {
   ): Promise<DrainReport> {
     const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
     const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
-    const budget = { ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
+    const budget = { ...this.#costs, ...options.budget, maxMs: options.budget?.maxMs ?? DRAIN_MS };
     const signal = options.signal ? AbortSignal.any([options.signal, this.stopping]) : this.stopping;
     // Elsewhere the signals belong to the app: a listener would keep its server from ending.
     const forget = isOnDeploy ? this.ports.platform.onStop((reason) => this.#stop.abort(reason)) : undefined;

@@ -13,10 +13,9 @@ import type {
   QueueObjectStub,
 } from "../workers/object_protocol.ts";
 import type { ObjectContext } from "../workers/types.ts";
-import type { Host } from "./host.ts";
+import type { ObjectClass } from "./host.ts";
 import { unservedQueueCheck } from "./unlisted_handlers.ts";
 
-type ObjectClass = Host["QueueObject"];
 type Receiver = new (
   ctx: ObjectContext,
   env: never,

@@ -3,19 +3,27 @@
  *
  * @module
  */
+import { dashboard as files } from "../../dashboard/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { connectRedisOverHttp } from "../redis_over_http.ts";
-import { type Jobs, jobsOn } from "./jobs.ts";
+import type { Jobs } from "./app_jobs.ts";
+import type { DashboardOptions } from "./dashboard_route.ts";
 import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
-import { workersHost } from "./workers_host.ts";
+import { routeWithFiles } from "./workers_dashboard.ts";
+import { workersJobs } from "./workers_jobs.ts";
+import { createQueueObject } from "./workers_object.ts";
 
 export * from "../../src/mod.ts";
 
 /** Creates your Worker's jobs. Does no I/O. */
 export function createJobs(options: JobsOptions = {}): Jobs {
-  return jobsOn((settings) => workersHost(settings, connectUrl), options);
+  const jobs = workersJobs(options, connectUrl);
+  return Object.assign(jobs, {
+    dashboard: (given: DashboardOptions = {}) => routeWithFiles(jobs, files, given),
+    QueueObject: createQueueObject(jobs),
+  });
 }
 
 async function connectUrl(url: string | undefined, env: Variables, platform: Platform): Promise<Broker> {

@@ -5,23 +5,18 @@
  * @module
  */
 import { env as bindings, waitUntil } from "cloudflare:workers";
-import { dashboard } from "../../dashboard/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { hostedDrain } from "../../src/drain/drain.ts";
 import { Producer } from "../../src/enqueue/producer.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
-import { createWorkersHandler } from "../workers/handler.ts";
-import { Invocations } from "../workers/invocations.ts";
+import { type InvocationOptions, Invocations } from "../workers/invocations.ts";
 import { workersLimits } from "../workers/limits.ts";
 import { DurableObjectBroker } from "../workers/object_broker.ts";
-import { queueObject } from "../workers/queue_object.ts";
-import type { ObjectNamespace } from "../workers/types.ts";
+import type { InvocationContext, ObjectNamespace } from "../workers/types.ts";
 import { DRAIN_MS, type Host } from "./host.ts";
 import type { Settings, Variables } from "./options.ts";
-import { objectOptions } from "./partition_objects.ts";
 import { objectPrefix, variablesIn } from "./partition_options.ts";
-import { warningObject } from "./warning_object.ts";
 
 /** Cloudflare ends an invocation 30 seconds after its response. */
 const BACKGROUND_MS = 25_000;
@@ -35,12 +30,16 @@ interface SharedCalls {
 }
 
 /** Opens the broker that a URL names, or else the one that the variables name. */
-type ConnectUrl = (url: string | undefined, env: Variables, platform: Platform) => Promise<Broker>;
+export type ConnectUrl = (url: string | undefined, env: Variables, platform: Platform) => Promise<Broker>;
+
+export interface WorkersHost extends Host {
+  readonly options: InvocationOptions<Variables>;
+}
 
 const env = bindings as Variables;
-const ctx = { waitUntil };
+export const ctx: InvocationContext = { waitUntil };
 
-export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
+export function workersHost(settings: Settings, connectUrl: ConnectUrl): WorkersHost {
   const { plan, worker: definition, hasWorker } = settings;
   const options = {
     definition,
@@ -53,11 +52,9 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
     return invocations.withBroker(env, platform, (broker) => work({ broker, platform }));
   };
   const drainNow: Host["drain"] = (given = {}, via = hostedDrain) => {
-    const budget = { ...given.budget, maxMs: given.budget?.maxMs ?? DRAIN_MS };
+    const budget = { ...settings.budget, ...given.budget, maxMs: given.budget?.maxMs ?? DRAIN_MS };
     return withPorts((ports) => via(definition(env), { ...given, ...ports, budget }, {}));
   };
-
-  const objects = objectOptions(settings);
 
   let shared: SharedCalls | undefined;
   /** Opens a connection that closes when all of its calls have ended. */
@@ -76,6 +73,7 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
   };
 
   return {
+    options,
     env,
     platform: () => invocations.platform(ctx, "request"),
     waitUntil: (work) => waitUntil(work),
@@ -98,7 +96,7 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
       const platform = invocations.platform(ctx, "cron");
       if (namespaceOf(settings) !== undefined) return await invocations.addSchedules(env, platform);
       const report = await invocations.withBroker(env, platform, (broker) =>
-        via(definition(env), { broker, platform }, { countsLeft: false }),
+        via(definition(env), { broker, platform, budget: settings.budget }, { countsLeft: false }),
       );
       invocations.log("info", "Drained", {
         cron: event?.cron ?? "",
@@ -106,22 +104,10 @@ export function workersHost(settings: Settings, connectUrl: ConnectUrl): Host {
         ...report,
       });
     },
-    api({ token, readToken }) {
-      const api = createWorkersHandler({
-        ...options,
-        dashboard,
-        token: () => token,
-        readToken: () => readToken,
-      });
-      return (request) => api.fetch(request, env, ctx);
-    },
     async start() {
       throw new NotSupportedError("A Worker cannot run a long-lived worker. Use QueueObject or scheduled");
     },
     async close() {},
-    QueueObject: hasWorker
-      ? warningObject(queueObject({ ...objects, definition, plan }), () => definition(env))
-      : queueObject({ ...objects, plan }),
   };
 }
 

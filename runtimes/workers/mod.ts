@@ -36,6 +36,7 @@ export type { ObjectAnswer, ObjectCall, QueueObjectStub } from "./object_protoco
 export { type WorkersPlatformOptions, workersPlatform } from "./platform.ts";
 export { createQueueHandler, type QueueHandlerOptions } from "./queue_handler.ts";
 export { type QueueObjectClass, type QueueObjectOptions, queueObject } from "./queue_object.ts";
+export { unpatchFetch } from "./request_meter.ts";
 export type { RetentionOptions } from "./retention.ts";
 export type {
   AlarmStorage,

@@ -19,14 +19,26 @@ function currentInterceptor(): FetchInterceptor | undefined {
   return context?.getStore() as FetchInterceptor | undefined;
 }
 
+const unpatched = globalThis.fetch;
+let isCounting = true;
+const patched = new Proxy(unpatched, {
+  apply(original, self, args: Parameters<typeof fetch>): Promise<Response> {
+    const send = (...request: unknown[]): Promise<Response> => Reflect.apply(original, self, request);
+    const interceptor = isCounting ? currentInterceptor() : undefined;
+    return interceptor?.(send, ...args) ?? send(...args);
+  },
+});
+
 // Done on import, because SDKs keep the `fetch` that they find when their client is created.
-if (context !== undefined) {
-  globalThis.fetch = new Proxy(globalThis.fetch, {
-    apply(original, self, args: Parameters<typeof fetch>): Promise<Response> {
-      const send = (...request: unknown[]): Promise<Response> => Reflect.apply(original, self, request);
-      return currentInterceptor()?.(send, ...args) ?? send(...args);
-    },
-  });
+if (context !== undefined) globalThis.fetch = patched;
+
+/**
+ * Removes Eddy's wrapper from the global `fetch`, for the whole Worker. Drains then count only `job.fetch`.
+ * Where an SDK has kept the wrapper, it passes calls on unchanged.
+ */
+export function unpatchFetch(): void {
+  isCounting = false;
+  if (globalThis.fetch === patched) globalThis.fetch = unpatched;
 }
 
 export const requestMeter: RequestMeter = {

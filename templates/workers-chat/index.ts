@@ -1,10 +1,11 @@
 import { chatResponse } from "eddy/ai";
-import { createJobs } from "eddy/app/objects";
+import { dashboard as files } from "eddy/dashboard";
+import { createDashboard, createJobs, createQueueObject } from "eddy/workers";
 import worker, { chats } from "./worker.ts";
 
 const jobs = createJobs({ worker, plan: "free" });
-const dashboard = jobs.dashboard({ basePath: "/jobs" });
-export class EddyQueue extends jobs.QueueObject {}
+const dashboard = createDashboard(jobs, { basePath: "/jobs", files });
+export class EddyQueue extends createQueueObject(jobs) {}
 export default {
   fetch(request: Request): Promise<Response> {
     // Anyone who knows a chat's id may use it. Check your user here.

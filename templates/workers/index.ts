@@ -1,9 +1,9 @@
-import { createJobs } from "eddy/app/objects";
+import { createDashboard, createJobs, createQueueObject } from "eddy/workers";
 import worker, { greetings } from "./worker.ts";
 
 const jobs = createJobs({ worker, plan: "free" });
-const dashboard = jobs.dashboard();
-export class EddyQueue extends jobs.QueueObject {}
+const dashboard = createDashboard(jobs);
+export class EddyQueue extends createQueueObject(jobs) {}
 export default {
   async fetch(request: Request): Promise<Response> {
     if (new URL(request.url).pathname !== "/hello") return dashboard(request);

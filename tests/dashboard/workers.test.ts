@@ -33,7 +33,6 @@ async function doneInChart(page: Page) {
 
 test.each(["objects", "Redis"])("with %s, the charts show the work of earlier invocations", async (store) => {
   await using app = await startTemplate({
-    dashboard: true,
     queues: 2,
     ...(store === "Redis" && { redis: redis.gateway }),
   });
@@ -72,7 +71,7 @@ test("a poll of sizes and history is one script, and at most 7 Redis commands", 
 });
 
 test("a forgotten page stops polling, says so, and goes on with the next input", async () => {
-  await using app = await startTemplate({ dashboard: true });
+  await using app = await startTemplate({});
   const { page } = await open(app);
   await page.waitForSelector("table");
   await page.evaluate(() => {

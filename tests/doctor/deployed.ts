@@ -51,7 +51,7 @@ export async function expectHealthy(template: string, queues: 1 | 30, options: P
 
 /** Returns the file for an import. For Eddy it is the source, so that the test needs no build. */
 function sourceOf(specifier: string) {
-  if (specifier === "eddy/app/objects") return `${ROOT}/runtimes/app/objects.ts`;
+  if (specifier === "eddy/workers") return `${ROOT}/runtimes/app/workers_mod.ts`;
   if (!specifier.startsWith("eddy")) return Bun.resolveSync(specifier, ROOT);
   return `${specifier.replace("eddy", /adapters|runtimes/.test(specifier) ? ROOT : `${ROOT}/src`)}/mod.ts`;
 }

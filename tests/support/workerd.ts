@@ -24,6 +24,8 @@ export interface WorkerdOptions {
   readonly consumes?: Readonly<Record<string, QueueConsumerSettings>>;
   /** The database of each Hyperdrive binding. */
   readonly hyperdrives?: Readonly<Record<string, string>>;
+  /** The Worker's static assets, as in wrangler.jsonc. */
+  readonly assets?: { readonly directory: string; readonly binding: string };
   /** True to leave imports to workerd, as wrangler does. Miniflare would refuse optional ones. */
   readonly hasMissingImports?: boolean;
   readonly rules?: Rules;
@@ -102,6 +104,7 @@ export class Workerd {
         queueProducers: { ...options.queues },
         queueConsumers: { ...options.consumes },
         hyperdrives: { ...options.hyperdrives },
+        ...(options.assets && { assets: { ...options.assets, routerConfig: { has_user_worker: true } } }),
         durableObjectsPersist: join(folder, "objects"),
         // Ignores log lines of the tested code, and workerd's own about objects that tests end.
         handleRuntimeStdio: (stdout: Flowing, stderr: Flowing) => {

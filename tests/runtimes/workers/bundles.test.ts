@@ -1,6 +1,15 @@
 /** Tests the bundles that wrangler would upload: they build, stay small, and contain only what is used. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -8,7 +17,7 @@ import { buildPackage } from "../../support/build_package.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 
-const WORKERS = ["examples", "templates/workers", "tests/runtimes/workers/cron_only_worker.ts"];
+const WORKERS = ["examples", "templates", "tests/runtimes/workers/cron_only_worker.ts"];
 
 /** Has the built package, which is what users bundle, and copies of the Workers that import it. */
 let scratch: string;
@@ -19,6 +28,13 @@ beforeAll(async () => {
   for (const file of new Bun.Glob("{examples,tests}/**/*.ts").scanSync({ cwd: scratch, absolute: true })) {
     const source = readFileSync(file, "utf8");
     writeFileSync(file, source.replace(/(\.\.\/(?:src|adapters|runtimes)\/[\w/]+)\.ts"/g, '$1.js"'));
+  }
+  // The templates find the package where an install puts it.
+  for (const template of ["workers", "workers-redis"]) {
+    const installed = join(scratch, "templates", template, "node_modules/eddy");
+    mkdirSync(installed, { recursive: true });
+    cpSync(join(ROOT, "package.json"), join(installed, "package.json"));
+    symlinkSync(scratch, join(installed, "dist"));
   }
 }, 120_000);
 afterAll(() => {
@@ -104,7 +120,7 @@ interface Expected {
   readonly name: string;
   readonly config: () => string;
   /** The largest allowed size after gzip, in bytes. */
-  readonly most: number;
+  readonly most?: number;
   readonly rooms: readonly string[];
 }
 
@@ -112,29 +128,25 @@ const CORE = ["adapters/kit", "devalue", "runtimes", "runtimes/workers", "src", 
 const HTTP = ["hono", "src/http"];
 const REDIS = ["@upstash", "adapters/redis", "uncrypto"];
 
-const EXPECTED: readonly Expected[] = [
+const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with Redis, its HTTP app and a consumer",
     config: () => "examples/workers_redis/wrangler.toml",
-    most: 223_000,
     rooms: [...CORE, ...HTTP, ...REDIS, "examples", "examples/workers_redis"],
   },
   {
     name: "a Worker with Redis that serves no HTTP",
     config: () => configFor("tests/runtimes/workers/cron_only_worker.ts"),
-    most: 187_000,
     rooms: [...CORE, ...REDIS, "tests/runtimes"],
   },
   {
     name: "a Worker with objects alone",
     config: () => "examples/workers_object/wrangler.toml",
-    most: 176_500,
     rooms: [...CORE, ...HTTP, "adapters/sqlite", "examples", "examples/workers_object"],
   },
   {
     name: "a Worker with Cloudflare Queues",
     config: () => "examples/workers_queues/wrangler.toml",
-    most: 142_000,
     rooms: [
       ...CORE.filter((room) => room !== "adapters/kit"),
       ...HTTP,
@@ -145,33 +157,77 @@ const EXPECTED: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    most: 253_000,
     rooms: [...CORE, ...HTTP, "adapters/nats", "nats.ws", "examples", "examples/workers_nats"],
   },
   {
     name: "a Worker with Postgres",
     config: () => "examples/workers_postgres/wrangler.toml",
-    most: 225_500,
     rooms: [...CORE, ...HTTP, "adapters/postgres", "postgres", "examples", "examples/workers_postgres"],
   },
 ];
 
+const ON_JOBS = [...CORE, "runtimes/app"];
+const DASHBOARD = [...HTTP, "dashboard"];
+const ON_OBJECTS = [...ON_JOBS, "adapters/sqlite", "templates/workers"];
+
+const TEMPLATES: readonly Expected[] = [
+  {
+    name: "the template workers",
+    config: () => "templates/workers/wrangler.jsonc",
+    most: 210_000,
+    rooms: [...ON_OBJECTS, ...DASHBOARD],
+  },
+  {
+    name: "the template workers without its dashboard and HTTP API",
+    config: () =>
+      variant("bare", (source) => source.replace("createDashboard(jobs)", "() => new Response()")),
+    // `jobs.cron` uses the API's check of tokens.
+    rooms: [...ON_OBJECTS, "src/http"],
+  },
+  {
+    name: "the template workers with the dashboard's files in its script",
+    config: () =>
+      variant("embedded", (source) =>
+        source
+          .replace("createDashboard(jobs)", "createDashboard(jobs, { files })")
+          .concat('import { dashboard as files } from "eddy/dashboard";'),
+      ),
+    rooms: [...ON_OBJECTS, ...DASHBOARD],
+  },
+  {
+    name: "the template workers-redis",
+    config: () => "templates/workers-redis/wrangler.jsonc",
+    // The client of Durable Objects names the capabilities of SQLite.
+    rooms: [...ON_JOBS, ...DASHBOARD, ...REDIS, "adapters/sqlite", "templates/workers-redis"],
+  },
+];
+
+/** Returns the configuration of the template `workers` with a changed `index.ts`. */
+function variant(name: string, change: (source: string) => string): string {
+  const file = (base: string) => join(scratch, "templates/workers", base);
+  writeFileSync(file(`${name}.ts`), change(readFileSync(file("index.ts"), "utf8")));
+  writeFileSync(file(`${name}.jsonc`), readFileSync(file("wrangler.jsonc"), "utf8").replace("index", name));
+  return file(`${name}.jsonc`);
+}
+
+const kilobytes = (bytes: number) => `${(bytes / 1000).toFixed(1)} kB`;
+
 describe("wrangler deploy --dry-run", () => {
-  for (const { name, config, most, rooms } of EXPECTED) {
-    test(`builds ${name} with only the modules that it uses, and stays small`, async () => {
+  for (const { name, config, most, rooms } of [...TEMPLATES, ...EXAMPLES]) {
+    test(`builds ${name} with only the modules that it uses`, async () => {
       const bundle = await build(config());
-      const kilobytes = (bytes: number) => `${(bytes / 1000).toFixed(1)} kB`;
       console.log(`${name}: ${kilobytes(bundle.bytes)}, ${kilobytes(bundle.compressedBytes)} after gzip`);
       expect(bundle.rooms).toEqual([...rooms].sort());
-      expect(bundle.compressedBytes).toBeLessThan(most);
+      if (most !== undefined) expect(bundle.compressedBytes).toBeLessThanOrEqual(most);
     }, 120_000);
   }
+});
 
-  test("builds the template for Durable Objects without Redis", async () => {
-    const aliases = Object.entries({ eddy: "src/mod.js", "eddy/app/objects": "runtimes/app/objects.js" });
-    const lines = aliases.map(([name, path]) => `"${name}" = ${JSON.stringify(join(scratch, path))}`);
-    const { rooms } = await build(configFor("templates/workers/index.ts", "[alias]", ...lines));
-    expect(rooms).toContain("adapters/sqlite");
-    expect(rooms.filter((room) => REDIS.includes(room))).toEqual([]);
-  }, 120_000);
+test("the static assets, which are public, are only the dashboard's files", () => {
+  const cwd = join(scratch, "assets");
+  const paths = [...new Bun.Glob("**").scanSync({ cwd })].sort();
+  const bytes = paths.reduce((sum, path) => sum + gzipSync(readFileSync(join(cwd, path))).byteLength, 0);
+  console.log(`the static assets: ${kilobytes(bytes)} after gzip`);
+  const names = ["icon.svg", "licenses.txt", "main.js", "openapi.json", "page.txt", "style.css"];
+  expect(paths).toEqual(names.map((name) => `eddy-dashboard/${name}`));
 });

@@ -2,6 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import type { JobsOptions } from "../../../runtimes/app/options.ts";
 import type { HandlerOptions, QueueSizes } from "../../../src/mod.ts";
 import { Workerd } from "../../support/workerd.ts";
 import type { Calls } from "./free_plan_worker.ts";
@@ -14,19 +15,25 @@ export interface TemplateOptions {
   redis?: { url: string; token: string };
   /** Adds a consumer object to it. */
   consumer?: boolean;
-  /** Adds the dashboard to it. The other template has one. */
-  dashboard?: boolean;
+  /** More options of `createJobs`. */
+  jobs?: Pick<JobsOptions, "budget" | "patchFetch">;
   queues?: number;
   options?: HandlerOptions;
   /** The API responds to a call when this has resolved. */
   onCall?: (path: string) => unknown;
 }
 
+/** `createJobs` has no consumer object, so this replaces the template's entry points. */
 function withConsumer(source: string) {
-  const worker = source
-    .replace("{ createWorkersHandler }", "{ consumerObject, createWorkersHandler }")
-    .replace('plan: "free",', 'consumer: ({ CONSUMER }) => CONSUMER.get(CONSUMER.idFromName("one")),');
-  return `${worker}export class Consumer extends consumerObject({ definition: worker, ${/broker: .*/.exec(source)} }) {}`;
+  return `import { consumerObject, createWorkersHandler } from "eddy/runtimes/workers";
+${source.replace(/export default .*/, "")}
+export class Consumer extends consumerObject({ definition: worker, broker }) {}
+export default createWorkersHandler({
+  definition: worker,
+  broker,
+  token: (env) => env.EDDY_TOKEN,
+  consumer: ({ CONSUMER }) => CONSUMER.get(CONSUMER.idFromName("one")),
+});`;
 }
 
 /** `createJobs` imports its bindings, but the rules count the calls of those that `fetch` gets. */
@@ -36,15 +43,10 @@ ${source.replace("export default", "const app =")}
 export default { fetch: (request, env) => withEnv(env, () => app.fetch(request)) };`;
 }
 
-function withDashboard(source: string) {
-  const path = JSON.stringify(join(ROOT, "dashboard/mod.ts"));
-  return `import { dashboard } from ${path};\n${source.replace("token: (env)", "dashboard, $&")}`;
-}
-
 export async function startTemplate({
   redis,
   consumer,
-  dashboard,
+  jobs = {},
   queues = 1,
   options = {},
   onCall,
@@ -68,23 +70,20 @@ export async function startTemplate({
     join(ROOT, "templates", redis ? "workers-redis" : "workers", "index.ts"),
     "utf8",
   )
-    .replace('"eddy/app/objects"', JSON.stringify(join(ROOT, "runtimes/app/objects.ts")))
     .replace("worker, { greetings }", "worker")
-    .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts")))
+    .replace('plan: "free"', `$&, ...${JSON.stringify(jobs)}`)
     .replace('"./worker.ts"', JSON.stringify(join(import.meta.dir, "free_plan_worker.ts")));
   writeFileSync(
     entry,
-    !redis
-      ? withCountedBindings(source)
-      : consumer
-        ? withConsumer(source)
-        : dashboard
-          ? withDashboard(source)
-          : source,
+    (!redis ? withCountedBindings(source) : consumer ? withConsumer(source) : source)
+      .replace('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
+      .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
   );
+  await Bun.$`${process.execPath} dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   const workerd = await Workerd.start({
     entry,
     folder,
+    assets: { directory: join(folder, "assets"), binding: "EDDY_ASSETS" },
     objects: consumer ? { CONSUMER: "Consumer" } : redis ? {} : { EDDY_QUEUE: "EddyQueue" },
     rules: { requests: 50, connections: 6, frozenClock: true },
     bindings: {

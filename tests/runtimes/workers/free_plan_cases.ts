@@ -38,6 +38,31 @@ export function freePlanCases(store: () => TemplateOptions) {
     expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
   });
 
+  test.each([
+    { requestsPerJob: 3, concurrency: 8, queues: 1 },
+    { requestsPerJob: 12, concurrency: 8, queues: 1 },
+    { requestsPerJob: 3, concurrency: 1, queues: 3 },
+  ])("declared requests are never refused: %j", async ({ requestsPerJob, concurrency, queues }) => {
+    const options = { maxAttempts: 1, concurrency };
+    await using app = await start({ jobs: { budget: { requestsPerJob } }, options, queues });
+    const bodies = Array(120 / requestsPerJob).fill({ calls: requestsPerJob, by: "binding" });
+    for (let index = 0; index < queues; index++) await app.enqueue(bodies, `q${index}`);
+    while (app.calls.length < 120 * queues) {
+      await app.work();
+      expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
+    }
+    expect(await app.finish()).toBe(0);
+    expect(new Set(app.calls).size).toBe(app.calls.length);
+  });
+
+  test("without the patch of fetch, job.fetch is still counted", async () => {
+    await using app = await start({ jobs: { patchFetch: false }, options: { maxAttempts: 1 } });
+    await app.enqueue(jobs(60, "job"));
+    expect(await app.finish()).toBe(0);
+    expect([new Set(app.calls).size, app.calls.length]).toEqual([120, 120]);
+    expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
+  });
+
   test("a job with 60 calls dies and says why, but finishes if it has steps", async () => {
     await using app = await start({ options: { maxAttempts: 2 } });
     await app.enqueue([{ calls: 60 }, { calls: 60, perStep: 12, by: "sdk" }, ...jobs(3)]);

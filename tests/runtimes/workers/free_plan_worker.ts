@@ -8,6 +8,7 @@ const sdk = (url: string) => kept(url).catch(() => ({ error: "Unable to fetch da
 const CALLERS = {
   fetch: (url: string) => fetch(url),
   sdk,
+  job: (url: string, job: Job<Calls>) => job.fetch(url),
   redirect: (url: string) => fetch(`${url}?redirect`),
   binding: (url: string) => Reflect.get(globalThis, "eddyBindingFetch")(url),
 };
@@ -44,7 +45,7 @@ export default (env: { API: string; QUEUES: string; OPTIONS: string }) => {
     if (job.body.children) return await fanOut(job, job.body.children);
     const { calls, by = "fetch", perStep } = job.body;
     const call = async (from: number, to: number) => {
-      for (let at = from; at < to; at++) await CALLERS[by](`${env.API}/${job.queue}/${job.id}/${at}`);
+      for (let at = from; at < to; at++) await CALLERS[by](`${env.API}/${job.queue}/${job.id}/${at}`, job);
     };
     if (perStep === undefined) return await call(0, calls);
     for (let at = 0; at < calls; at += perStep) await job.step(`${at}`, () => call(at, at + perStep));

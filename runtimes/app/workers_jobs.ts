@@ -1,0 +1,25 @@
+/**
+ * Creates a Worker's jobs, and keeps their parts for `createDashboard` and `createQueueObject`.
+ *
+ * @module
+ */
+import { InvalidOptionError } from "../../src/errors.ts";
+import { unpatchFetch } from "../workers/request_meter.ts";
+import { type BaseJobs, type JobsParts, jobsOn } from "./jobs.ts";
+import type { JobsOptions } from "./options.ts";
+import { type ConnectUrl, type WorkersHost, workersHost } from "./workers_host.ts";
+
+const partsByJobs = new WeakMap<BaseJobs, JobsParts<WorkersHost>>();
+
+export function workersJobs(options: JobsOptions, connectUrl: ConnectUrl): BaseJobs {
+  const parts = jobsOn((settings) => workersHost(settings, connectUrl), options);
+  if (!parts.settings.patchFetch) unpatchFetch();
+  partsByJobs.set(parts.jobs, parts);
+  return parts.jobs;
+}
+
+export function partsOf(jobs: BaseJobs): JobsParts<WorkersHost> {
+  const parts = partsByJobs.get(jobs);
+  if (parts !== undefined) return parts;
+  throw new InvalidOptionError("Invalid jobs: expected the object that createJobs returns");
+}

@@ -1,0 +1,38 @@
+/**
+ * Eddy in a Cloudflare Worker. The dashboard, the Durable Object and other brokers are imports of their own,
+ * so the bundle has only those that the Worker uses.
+ *
+ * @example
+ * ```ts
+ * import { createDashboard, createJobs, createQueueObject } from "eddy/workers";
+ *
+ * const jobs = createJobs({ worker });
+ * export class EddyQueue extends createQueueObject(jobs) {}
+ * export default { fetch: createDashboard(jobs) };
+ * ```
+ *
+ * @module
+ */
+import { InvalidOptionError } from "../../src/errors.ts";
+import type { BaseJobs } from "./jobs.ts";
+import type { JobsOptions } from "./options.ts";
+import { workersJobs } from "./workers_jobs.ts";
+
+export { createDashboard, type WorkersDashboardOptions as DashboardOptions } from "./workers_dashboard.ts";
+export { createQueueObject } from "./workers_object.ts";
+export type { BaseJobs as Jobs, JobsOptions };
+
+/**
+ * Creates your Worker's jobs. Does no I/O. They are kept in the Durable Objects of the binding `EDDY_QUEUE`,
+ * unless `broker` is a function. It cannot be a URL.
+ */
+export function createJobs(options: JobsOptions = {}): BaseJobs {
+  return workersJobs(options, refuseUrl);
+}
+
+function refuseUrl(): never {
+  throw new InvalidOptionError(
+    "This Worker has no usable broker. Bind the class from createQueueObject as EDDY_QUEUE and leave out " +
+      "EDDY_BROKER, or pass a function as broker. eddy/workers takes no broker's URL",
+  );
+}
