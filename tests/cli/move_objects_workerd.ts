@@ -5,7 +5,7 @@
  * @module
  */
 import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
-import { createJobs } from "../../runtimes/app/objects.ts";
+import { createDashboard, createJobs, createQueueObject } from "../../runtimes/app/workers_mod.ts";
 import {
   createWorkersHandler,
   DurableObjectBroker,
@@ -35,7 +35,7 @@ export interface Faults {
 let faults: Faults = {};
 
 const jobs = createJobs({ worker });
-const dashboard = jobs.dashboard({ basePath: "/admin/jobs" });
+const dashboard = createDashboard(jobs, { basePath: "/admin/jobs" });
 const other = createWorkersHandler<Env>({
   definition: worker,
   broker: (env) => new DurableObjectBroker({ namespace: env.OTHER }),
@@ -43,7 +43,7 @@ const other = createWorkersHandler<Env>({
   drain: false,
 });
 
-const Base = jobs.QueueObject;
+const Base = createQueueObject(jobs);
 
 export class EddyQueue extends Base {
   override eddy(call: ObjectCall) {

@@ -91,7 +91,5 @@ test.each([
 
 test("a drain in the background runs as many jobs as their declared requests allow", async () => {
   await start({ budget: { requestsPerJob: 10 } }, { inMemory: true });
-  // The rules respond when the invocation's background work has ended.
-  await workerd.json("/background");
-  expect(await workerd.json<number>("/ran")).toBe(3);
+  expect(await workerd.json<number>("/background")).toBe(3);
 });

@@ -14,10 +14,11 @@ const calls = queue<string>("calls").handle(async (job) => {
   ran += 1;
 });
 
+let onClose = () => {};
 let memory: MemoryBroker | undefined;
 /** Outlives its invocation, so that a later one can drain it. */
 const broker = () =>
-  (memory ??= Object.assign(new MemoryBroker({ now: Date.now }), { close: async () => {} }));
+  (memory ??= Object.assign(new MemoryBroker({ now: Date.now }), { close: async () => onClose() }));
 
 const jobs = createJobs({ queues: [calls], ...(API && { broker }), ...JSON.parse(OPTIONS) });
 const routes: Record<string, (request: Request) => Promise<Response>> = {
@@ -30,7 +31,11 @@ const routes: Record<string, (request: Request) => Promise<Response>> = {
   async background() {
     for (let count = 0; count < 10; count++) await jobs.enqueue(calls, "");
     jobs.drainInBackground();
-    return Response.json(null);
+    // The drain closes its broker when it has ended.
+    await new Promise<void>((resolve) => {
+      onClose = () => ran > 0 && resolve();
+    });
+    return Response.json(ran);
   },
   ran: async () => Response.json(ran),
 };
