@@ -315,7 +315,8 @@ function wrapped(env: Bindings): Bindings {
   return Object.fromEntries(
     Object.entries(env).map(([name, binding]) => [
       name,
-      typeof (binding as { idFromName?: unknown } | null)?.idFromName === "function"
+      // The binding of static assets has a method of every name.
+      typeof Object(binding).idFromName === "function" && Object(binding).fetch === undefined
         ? namespaceUnderRules(binding as Namespace)
         : binding,
     ]),
