@@ -149,22 +149,24 @@ function httpOptions(
     throw new UsageError("--max-body-bytes needs --http");
   }
   const address = addressOf(flag);
-  const token = context.env.EDDY_HTTP_TOKEN || undefined;
+  // On loopback, EDDY_TOKEN may be meant for `--url`, and must not close an API that needs no token.
+  const token =
+    context.env.EDDY_HTTP_TOKEN || (isLoopback(address) ? undefined : optional(context, "EDDY_TOKEN"));
   if (token === undefined && !isLoopback(address)) {
     throw new UsageError(
       "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
     );
   }
   if (token !== undefined) assertToken(token);
-  const readToken = readTokenOf(context);
+  const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
   if (readToken !== undefined) assertReadToken(readToken, token);
   return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
 }
 
-/** Returns the token that may only read. It is optional, so Deno need not permit its variable. */
-function readTokenOf({ env }: Context): string | undefined {
+/** Returns a variable that Deno need not permit. */
+function optional({ env }: Context, name: string): string | undefined {
   try {
-    return env.EDDY_HTTP_READ_TOKEN || undefined;
+    return env[name] || undefined;
   } catch (error) {
     if ((error as Error).name === "NotCapable") return undefined;
     throw error;

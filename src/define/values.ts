@@ -108,7 +108,7 @@ function subclassOf(part: unknown): string | undefined {
   if (typeof part !== "object" || part === null) return undefined;
   const tag = builtInClassOf(part);
   const name: unknown = Object.getPrototypeOf(part)?.constructor?.name;
-  return tag === "Object" || tag.endsWith(String(name)) ? undefined : String(name);
+  return tag === "Object" || tag.split(".").at(-1) === name ? undefined : String(name);
 }
 
 function whyRefused({ value, path }: DevalueError): string {

@@ -286,6 +286,14 @@ describe("HTTP next to the worker", () => {
     expect(up.server.asked).toHaveLength(4);
   });
 
+  test.each([
+    ["0.0.0.0:0", 401],
+    ["127.0.0.1:0", 200],
+  ])("with EDDY_TOKEN on %s, a caller without it gets %i", async (address, status) => {
+    await using up = await serving(["--http", address, "--json"], { EDDY_TOKEN: SECRET });
+    expect((await fetch(`${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`)).status).toBe(status);
+  });
+
   test("with a token rejects callers without it, and never shows it", async () => {
     const env = { EDDY_HTTP_TOKEN: SECRET, EDDY_HTTP_READ_TOKEN: `${SECRET}-read` };
     await using up = await serving(["--http", "0.0.0.0:0", "--json"], env);
