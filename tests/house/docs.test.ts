@@ -13,7 +13,6 @@ import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { type CodeBlock, type Page, pageAt, pages } from "../support/pages.ts";
 import { startPostgres } from "../support/postgres_server.ts";
-import { generatePrisma } from "../support/prisma_client.ts";
 import { startRabbitMq } from "../support/rabbitmq_server.ts";
 import { Workerd } from "../support/workerd.ts";
 
@@ -24,7 +23,6 @@ const POSTGRES_URL = "postgres://localhost/app";
 const RABBITMQ_URL = "amqp://localhost";
 const WITH_SERVER = [NATS_URL, POSTGRES_URL, RABBITMQ_URL];
 const HTTP_PORT = "8787";
-/** Has a program that imports the client that `prisma generate` writes. */
 const POSTGRES_PAGE = "docs/brokers/postgres.md";
 
 let scratch: string;
@@ -41,7 +39,6 @@ beforeAll(async () => {
   const main = join(ROOT, "dist/runtimes/main.js");
   await chmod(main, 0o755);
   await symlink(main, join(modules, ".bin/eddy"));
-  await generatePrisma(folderOf(pageAt(POSTGRES_PAGE)));
   for (const page of pages) {
     const folder = folderOf(page);
     await mkdir(folder, { recursive: true });
@@ -174,6 +171,41 @@ describe("programs print what the page says", () => {
       await server.stop();
     }
   });
+});
+
+describe("the other samples run", () => {
+  for (const page of pages) {
+    for (const [index, block] of page.blocks.entries()) {
+      const { language, body, output } = block;
+      // tests/bundlers/guides.test.ts runs the guides for Deno's hosts.
+      const isForDeno = page.path.startsWith("docs/guides/") && /\bDeno\./.test(body);
+      const needsServer = WITH_SERVER.some((url) => body.includes(url));
+      if (language !== "ts" || output !== undefined || isForDeno || needsServer) continue;
+      test(`${page.path}, ${fileOf(block, index)}`, async () => {
+        const file = join(folderOf(page), fileOf(block, index));
+        if (/"(eddy\/workers|eddy\/runtimes\/workers|cloudflare:workers)"/.test(body))
+          return await runAsWorker(file, body);
+        const load = `await import(${JSON.stringify(file)}); process.exit()`;
+        const command = file.endsWith(".test.ts") ? [...testRunnerOf(body), file] : ["bun", "-e", load];
+        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", ...command]);
+      });
+    }
+  }
+
+  const testRunnerOf = (body: string) =>
+    body.includes('"node:test"') ? ["node", "--test"] : ["bun", "test"];
+
+  async function runAsWorker(entry: string, body: string): Promise<void> {
+    const classes = [...body.matchAll(/^export class (\w+)/gm)].map(([, name = ""]) => name);
+    const bindingOf = (name: string) => name.replace(/\B[A-Z]/g, "_$&").toUpperCase();
+    const objects = Object.fromEntries(classes.map((name) => [bindingOf(name), name]));
+    const workerd = await Workerd.start({ entry, objects, bindings: { EDDY_TOKEN: "secret" } });
+    try {
+      expect((await workerd.fetch("/v1/queues")).status).not.toBe(500);
+    } finally {
+      await workerd.stop();
+    }
+  }
 });
 
 describe("commands", () => {

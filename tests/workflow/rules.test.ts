@@ -311,6 +311,7 @@ describe.each([...HOSTS])("in a %s", (host) => {
     test.each([
       [{ user: new (class User {})() }, "an instance of User at .user"],
       [Buffer.from("a"), "an instance of Buffer"],
+      [new (class p extends Map {})(), "an instance of p"],
       [[() => {}], "a function at [0]"],
       ["x".repeat(1_100_000), "has 1100002 bytes"],
       ["€".repeat(400_000), "has 1200002 bytes"],
