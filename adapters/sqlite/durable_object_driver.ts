@@ -9,7 +9,8 @@
 
 import { type Buffered, withBuffer } from "./buffer/mod.ts";
 import { statementOf } from "./buffer/part.ts";
-import type { Forwarding, SqlDriver, SqlSource, SqlStatement, SqlTrouble, SqlValue } from "./driver.ts";
+import type { Forwarding, SqlDriver, SqlSource, SqlTrouble, SqlValue } from "./driver.ts";
+import { JOBS, LEASES, type Prepare, QUEUES, RECOUNTS, SEEN, type Using } from "./uses.ts";
 
 /** The part of `ctx.storage` that is used. The object's class must be listed in `new_sqlite_classes`. */
 export interface ObjectStorage {
@@ -69,6 +70,9 @@ export class ObjectDriver implements SqlDriver {
   readonly maxValueBytes = MAX_VALUE_BYTES;
   readonly maxJobBytes = MAX_JOB_BYTES;
   readonly replacements: Buffered["replacements"];
+  readonly using: Using;
+  /** For rare statements without flags. They empty the whole buffer. */
+  readonly prepare: Prepare;
   readonly #storage: ObjectStorage;
   readonly #buffer: Buffered;
 
@@ -76,15 +80,13 @@ export class ObjectDriver implements SqlDriver {
     this.#storage = storage;
     this.#buffer = bufferOf(storage);
     this.replacements = this.#buffer.replacements;
+    this.using = this.#buffer.using;
+    this.prepare = this.using(JOBS | LEASES | SEEN | QUEUES | RECOUNTS);
   }
 
   /** Bypasses the buffer, so it is only for changes of the schema. */
   exec(sql: string): void {
     this.#storage.sql.exec(sql).toArray();
-  }
-
-  prepare(sql: string): SqlStatement {
-    return this.#buffer.prepare(sql);
   }
 
   transaction<T>(fn: () => T): T {

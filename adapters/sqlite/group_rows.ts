@@ -8,7 +8,7 @@
  */
 import { MEMBER_HEADER, type MemberEvent } from "../../src/broker.ts";
 import { type GroupMessage, type GroupRecord, messagesOf } from "../kit/groups.ts";
-import type { SqlDriver, SqlRow } from "./driver.ts";
+import type { SqlDriver, SqlRow, SqlStatement } from "./driver.ts";
 
 export const GROUP_TABLES = `
 CREATE TABLE IF NOT EXISTS eddy_groups (
@@ -30,10 +30,7 @@ const MEMBERSHIP = new RegExp(`"${MEMBER_HEADER}":"([^"]+)"`);
 export class GroupRows {
   /** The messages of the current transaction. */
   readonly messages: GroupMessage[] = [];
-  readonly statements: Record<
-    "get" | "list" | "holding" | "set" | "delete",
-    ReturnType<SqlDriver["prepare"]>
-  >;
+  readonly statements: Record<"get" | "list" | "holding" | "set" | "delete", SqlStatement>;
 
   constructor(prepare: SqlDriver["prepare"]) {
     this.statements = {

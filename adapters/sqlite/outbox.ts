@@ -19,6 +19,7 @@ import type { MessageToJob } from "./mailbox_rows.ts";
 import { deliverMessages, dropMessages } from "./messages.ts";
 import { bodyOf, storedBody } from "./rows.ts";
 import { keepSpare, type Statements } from "./statements.ts";
+import { NOTHING_BUFFERED, type Prepare, preparing } from "./uses.ts";
 
 const TABLES = `
 CREATE TABLE IF NOT EXISTS eddy_outbox (
@@ -72,10 +73,12 @@ export interface OutboxBatch extends Route {
 }
 
 export class Outbox {
-  readonly #driver: SqlDriver;
+  readonly #driver: Omit<SqlDriver, "prepare">;
+  readonly #prepare: Prepare;
 
   constructor(driver: SqlDriver) {
     this.#driver = driver;
+    this.#prepare = preparing(driver, NOTHING_BUFFERED);
   }
 
   /** Stores a follow-up of a job of the queue `source`. Call within the transaction of its ack. */
@@ -91,22 +94,20 @@ export class Outbox {
   }
 
   #insert({ source, target }: Route, now: number, content: readonly SqlValue[]): void {
-    const driver = this.#driver;
-    driver.exec(TABLES);
-    const newest = driver.prepare(`SELECT max(seq) AS seq FROM eddy_outbox WHERE ${ON_ROUTE}`);
+    this.#driver.exec(TABLES);
+    const newest = this.#prepare(`SELECT max(seq) AS seq FROM eddy_outbox WHERE ${ON_ROUTE}`);
     const last = Number(newest.get(source, target)?.seq ?? this.#cursor(SELF, { source, target }));
     // The clock keeps the numbers rising after the database was deleted, or restored from a backup.
     const seq = Math.max(last + 1, now * 1_000);
-    driver
-      .prepare("INSERT INTO eddy_outbox VALUES (?, ?, ?, ?, ?, ?, ?)")
-      .run(source, target, seq, now, ...content);
+    const insert = this.#prepare("INSERT INTO eddy_outbox VALUES (?, ?, ?, ?, ?, ?, ?)");
+    insert.run(source, target, seq, now, ...content);
   }
 
   /** Returns the routes on which follow-ups wait. */
   routes(): Route[] {
     try {
       // Jumps from route to route. DISTINCT would read all rows.
-      const next = this.#driver.prepare(
+      const next = this.#prepare(
         `SELECT source, target FROM eddy_outbox WHERE (source, target, seq) > (?, ?, 1e18)
           ORDER BY source, target, seq LIMIT 1`,
       );
@@ -126,14 +127,12 @@ export class Outbox {
 
   /** Returns how many follow-ups of a queue wait. Call only if there are routes. */
   count(source: string): number {
-    return Number(
-      this.#driver.prepare("SELECT count(*) AS n FROM eddy_outbox WHERE source = ?").get(source)?.n,
-    );
+    return Number(this.#prepare("SELECT count(*) AS n FROM eddy_outbox WHERE source = ?").get(source)?.n);
   }
 
   /** Returns the entries of a route's next batch. */
   oldest({ source, target }: Route, now: number): OutboxEntry[] {
-    const next = this.#driver.prepare(
+    const next = this.#prepare(
       `SELECT * FROM eddy_outbox WHERE ${ON_ROUTE} AND seq > ? ORDER BY seq LIMIT 1`,
     );
     const entries: OutboxEntry[] = [];
@@ -156,7 +155,7 @@ export class Outbox {
 
   /** Deletes a batch that has arrived. */
   remove(batch: OutboxBatch): void {
-    const remove = this.#driver.prepare(`DELETE FROM eddy_outbox WHERE ${ON_ROUTE} AND seq <= ?`);
+    const remove = this.#prepare(`DELETE FROM eddy_outbox WHERE ${ON_ROUTE} AND seq <= ?`);
     this.#driver.transaction(() => {
       remove.run(batch.source, batch.target, lastSeq(batch));
       this.#advance(SELF, batch);
@@ -187,14 +186,13 @@ export class Outbox {
   }
 
   #cursor(sender: string, { source, target }: Route): number {
-    const cursor = this.#driver.prepare(`SELECT seq FROM eddy_cursors WHERE sender = ? AND ${ON_ROUTE}`);
+    const cursor = this.#prepare(`SELECT seq FROM eddy_cursors WHERE sender = ? AND ${ON_ROUTE}`);
     return Number(cursor.get(sender, source, target)?.seq ?? 0);
   }
 
   #advance(sender: string, batch: OutboxBatch): void {
-    this.#driver
-      .prepare("INSERT OR REPLACE INTO eddy_cursors VALUES (?, ?, ?, ?)")
-      .run(sender, batch.source, batch.target, lastSeq(batch));
+    const set = this.#prepare("INSERT OR REPLACE INTO eddy_cursors VALUES (?, ?, ?, ?)");
+    set.run(sender, batch.source, batch.target, lastSeq(batch));
   }
 }
 

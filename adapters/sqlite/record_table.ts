@@ -4,7 +4,7 @@
  * @module
  */
 import { MAIN_RECORD, MOST_RECORDS } from "../../src/broker.ts";
-import type { SqlDriver } from "./driver.ts";
+import type { Prepare } from "./uses.ts";
 
 export const RECORD_TABLE = `
 CREATE TABLE IF NOT EXISTS eddy_records (
@@ -36,9 +36,7 @@ const STATEMENTS = {
   summarize: `UPDATE eddy_queues SET records = ${SUMMARY} WHERE n = ? AND records IS NOT ${SUMMARY} RETURNING n`,
 };
 
-type RecordStatements = Record<keyof typeof STATEMENTS, ReturnType<SqlDriver["prepare"]>>;
-
-export function recordStatements(prepare: SqlDriver["prepare"]): RecordStatements {
+export function recordStatements(prepare: Prepare): Record<keyof typeof STATEMENTS, ReturnType<Prepare>> {
   const entries = Object.entries(STATEMENTS).map(([name, sql]) => [name, prepare(sql)]);
   return Object.fromEntries(entries);
 }

@@ -10,6 +10,7 @@ import { GROUP_TABLES } from "./group_rows.ts";
 import { MAILBOX_TABLE } from "./mailbox_rows.ts";
 import { RECORD_TABLE } from "./record_table.ts";
 import { endOf, HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
+import { NOTHING_BUFFERED, preparing } from "./uses.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
 const SCHEMA_VERSION = 6;
@@ -189,9 +190,10 @@ export function ensureSchema(driver: SqlDriver, sql: Statements): void {
  * @throws {SqlRefusal} when a newer version of Eddy created the database.
  */
 export function prepareSchema(driver: SqlDriver): void {
+  const prepare = preparing(driver, NOTHING_BUFFERED);
   driver.transaction(() => {
     driver.exec(META);
-    const stored = driver.prepare("SELECT value FROM eddy_meta WHERE key = 'schema'").get();
+    const stored = prepare("SELECT value FROM eddy_meta WHERE key = 'schema'").get();
     const version = Number(stored?.value ?? SCHEMA_VERSION);
     if (![1, 2, 3, 4, 5, SCHEMA_VERSION].includes(version)) {
       throw new SqlRefusal(
@@ -213,8 +215,6 @@ export function prepareSchema(driver: SqlDriver): void {
     driver.exec(RECORD_TABLE);
     driver.exec(MAILBOX_TABLE);
     if (stored?.value === String(SCHEMA_VERSION)) return;
-    driver
-      .prepare("INSERT OR REPLACE INTO eddy_meta (key, value) VALUES ('schema', ?)")
-      .run(String(SCHEMA_VERSION));
+    prepare("INSERT OR REPLACE INTO eddy_meta (key, value) VALUES ('schema', ?)").run(String(SCHEMA_VERSION));
   });
 }

@@ -3,6 +3,7 @@ import { GroupRows } from "./group_rows.ts";
 import { MailboxRows } from "./mailbox_rows.ts";
 import { recordStatements } from "./record_table.ts";
 import { type QueueState, queueStateOf } from "./state.ts";
+import * as Use from "./uses.ts";
 
 /** The column `turn` of a job that is the next one of its key. It is ready, or delayed. */
 export const UP_NEXT = 0;
@@ -29,10 +30,13 @@ export const endOf = (id: string): string => `substr(${id}, -5)`;
  *
  * Durable Objects replace the most frequent statements. See `buffer/mod.ts` before you change one.
  */
-export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replacements">) {
+export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replacements">) {
   // Bun's SQLite (3.54) prepares many statements again whenever a bare parameter gets a new value, because
   // that might change the plan. It takes 5 µs. The plus prevents it, and has no other effect.
-  const prepare = (sql: string) => driver.prepare(sql.replaceAll("?", "+?"));
+  const using = (uses: number) => (sql: string) => Use.preparing(driver, uses)(sql.replaceAll("?", "+?"));
+  const [plain, onJobs, onLeases] = [using(Use.NOTHING_BUFFERED), using(Use.JOBS), using(Use.LEASES)];
+  const [onSeen, onQueues, updateJob] = [using(Use.SEEN), using(Use.QUEUES), using(Use.JOBS | Use.UPDATES)];
+  const onIndex = (index: string) => (index === "eddy_ready" ? onJobs : plain);
   const NEXT_SEQ = "(SELECT max(seq) + 1 FROM eddy_jobs)";
   // Puts a job behind the others of its level. If it has a key but no turn, it waits for others of its key.
   const APPEND = `seq = ${NEXT_SEQ},
@@ -56,15 +60,16 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     + coalesce(length(CAST(saved AS BLOB)), 0)
     + iif(mailbox IS NULL, 0, (SELECT characters FROM eddy_mailboxes WHERE n = mailbox)) AS bytes`;
   const select = (columns: string, index: string, where: string, order: string) =>
-    prepare(
+    onIndex(index)(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
     );
+  const seqs = (index: string, where: string, order = "seq") => select("seq", index, where, order);
   const count = (index: string, where: string) =>
     `(SELECT count(*) FROM eddy_jobs INDEXED BY ${index} WHERE queue = n AND ${where})`;
 
   // A search reads an index from one place to another. This returns the place after some rows.
   const border = (index: string, where: string, place: string, order = place) =>
-    prepare(
+    onIndex(index)(
       `SELECT ${place} AS place FROM eddy_jobs INDEXED BY ${index}
         WHERE queue = ? AND ${where} AND ${place} > ? AND ${place} <= ? ORDER BY ${order} LIMIT 1 OFFSET ?`,
     );
@@ -72,17 +77,17 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     select(LOOK, index, `${where} AND ${place} > ? AND ${place} <= ? AND ${matches(text)}`, order);
 
   const statements = {
-    groups: new GroupRows(prepare),
-    mailboxes: new MailboxRows(prepare),
-    addQueue: prepare("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
-    queueNumber: prepare("SELECT n FROM eddy_queues WHERE name = ?"),
-    queueName: prepare("SELECT name FROM eddy_queues WHERE n = ?"),
-    queueNames: prepare("SELECT name FROM eddy_queues ORDER BY name"),
-    queueState: prepare(
+    groups: new GroupRows(plain),
+    mailboxes: new MailboxRows(plain),
+    addQueue: plain("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
+    queueNumber: plain("SELECT n FROM eddy_queues WHERE name = ?"),
+    queueName: plain("SELECT name FROM eddy_queues WHERE n = ?"),
+    queueNames: plain("SELECT name FROM eddy_queues ORDER BY name"),
+    queueState: onQueues(
       "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
     ),
     // A watcher reads this often. Each entry of the two lists ends with a space and a job's id.
-    watched: prepare(
+    watched: using(Use.JOBS | Use.LEASES | Use.QUEUES)(
       `SELECT paused, rules, recent, records, (
           SELECT json_group_array(eddy_leases.id || ' ' || json_each.value)
           FROM eddy_leases INDEXED BY eddy_cancelled CROSS JOIN json_each(eddy_leases.cancelled)
@@ -97,181 +102,181 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
           ) WHERE entry IS NOT NULL
         ) AS signalled FROM eddy_queues WHERE n = ?`,
     ),
-    records: recordStatements(prepare),
-    setPaused: prepare("UPDATE eddy_queues SET paused = ? WHERE n = ?"),
-    setPassed: prepare("UPDATE eddy_queues SET normal_passed = ?, low_passed = ? WHERE n = ?"),
-    setMemo: prepare("UPDATE eddy_queues SET memo = ? WHERE n = ?"),
-    setRules: prepare("UPDATE eddy_queues SET rules = ? WHERE n = ?"),
-    setRecent: prepare("UPDATE eddy_queues SET recent = ? WHERE n = ?"),
+    records: recordStatements(plain),
+    setPaused: plain("UPDATE eddy_queues SET paused = ? WHERE n = ?"),
+    setPassed: onQueues("UPDATE eddy_queues SET normal_passed = ?, low_passed = ? WHERE n = ?"),
+    setMemo: onQueues("UPDATE eddy_queues SET memo = ? WHERE n = ?"),
+    setRules: plain("UPDATE eddy_queues SET rules = ? WHERE n = ?"),
+    setRecent: onQueues("UPDATE eddy_queues SET recent = ? WHERE n = ?"),
 
-    history: prepare("SELECT first, later FROM eddy_history WHERE queue = ?"),
-    setFirstEntry: prepare("INSERT OR REPLACE INTO eddy_history (first, queue) VALUES (?, ?)"),
-    setLaterEntries: prepare("UPDATE eddy_history SET later = ? WHERE queue = ?"),
+    history: onQueues("SELECT first, later FROM eddy_history WHERE queue = ?"),
+    setFirstEntry: plain("INSERT OR REPLACE INTO eddy_history (first, queue) VALUES (?, ?)"),
+    setLaterEntries: onQueues("UPDATE eddy_history SET later = ? WHERE queue = ?"),
 
-    schema: prepare("SELECT value FROM eddy_meta WHERE key = 'schema'"),
+    schema: plain("SELECT value FROM eddy_meta WHERE key = 'schema'"),
     // Changes nothing, but makes a transaction one that writes.
-    beginToWrite: prepare("DELETE FROM eddy_meta WHERE key = ''"),
-    // This is `spare`, if it is there. To search for it, SQLite would read its whole value each time.
-    lastMeta: prepare("SELECT max(key) AS key FROM eddy_meta"),
+    beginToWrite: plain("DELETE FROM eddy_meta WHERE key = ''"),
+    // Returns "spare" if that row exists. A search by key would read its large value each time.
+    lastMeta: plain("SELECT max(key) AS key FROM eddy_meta"),
     // 64 pages of the usual size.
-    addSpare: prepare("INSERT INTO eddy_meta (key, value) VALUES ('spare', hex(zeroblob(131072)))"),
-    dropSpare: prepare("DELETE FROM eddy_meta WHERE key = 'spare'"),
+    addSpare: plain("INSERT INTO eddy_meta (key, value) VALUES ('spare', hex(zeroblob(131072)))"),
+    dropSpare: plain("DELETE FROM eddy_meta WHERE key = 'spare'"),
 
-    addJob: prepare(
+    addJob: using(Use.JOBS | Use.ADDS)(
       `INSERT INTO eddy_jobs (queue, state, level, enqueued_at, due_at, id, headers, body, dedupe_ms, saved, key, turn)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
     ),
-    addMoved: prepare(
+    addMoved: using(Use.JOBS | Use.ADDS)(
       `INSERT INTO eddy_jobs
           (queue, state, level, enqueued_at, due_at, id, headers, body, dedupe_ms, saved, key, turn,
             attempts, error, died_at, retry_at, mailbox)
         VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)`,
     ),
-    wholeJob: prepare("SELECT * FROM eddy_jobs WHERE seq = ?"),
-    putAside: prepare(
+    wholeJob: onJobs("SELECT * FROM eddy_jobs WHERE seq = ?"),
+    putAside: updateJob(
       `UPDATE eddy_jobs SET queue = -queue WHERE seq = ? RETURNING id, dedupe_ms, key, coalesce(length(headers), 0) + ${BYTES}`,
     ),
-    batch: prepare(
+    batch: onLeases(
       "SELECT n, id, held FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
     ),
     readyOf: select(`seq, ${BYTES}`, "eddy_ready", "level = ? AND state = 'ready' AND seq > ?", "seq"),
-    firstReady: select("seq", "eddy_ready", "level = ? AND state = 'ready'", "seq"),
-    hold: prepare(
+    firstReady: seqs("eddy_ready", "level = ? AND state = 'ready'"),
+    hold: using(Use.JOBS | Use.CLAIMS)(
       `UPDATE eddy_jobs INDEXED BY eddy_ready SET state = 'held', attempts = attempts + 1, turn = turn + ${RUNS}
         WHERE queue = ? AND level = ? AND state = 'ready' AND seq <= ? RETURNING ${JOB}`,
     ),
-    job: prepare(`SELECT ${JOB} FROM eddy_jobs WHERE seq = ?`),
-    remove: prepare("DELETE FROM eddy_jobs WHERE seq = ?"),
-    release: prepare(
+    job: onJobs(`SELECT ${JOB} FROM eddy_jobs WHERE seq = ?`),
+    remove: onJobs("DELETE FROM eddy_jobs WHERE seq = ?"),
+    release: updateJob(
       `UPDATE eddy_jobs SET state = 'ready', attempts = attempts - 1, turn = turn - ${RUNS} WHERE seq = ?`,
     ),
-    takeBack: prepare(
+    takeBack: updateJob(
       `UPDATE eddy_jobs SET state = 'ready', suspect = 1, turn = turn - ${RUNS} WHERE seq = ? RETURNING ${BYTES}`,
     ),
-    save: prepare("UPDATE eddy_jobs SET saved = ? WHERE seq = ?"),
+    save: updateJob("UPDATE eddy_jobs SET saved = ? WHERE seq = ?"),
     // A late copy of an older save changes nothing.
-    saveNewer: prepare("UPDATE eddy_jobs SET saved = max(coalesce(saved, ''), ?) WHERE seq = ?"),
-    anyAppended: prepare("SELECT max(seq) AS seq FROM eddy_appends"),
-    appended: prepare("SELECT text FROM eddy_appends WHERE seq = ? ORDER BY part"),
-    lastAppended: prepare("SELECT part, text FROM eddy_appends WHERE seq = ? ORDER BY part DESC LIMIT 1"),
-    append: prepare(
+    saveNewer: updateJob("UPDATE eddy_jobs SET saved = max(coalesce(saved, ''), ?) WHERE seq = ?"),
+    anyAppended: plain("SELECT max(seq) AS seq FROM eddy_appends"),
+    appended: plain("SELECT text FROM eddy_appends WHERE seq = ? ORDER BY part"),
+    lastAppended: plain("SELECT part, text FROM eddy_appends WHERE seq = ? ORDER BY part DESC LIMIT 1"),
+    append: plain(
       `INSERT INTO eddy_appends (seq, part, text) VALUES (?, ?, ?)
         ON CONFLICT (seq, part) DO UPDATE SET text = text || excluded.text`,
     ),
-    saveAppended: prepare("UPDATE eddy_jobs SET saved = coalesce(saved, '') || ? WHERE seq = ?"),
-    appendToSmall: prepare(
+    saveAppended: updateJob("UPDATE eddy_jobs SET saved = coalesce(saved, '') || ? WHERE seq = ?"),
+    appendToSmall: using(Use.JOBS | Use.RECOUNTS)(
       `UPDATE eddy_jobs SET saved = saved || ? WHERE seq = ? AND length(body) + length(saved) < ?
         AND seq NOT IN (SELECT seq FROM eddy_appends) RETURNING seq`,
     ),
-    forgetAppended: prepare("DELETE FROM eddy_appends WHERE seq = ?"),
-    mailboxOf: prepare("SELECT id, mailbox FROM eddy_jobs WHERE seq = ?"),
-    setMailbox: prepare("UPDATE eddy_jobs SET mailbox = ? WHERE seq = ?"),
-    retryNow: prepare(
+    forgetAppended: plain("DELETE FROM eddy_appends WHERE seq = ?"),
+    mailboxOf: onJobs("SELECT id, mailbox FROM eddy_jobs WHERE seq = ?"),
+    setMailbox: updateJob("UPDATE eddy_jobs SET mailbox = ? WHERE seq = ?"),
+    retryNow: updateJob(
       `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ?, ${SAVED} WHERE seq = ?`,
     ),
-    retryLater: prepare(
+    retryLater: updateJob(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'delayed', turn = turn - ${RUNS}, suspect = 0,
         attempts = attempts - ?, error = ?, due_at = ?, retry_at = ?, ${SAVED} WHERE seq = ?`,
     ),
-    bury: prepare(
+    bury: updateJob(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'dead', turn = NULL, error = ?, died_at = ?,
         attempts = coalesce(?, attempts) WHERE seq = ?`,
     ),
-    dueRows: select("seq", "eddy_delayed", "state = 'delayed' AND due_at <= ?", "due_at, seq"),
-    becomeReady: prepare(
+    dueRows: seqs("eddy_delayed", "state = 'delayed' AND due_at <= ?", "due_at, seq"),
+    becomeReady: updateJob(
       `UPDATE eddy_jobs SET ${APPEND}, due_at = NULL, retry_at = NULL WHERE seq = ?
         RETURNING ${BYTES}, key, turn`,
     ),
-    nextDue: prepare(
+    nextDue: plain(
       "SELECT due_at, seq FROM eddy_jobs INDEXED BY eddy_delayed WHERE queue = ? AND state = 'delayed' ORDER BY due_at, seq LIMIT 1",
     ),
-    anyReady: prepare(
+    anyReady: onJobs(
       "SELECT 1 FROM eddy_jobs INDEXED BY eddy_ready WHERE queue = ? AND state = 'ready' LIMIT 1",
     ),
 
     // The queue and the key are given twice.
-    lineOfKey: prepare(
+    lineOfKey: plain(
       `SELECT
         EXISTS (SELECT 1 FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${UP_NEXT} AND key = ?) AS has_next,
         (SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${WAITS} AND key = ?
           ORDER BY seq LIMIT 1) AS first`,
     ),
-    runningOfKey: prepare(
+    runningOfKey: plain(
       `SELECT count(*) AS n FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${RUNS} AND key = ?`,
     ),
-    nextKey: prepare(
+    nextKey: plain(
       `SELECT key FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${WAITS} AND key > ?
         ORDER BY key LIMIT 1`,
     ),
-    call: prepare(
+    call: updateJob(
       `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = ?, due_at = ?, turn = ${UP_NEXT} WHERE seq = ?`,
     ),
-    paced: prepare(
+    paced: plain(
       `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
         WHERE queue = ? AND turn = ${UP_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`,
     ),
-    setDue: prepare("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
-    endTurn: prepare("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
+    setDue: updateJob("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
+    endTurn: updateJob("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
 
-    lease: prepare(`SELECT n, ended, held, stopping, signalled,
+    lease: onLeases(`SELECT n, ended, held, stopping, signalled,
         (SELECT max(seq) FROM eddy_appends) AS any_appended FROM eddy_leases WHERE queue = ? AND id = ?`),
-    leaseId: prepare("SELECT id FROM eddy_leases WHERE n = ?"),
-    addLease: prepare("INSERT INTO eddy_leases (queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?)"),
-    setHeld: prepare("UPDATE eddy_leases SET held = ? WHERE n = ?"),
-    endLease: prepare("UPDATE eddy_leases SET ended = 1, until = ?, held = ? WHERE n = ?"),
-    extendLease: prepare(
+    leaseId: onLeases("SELECT id FROM eddy_leases WHERE n = ?"),
+    addLease: onLeases("INSERT INTO eddy_leases (queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?)"),
+    setHeld: onLeases("UPDATE eddy_leases SET held = ? WHERE n = ?"),
+    endLease: onLeases("UPDATE eddy_leases SET ended = 1, until = ?, held = ? WHERE n = ?"),
+    extendLease: onLeases(
       "UPDATE eddy_leases SET until = ? WHERE queue = ? AND id = ? AND ended = 0 RETURNING cancelled",
     ),
-    runOut: prepare(
+    runOut: onLeases(
       `SELECT n, until, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends
         WHERE queue = ? AND ended = 0 AND until <= ? ORDER BY until LIMIT ?`,
     ),
-    nextEnd: prepare(
+    nextEnd: onLeases(
       "SELECT until FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0 ORDER BY until LIMIT 1",
     ),
-    oldLeases: prepare(
+    oldLeases: onLeases(
       "SELECT n FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 1 AND until <= ? LIMIT ?",
     ),
-    forgetLease: prepare("DELETE FROM eddy_leases WHERE n = ?"),
-    setStopping: prepare("UPDATE eddy_leases SET stopping = ?, cancelled = ? WHERE n = ?"),
-    // Takes a `seq` as text. It does no harm if that is only a part of another one.
-    markSignalled: prepare(
+    forgetLease: onLeases("DELETE FROM eddy_leases WHERE n = ?"),
+    setStopping: onLeases("UPDATE eddy_leases SET stopping = ?, cancelled = ? WHERE n = ?"),
+    // Searches `held` for a `seq` as text. 12 also matches 123, but an extra mark does no harm.
+    markSignalled: onLeases(
       `UPDATE eddy_leases INDEXED BY eddy_lease_ends SET signalled = 1
         WHERE queue = ? AND ended = 0 AND signalled IS NULL AND instr(held, ?)`,
     ),
-    // No index of ids has the row afterwards.
-    markCancelled: prepare(
+    // Also drops the job from all indexes of ids.
+    markCancelled: updateJob(
       `UPDATE eddy_jobs SET died_at = ?, dedupe_ms = NULL, headers = '', body = '', saved = NULL,
         mailbox = NULL WHERE seq = ?`,
     ),
-    heldLists: prepare(
+    heldLists: onLeases(
       "SELECT n, id, held, stopping FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0",
     ),
 
-    seen: prepare("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
-    see: prepare("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until, answer) VALUES (?, ?, ?, ?, ?)"),
-    keepId: prepare("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until) VALUES (?, 'job', ?, ?)"),
-    oldSeen: prepare(
+    seen: onSeen("SELECT until, answer FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
+    see: onSeen("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until, answer) VALUES (?, ?, ?, ?, ?)"),
+    keepId: onSeen("INSERT OR REPLACE INTO eddy_seen (queue, kind, key, until) VALUES (?, 'job', ?, ?)"),
+    oldSeen: onSeen(
       "SELECT queue, kind, key FROM eddy_seen INDEXED BY eddy_seen_ends WHERE until <= ? LIMIT ?",
     ),
-    forgetSeen: prepare("DELETE FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
+    forgetSeen: onSeen("DELETE FROM eddy_seen WHERE queue = ? AND kind = ? AND key = ?"),
 
     // A job that is unique only while it waits does not hold its id when it runs.
-    holdersOfId: prepare(
+    holdersOfId: onJobs(
       `SELECT seq, dedupe_ms >= 0 AS lasts FROM eddy_jobs INDEXED BY eddy_ids
         WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL AND state <> 'dead'
           AND (dedupe_ms >= 0 OR state <> 'held' OR turn = ${WAITS})`,
     ),
-    heldId: prepare("SELECT id, dedupe_ms FROM eddy_jobs WHERE seq = ?"),
+    heldId: onJobs("SELECT id, dedupe_ms FROM eddy_jobs WHERE seq = ?"),
 
-    deadWithId: prepare(
+    deadWithId: plain(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_dead_ids WHERE queue = ? AND id = ? AND state = 'dead' ORDER BY seq LIMIT 1",
     ),
-    withChosenId: prepare(
+    withChosenId: onJobs(
       "SELECT seq FROM eddy_jobs INDEXED BY eddy_ids WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL",
     ),
-    // Jumps from block to block.
-    withGeneratedId: prepare(
+    // Looks in each `ID_BLOCK`.
+    withGeneratedId: onJobs(
       `WITH RECURSIVE blocks (n, wanted, block) AS (
           SELECT ?, ?, -1 UNION ALL SELECT n, wanted, (
             SELECT min(${ID_BLOCK}) FROM eddy_jobs INDEXED BY eddy_generated_ids
@@ -282,55 +287,55 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
           AND +id = wanted AND ${HAS_GENERATED_ID}`,
     ),
 
-    keepDone: prepare(
+    keepDone: onJobs(
       `INSERT OR REPLACE INTO eddy_done
           (queue, place, until, done_at, level, attempts, enqueued_at, id, headers, saved, result, body, key)
         SELECT queue, (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = eddy_jobs.queue),
           ?, ?, level, attempts, enqueued_at, id, headers, coalesce(?, saved), ?, body, key
         FROM eddy_jobs WHERE seq = ? RETURNING place`,
     ),
-    trimDone: prepare(
+    trimDone: plain(
       `DELETE FROM eddy_done WHERE (place <= ? OR until <= ?) AND n IN (
         SELECT n FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? ORDER BY place LIMIT ?
       )`,
     ),
-    doneJob: prepare(`SELECT ${LOOK_DONE} FROM eddy_done WHERE queue = ? AND id = ? AND until > ?`),
-    forgetDone: prepare("DELETE FROM eddy_done WHERE queue = ? AND id = ?"),
-    doneBody: prepare("SELECT body FROM eddy_done WHERE n = ?"),
-    peekDone: prepare(
+    doneJob: plain(`SELECT ${LOOK_DONE} FROM eddy_done WHERE queue = ? AND id = ? AND until > ?`),
+    forgetDone: plain("DELETE FROM eddy_done WHERE queue = ? AND id = ?"),
+    doneBody: plain("SELECT body FROM eddy_done WHERE n = ?"),
+    peekDone: plain(
       `SELECT ${LOOK_DONE} FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND until > ?
         AND ${matches(ID_AND_KEY)} ORDER BY place DESC LIMIT ?`,
     ),
-    countDone: prepare(
+    countDone: plain(
       `SELECT count(CASE WHEN until > ? THEN 1 END) AS count, max(place) AS last
         FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ?`,
     ),
-    doneUpTo: prepare(
+    doneUpTo: plain(
       "SELECT n AS seq FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND place <= ? ORDER BY place LIMIT ?",
     ),
-    clearDone: prepare("DELETE FROM eddy_done WHERE n = ? RETURNING length(CAST(body AS BLOB)) AS bytes"),
+    clearDone: plain("DELETE FROM eddy_done WHERE n = ? RETURNING length(CAST(body AS BLOB)) AS bytes"),
 
-    counts: prepare(
+    counts: onJobs(
       `SELECT ${count("eddy_ready", "state = 'ready'")} AS ready,
         ${count("eddy_delayed", "state = 'delayed'")} AS delayed,
         ${count("eddy_turns", `turn = ${WAITS}`)} AS waiting,
         ${count("eddy_dead", "state = 'dead'")} AS dead
       FROM eddy_queues WHERE n = ?`,
     ),
-    countDue: prepare(
+    countDue: plain(
       `SELECT count(*) AS jobs FROM eddy_jobs INDEXED BY eddy_delayed
         WHERE queue = ? AND state = 'delayed' AND due_at <= ?`,
     ),
     nextReady: select("seq, level", "eddy_ready", "state = 'ready'", "level, seq"),
-    held: prepare(
+    held: onLeases(
       `SELECT total(json_array_length(held)) AS jobs, total(json_array_length(stopping)) AS stopping
         FROM eddy_leases INDEXED BY eddy_lease_ends WHERE queue = ? AND ended = 0`,
     ),
-    look: prepare(`SELECT ${LOOK} FROM eddy_jobs WHERE seq = ?`),
-    body: prepare("SELECT body FROM eddy_jobs WHERE seq = ?"),
+    look: onJobs(`SELECT ${LOOK} FROM eddy_jobs WHERE seq = ?`),
+    body: onJobs("SELECT body FROM eddy_jobs WHERE seq = ?"),
     peekReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready'", "seq"),
-    // Only the numbers, because all of them are sorted.
-    firstWaiting: select("seq", "eddy_turns", `turn = ${WAITS}`, "seq"),
+    // Only `seq`, because SQLite sorts all waiting jobs.
+    firstWaiting: seqs("eddy_turns", `turn = ${WAITS}`),
     peekDue: select(LOOK, "eddy_delayed", "level = ? AND state = 'delayed' AND due_at <= ?", "due_at, seq"),
     peekDelayed: select(LOOK, "eddy_delayed", "state = 'delayed' AND due_at > ?", "due_at, seq"),
     peekDead: select(LOOK, "eddy_dead", "state = 'dead'", "seq"),
@@ -345,34 +350,24 @@ export function prepareStatements(driver: Pick<SqlDriver, "prepare" | "replaceme
     newestDeadBorder: border("eddy_dead", "state = 'dead'", "seq", "seq DESC"),
     searchNewestDead: search("eddy_dead", "state = 'dead'", "seq", "seq DESC", WITH_ERROR),
 
-    lastSeq: prepare("SELECT max(seq) AS seq FROM eddy_jobs"),
-    addLine: prepare(
+    lastSeq: onJobs("SELECT max(seq) AS seq FROM eddy_jobs"),
+    addLine: using(Use.JOBS | Use.RECOUNTS)(
       "INSERT INTO eddy_jobs (queue, state, id, body) VALUES (0, 'dead', 'line', '') RETURNING seq",
     ),
-    moveLine: prepare(
+    moveLine: using(Use.JOBS | Use.RECOUNTS)(
       `UPDATE eddy_jobs INDEXED BY eddy_dead SET seq = ${NEXT_SEQ} WHERE queue = 0 AND state = 'dead' RETURNING seq`,
     ),
-    clear: prepare(
+    clear: using(Use.JOBS | Use.DELETES)(
       `DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, state, headers, mailbox,
         ${BYTES}`,
     ),
-    waitingUpTo: select("seq", "eddy_turns", `turn = ${WAITS} AND seq <= ?`, "key, seq"),
-    readyUpTo: select("seq", "eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
-    dueUpTo: select("seq", "eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
-    delayedUpTo: select(
-      "seq",
-      "eddy_delayed",
-      "state = 'delayed' AND due_at > ? AND seq <= ?",
-      "due_at, seq",
-    ),
-    deadUpTo: select("seq", "eddy_dead", "state = 'dead' AND seq <= ?", "seq"),
-    deadNamed: select(
-      "seq",
-      "eddy_dead",
-      "state = 'dead' AND seq <= ? AND id IN (SELECT value FROM json_each(?))",
-      "seq",
-    ),
-    revive: prepare(
+    waitingUpTo: seqs("eddy_turns", `turn = ${WAITS} AND seq <= ?`, "key, seq"),
+    readyUpTo: seqs("eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
+    dueUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
+    delayedUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at > ? AND seq <= ?", "due_at, seq"),
+    deadUpTo: seqs("eddy_dead", "state = 'dead' AND seq <= ?"),
+    deadNamed: seqs("eddy_dead", "state = 'dead' AND seq <= ? AND id IN (SELECT value FROM json_each(?))"),
+    revive: updateJob(
       `UPDATE eddy_jobs SET ${APPEND}, attempts = 0, suspect = 0, error = NULL, died_at = NULL
         WHERE seq = ? RETURNING ${BYTES}, key, turn, headers`,
     ),

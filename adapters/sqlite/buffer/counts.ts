@@ -4,34 +4,24 @@
  * @module
  */
 
-import type { SqlDriver, SqlRow, SqlStatement } from "../driver.ts";
+import type { SqlRow, SqlStatement } from "../driver.ts";
 import { prepareStatements, WAITS } from "../statements.ts";
+import { ADDS, CLAIMS, DELETES, type Prepare, RECOUNTS, UPDATES } from "../uses.ts";
 import type { Counts } from "./contents.ts";
 import { statementOf } from "./part.ts";
 import type { BufferRow } from "./row.ts";
 
-const WRITES = /\b(INTO|UPDATE|DELETE FROM) eddy_jobs\b/;
-/** Matches the statements that add one job. Their first parameters are its queue and its state. */
-const ADDS_ONE = /^INSERT INTO eddy_jobs\s+\(queue, state,[^?]+VALUES \(\+?\?/;
-/** The statement `remove`. Its job is held or being moved, so it is in no count. */
-const REMOVE = "DELETE FROM eddy_jobs WHERE seq = +?";
-/** Matches if the last parameter is the `seq` of the only row that changes. */
-const CHANGES_ONE = /WHERE seq = \+?\?[^?]*$/;
-const CLAIMS = /^UPDATE eddy_jobs INDEXED BY eddy_ready SET state = 'held'/;
-
 export class JobCounts {
   readonly #row: BufferRow;
-  readonly #driver: Pick<SqlDriver, "prepare">;
   readonly #count: SqlStatement;
   readonly #jobAt: SqlStatement;
   readonly #lastJob: SqlStatement;
 
-  constructor(row: BufferRow, driver: Pick<SqlDriver, "prepare">) {
+  constructor(row: BufferRow, prepare: Prepare) {
     this.#row = row;
-    this.#driver = driver;
-    this.#count = prepareStatements(driver).counts;
-    this.#jobAt = driver.prepare("SELECT queue, state, turn FROM eddy_jobs WHERE seq = ?");
-    this.#lastJob = driver.prepare("SELECT queue, state, turn FROM eddy_jobs ORDER BY seq DESC LIMIT 1");
+    this.#count = prepareStatements({ prepare }).counts;
+    this.#jobAt = prepare("SELECT queue, state, turn FROM eddy_jobs WHERE seq = ?");
+    this.#lastJob = prepare("SELECT queue, state, turn FROM eddy_jobs ORDER BY seq DESC LIMIT 1");
   }
 
   of(queue: number): Counts {
@@ -43,24 +33,22 @@ export class JobCounts {
     return counted;
   }
 
-  /** Returns a statement that updates the counts. If its effect is unknown, the jobs are counted anew. */
-  prepare(text: string): SqlStatement {
-    const statement = this.#driver.prepare(text);
-    if (!WRITES.test(text) || text === REMOVE) return statement;
-    const [changesOne, addsOne, claims] = [CHANGES_ONE, ADDS_ONE, CLAIMS].map((kind) => kind.test(text));
+  /** Returns a statement that also applies its declared effect to the counts. */
+  counting(statement: SqlStatement, uses: number): SqlStatement {
+    if (!(uses & (ADDS | CLAIMS | UPDATES | DELETES | RECOUNTS))) return statement;
     return statementOf((...params) => {
       const seq = params.at(-1) ?? null;
-      const before = changesOne ? this.#jobAt.get(seq) : undefined;
+      const before = uses & (UPDATES | DELETES) ? this.#jobAt.get(seq) : undefined;
       const rows = statement.all(...params);
       const [queue, state] = params;
       // A new job that is `held` may wait for its key.
-      if (addsOne) this.#add(state === "held" ? this.#lastJob.get() : { queue, state }, 1);
-      else if (claims) this.#add({ queue, state: "ready" }, -rows.length);
-      else if (!changesOne) this.#row.edit().counts = {};
+      if (uses & ADDS) this.#add(state === "held" ? this.#lastJob.get() : { queue, state }, 1);
+      else if (uses & CLAIMS) this.#add({ queue, state: "ready" }, -rows.length);
+      else if (uses & RECOUNTS) this.#row.edit().counts = {};
       else if (before !== undefined) {
         this.#add(before, -1);
-        // A job that has lost its `seq` went to the end.
-        if (text.startsWith("UPDATE")) this.#add(this.#jobAt.get(seq) ?? this.#lastJob.get(), 1);
+        // If no job has this `seq` now, the update gave it the highest one.
+        if (uses & UPDATES) this.#add(this.#jobAt.get(seq) ?? this.#lastJob.get(), 1);
       }
       return rows;
     });

@@ -7,6 +7,7 @@
 import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
 import type { SqlRow, SqlValue } from "../driver.ts";
 import type { Statements } from "../statements.ts";
+import { ADDS, JOBS, NOTHING_BUFFERED, type Using } from "../uses.ts";
 import type { BufferedJob } from "./contents.ts";
 import type { JobCounts } from "./counts.ts";
 import type { BufferPart, Rows, StatementName } from "./part.ts";
@@ -39,11 +40,11 @@ const SEQ_GAP = 100_000;
 
 const encoder = new TextEncoder();
 
-export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCounts): BufferPart {
-  const insert = counts.prepare(
+export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCounts, using: Using): BufferPart {
+  const insert = using(JOBS | ADDS)(
     `INSERT INTO eddy_jobs (queue, state, seq, dedupe_ms, ${SHARED}) VALUES (?, ?, ?, ?, ${SHARED_VALUES})`,
   );
-  const keep = counts.prepare(
+  const keep = using(NOTHING_BUFFERED)(
     `INSERT OR REPLACE INTO eddy_done (queue, until, done_at, result, ${SHARED}, place)
       VALUES (?, ?, ?, ?, ${SHARED_VALUES},
         (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = ?))
@@ -138,7 +139,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
     append(seq: number, part: number, text: string) {
       const job = jobAt(seq);
       if (job !== undefined && hasRoom(text.length)) return save(job, (job.saved ?? "") + text);
-      // Up to this size, a row of its own would only be one more to delete.
+      // A small job takes the text in its own row, which saves a billed one.
       if (job === undefined && table.appendToSmall.get(text, seq, MOST_CHARACTERS - text.length)) return;
       // A job with rows in `eddy_appends` has to be in the table, or later texts would overtake them.
       if (job !== undefined) spill();
@@ -163,8 +164,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
         .map(({ seq, dedupe_ms }) => ({ seq, lasts: Number(dedupe_ms) >= 0 ? 1 : 0 })),
     ],
   };
-  // No buffered job would be in these indexes.
-  return { statements, spill, concerns: /\beddy_jobs\b(?! INDEXED BY eddy_(delayed|dead|dead_ids|turns)\b)/ };
+  return { statements, spill, flag: JOBS };
 }
 
 function lengthOf(job: { body: string | Uint8Array; headers: string; saved: string | null }): number {

@@ -4,9 +4,10 @@
  * @module
  */
 
-import type { SqlDriver, SqlRow } from "../driver.ts";
+import type { SqlRow } from "../driver.ts";
 import { seqsOf } from "../rows.ts";
 import type { Statements } from "../statements.ts";
+import { LEASES, type Prepare } from "../uses.ts";
 import type { BufferedLease } from "./contents.ts";
 import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";
@@ -16,17 +17,13 @@ const MOST_LEASES = 96;
 
 const byDeadline = (a: SqlRow, b: SqlRow): number => Number(a.until) - Number(b.until);
 
-export function bufferedLeases(
-  row: BufferRow,
-  table: Statements,
-  driver: Pick<SqlDriver, "prepare">,
-): BufferPart {
-  const last = driver.prepare("SELECT max(n) AS n FROM eddy_leases");
-  const insert = driver.prepare(
+export function bufferedLeases(row: BufferRow, table: Statements, prepare: Prepare): BufferPart {
+  const last = prepare("SELECT max(n) AS n FROM eddy_leases");
+  const insert = prepare(
     "INSERT INTO eddy_leases (n, queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?, ?)",
   );
   // These never spill, because only the statement `lease` asks for them.
-  const endedLeases = new RecentEntries(row, "endedLeases", driver);
+  const endedLeases = new RecentEntries(row, "endedLeases", prepare);
   const leases = () => row.read().leases;
   const live = (queue: number) => leases().filter((lease) => lease.queue === queue && lease.ended === 0);
 
@@ -86,5 +83,5 @@ export function bufferedLeases(
     },
     forgetLease: (n: number) => table.forgetLease.run(n),
   };
-  return { statements, spill, concerns: /\beddy_leases\b/ };
+  return { statements, spill, flag: LEASES };
 }

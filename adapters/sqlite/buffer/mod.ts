@@ -5,13 +5,14 @@
  * row, as JSON: new jobs, leases and recent ids. It is stored in the same transaction as the tables.
  *
  * The adapter does not know of the buffer. The statements that a successful job needs have versions here that
- * look in both places. Any other statement first spills the rows that it could concern into their table. So a
- * new statement is correct without a change here. If you change a statement, change its version here too.
+ * look in both places. Any other statement first spills the parts that it declares into their tables. So a
+ * new statement needs only its flags (`uses.ts`). If you change a statement, change its version here too.
  *
  * @module
  */
 import type { SqlDriver, SqlStatement } from "../driver.ts";
 import { prepareStatements } from "../statements.ts";
+import type { Using } from "../uses.ts";
 import { JobCounts } from "./counts.ts";
 import { bufferedJobs } from "./jobs.ts";
 import { bufferedLeases } from "./leases.ts";
@@ -20,17 +21,19 @@ import { bufferedQueues } from "./queues.ts";
 import { BufferRow } from "./row.ts";
 import { bufferedSeen } from "./seen.ts";
 
-export type Buffered = Required<Pick<SqlDriver, "prepare" | "transaction" | "replacements">>;
+export type Buffered = Required<Pick<SqlDriver, "transaction" | "replacements">> & { readonly using: Using };
 
 /** Puts a buffer in front of a database. All connections to it have to share the result. Does no I/O. */
 export function withBuffer(driver: Pick<SqlDriver, "prepare" | "transaction">): Buffered {
   const row = new BufferRow(driver);
-  const counts = new JobCounts(row, driver);
-  const table = prepareStatements(counts);
+  const { prepare } = driver;
+  const counts = new JobCounts(row, prepare);
+  const using: Using = (uses) => (text) => counts.counting(prepare(text), uses);
+  const table = prepareStatements({ prepare, using });
   const parts = [
-    bufferedJobs(row, table, counts),
-    bufferedLeases(row, table, driver),
-    bufferedSeen(row, table, driver),
+    bufferedJobs(row, table, counts, using),
+    bufferedLeases(row, table, prepare),
+    bufferedSeen(row, table, prepare),
     bufferedQueues(row, table),
   ];
   const replacements: Record<string, SqlStatement> = {};
@@ -40,12 +43,11 @@ export function withBuffer(driver: Pick<SqlDriver, "prepare" | "transaction">): 
   return {
     replacements,
     transaction: (fn) => row.transaction(fn),
-    prepare(text) {
-      const statement = counts.prepare(text);
-      const concerned = parts.filter(({ concerns }) => concerns.test(text));
+    using: (uses) => (text) => {
+      const statement = using(uses)(text);
       return statementOf((...params) =>
         row.within(() => {
-          for (const part of concerned) part.spill();
+          for (const part of parts) if (uses & part.flag) part.spill();
           return statement.all(...params);
         }),
       );

@@ -5,6 +5,7 @@
  */
 
 import type { Statements } from "../statements.ts";
+import { QUEUES } from "../uses.ts";
 import type { QueueColumns } from "./contents.ts";
 import type { BufferPart, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";
@@ -47,5 +48,5 @@ export function bufferedQueues(row: BufferRow, table: Statements): BufferPart {
       set(queue, { normal_passed, low_passed }),
     setLaterEntries: (later: string, queue: number) => set(queue, { later }),
   };
-  return { statements, spill, concerns: /\b(memo|recent|\w+_passed|later|DELETE FROM eddy_queues)\b/ };
+  return { statements, spill, flag: QUEUES };
 }

@@ -21,14 +21,12 @@ export class RecentEntries {
   /** A page never changes, and its number is random. So these copies stay right after a rollback. */
   readonly #loaded = new Map<number, ReadonlyMap<string, Entry>>();
 
-  constructor(row: BufferRow, name: "seen" | "endedLeases", driver: Pick<SqlDriver, "prepare">) {
+  constructor(row: BufferRow, name: "seen" | "endedLeases", prepare: SqlDriver["prepare"]) {
     this.#row = row;
     this.#name = name;
-    this.#select = driver.prepare("SELECT contents FROM eddy_buffer WHERE n = ?");
-    this.#insert = driver.prepare(
-      "INSERT INTO eddy_buffer (n, contents) VALUES (random() >> 12, ?) RETURNING n",
-    );
-    this.#delete = driver.prepare("DELETE FROM eddy_buffer WHERE n = ?");
+    this.#select = prepare("SELECT contents FROM eddy_buffer WHERE n = ?");
+    this.#insert = prepare("INSERT INTO eddy_buffer (n, contents) VALUES (random() >> 12, ?) RETURNING n");
+    this.#delete = prepare("DELETE FROM eddy_buffer WHERE n = ?");
   }
 
   /** Returns an entry. It may have expired. */

@@ -4,20 +4,16 @@
  * @module
  */
 
-import type { SqlDriver } from "../driver.ts";
 import type { Statements } from "../statements.ts";
+import { type Prepare, SEEN } from "../uses.ts";
 import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";
 
 type Key = [queue: number, kind: string, id: string];
 
-export function bufferedSeen(
-  row: BufferRow,
-  table: Statements,
-  driver: Pick<SqlDriver, "prepare">,
-): BufferPart {
-  const recent = new RecentEntries(row, "seen", driver);
+export function bufferedSeen(row: BufferRow, table: Statements, prepare: Prepare): BufferPart {
+  const recent = new RecentEntries(row, "seen", prepare);
 
   function forgetSeen(...key: Key): void {
     if (!recent.delete(key.join(" "))) table.forgetSeen.run(...key);
@@ -55,5 +51,5 @@ export function bufferedSeen(
       table.see.run(Number(queue), kind, id.join(" "), until, answer);
     }
   }
-  return { statements, spill, concerns: /\beddy_seen\b/ };
+  return { statements, spill, flag: SEEN };
 }
