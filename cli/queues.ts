@@ -16,7 +16,7 @@ import { type Broker, type BrokerQueue, isQueueName } from "../src/broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../src/define/queue.ts";
 import type { WorkerDefinition } from "../src/define/worker.ts";
 import { PARTITION_QUEUE } from "../src/diagnostics.ts";
-import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../src/errors.ts";
+import { BrokerRefusedError, NotSupportedError, notSupported, QueueAbsentError } from "../src/errors.ts";
 import { didYouMean } from "../src/util/validate.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
@@ -220,7 +220,7 @@ export function offered<Args extends unknown[], Result>(
   method: ((...args: Args) => Promise<Result>) | undefined,
 ): (...args: Args) => Promise<Result> {
   if (method !== undefined) return method.bind(owner);
-  throw new NotSupportedError(`The ${broker.name} broker does not support ${capability}`);
+  throw notSupported(broker, capability, "");
 }
 
 /** Returns the worker's queues, and then the broker's others. */

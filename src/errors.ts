@@ -58,6 +58,11 @@ export class NotSupportedError extends Error {
   readonly code = "not-supported";
 }
 
+/** Returns the usual error for something that `supports` or `offers` denies. */
+export function notSupported({ name }: { name: string }, what: string, advice = "Use another broker"): Error {
+  return new NotSupportedError(`The ${name} broker does not support ${what}${advice && `. ${advice}`}`);
+}
+
 /** A job is larger than the broker takes. Nothing was sent. */
 export class TooLargeError extends RangeError {
   override name = "TooLargeError";

@@ -39,7 +39,7 @@ const STORES: Readonly<Record<string, Broker>> = {
 type Supports = (broker: Broker) => boolean;
 
 function can(...needed: readonly Capability[]): Supports {
-  return ({ capabilities }) => needed.every((one) => supports(capabilities, one));
+  return (broker) => needed.every((one) => supports(broker, one));
 }
 
 function has(...methods: readonly (keyof BrokerQueue)[]): Supports {

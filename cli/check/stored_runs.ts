@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, JobState } from "../../src/broker.ts";
+import { type Broker, type BrokerQueue, type JobState, supports } from "../../src/broker.ts";
 import { hasJobSteps, isRun } from "../../src/define/saved.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
+import { notSupported, QueueAbsentError } from "../../src/errors.ts";
 import { shownId } from "../../src/names.ts";
 import { idToSegment } from "../../src/util/id_paths.ts";
 import { journalOf, type SavedJournal } from "../../src/workflow/check.ts";
@@ -51,8 +51,7 @@ export async function queuesOfBroker(
         });
         const queue = await opening;
         if (queue === undefined) return { runs: [], unlisted: 0 };
-        if (!broker.capabilities.has("commit"))
-          throw new NotSupportedError(`The ${broker.name} broker does not support workflows`);
+        if (!supports(broker, "commit")) throw notSupported(broker, "workflows", "");
         const peek = offered(broker, queue, "peek", queue.peek);
         const find = offered(broker, queue, "looking up single jobs", queue.find);
         const jobs = await peek(state, 1_000_000_000, { withBodies: false });

@@ -14,10 +14,11 @@ import {
   type Broker,
   type BrokerQueue,
   GONE,
-  hasRecords,
   type JobRef,
   type JobState,
   type MovedJob,
+  offers,
+  supports,
 } from "../../src/broker.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
 import { NotSupportedError } from "../../src/errors.ts";
@@ -60,9 +61,9 @@ export class FamilyMove {
 
   constructor(from: Broker, to: Broker, queues: readonly MovingQueue[], platform: Platform) {
     const sideOf = (broker: Broker, all: BrokerQueue[]): Side => {
-      const isAble = from.capabilities.has("signals") && broker.capabilities.has("signals");
+      const isAble = supports(from, "signals") && supports(broker, "signals");
       return new Map(
-        all.filter((one) => isAble && hasRecords(one)).map((one) => [one.name, one as FullQueue]),
+        all.filter((one) => isAble && offers(one, "records")).map((one) => [one.name, one as FullQueue]),
       );
     };
     this.#to = to;
@@ -112,7 +113,7 @@ export class FamilyMove {
     this.#renewAt = this.#platform.now() + PAUSE_MS / 3;
     // Such a broker's workers have to be stopped anyway, and its plain queues may be unable to store a pause.
     for (const source of this.#sources.values())
-      if (!source.lacksJobIndex) await beginPause(source, this.#platform.wallNow(), PAUSE_MS);
+      if (offers(source, "jobIndex")) await beginPause(source, this.#platform.wallNow(), PAUSE_MS);
   }
 
   /** @throws {NotSupportedError} if these jobs have relatives that cannot move with them. */

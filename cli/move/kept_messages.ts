@@ -7,9 +7,10 @@
 import {
   type Broker,
   type BrokerQueue,
-  hasRecords,
   MOST_SIGNALS_LENGTH,
+  offers,
   type QueueRecord,
+  supports,
 } from "../../src/broker.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import { shownId } from "../../src/names.ts";
@@ -31,7 +32,7 @@ export async function moveKept(
   platform: Platform,
   leaves: (id: string) => boolean | Promise<boolean>,
 ): Promise<number> {
-  if (!sides.from.capabilities.has("commit") || !hasRecords(sides.source)) return 0;
+  if (!supports(sides.from, "commit") || !offers(sides.source, "records")) return 0;
   const from = new ScheduleStore(sides.source, platform);
   let moved = 0;
   for (let after = KEPT_PREFIX, hasMore = true; hasMore; ) {
@@ -63,7 +64,7 @@ async function copy(
 ): Promise<void> {
   const { id } = keptIn(record);
   const what = `Cannot move the messages that are kept for run ${shownId(id)} of queue ${target.name}`;
-  if (!to.capabilities.has("commit"))
+  if (!supports(to, "commit"))
     throw new CommandError(`${what}: the ${to.name} broker does not support workflows. Use another broker`);
   const queue = target as Required<BrokerQueue>;
   const [own] = (await queue.readRecords({ kind: "named", names: [record.name] })).records;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, MovedJob } from "../../src/broker.ts";
+import { type Broker, type MovedJob, supports } from "../../src/broker.ts";
 import { readSaved } from "../../src/define/saved.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import type { Platform } from "../../src/platform.ts";
@@ -29,7 +29,7 @@ export async function withListings(
     entries.slice(n * RUNS_PER_WRITE, (n + 1) * RUNS_PER_WRITE),
   );
   const placesOf = (part: readonly RunEntry[]): string[] => part.map(({ place }) => place);
-  for (const part of to.capabilities.has("commit") ? parts : []) {
+  for (const part of supports(to, "commit") ? parts : []) {
     const listed = new Set(placesOf(await entriesAt(target, placesOf(part))));
     const records = part.filter(({ place }) => !listed.has(place)).flatMap(recordsOf);
     const writes = records.map((record) => ({ ...record, ifVersion: undefined, isBulk: true }));

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, hasRecords, type MovedJob } from "../../src/broker.ts";
+import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../../src/broker.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import { isBlocker } from "../../src/paused_keys/blockers.ts";
 import {
@@ -14,13 +14,12 @@ import {
   writePauses,
 } from "../../src/paused_keys/store.ts";
 import type { Platform } from "../../src/platform.ts";
-import type { FullQueue } from "./pauses.ts";
 
 type Ends = ReadonlyMap<string, number>;
 
 /** Call before the first job moves. Returns the pauses. */
 export async function copyPauses({ source, target }: MovingQueue, platform: Platform): Promise<Ends> {
-  if (!hasRecords(source) || !hasRecords(target)) return new Map();
+  if (!offers(source, "records") || !offers(target, "records")) return new Map();
   const { ends } = await readPauses(storeOf(source, platform));
   await change(storeOf(target, platform), ends, (all, key, end) =>
     all.set(key, Math.max(end, all.get(key) ?? 0)),
@@ -39,11 +38,11 @@ export async function unblocked(
   platform: Platform,
   jobs: readonly MovedJob[],
 ): Promise<readonly MovedJob[]> {
-  if (!hasRecords(source) || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
   // A blocker goes from its report into the record of the pauses, so the reports are read first.
   const reported: Blocker[] = [];
   for (let after: string | undefined = PAUSES; after !== undefined; ) {
-    const page = await (source as FullQueue).readRecords({ kind: "range", after, before: `${PAUSES}~` });
+    const page = await source.readRecords({ kind: "range", after, before: `${PAUSES}~` });
     reported.push(...page.records.map(({ value }) => JSON.parse(value)));
     after = page.hasMore ? page.records.at(-1)?.name : undefined;
   }
@@ -68,5 +67,5 @@ async function change(
 }
 
 function storeOf(queue: BrokerQueue, platform: Platform): PauseStore {
-  return { queue, platform, send: (_, call) => call() };
+  return { queue: queue as RecordQueue, platform, send: (_, call) => call() };
 }

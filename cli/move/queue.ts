@@ -1,11 +1,5 @@
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import {
-  type Broker,
-  type BrokerQueue,
-  hasRecords,
-  type MovedBatch,
-  type MovedJob,
-} from "../../src/broker.ts";
+import { type Broker, type BrokerQueue, type MovedBatch, type MovedJob, offers } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import { hasWaited, readSaved } from "../../src/define/saved.ts";
 import { isSchedule } from "../../src/define/schedule.ts";
@@ -82,7 +76,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   const paged = { target, source: keepingPaused(source, families) };
   await families.keepPaused();
   for (let batch = await moveOut(size); batch; batch = await moveOut(size, batch.id)) {
-    const jobs = batch.jobs.filter((job) => !isSchedule(job) || !hasRecords(source));
+    const jobs = batch.jobs.filter((job) => !isSchedule(job) || !offers(source, "records"));
     if (jobs.length < batch.jobs.length) {
       // A batch that an earlier release left in flight hides its schedules from a search.
       await adopt(new ScheduleStore(source, platform), batch.jobs, true);
@@ -180,8 +174,8 @@ function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQu
 /** Returns how many schedules were moved. */
 async function moveOwnSchedules({ io, platform }: Context, { to, source, target }: Move): Promise<number> {
   const [own, other] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
-  if (!hasRecords(source) || !(await hasSchedules(own))) return 0;
-  if (!hasRecords(target)) {
+  if (!offers(source, "records") || !(await hasSchedules(own))) return 0;
+  if (!offers(target, "records")) {
     io.err(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
     return 0;
   }

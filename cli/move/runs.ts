@@ -6,10 +6,11 @@
 import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../../src/broker.ts";
 import { isRun, readSaved } from "../../src/define/saved.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { NotSupportedError } from "../../src/errors.ts";
+import { notSupported } from "../../src/errors.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
 import { shownId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
+import { supports } from "../../src/port/capabilities.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
 import { entriesOf } from "../../src/workflow/details.ts";
 import { Journal } from "../../src/workflow/journal.ts";
@@ -42,9 +43,9 @@ export async function assertRunsCanMove(
   source: BrokerQueue,
   worker: WorkerDefinition | undefined,
 ): Promise<void> {
-  if (to.capabilities.has("commit") || !from.capabilities.has("commit")) return;
+  if (supports(to, "commit") || !supports(from, "commit")) return;
   if (worker?.queues.some(({ handler }) => handler.queue.name === source.name && handler.workflow))
-    throw refusal(to, `queue ${source.name} has one`);
+    throw notSupported(to, `workflows, and queue ${source.name} has one`);
   for (const state of ["held", "ready", "delayed", "dead"] as const)
     assertTakesRuns(
       to,
@@ -54,16 +55,10 @@ export async function assertRunsCanMove(
 }
 
 export function assertTakesRuns(to: Broker, queue: string, jobs: readonly SavedJob[]): void {
-  const run = to.capabilities.has("commit")
-    ? undefined
-    : jobs.find((job) => isRun(job) || readSaved(job.saved).early);
-  if (run !== undefined) throw refusal(to, `job ${shownId(run.id)} of queue ${queue} is a run`);
-}
-
-function refusal({ name }: Broker, why: string): NotSupportedError {
-  return new NotSupportedError(
-    `The ${name} broker does not support workflows, and ${why}. Use another broker`,
-  );
+  if (supports(to, "commit")) return;
+  const run = jobs.find((job) => isRun(job) || readSaved(job.saved).early);
+  if (run !== undefined)
+    throw notSupported(to, `workflows, and job ${shownId(run.id)} of queue ${queue} is a run`);
 }
 
 /** Returns a run's open children. Returns undefined for other jobs, and for a run whose pages have left. */

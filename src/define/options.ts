@@ -6,8 +6,7 @@
  */
 
 import * as v from "valibot";
-import type { Broker, BrokerLimits, QueueRules, QueueSettings } from "../broker.ts";
-import { supports } from "../port/capabilities.ts";
+import { type Broker, type BrokerLimits, type QueueRules, type QueueSettings, supports } from "../broker.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
@@ -348,21 +347,21 @@ export function assertBrokerCan(
   queue: string,
   options: ResolvedOptions,
   limits: BrokerLimits,
-  { name: brokerName, capabilities }: Pick<Broker, "name" | "capabilities">,
+  store: Pick<Broker, "name" | "capabilities">,
 ): void {
   const { prefetch, batchSize, concurrency } = options;
   const purpose = `for queue ${queue}`;
-  const broker = `the ${brokerName} broker`;
-  if (options.keepDone !== undefined && !capabilities.has("keepDone")) {
+  const broker = `the ${store.name} broker`;
+  if (options.keepDone !== undefined && !supports(store, "keepDone")) {
     throw invalid("keepDone", options.keepDone, purpose, `${broker} cannot keep finished jobs. Leave it out`);
   }
-  if (options.onFailure !== undefined && !capabilities.has("commit")) {
+  if (options.onFailure !== undefined && !supports(store, "commit")) {
     const why = `${broker} cannot enqueue a job together with a dead letter. Leave it out`;
     throw invalid("onFailure", options.onFailure.name, purpose, why);
   }
   const { rules = {} } = options.settings;
   const needsLimits = rules.running !== undefined || rules.rate !== undefined;
-  if (needsLimits && !supports(capabilities, "rate")) {
+  if (needsLimits && !supports(store, "rate")) {
     throw invalid(
       "limits",
       rules,
@@ -370,11 +369,11 @@ export function assertBrokerCan(
       `${broker} cannot limit a queue over all workers. Leave them out`,
     );
   }
-  if (rules.running !== undefined && !capabilities.has("limits")) {
+  if (rules.running !== undefined && !supports(store, "limits")) {
     const why = `${broker} cannot count the running jobs of all workers. Use concurrency or limits.rate`;
     throw invalid("limits.running", rules.running, purpose, why);
   }
-  if (rules.perKey !== undefined && !capabilities.has("keys")) {
+  if (rules.perKey !== undefined && !supports(store, "keys")) {
     throw invalid("limits.perKey", rules.perKey, purpose, `${broker} has no keys. Leave it out`);
   }
   if (limits.renewable === false && options.renew) {

@@ -9,6 +9,7 @@ import type { Broker, BrokerQueue, Delivery, NewJob, RawBody, Verdict } from "..
 import { toBytes } from "../define/body.ts";
 import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../diagnostics.ts";
 import type { Platform } from "../platform.ts";
+import { offers, supports } from "../port/capabilities.ts";
 import { settledWithin } from "../util/async.ts";
 import { reasonOf } from "./failure.ts";
 
@@ -63,7 +64,7 @@ async function roundTrip(name: string, scratch: Scratch): Promise<Finding> {
 
 async function repeats(name: string, scratch: Scratch): Promise<Finding> {
   const { broker, queue, platform } = scratch;
-  if (!broker.capabilities.has("dedupe")) return unsupported(name, broker, "recognise a repeated enqueue");
+  if (!supports(broker, "dedupe")) return unsupported(name, broker, "recognise a repeated enqueue");
   const requestId = platform.randomId();
   const request = { leaseId: platform.randomId(), max: claimSize(queue), waitMs: WAIT_MS };
   const twice = async <T>(call: () => Promise<T>): Promise<[T, T]> => [await call(), await call()];
@@ -94,7 +95,7 @@ async function renewals(name: string, scratch: Scratch): Promise<Finding> {
 /** Lists dead letters backwards and searches for a non-ASCII text. Engines of one kind differ in both. */
 async function deadLetters(name: string, scratch: Scratch): Promise<Finding> {
   const { broker, queue } = scratch;
-  if (queue.peek === undefined) return unsupported(name, broker, "show dead letters");
+  if (!offers(queue, "peek")) return unsupported(name, broker, "show dead letters");
   const jobs = Array.from({ length: Math.min(8, claimSize(queue)) }, (_, n) => job(`dead-${n}`));
   await settle(queue, await deliver(scratch, jobs), { kind: "dead", error: "Ärger" });
   const newest = await queue.peek("dead", 3, { newestFirst: true });
@@ -107,7 +108,7 @@ async function deadLetters(name: string, scratch: Scratch): Promise<Finding> {
 }
 
 async function wakeUps(name: string, { broker, queue, platform, fixes }: Scratch): Promise<Finding> {
-  if (queue.watch === undefined || !broker.capabilities.has("wake"))
+  if (!offers(queue, "watch") || !supports(broker, "wake"))
     return skipped(name, "This connection does not use notifications of new jobs");
   const fix = fixes?.wake ?? "Connect to the store without a pooler or proxy";
   const { promise: news, resolve } = Promise.withResolvers<void>();

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Broker, BrokerQueue, Delivery } from "../broker.ts";
+import { type Broker, type BrokerQueue, type Delivery, supports } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import type { Platform } from "../platform.ts";
@@ -154,7 +154,7 @@ export class DrainBudget implements Budget {
 
   /** True if the drain can leave notes for the next one. They travel with `exchange`. */
   get hasMemo(): boolean {
-    return this.#broker.capabilities.has("memo") && this.#broker.capabilities.has("exchange");
+    return supports(this.#broker, "memo") && supports(this.#broker, "exchange");
   }
 
   get openWithinMs(): number {

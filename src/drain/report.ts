@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Broker, QueueSizes } from "../broker.ts";
+import { type Broker, offers, type QueueSizes, supports } from "../broker.ts";
 import { DRAIN_COUNTS, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
@@ -123,13 +123,13 @@ async function sizesOf(
   budget: DrainBudget,
 ): Promise<QueueSizes[] | undefined> {
   // Each queue may need two requests, because the broker may have forgotten its script.
-  if (!broker.capabilities.has("sizes") || !budget.hasRequests(budget.isRemote ? 2 * queues.length : 0))
+  if (!supports(broker, "sizes") || !budget.hasRequests(budget.isRemote ? 2 * queues.length : 0))
     return undefined;
   const sizes: QueueSizes[] = [];
   try {
     for (const [index, queue] of brokerQueues.entries()) {
       const leftMs = budget.overAt - platform.now();
-      if (leftMs <= 0 || queue.sizes === undefined) return undefined;
+      if (leftMs <= 0 || !offers(queue, "sizes")) return undefined;
       const timeoutMs = queues[index]?.options.settings.requestTimeoutMs ?? leftMs;
       const asked = queue.sizes();
       sizes.push(await withDeadline(platform, Math.min(timeoutMs, leftMs), broker.name, "sizes", asked));

@@ -12,6 +12,7 @@ import {
   type NewGroup,
   type NewJob,
   type PendingJob,
+  supports,
 } from "../broker.ts";
 import type { GroupOptions, QueueRef } from "../define/enqueue_options.ts";
 import { changeSaved, toSavedFollowUp } from "../define/saved.ts";
@@ -59,7 +60,7 @@ export async function planEnqueue(
   ]);
   const id = platform.randomId();
   const size = members.length;
-  const storesGroups = broker.capabilities.has("groups");
+  const storesGroups = supports(broker, "groups");
   const after = `${size === 0 ? writeCounts(NO_MEMBERS) : ""}|${queue.name}|${id}`;
   const [last] = encoded as [NewJob];
   const job = storesGroups ? withHeader(last, AFTER_HEADER, after) : last;

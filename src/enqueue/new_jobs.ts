@@ -15,6 +15,7 @@ import {
   isQueueName,
   type NewJob,
   type RawBody,
+  supports,
 } from "../broker.ts";
 import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../define/body.ts";
 import {
@@ -29,10 +30,9 @@ import {
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import { hasPlainHandler, isWorkflow } from "../define/handler_kinds.ts";
 import type { LogSink } from "../define/log.ts";
-import { InvalidBodyError, InvalidOptionError, NotSupportedError, TooLargeError } from "../errors.ts";
+import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../errors.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { supports } from "../port/capabilities.ts";
 import { listedJob } from "../run_list/entries.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
@@ -242,9 +242,7 @@ export function toNewJobs(
       ...(unique !== "untilDone" && { unique }),
       ...(key !== undefined && { key: storedId(key) }),
     };
-    return isRun && broker.capabilities.has("commit")
-      ? listedJob(name, made, tags, platform.wallNow())
-      : made;
+    return isRun && supports(broker, "commit") ? listedJob(name, made, tags, platform.wallNow()) : made;
   });
 }
 
@@ -299,16 +297,9 @@ export function withBody<Input>(
 }
 
 /** @throws {NotSupportedError} when the broker would ignore the option: a delayed job would run at once. */
-export function mustSupport(
-  { name, capabilities }: Target["broker"],
-  capability: Capability,
-  option: string,
-  purpose: string,
-): void {
-  if (supports(capabilities, capability)) return;
-  throw new NotSupportedError(
-    `The ${name} broker does not support ${option}, which is set ${purpose}. Leave it out, or use another broker`,
-  );
+export function mustSupport(to: Target["broker"], needed: Capability, option: string, purpose: string): void {
+  if (!supports(to, needed))
+    throw notSupported(to, `${option}, which is set ${purpose}`, "Leave it out, or use another broker");
 }
 
 /** Returns how much a job adds to a request, in characters: its body, its group and its records. */

@@ -34,6 +34,7 @@ import {
   resumeKey,
 } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
+import { supports } from "../port/capabilities.ts";
 import {
   actOnAll,
   type BulkOptions,
@@ -164,8 +165,8 @@ export class Producer {
       return id === undefined ? enqueued : enqueued.map((one) => ({ ...one, group: id }));
     } catch (error) {
       const arrived = error instanceof EnqueueError ? error.accepted + error.uncertain : 0;
-      // The broker has just learned that its engine only counts acks.
-      if (id !== undefined && arrived === 0 && !this.#broker.capabilities.has("groups"))
+      // The enqueue revealed that the engine stores no groups, so plan the group again.
+      if (id !== undefined && arrived === 0 && !supports(this.#broker, "groups"))
         return this.enqueueMany(queue, jobs, group);
       // A group that lacks members never completes. If this fails too, `groups` still lists it.
       if (id !== undefined && arrived > 0 && arrived < planned.jobs.length)
@@ -433,7 +434,7 @@ export class Producer {
   ): Promise<readonly Enqueued[]> {
     if (given.length === 0) return [];
     const jobs = given.some(hasDeadline) ? await this.#withinDeadlines(definition, given) : given;
-    if (!this.#broker.capabilities.has("lastingIds")) this.#assertIdsLast(definition, jobs);
+    if (!supports(this.#broker, "lastingIds")) this.#assertIdsLast(definition, jobs);
     const queue = await this.#queues.get(definition);
     const { maxBodyBytes, maxEnqueue } = queue.limits;
     const sizes = sizesWithin(maxBodyBytes, this.#broker, queue, jobs);
@@ -483,7 +484,7 @@ export class Producer {
     const [broker, platform] = [this.#broker, this.#platform];
     const to = { broker, platform, queue, requestTimeoutMs: this.#requestTimeoutMs };
     const request = { id: name ?? this.#requestIds.next(), jobs };
-    if (name !== undefined || !broker.capabilities.has("sharing"))
+    if (name !== undefined || !supports(broker, "sharing"))
       return withRetries(to, request, await sendOnce(to, request));
     let shared = this.#shared.get(queue);
     // On Workers a later call may belong to another invocation, so only calls that are made together share.

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, Enqueued, NewJob } from "../broker.ts";
+import { type Broker, type BrokerQueue, type Enqueued, type NewJob, supports } from "../broker.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
@@ -51,7 +51,7 @@ export async function sendOnce(
     const isRefused = error instanceof BrokerRefusedError || error instanceof RangeError;
     const { unchanged = false, overloaded = false } = error instanceof BrokerError ? error : {};
     // Without dedupe, a second try could add the jobs again.
-    const isFinal = isRefused || overloaded || !broker.capabilities.has("dedupe");
+    const isFinal = isRefused || overloaded || !supports(broker, "dedupe");
     return { error: asError(error), unchanged: isRefused || unchanged, isFinal };
   }
 }

@@ -18,7 +18,7 @@ import {
   JobCancelledError,
   JobFailedError,
   type JobFailure,
-  NotSupportedError,
+  notSupported,
   QueueAbsentError,
   ResultLostError,
   UnknownJobError,
@@ -26,6 +26,7 @@ import {
 import { type GroupTies, shownHeaders, tiesOf } from "../groups/headers.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
+import { supports } from "../port/capabilities.ts";
 import { tagsOf } from "../run_list/entries.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
 import type { OpenTargets } from "../run_list/producer_methods.ts";
@@ -209,7 +210,7 @@ export class SingleJobs {
   }
 
   async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {
-    if (!this.#broker.capabilities.has("signals")) throw notSupported(this.#broker.name, "signal");
+    if (!supports(this.#broker, "signals")) throw notSupported(this.#broker, "signal");
     try {
       return await this.#call(queue, "signal", (opened) =>
         signalJob(this.#target(queue, opened), id, name, value),
@@ -226,7 +227,7 @@ export class SingleJobs {
       inMilliseconds(given, { timeout: "timeoutMs" }, purpose),
       purpose,
     );
-    if (!this.#broker.capabilities.has("keepDone")) throw notSupported(this.#broker.name, "result");
+    if (!supports(this.#broker, "keepDone")) throw notSupported(this.#broker, "result");
     const watch = async (listener: JobListener): Promise<JobWatch | undefined> =>
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
     const watchesFirst = this.#platform.now() - this.enqueuedAt < NEW_MS;
@@ -252,14 +253,10 @@ export class SingleJobs {
   ): Promise<T> {
     const queue = await this.#openQueue(definition);
     const reply = call(queue);
-    if (reply === undefined) throw notSupported(this.#broker.name, verb);
+    if (reply === undefined) throw notSupported(this.#broker, verb);
     // An adapter may need several requests.
     return withDeadline(this.#platform, this.#requestTimeoutMs * 4, this.#broker.name, verb, reply);
   }
-}
-
-function notSupported(broker: string, verb: string): NotSupportedError {
-  return new NotSupportedError(`The ${broker} broker does not support ${verb}. Use another broker`);
 }
 
 /**

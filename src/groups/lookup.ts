@@ -12,6 +12,7 @@ import {
   type GroupPolicy,
   type GroupRef,
   JOB_ID,
+  offers,
   type StoredGroup,
 } from "../broker.ts";
 import { NotSupportedError } from "../errors.ts";
@@ -81,7 +82,7 @@ export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boole
 export function assertStoresGroups(
   queue: BrokerQueue,
 ): asserts queue is BrokerQueue & Required<GroupMethods> {
-  if (queue.groups !== undefined && queue.changeGroup !== undefined) return;
+  if (offers(queue, "groups") && offers(queue, "changeGroup")) return;
   throw new NotSupportedError(`The broker of queue ${queue.name} does not store groups. Use another broker`);
 }
 

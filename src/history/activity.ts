@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, Overdue, QueueSizes } from "../broker.ts";
+import { type Broker, type BrokerQueue, type Overdue, offers, type QueueSizes, supports } from "../broker.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
 
@@ -33,9 +33,9 @@ export interface QueueActivity {
   readonly overdueMs?: number;
 }
 
-/** True if the queue keeps a history. A wrapper may copy the capabilities of a broker, but not the method. */
-export function hasHistory({ capabilities }: Broker, queue: BrokerQueue): boolean {
-  return capabilities.has("history") && capabilities.has("exchange") && queue.overview !== undefined;
+/** True if the queue keeps a history. A broker's wrapper may list the capability but lack `overview`. */
+export function hasHistory(broker: Broker, queue: BrokerQueue): boolean {
+  return supports(broker, "history") && supports(broker, "exchange") && offers(queue, "overview");
 }
 
 /** Reads a queue with one request, and with a second one if a record is long overdue. */

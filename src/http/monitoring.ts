@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Broker, QueueSizes } from "../broker.ts";
+import { type Broker, type QueueSizes, supports } from "../broker.ts";
 import { BrokerError } from "../errors.ts";
 import { COUNTS, type Counts, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
@@ -63,7 +63,7 @@ export async function metricsOf(options: MetricsOptions, shard = "1/1"): Promise
   }
   return [
     ...(ownMetrics?.() ?? []),
-    ...queueMetrics([...sizes], broker.capabilities.has("keys"), platform.wallNow()),
+    ...queueMetrics([...sizes], supports(broker, "keys"), platform.wallNow()),
     ...ofAllWorkers,
     ...metric(
       "eddy_omitted_queues",

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Delivery, Verdict } from "../broker.ts";
+import { type Delivery, supports, type Verdict } from "../broker.ts";
 import type { Log } from "../define/log.ts";
 import { hasWaited } from "../define/saved.ts";
 import type { Ending, Engine } from "../worker/engine.ts";
@@ -73,7 +73,7 @@ export class JobCalls implements Engine {
 
   complete(verdict: Verdict, outcome: Outcome): Ending {
     const hasWaits = this.waits !== undefined || hasWaited(this.#job.delivery);
-    const canWait = this.#deps.context.broker.capabilities.has("signals");
+    const canWait = supports(this.#deps.context.broker, "signals");
     return { verdict: hasWaits && canWait ? this.allWaits.complete(verdict, outcome) : verdict, outcome };
   }
 

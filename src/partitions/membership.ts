@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
+import { type Broker, offers, type RecordQueue } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { isUsersQueue, PARTITION_QUEUE } from "../diagnostics.ts";
 import { BrokerRefusedError, InvalidOptionError, QueueAbsentError } from "../errors.ts";
@@ -71,10 +71,10 @@ export async function membershipOf(broker: Broker): Promise<Membership | undefin
     if (error instanceof QueueAbsentError || error instanceof BrokerRefusedError) return undefined;
     throw error;
   }
-  return hasRecords(queue) ? await read(queue as Required<BrokerQueue>) : undefined;
+  return offers(queue, "records") ? await read(queue) : undefined;
 }
 
-async function read(queue: Required<BrokerQueue>): Promise<Membership | undefined> {
+async function read(queue: RecordQueue): Promise<Membership | undefined> {
   const { records } = await queue.readRecords({ kind: "named", names: [RECORD] });
   return records[0] && JSON.parse(records[0].value);
 }
@@ -138,10 +138,10 @@ async function addRecord(list: PartitionList, name: string, broker: Broker): Pro
   return isAdded;
 }
 
-async function open(name: string, broker: Broker): Promise<Required<BrokerQueue>> {
+async function open(name: string, broker: Broker): Promise<RecordQueue> {
   const queue = broker.queue(PARTITION_QUEUE, SETTINGS);
-  if (queue.readRecords !== undefined) await queue.open();
-  if (hasRecords(queue)) return queue as Required<BrokerQueue>;
+  if (offers(queue, "readRecords")) await queue.open();
+  if (offers(queue, "records")) return queue;
   throw new InvalidOptionError(
     `Partition ${name} cannot use this ${broker.name} broker, which stores no records. Use another broker`,
   );

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { BrokerQueue, MovedJob, QueueRecord } from "../broker.ts";
+import type { MovedJob, QueueRecord } from "../broker.ts";
 import { type Blocker, PAUSES, type PauseStore, readPauses, wakeAt, writePauses } from "./store.ts";
 
 /** One call handles this many, so that a short drain gets to write. */
@@ -35,10 +35,10 @@ export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[
 async function wake({ queue, send }: PauseStore, blocker: Blocker, now: number): Promise<number | undefined> {
   const { id } = blocker;
   for (;;) {
-    const job = await send("find", () => (queue as Required<BrokerQueue>).find(id, ["delayed"]));
+    const job = await send("find", () => queue.find(id, ["delayed"]));
     if (job?.dueAt === undefined) return undefined;
     if (!isBlocker(job, blocker, now)) return Math.max(job.dueAt, now + 1_000);
-    await send("runNow", () => (queue as Required<BrokerQueue>).runNow(id));
+    await send("runNow", () => queue.runNow(id));
   }
 }
 

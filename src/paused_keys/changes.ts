@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, hasRecords } from "../broker.ts";
+import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import { ID } from "../enqueue/new_jobs.ts";
 import { NotSupportedError, TooLargeError } from "../errors.ts";
 import { shownId, storedId } from "../names.ts";
@@ -26,7 +26,8 @@ export interface PausedKey {
   readonly until?: number;
 }
 
-export interface KeyTarget extends Omit<PauseStore, "send">, Partial<Pick<PauseStore, "send">> {
+export interface KeyTarget extends Pick<PauseStore, "platform">, Partial<Pick<PauseStore, "send">> {
+  readonly queue: BrokerQueue;
   readonly broker: Pick<Broker, "name" | "capabilities">;
 }
 
@@ -79,8 +80,8 @@ async function change(
 }
 
 function storeOf({ broker, queue, platform, send = (_, call) => call() }: KeyTarget): PauseStore {
-  const { name, capabilities } = broker;
-  if (capabilities.has("keys") && capabilities.has("commit") && hasRecords(queue))
+  const { name } = broker;
+  if (supports(broker, "keys") && supports(broker, "commit") && offers(queue, "records"))
     return { queue, platform, send };
   throw new NotSupportedError(`The ${name} broker cannot pause keys. Pause the queue, or use another broker`);
 }

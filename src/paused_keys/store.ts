@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BrokerQueue, MAIN_RECORD, type QueueRecord, type RecordWrite } from "../broker.ts";
+import { MAIN_RECORD, type QueueRecord, type RecordQueue, type RecordWrite } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import type { Send } from "../workflow/pages.ts";
 
@@ -31,7 +31,7 @@ export interface Pauses {
 }
 
 export interface PauseStore {
-  readonly queue: BrokerQueue;
+  readonly queue: RecordQueue;
   readonly platform: Pick<Platform, "wallNow" | "randomId">;
   readonly send: Send;
 }
@@ -59,7 +59,7 @@ export function wakeAt({ ends }: Pauses, { key, until, hiddenUntil = 0 }: Blocke
 /** Returns the pauses that have not ended. */
 export async function readPauses({ queue, platform, send }: PauseStore): Promise<StoredPauses> {
   const query = { kind: "named", names: [MAIN_RECORD, PAUSES] } as const;
-  const { records } = await send("readRecords", () => (queue as Required<BrokerQueue>).readRecords(query));
+  const { records } = await send("readRecords", () => queue.readRecords(query));
   const [main, own] = query.names.map((name) => records.find((record) => record.name === name));
   const [ends, blockers]: [[string, number][], Blocker[]] = JSON.parse(own?.value ?? "[[],[]]");
   const now = platform.wallNow();
@@ -96,8 +96,6 @@ export async function writePauses(
       value: marked ? (main?.value ?? '{"history":[]}') : undefined,
     },
   ];
-  const isWritten = await send("writeRecords", () =>
-    (queue as Required<BrokerQueue>).writeRecords(writes, []),
-  );
+  const isWritten = await send("writeRecords", () => queue.writeRecords(writes, []));
   return isWritten ? mark : undefined;
 }

@@ -93,8 +93,3 @@ export interface RecordMethods<NewJob> {
    */
   writeRecords?(writes: readonly RecordWrite[], jobs: readonly NewJob[]): Promise<boolean>;
 }
-
-/** True if an open queue stores records. */
-export function hasRecords(queue: RecordMethods<never>): boolean {
-  return queue.readRecords !== undefined && queue.lacksRecords !== true;
-}

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Delivery, PARENT_HEADER, type Verdict } from "../broker.ts";
+import { type Delivery, PARENT_HEADER, supports, type Verdict } from "../broker.ts";
 import { LISTED_HEADER, TAGS_HEADER } from "../define/checked.ts";
 import { changeSaved, readSaved } from "../define/saved.ts";
 import type { Listing } from "../define/saved_run.ts";
@@ -58,7 +58,7 @@ export function relisted(
     ...to.filter(({ name, value }) => !isKnown || value !== "" || !stored.includes(name)),
     ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
   ];
-  const needsCheck = PARENT_HEADER in delivery.headers || !context.broker.capabilities.has("atomic");
+  const needsCheck = PARENT_HEADER in delivery.headers || !supports(context.broker, "atomic");
   const due = keep
     ? sweepAt(now, now, keep.most < 1_000 ? MINUTE_MS : undefined)
     : needsCheck && !hasEnded(state) && dailyCheck(now, now);
@@ -81,8 +81,7 @@ function isTimeToAsk(context: JobContext, name: string, now: number): boolean {
 /** Adds the change of the index to a verdict that no workflow has made, such as that for an invalid body. */
 export function withListing(context: JobContext, delivery: Delivery, verdict: Verdict): Verdict {
   const { isWorkflow, broker, queue, log } = context;
-  if (!isWorkflow && !(LISTED_HEADER in delivery.headers && broker.capabilities.has("commit")))
-    return verdict;
+  if (!isWorkflow && !(LISTED_HEADER in delivery.headers && supports(broker, "commit"))) return verdict;
   if (verdict.kind !== "ack" && verdict.kind !== "dead") return verdict;
   if (!isWorkflow) {
     const message = "The job has tags, but the list of runs drops it, because its queue has a plain handler";

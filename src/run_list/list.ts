@@ -4,10 +4,11 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, hasRecords, MOST_RECORDS } from "../broker.ts";
+import { type Broker, type BrokerQueue, MOST_RECORDS, type RecordQueue } from "../broker.ts";
 import { STATUSES } from "../define/status.ts";
 import { isUsersQueue } from "../diagnostics.ts";
-import { NotSupportedError } from "../errors.ts";
+import { NotSupportedError, notSupported } from "../errors.ts";
+import { offers, supports } from "../port/capabilities.ts";
 import { oneOf, whole } from "../util/validate.ts";
 import type { ControlTarget } from "../workflow/target.ts";
 import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "./entries.ts";
@@ -41,9 +42,8 @@ export interface Found {
   readonly entry: RunEntry;
 }
 
-export function assertHasWorkflows({ name, capabilities }: Pick<Broker, "name" | "capabilities">): void {
-  if (!capabilities.has("commit"))
-    throw new NotSupportedError(`The ${name} broker does not support workflows. Use another broker`);
+export function assertHasWorkflows(broker: Pick<Broker, "name" | "capabilities">): void {
+  if (!supports(broker, "commit")) throw notSupported(broker, "workflows");
 }
 
 /** Returns the queues to look at if the caller knows of no workflow. */
@@ -76,10 +76,9 @@ export async function findRuns(
 ): Promise<{ readonly found: readonly Found[]; readonly cursor: string | undefined }> {
   const [first] = all;
   if (first !== undefined) assertHasWorkflows(first.broker);
-  const targets = all.filter(
-    ({ queue, isWorkflow }) =>
-      isWorkflow !== false && hasRecords(queue) && queue.name === (filter.queue ?? queue.name),
-  );
+  const targets = all
+    .filter(({ queue, isWorkflow }) => isWorkflow !== false && queue.name === (filter.queue ?? queue.name))
+    .filter((one): one is typeof one & { queue: RecordQueue } => offers(one.queue, "records"));
   const facets = facetsOf(filter);
   const { since, until } = filter;
   const start = until === undefined ? "" : placesFrom(until - 1);
@@ -130,13 +129,13 @@ interface Scan {
 }
 
 /** Returns the next entries that may have all facets. Follows the facet that the fewest runs have. */
-export async function scan(queue: BrokerQueue, facets: readonly string[], range: Range): Promise<Scan> {
+export async function scan(queue: RecordQueue, facets: readonly string[], range: Range): Promise<Scan> {
   const { after, before, limit } = range;
   if (after >= before) return { entries: [], reach: undefined };
   const pages = await Promise.all(
     (facets.length > 0 ? facets : [ALL]).map(async (facet) => {
       const query = { kind: "range", after: facet + after, before: facet + before, limit } as const;
-      const { records, hasMore } = await (queue as Required<BrokerQueue>).readRecords(query);
+      const { records, hasMore } = await queue.readRecords(query);
       const places = records.map(({ name }) => name.slice(facet.length));
       return { records, places, reach: hasMore ? places.at(-1) : undefined };
     }),

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BrokerQueue, type ClearedState, hasRecords, type PeekedJob } from "../broker.ts";
+import { type ClearedState, offers, type PeekedJob, supports } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { readSaved } from "../define/saved.ts";
 import { STATUSES } from "../define/status.ts";
@@ -28,7 +28,7 @@ export async function whileUnlisting(
   remove: () => Promise<void>,
 ): Promise<void> {
   const { queue, broker } = target;
-  const place = hasRecords(queue) ? placeOf(queue.name, job) : undefined;
+  const place = offers(queue, "records") ? placeOf(queue.name, job) : undefined;
   if (place === undefined) return remove();
   const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
   const strays = namesOf(entryOf(job, listing), STATUSES);
@@ -57,8 +57,8 @@ const CLEARED = { ready: "unfinished", delayed: "unfinished", dead: "failed", do
 
 /** Removes the runs that these checks find gone. */
 export async function unlistGone(target: ControlTarget, checks: readonly Check[]): Promise<void> {
-  const queue = target.queue as Required<BrokerQueue>;
-  if (target.isWorkflow === false || !target.broker.capabilities.has("commit") || !hasRecords(queue)) return;
+  const { queue } = target;
+  if (target.isWorkflow === false || !supports(target.broker, "commit") || !offers(queue, "records")) return;
   if ((await scan(queue, [], { after: "", before: LAST, limit: 1 })).entries.length === 0) return;
   const names: string[] = [];
   for (const check of checks) names.push(await addCheck(target, check, 0));

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue, JobState, QueueRecord, RecordWrite } from "../broker.ts";
+import type { JobState, QueueRecord, RecordQueue, RecordWrite } from "../broker.ts";
 import { storedId } from "../names.ts";
 import type { Send } from "../workflow/pages.ts";
 import { type Check, dailyCheck, dueAtOf, sweepAt } from "./due.ts";
@@ -20,7 +20,7 @@ const ORDER_SLACK_MS = 1_000;
 const JOB_STATES = { failed: ["dead"], done: ["done"], unfinished: ["ready", "delayed", "held"] } as const;
 
 export interface ListSweep {
-  readonly queue: Required<BrokerQueue>;
+  readonly queue: RecordQueue;
   readonly send: Send;
   /** Unix milliseconds. */
   readonly now: number;

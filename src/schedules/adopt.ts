@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { type BrokerQueue, hasRecords, MAIN_RECORD, type NewJob, type QueueRecord } from "../broker.ts";
+import { type BrokerQueue, MAIN_RECORD, type NewJob, offers, type QueueRecord } from "../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
 import { isManifest } from "../paused_keys/store.ts";
 import { type Entry, hasSameTimes, readEntry, recordName } from "./entry.ts";
@@ -38,7 +38,8 @@ export async function rescueSchedules(
   platform: StorePlatform,
   states: readonly string[] = STATES,
 ): Promise<void> {
-  if (!hasRecords(queue) || queue.lacksJobIndex || !STATES.some((state) => states.includes(state))) return;
+  if (!offers(queue, "records") || !offers(queue, "jobIndex")) return;
+  if (!STATES.some((state) => states.includes(state))) return;
   const store = new ScheduleStore(queue, platform);
   if (!isManifest((await store.named([MAIN_RECORD])).get(MAIN_RECORD))) await adoptAll(store);
 }
@@ -46,7 +47,7 @@ export async function rescueSchedules(
 /** Searches the whole queue for schedules, and adopts them. */
 export async function adoptAll(store: ScheduleStore): Promise<void> {
   const { queue, send } = store;
-  if (queue.lacksJobIndex) return;
+  if (!offers(queue, "jobIndex")) return;
   const sizes = await send("sizes", async () => queue.sizes?.());
   const found: (readonly ScheduleJob[])[] = [];
   for (const state of STATES) {

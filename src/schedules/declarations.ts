@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
+import { MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
 import { isManifest } from "../paused_keys/store.ts";
 import { adoptAll } from "./adopt.ts";
 import { DECLARED, isForgotten, readEntry, removed, type Template } from "./entry.ts";
@@ -49,7 +49,7 @@ export class Declarations {
 
   /** False if a queue without a manifest can stay so: there is no schedule to store, and none to adopt. */
   get needsManifest(): boolean {
-    return this.#declared.templates.size > 0 || !this.#store.queue.lacksJobIndex;
+    return this.#declared.templates.size > 0 || offers(this.#store.queue, "jobIndex");
   }
 
   /** Call with the manifest's version that a claim reported. Returns true if `sync` has work to do. */

@@ -7,9 +7,9 @@
 import {
   type Broker,
   type BrokerQueue,
-  hasRecords,
   isQueueName,
   MAIN_RECORD,
+  offers,
   type QueueRecord,
 } from "../broker.ts";
 import { readUpgraded } from "./adopt.ts";
@@ -31,7 +31,7 @@ export function scheduleEditor(
   platform: StorePlatform,
   inCode?: readonly string[],
 ): ScheduleEditor | JobScheduleEditor {
-  if (!hasRecords(queue)) return new JobScheduleEditor(broker, queue, platform, inCode);
+  if (!offers(queue, "records")) return new JobScheduleEditor(broker, queue, platform, inCode);
   return new ScheduleEditor(new ScheduleStore(queue, platform), inCode);
 }
 
@@ -64,7 +64,7 @@ export class ScheduleEditor {
 
   /** Returns the schedules, sorted by name. */
   async list(): Promise<ScheduleDetails[]> {
-    if (!this.#store.queue.lacksJobIndex) await readUpgraded(this.#store);
+    if (offers(this.#store.queue, "jobIndex")) await readUpgraded(this.#store);
     const all: ScheduleDetails[] = [];
     for await (const page of this.#store.pages()) {
       for (const entry of page.map(readEntry)) {
@@ -120,7 +120,7 @@ export class ScheduleEditor {
 
   /** Returns the declared schedule with this name, and the one that was created at run time. */
   async #named(name: string): Promise<{ main?: QueueRecord; records: readonly QueueRecord[] }> {
-    if (this.#store.queue.lacksJobIndex && (await this.#store.named([MAIN_RECORD])).size === 0)
+    if (!offers(this.#store.queue, "jobIndex") && (await this.#store.named([MAIN_RECORD])).size === 0)
       return { records: [] };
     const names = isQueueName(name)
       ? [true, false].map((isDeclared) => recordName({ name, isDeclared }))

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { BrokerQueue, Delivery, RecordSummary, Verdict } from "../broker.ts";
+import type { Delivery, RecordQueue, RecordSummary, Verdict } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost } from "../define/schedule.ts";
 import type { CancelTimer } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
@@ -31,7 +31,7 @@ export class Keeper extends RecordKeeper {
 
   /** @param wakes See `DeclarationsOptions`. */
   constructor(
-    queue: BrokerQueue,
+    queue: RecordQueue,
     declared: Declared,
     context: ScheduleContext,
     timeoutMs: number,

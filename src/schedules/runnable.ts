@@ -3,13 +3,13 @@
  *
  * @module
  */
-import type { BrokerQueue } from "../broker.ts";
+import { type BrokerQueue, offers } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { NotSupportedError, TooLargeError } from "../errors.ts";
 import type { Template } from "./entry.ts";
 
 export function assertRunnable(queue: BrokerQueue, { name, body, skipsOverlap }: Template): void {
-  if (skipsOverlap && queue.lacksJobIndex) {
+  if (skipsOverlap && !offers(queue, "jobIndex")) {
     throw new NotSupportedError(
       `The broker does not support overlap: "skip", which is set for schedule ${name}. ` +
         "Leave it out, or use another broker",

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
+import { type Broker, type BrokerQueue, offers } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { Platform } from "../platform.ts";
@@ -57,7 +57,7 @@ export class Schedules {
     const queue = await this.#open(schedule.queue);
     const template = await toTemplate(this.#deps, schedule);
     const { platform } = this.#deps;
-    if (!hasRecords(queue))
+    if (!offers(queue, "records"))
       return await setScheduleJob(queue, platform, toStoredJob(template, platform.wallNow()));
     await setSchedule(new ScheduleStore(queue, platform), template, (old) =>
       replace(old, { ...template, isDeclared: false }, platform.wallNow()),
@@ -102,9 +102,9 @@ export class Schedules {
     const known = this.#queues.get(definition.name);
     if (known !== undefined) return known;
     const queue = broker.queue(definition.name, defaultSettings(definition));
-    if (queue.readRecords === undefined) assertSchedules(broker);
+    if (!offers(queue, "readRecords")) assertSchedules(broker);
     await queue.open();
-    if (!hasRecords(queue)) assertSchedules(broker);
+    if (!offers(queue, "records")) assertSchedules(broker);
     this.#queues.set(definition.name, queue);
     return queue;
   }

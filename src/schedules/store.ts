@@ -11,6 +11,7 @@ import {
   type QueueRecord,
   type RecordPage,
   type RecordQuery,
+  type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
 import { markOf } from "../paused_keys/store.ts";
@@ -31,13 +32,13 @@ export interface Change {
 export type StorePlatform = Pick<Platform, "wallNow" | "randomId">;
 
 export class ScheduleStore {
-  readonly queue: Required<BrokerQueue>;
+  readonly queue: RecordQueue;
   readonly platform: StorePlatform;
   readonly send: Send;
 
   /** @param queue has records. */
   constructor(queue: BrokerQueue, platform: StorePlatform, send: Send = (_, call) => call()) {
-    this.queue = queue as Required<BrokerQueue>;
+    this.queue = queue as RecordQueue;
     this.platform = platform;
     this.send = send;
   }

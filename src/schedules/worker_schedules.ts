@@ -4,7 +4,7 @@
  * @module
  */
 
-import { hasRecords } from "../broker.ts";
+import { offers, type RecordQueue } from "../broker.ts";
 import type { ScheduleContext, WorkerSchedules } from "../define/schedule.ts";
 import { hashOf } from "../util/hash.ts";
 import { invalid } from "../util/validate.ts";
@@ -55,12 +55,12 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     withoutDeclared: () => schedules(),
     async start(queue, opened, context, requestTimeoutMs) {
       const declared = await declaredOf(queue.name, context);
-      if (opened === undefined || !hasRecords(opened))
+      if (opened === undefined || !offers(opened, "records"))
         return await startAsJobs([...declared.templates.values()], queue, opened, context, requestTimeoutMs);
       await new Keeper(opened, declared, context, requestTimeoutMs, true).declare();
       return () => LATER;
     },
-    async keep(queue, context, requestTimeoutMs) {
+    async keep(queue: RecordQueue, context, requestTimeoutMs) {
       const keeper = new Keeper(queue, await declaredOf(queue.name, context), context, requestTimeoutMs);
       // A drain learns from its first claim whether it has anything to store.
       if (context.budget === undefined) await keeper.declare();

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { Broker } from "../broker.ts";
+import { type Broker, offers, supports } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
+import { notSupported } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { LAST_ID } from "./events.ts";
 import { follow } from "./follow.ts";
@@ -49,10 +50,8 @@ export async function streamResponse(options: StreamOptions, request: Request): 
   // This status tells an EventSource not to connect again.
   if (lastEventId === LAST_ID) return noContent();
   const queue = broker.queue(grant.queue, defaultSettings(defineQueue(grant.queue)));
-  if (queue.find === undefined || !broker.capabilities.has("keepDone")) {
-    const error = `The ${broker.name} broker does not support streams. Use another broker`;
-    return refusal(501, { error, code: "not-supported" });
-  }
+  if (!offers(queue, "find") || !supports(broker, "keepDone"))
+    return refusal(501, { error: notSupported(broker, "streams").message, code: "not-supported" });
   // By default nginx collects a response before it passes it on.
   const headers = { ...HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no" };
   if (request.method === "HEAD") return new Response(null, { headers });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
+import { type BrokerQueue, MOST_SIGNALS_LENGTH, offers, type Signal } from "../broker.ts";
 import { plainJson } from "../define/result.ts";
 import { decodeValue, encodeValue } from "../define/values.ts";
 import { NotSupportedError, TooLargeError, UnknownJobError } from "../errors.ts";
@@ -46,7 +46,7 @@ export async function sendSignal(
 ): Promise<Signalled> {
   const stored = [storedName("id", id), storedName("name", name)] as const;
   const what = `Cannot send signal "${name}" to job ${id}`;
-  if (queue.signal === undefined)
+  if (!offers(queue, "signal"))
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
   const isRun = sentAt !== undefined;
   const json = isRun ? encodeValue(value, `${what}: its value`) : plainJson(value, what);

@@ -25,6 +25,7 @@ import type { Steps } from "../job_steps/steps/steps.ts";
 import { shownId } from "../names.ts";
 import type { PauseKeyOptions } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
+import { supports } from "../port/capabilities.ts";
 import { tagsOf } from "../run_list/entries.ts";
 import { storedForm } from "../streams/chunks.ts";
 import { LiveText } from "../streams/live.ts";
@@ -135,7 +136,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   }
 
   get canRetryFree(): boolean {
-    return this.#context.broker.capabilities.has("save");
+    return supports(this.#context.broker, "save");
   }
 
   get log(): Log {
@@ -412,12 +413,12 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   }
 
   nextSave(): PendingSave {
-    return this.stored.nextSave(this.#context.broker.capabilities.has("append"));
+    return this.stored.nextSave(supports(this.#context.broker, "append"));
   }
 
   /** Returns the text for a verdict that waits. */
   lastSave(): Pick<Verdict, "saved" | "isAppended"> {
-    return this.work.lastSave(this.#context.broker.capabilities.has("verdictAppend"));
+    return this.work.lastSave(supports(this.#context.broker, "verdictAppend"));
   }
 
   /** The work that the handler saves with the job. */
@@ -473,9 +474,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** How to keep the finished job if its queue has no `keepDone`. A stream needs the job's end. */
   get keepDone(): Required<KeepDoneOptions> | undefined {
-    return this.hasStream && this.#context.broker.capabilities.has("keepDone")
-      ? DEFAULT_KEEP_DONE
-      : undefined;
+    return this.hasStream && supports(this.#context.broker, "keepDone") ? DEFAULT_KEEP_DONE : undefined;
   }
 
   #save(withinMs: number): void {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BrokerQueue, ClaimReply, Verdict } from "../broker.ts";
+import type { BrokerQueue, ClaimReply, RecordQueue, Verdict } from "../broker.ts";
 import { type KnownPauses, type PauseKeyOptions, pauseKey } from "../paused_keys/changes.ts";
 import { type Blocker, markOf, PAUSES, readPauses } from "../paused_keys/store.ts";
 import { withDeadline } from "../util/async.ts";
@@ -31,8 +31,9 @@ export class KeyGate {
     const mark = markOf(records?.version);
     if (mark === "") this.#known = NONE;
     if (mark === this.#known.mark || deliveries.every(({ key }) => key === undefined)) return undefined;
+    const store = { queue: queue as RecordQueue, platform, send: this.#send };
     if (state.worker.canAfford("renewal", state))
-      return readPauses({ queue, platform, send: this.#send }).then(({ main, ends }) => {
+      return readPauses(store).then(({ main, ends }) => {
         this.#known = { mark: markOf(main?.version), ends };
       });
     // The drain releases the jobs.

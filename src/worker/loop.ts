@@ -5,13 +5,13 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
+import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import type { Job } from "../define/job.ts";
 import type { LogSink } from "../define/log.ts";
 import { type Around, assertBrokerCan } from "../define/options.ts";
 import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import { type BrokerRefusedError, NotSupportedError, type WorkerStoppedError } from "../errors.ts";
+import { type BrokerRefusedError, notSupported, type WorkerStoppedError } from "../errors.ts";
 import { hasHistory } from "../history/activity.ts";
 import { HistoryRecorder } from "../history/recorder.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
@@ -336,20 +336,19 @@ export class WorkerLoop implements JobRunner {
     { queue, takeSchedule, keeper }: OpenedQueue,
   ): QueueConsumer {
     const { broker, platform, events, log, queues, maxHeldBytes, refused, budget } = deps;
-    const { capabilities } = broker;
     const { handler, options } = workerQueue;
-    const waits = capabilities.has("waits");
+    const waits = supports(broker, "waits");
     const state = new QueueState(this.state, {
       name: queue.name,
       options,
       limits: queue.limits,
       claimSize: new deps.claimSize(options, platform.clockStopsDuringCpu, budget?.readMemo(queue)),
       // A claim that waits at the broker would delay the verdicts that are sent with it.
-      exchanges: capabilities.has("exchange") && !waits,
+      exchanges: supports(broker, "exchange") && !waits,
       waits,
-      abandons: queue.abandon !== undefined,
-      fenced: capabilities.has("fenced"),
-      saves: capabilities.has("save"),
+      abandons: offers(queue, "abandon"),
+      fenced: supports(broker, "fenced"),
+      saves: supports(broker, "save"),
       maxBytes: Math.ceil(maxHeldBytes / queues.length),
     });
     state.schedules = keeper;
@@ -408,7 +407,7 @@ export class WorkerLoop implements JobRunner {
     };
     const consumer = new QueueConsumer(consumerDeps);
     // Claims that wait at the broker bring new jobs themselves.
-    if (deps.watch && capabilities.has("wake") && !waits)
+    if (deps.watch && supports(broker, "wake") && !waits)
       this.#watches.push(new deps.watch(consumer, consumerDeps));
     return consumer;
   }
@@ -451,12 +450,10 @@ async function prepareQueue(
   const { handler, options } = workerQueue;
   const { settings } = options;
   const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
-  if (handler.workflow !== undefined && !broker.capabilities.has("commit"))
-    throw new NotSupportedError(
-      `The ${broker.name} broker does not support workflows, and queue ${queue.name} has one. Use another broker`,
-    );
+  if (handler.workflow !== undefined && !supports(broker, "commit"))
+    throw notSupported(broker, `workflows, and queue ${queue.name} has one`);
   assertBrokerCan(handler.queue.name, options, queue.limits, broker);
-  if (hasRecords(queue)) {
+  if (offers(queue, "records")) {
     const keeper = deps.schedules && (await deps.schedules.keep(queue, deps, settings.requestTimeoutMs));
     return { queue, keeper: keeper ?? new RecordKeeper(queue, deps, settings.requestTimeoutMs) };
   }

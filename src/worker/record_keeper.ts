@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue, RecordPage, RecordSummary } from "../broker.ts";
+import type { RecordPage, RecordQueue, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
 import { tendBlockers } from "../paused_keys/blockers.ts";
 import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
@@ -14,7 +14,7 @@ import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
 export const UNKNOWN_SCHEDULE =
   "The queue has a schedule, but this worker has none. Pass schedules: schedules() to defineWorker, or remove it with `eddy schedules`";
 
-/** The pause after only such schedules were due, in milliseconds. They stay due. */
+/** Milliseconds to wait when only unknown schedules are due, since they stay due. */
 const UNKNOWN_PAUSE_MS = 60_000;
 
 /** A drain tries again at once, this often in all. Then it leaves the records to the next drain. */
@@ -24,11 +24,11 @@ const MOST_DRAIN_FAILURES = 3;
 class Stopped extends Error {}
 
 export class RecordKeeper implements ScheduleKeeper {
-  readonly #queue: Required<BrokerQueue>;
+  readonly #queue: RecordQueue;
   readonly #timeoutMs: number;
   #host: ScheduleHost | undefined;
   #failures = 0;
-  /** True once it has written. A drain's share for records applies from then on, so each gets somewhere. */
+  /** A drain limits the requests for records only after the first write, so that it makes progress. */
   #hasWritten = false;
   protected readonly context: ScheduleContext;
   /** When to go on after a failure, on the platform's clock. */
@@ -36,9 +36,8 @@ export class RecordKeeper implements ScheduleKeeper {
   isBusy = false;
   isCutShort = false;
 
-  /** @param queue has records. */
-  constructor(queue: BrokerQueue, context: ScheduleContext, timeoutMs: number) {
-    this.#queue = queue as Required<BrokerQueue>;
+  constructor(queue: RecordQueue, context: ScheduleContext, timeoutMs: number) {
+    this.#queue = queue;
     this.context = context;
     this.#timeoutMs = timeoutMs;
   }

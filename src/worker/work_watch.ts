@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Watch } from "../broker.ts";
+import { offers, type Watch } from "../broker.ts";
 import type { CancelTimer } from "../platform.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
 import type { QueueConsumer, QueueConsumerDeps } from "./queue_consumer.ts";
@@ -29,7 +29,7 @@ export class WorkWatch {
   async start(): Promise<void> {
     const { platform, broker, queue, state } = this.#deps;
     const { requestTimeoutMs } = state.options.settings;
-    if (queue.watch === undefined) return;
+    if (!offers(queue, "watch")) return;
     let isOver = false;
     const end = (error: Error) => {
       if (isOver) return;

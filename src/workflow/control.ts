@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, type PeekedJob } from "../broker.ts";
+import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, offers, type PeekedJob } from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
 import type { Control, ControlAction } from "../define/saved_run.ts";
@@ -154,18 +154,18 @@ export async function restartRun(
 /** Deletes a job or a run in any state, with its values. Returns false if there is none. */
 export async function deleteJob(target: ControlTarget, id: string): Promise<boolean> {
   const { broker, queue } = target;
-  if (queue.find === undefined || queue.cancel === undefined)
+  if (!offers(queue, "find") || !offers(queue, "cancel"))
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot find single jobs. Use another broker`,
     );
   const job = await queue.find(storedId(id));
   if (job === undefined) return false;
-  if (job.state === "done" && queue.forget === undefined)
+  if (job.state === "done" && !offers(queue, "forget"))
     throw new NotSupportedError(
       `Cannot delete job ${id}: this broker cannot delete one finished job. Use clear`,
     );
   await whileUnlisting(target, job, async () => {
-    if (job.state !== "done") await queue.cancel?.(job.id);
+    if (job.state !== "done") await queue.cancel(job.id);
     // A restarted run also has the record of its earlier end. And a job may have ended just now.
     await queue.forget?.(job.id);
   });

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue, Delivery, QueueRecord, RecordPage, RecordQuery, Signal } from "../broker.ts";
+import type { Delivery, QueueRecord, RecordPage, RecordQuery, RecordQueue, Signal } from "../broker.ts";
 import { hashOf } from "../util/hash.ts";
 import type { Write } from "./pages.ts";
 
@@ -58,7 +58,7 @@ export async function takeKept(
 
 /** Replaces a run's messages by those that `change` returns. Returns false if another writer came first. */
 export async function changeKept(
-  queue: Required<BrokerQueue>,
+  queue: RecordQueue,
   id: string,
   { now, version }: { readonly now: number; readonly version: string },
   change: (messages: readonly KeptMessage[]) => readonly KeptMessage[],

@@ -17,6 +17,7 @@ import {
   type RecordPage,
   type RecordQuery,
   type RecordWrite,
+  supports,
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Entry, SavedRun } from "../define/saved_run.ts";
@@ -40,8 +41,8 @@ export const FIRST_SWEEP_MS = 600_000;
  * Returns how long an owner must outlast the use of its pages, in milliseconds. Without `atomic`, a worker
  * that has lost the run may still add a page.
  */
-export function lateWritesMs({ capabilities }: Pick<Broker, "capabilities">): number {
-  return capabilities.has("atomic") ? 0 : FIRST_SWEEP_MS;
+export function lateWritesMs(broker: Pick<Broker, "capabilities">): number {
+  return supports(broker, "atomic") ? 0 : FIRST_SWEEP_MS;
 }
 
 /** The value of an owner record. */

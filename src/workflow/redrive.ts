@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue, PeekedJob } from "../broker.ts";
+import { type BrokerQueue, offers, type PeekedJob } from "../broker.ts";
 import { readSaved } from "../define/saved.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
 import { listAsReady } from "../run_list/outside_changes.ts";
@@ -107,7 +107,7 @@ export async function redriveByIds(
 }
 
 function mayHaveRuns({ queue, isWorkflow }: ControlTarget): boolean {
-  return isWorkflow !== false && queue.signal !== undefined;
+  return isWorkflow !== false && offers(queue, "signal");
 }
 
 function runIn(job: PeekedJob): RunDetails | undefined {

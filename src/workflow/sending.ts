@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal } from "../broker.ts";
+import { type Broker, type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal, supports } from "../broker.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import { changeSaved } from "../define/saved.ts";
 import { encodeValue } from "../define/values.ts";
@@ -90,7 +90,7 @@ export async function sendMessage(
     throw new InvalidOptionError(`${what}: start and keep exclude each other. Leave one out`);
   if (to.isWorkflow === false)
     throw new NotSupportedError(`${what}: queue ${to.name} has a plain handler. Use a workflow, or a signal`);
-  if (!broker.capabilities.has("commit"))
+  if (!supports(broker, "commit"))
     throw new NotSupportedError(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Delivery, JobState, Verdict } from "../broker.ts";
+import { type Delivery, type JobState, supports, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Saved } from "../define/saved.ts";
 import type { Listing } from "../define/saved_run.ts";
@@ -51,7 +51,7 @@ export class RunStore implements Work {
     this.outbox = new Outbox(context, delivery);
     this.text = new RunText(saved, delivery.saved, {
       jobId: delivery.id,
-      canAppend: broker.capabilities.has("append") && broker.capabilities.has("verdictAppend"),
+      canAppend: supports(broker, "append") && supports(broker, "verdictAppend"),
       roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
       now: () => Math.floor(platform.wallNow()),
       randomId: () => platform.randomId(),

@@ -9,9 +9,10 @@
 import {
   type BrokerQueue,
   type ClearedState,
-  hasRecords,
+  offers,
   type QueueRecord,
   type RecordPage,
+  type RecordQueue,
 } from "../broker.ts";
 import type { LogSink } from "../define/log.ts";
 import { readSaved } from "../define/saved.ts";
@@ -40,7 +41,7 @@ const MOST_OWNERS = 20;
 const SPREAD_MS = 1_000;
 
 export interface SweepDeps {
-  readonly queue: Required<BrokerQueue>;
+  readonly queue: RecordQueue;
   readonly send: Send;
   /** Unix milliseconds. */
   readonly now: number;
@@ -122,15 +123,15 @@ export async function afterClear(target: ControlTarget, states: readonly Cleared
 
 /** Has the queue's workers look for the jobs of all pages now. */
 export async function sweepGone(queue: BrokerQueue): Promise<void> {
-  // Without an index, each lookup would search the queue. The owners come due by themselves.
-  if (!hasRecords(queue) || queue.lacksJobIndex) return;
+  // Without an index, each lookup would search the queue. Workers sweep the records when they are due.
+  if (!offers(queue, "records") || !offers(queue, "jobIndex")) return;
   for (let after: string | undefined = OWNERS.after; after !== undefined; ) {
-    const page = (await queue.readRecords?.({ kind: "range", ...OWNERS, after })) as RecordPage;
+    const page = await queue.readRecords({ kind: "range", ...OWNERS, after });
     const writes = page.records.flatMap((record) => {
       const owner = readOwner(record);
       return owner.wasMissed || owner.isArriving ? [] : ownerWrite(record, owner, 0);
     });
-    if (writes.length > 0 && !(await queue.writeRecords?.(writes, []))) continue;
+    if (writes.length > 0 && !(await queue.writeRecords(writes, []))) continue;
     after = page.hasMore ? page.records.at(-1)?.name : undefined;
   }
 }

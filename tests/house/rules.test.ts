@@ -277,6 +277,13 @@ describe("the core uses the Platform port only", () => {
   });
 });
 
+test("the core asks only port/capabilities.ts what a store supports", () => {
+  const reads = /\.capabilities\b|\bcapabilities\.|\blacks(Records|JobIndex)\b(?!\?:)/;
+  const readers = sources.filter(({ path, code }) => room(path) === "src" && reads.test(code));
+  // The route for moves sends the whole list to the command line.
+  expect(readers.map(({ path }) => path).sort()).toEqual(["src/http/move.ts", "src/port/capabilities.ts"]);
+});
+
 describe("tidiness", () => {
   test("no test is skipped, focused, left to do or retried", () => {
     const pattern = /\b(describe|test|it)\.(skip|only|todo|failing|if|skipIf|todoIf)\b|\bretry:\s*[1-9]/;

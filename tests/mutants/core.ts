@@ -583,7 +583,7 @@ export const CORE: readonly Mutant[] = [
     name: "no-repeat-without-dedupe",
     loses: "where a second copy would count, nothing is enqueued again",
     file: "src/enqueue/requests.ts",
-    search: `overloaded || !broker.capabilities.has("dedupe");`,
+    search: `overloaded || !supports(broker, "dedupe");`,
     replace: "overloaded;",
     tests: ["tests/unit/producer.test.ts"],
   },

@@ -6,7 +6,8 @@
 
 import type { Broker, BrokerQueue, JobState, NewJob, PeekedJob } from "../../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
-import { NotSupportedError } from "../../errors.ts";
+import { notSupported } from "../../errors.ts";
+import { supports } from "../../port/capabilities.ts";
 import { detailsOf, type ScheduleDetails } from "../details.ts";
 import { toDueJob } from "../entry.ts";
 import type { StorePlatform } from "../store.ts";
@@ -41,15 +42,10 @@ export function toScheduleJob(
   };
 }
 
-/** The capabilities that a broker needs to keep schedules. */
-export const SCHEDULES_NEED = ["followUps", "unique", "delay"] as const;
-
 /** @throws {NotSupportedError} if the broker cannot keep schedules. */
-export function assertSchedules({ name, capabilities }: Pick<Broker, "name" | "capabilities">): void {
-  if (SCHEDULES_NEED.every((one) => capabilities.has(one))) return;
-  throw new NotSupportedError(
-    `The ${name} broker does not support schedules. Enqueue the jobs from a cron, or use another broker`,
-  );
+export function assertSchedules(broker: Pick<Broker, "name" | "capabilities">): void {
+  if (!supports(broker, "followUps") || !supports(broker, "unique") || !supports(broker, "delay"))
+    throw notSupported(broker, "schedules", "Enqueue the jobs from a cron, or use another broker");
 }
 
 /** The most jobs of a state that are searched for schedules. Schedules come first among the ready ones. */
