@@ -177,10 +177,12 @@ describe("the other samples run", () => {
   for (const page of pages) {
     for (const [index, block] of page.blocks.entries()) {
       const { language, body, output } = block;
-      // tests/bundlers/guides.test.ts runs the guides for Deno's hosts.
-      const isForDeno = page.path.startsWith("docs/guides/") && /\bDeno\./.test(body);
-      const needsServer = WITH_SERVER.some((url) => body.includes(url));
-      if (language !== "ts" || output !== undefined || isForDeno || needsServer) continue;
+      // The tests in tests/bundlers run these with Deno and Next.js.
+      const needsHost = page.path.startsWith("docs/guides/") && /\bDeno\.|"@\//.test(body);
+      const hasOwnTest =
+        WITH_SERVER.some((url) => body.includes(url)) ||
+        page.blocks.some((one) => one.language === "sh" && one.body.includes(`node ${block.file}`));
+      if (language !== "ts" || output !== undefined || needsHost || hasOwnTest) continue;
       test(`${page.path}, ${fileOf(block, index)}`, async () => {
         const file = join(folderOf(page), fileOf(block, index));
         if (/"(eddy\/workers|eddy\/runtimes\/workers|cloudflare:workers)"/.test(body))
