@@ -6,12 +6,14 @@
  *
  * @module
  */
-import type { MovedJob, QueueRecord } from "../broker.ts";
-import { type Blocker, PAUSES, type PauseStore, readPauses, wakeAt, writePauses } from "./store.ts";
+import type { BrokerQueue, MovedJob, QueueRecord } from "../broker.ts";
+import { type Blocker, PAUSES, type PauseStore, readPauses, stampOf, wakeAt, writePauses } from "./store.ts";
 
 /** One call handles this many, so that a short drain gets to write. */
 const MOST_WAKES = 4;
 const MOST_REPORTS = 500;
+/** How far from the end of its pause a blocker can be due, in milliseconds. */
+const SLACK_MS = { sameStamp: 600_000, otherStamp: 5_000 } as const;
 
 /** Takes all records that are due. Returns false if another worker is doing the same. */
 export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[]): Promise<boolean> {
@@ -19,8 +21,9 @@ export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[
   if (own.length === 0) return true;
   const reports = own.filter(({ name }) => name !== PAUSES).slice(0, MOST_REPORTS);
   const pauses = await readPauses(store);
-  const texts = [...pauses.blockers.map((one) => JSON.stringify(one)), ...reports.map(({ value }) => value)];
-  const all = new Set([...new Set(texts)].map((text): Blocker => JSON.parse(text)));
+  const listed = [...pauses.blockers, ...reports.map(({ value }): Blocker => JSON.parse(value))];
+  // A job can be put back any number of times. Its last report counts.
+  const all = new Set(new Map(listed.map((one) => [`${one.id} ${one.key} ${one.until}`, one])).values());
   const now = store.platform.wallNow();
   const early = [...all].filter((blocker) => blocker.until > now && wakeAt(pauses, blocker) <= now);
   for (const blocker of early.slice(0, MOST_WAKES)) {
@@ -44,11 +47,12 @@ async function wake({ queue, send }: PauseStore, blocker: Blocker, now: number):
 
 /** Several jobs can have a blocker's id. The right one is due at about the end of the pause. */
 export function isBlocker(
-  job: Pick<MovedJob, "id" | "key" | "dueAt">,
-  { id, key, until }: Blocker,
+  job: Pick<MovedJob, "id" | "key" | "dueAt" | "enqueuedAt" | "attempts" | "saved">,
+  { id, key, until, stamp }: Blocker,
   now: number,
 ): boolean {
   // The delay began when the verdict arrived, and on the broker's clock.
-  const slackMs = 5_000 + (until - now) / 100;
+  const slackMs =
+    SLACK_MS[stampOf(job, job.attempts) === stamp ? "sameStamp" : "otherStamp"] + (until - now) / 100;
   return job.id === id && job.key === key && Math.abs((job.dueAt ?? 0) - until) <= slackMs;
 }

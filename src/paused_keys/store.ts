@@ -4,8 +4,15 @@
  *
  * @module
  */
-import { MAIN_RECORD, type QueueRecord, type RecordQueue, type RecordWrite } from "../broker.ts";
+import {
+  type BrokerQueue,
+  type Delivery,
+  MAIN_RECORD,
+  type QueueRecord,
+  type RecordWrite,
+} from "../broker.ts";
 import type { Platform } from "../platform.ts";
+import { hashOf } from "../util/hash.ts";
 import type { Send } from "../workflow/pages.ts";
 
 /** The name of the record. It also begins the name of each record that reports a new blocker. */
@@ -19,6 +26,8 @@ export interface Blocker {
   readonly id: string;
   readonly key: string;
   readonly until: number;
+  /** See `stampOf`. */
+  readonly stamp: string;
   /** It cannot be found before this time, because another delayed job has its id. */
   hiddenUntil?: number | undefined;
 }
@@ -49,6 +58,14 @@ export function markOf(version: string = ""): string {
 /** True unless the main record is absent, or exists only for its mark. */
 export function isManifest(main: QueueRecord | undefined): main is QueueRecord {
   return main !== undefined && main.version !== markOf(main.version);
+}
+
+/** Returns a text that changes when a job is replaced, uses an attempt or saves something. */
+export function stampOf(
+  { enqueuedAt, saved = "" }: Pick<Delivery, "enqueuedAt" | "saved">,
+  attempts: number,
+): string {
+  return hashOf(`${enqueuedAt} ${attempts} ${saved}`);
 }
 
 /** Returns when to wake a blocker: never, unless its pause was cut short. */

@@ -5,7 +5,7 @@
  */
 import type { BrokerQueue, ClaimReply, RecordQueue, Verdict } from "../broker.ts";
 import { type KnownPauses, type PauseKeyOptions, pauseKey } from "../paused_keys/changes.ts";
-import { type Blocker, markOf, PAUSES, readPauses } from "../paused_keys/store.ts";
+import { type Blocker, markOf, PAUSES, readPauses, stampOf } from "../paused_keys/store.ts";
 import { withDeadline } from "../util/async.ts";
 import type { Send } from "../workflow/pages.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
@@ -74,8 +74,8 @@ export class KeyGate {
     state.taken -= jobs.length;
     const blocked = new Set<string>();
     for (const job of jobs) {
-      const { id, key = "" } = job.delivery;
-      const blocker = { id, key, until: ends.get(key) as number };
+      const { id, key = "", attempt } = job.delivery;
+      const blocker = { id, key, until: ends.get(key) as number, stamp: stampOf(job.delivery, attempt - 1) };
       state.addVerdict(
         job,
         blocked.has(key) ? BACK_IN_LINE : blocking(blocker, platform.randomId(), wallNow),

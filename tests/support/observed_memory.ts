@@ -10,9 +10,11 @@ import { type Broker, Producer } from "../../src/mod.ts";
 
 export class ObservedMemory {
   readonly platform: SimulatedPlatform = new SimulatedPlatform();
+  /** How far the broker's clock is ahead of the platform's, in milliseconds. */
+  aheadMs = 0;
   readonly engine: MemoryBroker = new MemoryBroker({
     now: () => this.platform.now(),
-    wallNow: () => this.platform.wallNow(),
+    wallNow: () => this.platform.wallNow() + this.aheadMs,
   });
   /** Its calls are not observed. */
   readonly producer: Producer = new Producer({ broker: this.engine, platform: this.platform });

@@ -250,6 +250,47 @@ test("a resume finds a job that shares its id with another delayed one", async (
   expect(s.ran).toEqual(["a1", "a1", "a2"]);
 });
 
+test.each([-60_000, 60_000])("a resume counts at once if the store's clock differs by %d ms", async (ms) => {
+  const s = new Setup();
+  s.aheadMs = ms;
+  const producer = new Producer({ broker: s.broker, platform: s.platform });
+  await producer.pauseKey(calls, "a", { for: "10m" });
+  await s.add("a", 2);
+  await s.start();
+  await s.platform.pass(1_000);
+  await producer.resumeKey(calls, "a");
+  await s.platform.pass(1_000);
+  expect([s.ran, await s.recordNames()]).toEqual([["a0", "a1"], []]);
+});
+
+test("a resume counts at once if the store was down while a job was put back", async () => {
+  const s = new Setup();
+  await s.producer.pauseKey(calls, "a", { for: "2m" });
+  await s.add("a", 2);
+  s.before = (method) => {
+    if (method === "exchange" && s.calls.includes("readRecords") && s.platform.now() < 15_000)
+      throw new BrokerError("memory", method, "down");
+  };
+  await s.start();
+  await s.platform.pass(20_000);
+  await s.producer.resumeKey(calls, "a");
+  await s.platform.pass(1_000);
+  expect(s.ran).toEqual(["a0", "a1"]);
+});
+
+test("a resume does not shorten the delay that a job got after its pause", async () => {
+  const s = new Setup();
+  await s.producer.pauseKey(calls, "a", { for: "2m" });
+  await s.producer.enqueue(calls, 1, { key: "a", id: "x" });
+  await s.start(s.define({ maxAttempts: 2 }, (job) => job.retry({ delayMs: 60_000 })));
+  await s.platform.pass(1_000);
+  s.before = (method) => method === "find" && s.platform.sleep(1_000);
+  await s.producer.resumeKey(calls, "a");
+  await s.producer.runNow(calls, "x");
+  await s.platform.pass(59_000);
+  expect(s.ran).toEqual(["a1"]);
+});
+
 test("a batch has no job of a paused key, and its jobs can pause theirs together", async () => {
   const s = new Setup();
   await s.producer.pauseKey(calls, "a");
