@@ -18,8 +18,6 @@ type KeyGateDeps = HandlerRunnerDeps & { readonly queue: BrokerQueue };
 export class KeyGate {
   readonly #deps: KeyGateDeps;
   #known: KnownPauses = NONE;
-  /** Handlers pause one after the other, because their writes would conflict. */
-  #lastPause: Promise<unknown> | undefined;
 
   constructor(deps: KeyGateDeps) {
     this.#deps = deps;
@@ -42,20 +40,15 @@ export class KeyGate {
   }
 
   /** See {@linkcode JobContext.pauseKey}. */
-  pause(key: string, options: PauseKeyOptions, countRequest: () => void): Promise<void> {
+  async pause(key: string, options: PauseKeyOptions, countRequest: () => void): Promise<void> {
     const { queue, platform, context, changed } = this.#deps;
     const send: Send = (verb, call) => {
       countRequest();
       return this.#send(verb, call);
     };
-    const pause = async (): Promise<void> => {
-      this.#known = await pauseKey({ broker: context.broker, queue, platform, send }, key, options);
-      this.putBack(platform.now());
-      changed();
-    };
-    const paused = this.#lastPause?.then(pause, pause) ?? pause();
-    this.#lastPause = paused;
-    return paused;
+    this.#known = await pauseKey({ broker: context.broker, queue, platform, send }, key, options);
+    this.putBack(platform.now());
+    changed();
   }
 
   /**

@@ -291,6 +291,33 @@ test("a resume does not shorten the delay that a job got after its pause", async
   expect(s.ran).toEqual(["a1"]);
 });
 
+test("changes that are made together share their requests", async () => {
+  const s = new Setup();
+  const producer = new Producer({ broker: s.broker, platform: s.platform });
+  const requests = (): number => s.calls.splice(0).filter((call) => call.endsWith("Records")).length;
+  const keys = numbers(1_002).map(String);
+  const outcomes = await Promise.allSettled(keys.map((key) => producer.pauseKey(calls, key)));
+  expect(keys.filter((_, at) => outcomes[at]?.status === "rejected")).toEqual(["1000", "1001"]);
+  expect(requests()).toBeLessThanOrEqual(4);
+  await Promise.all(keys.slice(1).map((key) => producer.resumeKey(calls, key)));
+  expect(requests()).toBeLessThanOrEqual(4);
+  expect(await producer.pausedKeys(calls)).toEqual([{ key: "0" }]);
+});
+
+test("a failed write fails its changes, and not the next ones", async () => {
+  const s = new Setup();
+  const producer = new Producer({ broker: s.broker, platform: s.platform });
+  let next: Promise<void> | undefined;
+  s.before = (method) => {
+    if (method !== "writeRecords" || next !== undefined) return;
+    next = producer.pauseKey(calls, "b");
+    throw new BrokerError("memory", method, "down");
+  };
+  await expect(producer.pauseKey(calls, "a")).rejects.toThrow("down");
+  await next;
+  expect(await producer.pausedKeys(calls)).toEqual([{ key: "b" }]);
+});
+
 test("a batch has no job of a paused key, and its jobs can pause theirs together", async () => {
   const s = new Setup();
   await s.producer.pauseKey(calls, "a");
