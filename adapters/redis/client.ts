@@ -22,6 +22,8 @@ export interface RedisClient {
   readonly origin: string;
   /** The word in messages for whoever has the permissions. */
   readonly login: "token" | "user";
+  /** Returns the address of the current primary, if that can change. */
+  primary?(): string | undefined;
   /** Runs a Lua script. */
   run(verb: string, text: string, keys: string[], args: string[]): Promise<unknown>;
   /** Sends one command. */

@@ -112,6 +112,8 @@ export class RedisQueue implements BrokerQueue {
   /** Set once the guard objected: the handle serves nothing any more. */
   #refused: BrokerRefusedError | undefined;
   #evictedBefore = 0;
+  /** The primary that has counted those evictions. */
+  #countedBy: string | undefined;
   #verifiedAt = 0;
 
   constructor(name: string, settings: QueueSettings, connection: Connection) {
@@ -531,6 +533,9 @@ export class RedisQueue implements BrokerQueue {
 
   #judge(verb: string, signs: EvictionInfo): void {
     if (this.#connection.options.onEvictions === "ignore") return;
+    const primary = this.#client.primary?.();
+    if (primary !== this.#countedBy) this.#evictedBefore = signs.evicted ?? 0;
+    this.#countedBy = primary;
     const why = evictionProblem(signs, this.#evictedBefore);
     if (why !== undefined) this.#refuse(verb, why);
     const unknown = [];

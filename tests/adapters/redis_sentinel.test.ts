@@ -94,3 +94,26 @@ test("a queue that the replica never had is reported as lost", async () => {
   await until("it has taken over", async () => (await send(replica, "ROLE")).startsWith("master"));
   await expect(handle.sizes!()).rejects.toThrow("jobs may be lost");
 });
+
+test("keys that the new primary evicted long ago do not stop a worker", async () => {
+  const [primary, replica] = await group.pair();
+  await send(primary, "SET cached 1");
+  await caughtUp(primary, replica);
+  await send(replica, "CONFIG SET replica-ignore-maxmemory no");
+  await send(replica, "CONFIG SET maxmemory-policy allkeys-lru");
+  await send(replica, "CONFIG SET maxmemory 1");
+  await until("it has evicted a key", async () => /evicted_keys:1/.test(await send(replica, "INFO stats")));
+  await send(replica, "CONFIG SET maxmemory 0");
+  await send(replica, "CONFIG SET maxmemory-policy noeviction");
+
+  const options = { url: group.url, onWarning: () => {}, verifyEveryMs: 1 };
+  const handle = stack.adopt(new RedisTcpBroker(options), (one) => one.close()).queue("mail", LONG);
+  const claim = () => handle.claim({ leaseId: crypto.randomUUID(), max: 1, waitMs: 0 });
+  await handle.open();
+  await group.failOver();
+  await handle.sizes!();
+  await handle.enqueue("a", job("a"));
+  expect((await claim()).deliveries).toHaveLength(1);
+  await send(replica, "CONFIG SET maxmemory-policy allkeys-lru");
+  await expect(claim()).rejects.toThrow("maxmemory-policy is allkeys-lru");
+});

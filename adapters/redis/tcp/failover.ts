@@ -83,6 +83,7 @@ export class FailoverTransport implements Transport {
     const client: RedisClient = {
       origin: this.#endpoint.origin,
       login: "user",
+      primary: () => this.#primary?.origin,
       run: (verb, ...script) => send(verb, (primary) => primary.run(verb, ...script)),
       command: (verb, name, ...args) =>
         send(verb, (primary, transport) => {
