@@ -11,6 +11,7 @@ import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from
 import { BrokerError } from "../errors.ts";
 import { DRAIN_COUNTS, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
+import { withDeadline } from "../util/async.ts";
 import type { Admit } from "./admission.ts";
 import { listenerIn, logIn } from "./definition.ts";
 
@@ -21,6 +22,8 @@ const ENDS: readonly DrainEnd[] = ["signal", "time", "requests", "jobs", "limits
 const USED_UP: readonly DrainEnd[] = ENDS.slice(0, 4);
 /** A turn needs requests to check its partition, to open a queue, and to claim and settle a job. */
 const LEAST_REQUESTS = 12;
+/** A check that fails reports no requests. It may have opened a queue and read a record, with a script for each. */
+const FAILED_CHECK_REQUESTS = 4;
 
 /**
  * Calls `run` for each partition that the budget has room for, and adds up the reports.
@@ -40,6 +43,7 @@ export async function drainPartitions(
     Number.isFinite,
   );
   const startedAt = platform.now();
+  const leftMs = (): number => Math.floor((budget?.maxMs ?? limits.wallMs) - (platform.now() - startedAt));
   const reports: DrainReport[] = [];
   const failures: unknown[] = [];
   let requests = 0;
@@ -47,9 +51,10 @@ export async function drainPartitions(
 
   const drain = async (
     name: string,
+    checkedInMs: number,
     ...[definition, deps, host]: Parameters<Drain>
   ): Promise<DrainReport> => {
-    const { maxRequests = deps.platform.limits.requests } = deps.budget ?? {};
+    const { maxRequests = deps.platform.limits.requests, maxMs } = deps.budget ?? {};
     const spent =
       takesTurns && requests + reports.length > 0
         ? { ms: platform.now() - startedAt, requests, jobs: sum(reports, "jobs") }
@@ -60,6 +65,8 @@ export async function drainPartitions(
       const own = {
         log: logIn(name, deps.log ?? deps.platform.log ?? (() => {})),
         on: deps.on && listenerIn(name, deps.on),
+        ...(maxMs &&
+          spent === NOTHING_SPENT && { budget: { ...deps.budget, maxMs: Math.max(1, maxMs - checkedInMs) } }),
       };
       report = await hostedDrain(definition, { ...deps, ...own }, { ...host, spent });
       reports.push(report);
@@ -72,14 +79,23 @@ export async function drainPartitions(
   };
   const take = async (name: string): Promise<void> => {
     try {
-      const checkedWith = await admit(name);
+      const checking = admit(name).catch((error) => {
+        if (error instanceof BrokerError) requests += FAILED_CHECK_REQUESTS;
+        throw error;
+      });
+      const ms = leftMs();
+      const checkedWith = await (ms < Infinity
+        ? withDeadline(platform, ms, "partition's", "open", checking)
+        : checking);
       requests += checkedWith;
-      await run(name, (...args) => drain(name, ...args));
+      const checkedInMs = Math.floor(platform.now() - startedAt);
+      await run(name, (...args) => drain(name, checkedInMs, ...args));
     } catch (error) {
       // The rest of a budget may be too small to open the queues.
       if (error instanceof RangeError && takesTurns && reports.length > 0) usedUp = "requests";
       else failures.push(inPartition(name, error));
     }
+    if (leftMs() <= 0) usedUp ??= "time";
   };
 
   const waiting = [...names];

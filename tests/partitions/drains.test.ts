@@ -1,0 +1,88 @@
+/** The budget of a drain beside partitions that are down or slow, on the simulated clock. */
+import { expect, test } from "bun:test";
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
+import { MemoryBroker } from "../../adapters/memory.ts";
+import { SimulatedPlatform } from "../../runtimes/simulated.ts";
+import type { BudgetOptions } from "../../src/drain/drain.ts";
+import { type Broker, BrokerError, defineWorker, Producer, queue } from "../../src/mod.ts";
+import { admission } from "../../src/partitions/admission.ts";
+import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
+import { PartitionList } from "../../src/partitions/list.ts";
+
+const mails = queue<number>("mails");
+const list = new PartitionList(["a", "b", "c", "d"]);
+
+/** Drains a backlog in each partition. A request to any but `a` first calls `before`. */
+async function drainBeside(
+  seed: number,
+  budget: BudgetOptions,
+  before: (platform: SimulatedPlatform) => Promise<void>,
+) {
+  const platform = new SimulatedPlatform({ seed });
+  let hasBegun = false;
+  let jobs = 0;
+  const brokers = new Map(
+    list.names.map((name): [string, Broker] => {
+      const engine = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
+      const around = async <T>(_: string, call: () => T): Promise<Awaited<T>> => {
+        if (hasBegun) broker.requests += 1;
+        if (hasBegun && name !== "a") await before(platform);
+        return await call();
+      };
+      const broker = {
+        name: engine.name,
+        capabilities: engine.capabilities,
+        requests: 0,
+        queue: (...args: Parameters<Broker["queue"]>) => wrapQueue(engine.queue(...args), () => ({}), around),
+        close: async () => {},
+      };
+      return [name, broker];
+    }),
+  );
+  const newProcess = () =>
+    admission(
+      list,
+      (name, work) => work(brokers.get(name)!),
+      () => {},
+    );
+  await newProcess()("a");
+  for (const broker of brokers.values())
+    await new Producer({ broker, platform }).enqueueMany(mails, Array(500).fill({ body: 1 }));
+  hasBegun = true;
+  const handler = mails.handle(
+    async () => {
+      jobs += 1;
+      await platform.sleep(100);
+    },
+    { prefetch: 1 },
+  );
+  const definition = defineWorker({ queues: [handler], log: () => {} });
+  const run = (name: string, drain: Drain) =>
+    drain(definition, { broker: brokers.get(name)!, platform, budget }, {});
+  await platform.run(drainPartitions(list.names, newProcess(), run, platform, budget).catch(() => {}));
+  const requests = [...brokers.values()].reduce((sum, broker) => sum + broker.requests, 0);
+  return { jobs, requests, ms: platform.now() };
+}
+
+const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
+
+test("the requests to partitions that are down count", async () => {
+  for (const seed of SEEDS) {
+    const down = () => Promise.reject(new BrokerError("memory", "open", "down"));
+    const { jobs, requests } = await drainBeside(seed, { maxRequests: 50 }, down);
+    expect(jobs).toBeGreaterThan(0);
+    expect(requests).toBeLessThanOrEqual(50);
+  }
+});
+
+test.each([
+  [{ maxMs: 3_000 }, 5_000],
+  [{ maxMs: 3_000 }, 900],
+  [{ maxMs: 3_000, maxJobs: 1_000 }, 5_000],
+  [{ maxMs: 3_000, maxJobs: 1_000 }, 900],
+])("a drain keeps to %j if partitions answer after %d ms", async (budget, answerMs) => {
+  for (const seed of SEEDS) {
+    const { ms } = await drainBeside(seed, budget, (platform) => platform.sleep(answerMs));
+    expect(ms).toBeLessThanOrEqual(3_000);
+  }
+});
