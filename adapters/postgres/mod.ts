@@ -193,10 +193,21 @@ export class PostgresBroker implements Broker {
   }
 
   async close(): Promise<void> {
-    await this.#connection.close();
+    await briefly(this.#connection.close());
     const { client, endsClient } = this.#options;
-    if (endsClient) await (client as unknown as { end(): unknown }).end();
+    // The clients that are functions take a time, after which they drop their connections.
+    const limit = typeof client === "function" ? [{ timeout: CLOSE_MS / 1_000 }] : [];
+    if (endsClient) await briefly((client as unknown as { end(...limit: object[]): unknown }).end(...limit));
   }
+}
+
+/** How long each step of a close waits for a server that does not answer, in milliseconds. */
+const CLOSE_MS = 5_000;
+
+async function briefly(work: unknown): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const timer = setTimeout(resolve, CLOSE_MS);
+  await Promise.race([work, promise]).finally(() => clearTimeout(timer));
 }
 
 const FIELDS: ReadonlySet<string> = new Set<keyof PostgresBrokerOptions>([
