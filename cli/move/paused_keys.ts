@@ -5,7 +5,7 @@
  */
 import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../../src/broker.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
-import { isBlocker } from "../../src/paused_keys/blockers.ts";
+import { isBlocker, wake } from "../../src/paused_keys/blockers.ts";
 import {
   type Blocker,
   PAUSES,
@@ -27,6 +27,12 @@ export async function copyPauses({ source, target }: MovingQueue, platform: Plat
   return ends;
 }
 
+/** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
+export async function wakeBlockers(source: BrokerQueue, platform: Platform): Promise<void> {
+  for (const blocker of await blockersOf(source, platform))
+    await wake(storeOf(source, platform), blocker, platform.wallNow());
+}
+
 /** Call after the last job has moved. Otherwise a later move would pause these keys again. */
 export function dropPauses(source: BrokerQueue, platform: Platform, ends: Ends): Promise<void> {
   return change(storeOf(source, platform), ends, (all, key) => all.delete(key));
@@ -38,7 +44,16 @@ export async function unblocked(
   platform: Platform,
   jobs: readonly MovedJob[],
 ): Promise<readonly MovedJob[]> {
-  if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  if (!hasRecords(source) || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  const blockers = await blockersOf(source, platform);
+  const now = platform.wallNow();
+  return jobs.map((job) => {
+    const { dueAt: _, ...ready } = job;
+    return blockers.some((blocker) => isBlocker(job, blocker, now)) ? ready : job;
+  });
+}
+
+async function blockersOf(source: BrokerQueue, platform: Platform): Promise<Blocker[]> {
   // A blocker goes from its report into the record of the pauses, so the reports are read first.
   const reported: Blocker[] = [];
   for (let after: string | undefined = PAUSES; after !== undefined; ) {
@@ -46,12 +61,7 @@ export async function unblocked(
     reported.push(...page.records.map(({ value }) => JSON.parse(value)));
     after = page.hasMore ? page.records.at(-1)?.name : undefined;
   }
-  const blockers = [...reported, ...(await readPauses(storeOf(source, platform))).blockers];
-  const now = platform.wallNow();
-  return jobs.map((job) => {
-    const { dueAt: _, ...ready } = job;
-    return blockers.some((blocker) => isBlocker(job, blocker, now)) ? ready : job;
-  });
+  return [...reported, ...(await readPauses(storeOf(source, platform))).blockers];
 }
 
 async function change(

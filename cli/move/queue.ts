@@ -23,7 +23,7 @@ import { offered } from "../queues.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
-import { copyPauses, dropPauses, unblocked } from "./paused_keys.ts";
+import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
 import { sameBroker } from "./same_broker.ts";
 import { WorkerBroker } from "./worker_broker.ts";
@@ -75,6 +75,7 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
   // The pages of one batch may take longer than the pause lasts.
   const paged = { target, source: keepingPaused(source, families) };
   await families.keepPaused();
+  if (pauses.size > 0) await wakeBlockers(paged.source, platform);
   for (let batch = await moveOut(size); batch; batch = await moveOut(size, batch.id)) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job) || !offers(source, "records"));
     if (jobs.length < batch.jobs.length) {

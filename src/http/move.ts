@@ -20,6 +20,7 @@ export const MOVE_VERBS = [
   "peek",
   "find",
   "cancel",
+  "runNow",
   "signal",
   "pause",
   "resume",

@@ -35,7 +35,11 @@ export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[
 }
 
 /** Wakes the blocker if it is still there. If another job with its id hides it, returns when to try again. */
-async function wake({ queue, send }: PauseStore, blocker: Blocker, now: number): Promise<number | undefined> {
+export async function wake(
+  { queue, send }: PauseStore,
+  blocker: Blocker,
+  now: number,
+): Promise<number | undefined> {
   const { id } = blocker;
   for (;;) {
     const job = await send("find", () => queue.find(id, ["delayed"]));
