@@ -29,6 +29,7 @@ export async function copyPauses({ source, target }: MovingQueue, platform: Plat
 
 /** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
 export async function wakeBlockers(source: BrokerQueue, platform: Platform): Promise<void> {
+  if (!offers(source, "records")) return;
   for (const blocker of await blockersOf(source, platform))
     await wake(storeOf(source, platform), blocker, platform.wallNow());
 }
@@ -44,7 +45,7 @@ export async function unblocked(
   platform: Platform,
   jobs: readonly MovedJob[],
 ): Promise<readonly MovedJob[]> {
-  if (!hasRecords(source) || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
   const blockers = await blockersOf(source, platform);
   const now = platform.wallNow();
   return jobs.map((job) => {
@@ -53,7 +54,7 @@ export async function unblocked(
   });
 }
 
-async function blockersOf(source: BrokerQueue, platform: Platform): Promise<Blocker[]> {
+async function blockersOf(source: RecordQueue, platform: Platform): Promise<Blocker[]> {
   // A blocker goes from its report into the record of the pauses, so the reports are read first.
   const reported: Blocker[] = [];
   for (let after: string | undefined = PAUSES; after !== undefined; ) {

@@ -30,7 +30,7 @@ export interface Started {
 /** @param appOf creates the app of one partition. Undefined without HTTP. */
 export async function startInPartitions(
   { list, names, admit, open }: OpenPartitions,
-  deps: WorkersDeps,
+  deps: Omit<WorkersDeps, "admit">,
   events: EventLog,
   appOf: AppOf | undefined,
 ): Promise<Started> {
@@ -50,7 +50,6 @@ export async function startInPartitions(
   const running = await startWorkers(
     names,
     async (name) => {
-      await admit(name);
       const { broker, definition, log } = served.get(name) as Served;
       const on = events.in(name).listener;
       const worker = await startWorker(definition, { broker, platform: deps.platform, log, on });
@@ -59,7 +58,7 @@ export async function startInPartitions(
       apps.delete(name);
       return worker;
     },
-    deps,
+    { ...deps, admit },
   );
   if (appOf === undefined) return { running };
   const answer = async (name: string, request: Request): Promise<Response> => {

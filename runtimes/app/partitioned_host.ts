@@ -80,14 +80,13 @@ export function partitionedHost<Own extends Host>(
       async start(options?: StartOptions) {
         const definition = settings.worker(base.env);
         const on = options?.on;
-        const start = async (name: string) => {
-          await admit(name);
-          return await hostOf(name).start({ on: typeof on === "function" ? listenerIn(name, on) : on });
-        };
+        const start = (name: string) =>
+          hostOf(name).start({ on: typeof on === "function" ? listenerIn(name, on) : on });
         const log = definition.log ?? consoleLog;
         closing ??= new AbortController();
         const starting = startWorkers(names, start, {
           definition,
+          admit,
           platform: base.platform(),
           log,
           signal: closing.signal,

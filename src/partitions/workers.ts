@@ -10,10 +10,12 @@ import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep } from "../util/async.ts";
 import { Events } from "../worker/events.ts";
 import type { RunningWorker } from "../worker/worker.ts";
+import type { Admit } from "./admission.ts";
 import { listenerIn } from "./definition.ts";
 
 export interface WorkersDeps {
   readonly definition: WorkerDefinition;
+  readonly admit: Admit;
   readonly platform: Platform;
   readonly log: LogSink;
   /** True to keep trying even if no partition can be reached at the start. */
@@ -29,7 +31,7 @@ export interface WorkersDeps {
 export async function startWorkers(
   names: readonly string[],
   start: (name: string) => Promise<RunningWorker>,
-  { definition, platform, log, waits = false, signal }: WorkersDeps,
+  { definition, admit, platform, log, waits = false, signal }: WorkersDeps,
 ): Promise<RunningWorker> {
   const running = new Map<string, RunningWorker>();
   const events = new Events();
@@ -44,6 +46,8 @@ export async function startWorkers(
   const keepRunning = async (partition: string, index: number): Promise<void> => {
     for (let failures = 1; !stopping.signal.aborted; failures += 1) {
       try {
+        await admit(partition);
+        if (stopping.signal.aborted) break;
         const worker = await start(partition);
         running.set(partition, worker);
         worker.on(listenerIn(partition, (event) => events.emit(event)));

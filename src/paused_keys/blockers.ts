@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { BrokerQueue, MovedJob, QueueRecord } from "../broker.ts";
+import type { MovedJob, QueueRecord } from "../broker.ts";
 import { type Blocker, PAUSES, type PauseStore, readPauses, stampOf, wakeAt, writePauses } from "./store.ts";
 
 /** One call handles this many, so that a short drain gets to write. */

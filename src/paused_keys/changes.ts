@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, hasRecords } from "../broker.ts";
+import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import { ID } from "../enqueue/new_jobs.ts";
 import { BrokerError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { shownId, storedId } from "../names.ts";

@@ -5,10 +5,10 @@
  * @module
  */
 import {
-  type BrokerQueue,
   type Delivery,
   MAIN_RECORD,
   type QueueRecord,
+  type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
 import type { Platform } from "../platform.ts";

@@ -19,7 +19,13 @@ export function withDeadline<T>(
 ): Promise<T> {
   return new Promise<T>((resolve, reject) => {
     const cancel = platform.setTimer(ms, () => {
-      reject(new BrokerError(broker, verb, `The ${broker} broker did not answer ${verb} within ${ms} ms`));
+      reject(
+        new BrokerError(
+          broker,
+          verb,
+          `The ${broker} broker did not answer ${verb} within ${Math.max(0, Math.round(ms))} ms`,
+        ),
+      );
     });
     work.then(
       (value) => {
