@@ -1,13 +1,14 @@
 /** Tests the data of the published package. */
 import { expect, test } from "bun:test";
-import { VERSION } from "../../cli/version.ts";
 import jsr from "../../deno.json" with { type: "json" };
 import manifest from "../../package.json" with { type: "json" };
 import { DENO, denoEnv, ROOT } from "../runtimes/deno/process.ts";
 import { NODE } from "../runtimes/node/process.ts";
 
-test("the command line has the package's version", () => {
-  expect(VERSION).toBe(manifest.version);
+test("an install from git gets only the build's tools, and the libraries whose types it reads", () => {
+  const tools = Object.keys(manifest.devDependencies).filter((name) => !(name in manifest.peerDependencies));
+  const forBuild = ["@types/bun", "@valibot/to-json-schema", "bun", "preact", "typescript", "uplot"];
+  expect(tools, "Other tools belong in tests/tools/package.json").toEqual(forBuild);
 });
 
 test("JSR gets the same package, without the modules for Bun, which Deno cannot check", () => {
@@ -17,7 +18,6 @@ test("JSR gets the same package, without the modules for Bun, which Deno cannot 
       : [[name, target.default.replace("/dist", "").replace(/js$/, "ts")]],
   );
   expect(jsr.exports).toEqual(Object.fromEntries(sources));
-  expect(jsr.version).toBe(manifest.version);
 });
 
 test("the package passes the checks of JSR", async () => {

@@ -190,6 +190,9 @@ describe("imports", () => {
     const declared = new Set([
       ...Object.keys(manifest.dependencies),
       ...Object.keys(manifest.devDependencies),
+      ...Object.keys(
+        JSON.parse(readFileSync(join(ROOT, "tests/tools/package.json"), "utf8")).devDependencies,
+      ),
     ]);
     const used = new Set<string>();
     for (const source of sources) {

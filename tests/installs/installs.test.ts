@@ -7,10 +7,9 @@ import { VERSION } from "../../cli/version.ts";
 import { scratch } from "../cli/process.ts";
 import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 
-/** From git, npm and pnpm install all development dependencies. Those for tests would take minutes. */
-const FOR_BUILD = /^(bun|@types\/bun|@valibot\/.+|preact|typescript|uplot)$/;
 const LIMIT_MS = 600_000;
 const PACKED = `eddy-${VERSION}.tgz`;
+const TOOLS = "tests/tools/package.json";
 const env = cleanEnv({
   PATH: `${import.meta.dir}/node_modules/.bin:${ROOT}/node_modules/.bin:${process.env.PATH}`,
   npm_config_prefer_offline: "true",
@@ -41,10 +40,10 @@ beforeAll(async () => {
   for (const path of (await sh("git ls-files --cached --others --exclude-standard", ROOT)).split("\n")) {
     if (await Bun.file(`${ROOT}/${path}`).exists()) await cp(`${ROOT}/${path}`, repository.file(path));
   }
-  const manifest = await Bun.file(`${ROOT}/package.json`).json();
-  for (const name of Object.keys(manifest.devDependencies))
-    if (!FOR_BUILD.test(name)) delete manifest.devDependencies[name];
-  await Bun.write(repository.file("package.json"), JSON.stringify(manifest));
+  // This makes each command fail that installs the test tools.
+  const tools = await Bun.file(repository.file(TOOLS)).json();
+  tools.scripts = { install: "echo The test tools were installed && exit 1" };
+  await Bun.write(repository.file(TOOLS), JSON.stringify(tools));
   await sh("git init && git add . && git -c user.name=test -c user.email= commit -m test", repository.path);
   gitUrl = `git+file://${repository.path}#${await sh("git rev-parse HEAD", repository.path)}`;
   await symlink(`${ROOT}/node_modules`, repository.file("node_modules"));
@@ -55,6 +54,19 @@ afterAll(() => repository[Symbol.asyncDispose]());
 test("the page has two commands for each package manager", () => {
   expect(commands).toHaveLength(6);
 });
+
+test(
+  "a project's `npm ci` builds Eddy from git without the test tools",
+  async () => {
+    await using project = await scratch();
+    await Bun.write(project.file("package.json"), "{}");
+    await sh(`npm install ${gitUrl}`, project.path);
+    // npm would otherwise take the package that it has just built.
+    await sh(`npm ci --cache '${project.file("cache")}'`, project.path);
+    expect(await sh("node_modules/.bin/eddy --version", project.path)).toBe(VERSION);
+  },
+  LIMIT_MS,
+);
 
 test.each([...commands, "bun add GIT_URL && bun pm trust eddy && bun install"])(
   "%s",

@@ -11,12 +11,13 @@ import { startNats } from "../support/nats_server.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRabbitMq } from "../support/rabbitmq_server.ts";
 import { sized } from "../support/sized.ts";
+import tools from "../tools/package.json" with { type: "json" };
 import { OLDEST, sh } from "./oldest.ts";
 
 setDefaultTimeout(300_000);
 
 /** The app's other packages. Its valibot is older than Eddy's, so there are two copies. */
-const OTHERS = `valibot@1.0.0 @opentelemetry/sdk-trace-base@${manifest.devDependencies["@opentelemetry/sdk-trace-base"]}`;
+const OTHERS = `valibot@1.0.0 @opentelemetry/sdk-trace-base@${tools.devDependencies["@opentelemetry/sdk-trace-base"]}`;
 
 const folder = await scratch();
 const [postgres, redis, nats, rabbitmq] = await Promise.all([
