@@ -1,0 +1,42 @@
+/** Tests that package.json's version is new, and that every copy of it agrees. */
+import { expect, test } from "bun:test";
+import { globSync, readdirSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { VERSION } from "../../cli/version.ts";
+import manifest from "../../package.json" with { type: "json" };
+
+const ROOT = join(import.meta.dir, "../..");
+const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
+const json = (path: string) => JSON.parse(read(path));
+const [next, ...releases] = [...read("CHANGELOG.md").matchAll(/^## (\S+) \((\w+)\)$/gm)].map(
+  ([, version = "", commit = ""]) => ({ version, commit }),
+);
+
+test.each([
+  ["the command line", VERSION],
+  ["deno.json", json("deno.json").version],
+  ["create-eddy", json("create-eddy/package.json").version],
+  ["the lock file", json("package-lock.json").version],
+  ["the OpenAPI document", json("dashboard/openapi.json").info.version],
+])("%s has the package's version", (_, version) => {
+  expect(version).toBe(manifest.version);
+});
+
+test("docs and templates name the packed file of this version", () => {
+  const paths = globSync(["*.md", "docs/**/*.md", "templates/*/*.{json,md}"], {
+    cwd: ROOT,
+    exclude: ["**/node_modules/**"],
+  });
+  const names = paths.flatMap((path) => read(path).match(/eddy-\d[\w.-]*\.tgz/g) ?? []);
+  expect([...new Set(names)]).toEqual([`eddy-${manifest.version}.tgz`]);
+});
+
+test("the changelog begins with this version", () => {
+  expect(next).toEqual({ version: manifest.version, commit: "unreleased" });
+});
+
+test("the version is higher than that of every frozen API report", () => {
+  const reports = readdirSync(join(ROOT, "tools/api/reports")).map((name) => basename(name, ".txt"));
+  expect(reports.toSorted()).toEqual([...releases.map(({ commit }) => commit), "unreleased"].toSorted());
+  expect(releases.filter(({ version }) => Bun.semver.order(version, manifest.version) >= 0)).toEqual([]);
+});
