@@ -23,6 +23,9 @@ import process from "node:process";
 const BUILD_TOOLS = ["@types/bun", "@valibot/to-json-schema", "preact", "typescript", "uplot"];
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
+const folders = process.cwd().split(sep);
+/** npm builds a git dependency in its cache. It runs this script after its install, and again to pack. */
+const isInNpmCache = folders.includes("_cacache");
 
 /**
  * Bun installs a git dependency without its development dependencies. They go into a temporary copy, so
@@ -56,10 +59,10 @@ function buildInCopy() {
 
 /** True during a person's own `npm ci` or `npm install` in this folder. */
 function needsTestTools() {
-  const { npm_command, npm_config_local_prefix, npm_config_user_agent, _PACOTE_NO_PREPARE_ } = process.env;
+  const { npm_command, npm_config_local_prefix, npm_config_user_agent } = process.env;
   if (npm_command !== "ci" && npm_command !== "install") return false;
-  // Package managers run `npm install` in a git dependency too. npm marks that, and others send their name.
-  if (_PACOTE_NO_PREPARE_ || !npm_config_user_agent?.startsWith("npm/")) return false;
+  // Package managers run `npm install` in a git dependency too. Others than npm pass on their own name.
+  if (isInNpmCache || !npm_config_user_agent?.startsWith("npm/")) return false;
   return realpathSync(npm_config_local_prefix) === process.cwd();
 }
 
@@ -69,8 +72,8 @@ function installTestTools() {
   execSync("npm install --workspaces --include-workspace-root --no-save", { env, stdio: "inherit" });
 }
 
-const isInstalled = process.cwd().split(sep).includes("node_modules");
-if (isInstalled && !existsSync("node_modules/typescript")) buildInCopy();
+if (isInNpmCache && existsSync("dist")) process.exit();
+if (folders.includes("node_modules") && !existsSync("node_modules/typescript")) buildInCopy();
 else if (needsTestTools() && !process.env.INSTALLING_TEST_TOOLS) installTestTools();
 // Bun stands in for Node, because a current Node is among the test tools.
 else execSync("bun --bun --silent run build", { stdio: "inherit" });

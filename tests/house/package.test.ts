@@ -11,6 +11,15 @@ test("an install from git gets only the build's tools, and the libraries whose t
   expect(tools, "Other tools belong in tests/tools/package.json").toEqual(forBuild);
 });
 
+// Without an address, npm downloads the package's list of versions, and ignores its cached file.
+test("the lock file has each package's address on the public registry", async () => {
+  const { packages } = await Bun.file(`${ROOT}/package-lock.json`).json();
+  const others = Object.entries<{ resolved?: string }>(packages)
+    .filter(([, { resolved }]) => !resolved?.startsWith("https://registry.npmjs.org/"))
+    .map(([path]) => path);
+  expect(others).toEqual(["", "node_modules/eddy-test-tools", "tests/tools"]);
+});
+
 test("JSR gets the same package, without the modules for Bun, which Deno cannot check", () => {
   const sources = Object.entries(manifest.exports).flatMap(([name, target]) =>
     typeof target === "string" || name.includes("bun")
