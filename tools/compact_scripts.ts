@@ -30,7 +30,7 @@ if (built === undefined) throw new Error("Missing folder. Pass the output folder
 
 /** Changes the text of each module in a folder and below. */
 const rewrite = (folder: string, change: (text: string, file: string) => string): void => {
-  for (const name of readdirSync(join(built, folder), { recursive: true, encoding: "utf8" })) {
+  for (const name of readdirSync(join(built, folder), { recursive: true, encoding: "utf8" }).sort()) {
     const file = join(built, folder, name);
     if (name.endsWith(".js")) writeFileSync(file, change(readFileSync(file, "utf8"), file));
   }

@@ -33,12 +33,15 @@ function installed(name: string): string | undefined {
 export async function installPeers(progress: (text: string) => void): Promise<void> {
   if (Object.entries(wanted()).every(([name, version]) => installed(name) === version)) return;
   progress("installing the peers");
-  const npm = Bun.spawn(["npm", "ci", "--no-fund", "--no-audit", "--loglevel", "error"], {
-    cwd: FOLDER,
-    stdin: "ignore",
-    stdout: "ignore",
-    stderr: "pipe",
-  });
+  const npm = Bun.spawn(
+    ["npm", "ci", "--no-legacy-peer-deps", "--no-fund", "--no-audit", "--loglevel", "error"],
+    {
+      cwd: FOLDER,
+      stdin: "ignore",
+      stdout: "ignore",
+      stderr: "pipe",
+    },
+  );
   const [code, errors] = await Promise.all([npm.exited, new Response(npm.stderr).text()]);
   if (code !== 0)
     throw new Error(

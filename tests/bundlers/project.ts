@@ -3,11 +3,11 @@ import { expect } from "bun:test";
 import { cp, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import manifest from "../../package.json" with { type: "json" };
 import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 import { freePort } from "../support/kept_server.ts";
 import { pageAt } from "../support/pages.ts";
 import { until } from "../support/until.ts";
+import manifest from "../tools/package.json" with { type: "json" };
 
 type Env = Record<string, string>;
 

@@ -5,9 +5,9 @@ import manifest from "../../package.json" with { type: "json" };
 import { DENO, denoEnv, ROOT } from "../runtimes/deno/process.ts";
 import { NODE } from "../runtimes/node/process.ts";
 
-test("an install from git gets only the build's tools, and the libraries whose types it reads", () => {
-  const tools = Object.keys(manifest.devDependencies).filter((name) => !(name in manifest.peerDependencies));
-  const forBuild = ["@types/bun", "@valibot/to-json-schema", "bun", "preact", "typescript", "uplot"];
+test("an install from git gets only the build's tools", () => {
+  const tools = Object.keys(manifest.devDependencies);
+  const forBuild = ["@valibot/to-json-schema", "bun", "preact", "typescript", "uplot"];
   expect(tools, "Other tools belong in tests/tools/package.json").toEqual(forBuild);
 });
 
