@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { defineConfig } from "vitepress";
 
 const DOCS = join(import.meta.dirname, "..");
-const DESCRIPTION = "Background jobs on Bun, Deno, Node and Cloudflare Workers";
+const DESCRIPTION = "Background jobs and workflows on Bun, Deno, Node and Cloudflare Workers";
 
 interface Group {
   readonly text: string;
@@ -22,7 +22,7 @@ function readGroups(): Group[] {
   for (const line of list.split("\n")) {
     const [, text] = /^\*\*(.+)\*\*$/.exec(line) ?? [];
     if (text !== undefined) groups.push({ text, items: [] });
-    if (!line.startsWith("- ")) continue;
+    if (!/^(-|\d+\.) /.test(line)) continue;
     for (const [, title = "", link = "", about = ""] of line.matchAll(
       /\[([^\]]+)\]\(([^)]+)\)(?:: ([^[]+$))?/g,
     ))
@@ -73,8 +73,9 @@ export default defineConfig({
       { text: "Getting started", link: "/getting-started" },
       { text: "API reference", link: "/api/eddy" },
     ],
-    sidebar: groups.map(({ text, items }) => ({
+    sidebar: groups.map(({ text, items }, index) => ({
       text,
+      collapsed: index > 0,
       items: items.map((item) => ({ text: item.text, link: `/${item.link.replace(/\.md$/, "")}` })),
     })),
     outline: "deep",

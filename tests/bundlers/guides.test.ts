@@ -132,7 +132,7 @@ describe("with the optional packages", () => {
         await import("./index.ts");`,
     });
     const folder = outside.file("jobs");
-    await project.run(`${install?.body.replace(/^npm pack.*\n/, "")} mv supabase/functions/jobs '${folder}'`);
+    await project.run(`${install?.body} mv supabase/functions/jobs '${folder}'`);
     const NPM_CONFIG_REGISTRY = (await project.run("npm config --silent get registry")).trim();
     const env = { SUPABASE_DB_URL: postgres.url, CRON_SECRET: "secret", NPM_CONFIG_REGISTRY };
     await using app = await project.serve(`cd '${folder}'; ${DENO} host.js`, env);

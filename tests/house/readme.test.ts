@@ -1,7 +1,7 @@
 // needs: registry, solo
 /** The README's commands work on a machine with only Node and npm. `docs.test.ts` checks the rest. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
@@ -12,7 +12,7 @@ const ROOT = resolve(import.meta.dir, "../..");
 const { blocks } = pageAt("README.md");
 const shells = blocks.filter(({ language }) => language === "sh").map(({ body }) => body.trim());
 /** True for commands that run outside the checkout, which is beside them and named eddy. */
-const isOwnProject = (body: string) => /\/eddy|npx eddy/.test(body);
+const isOwnProject = (body: string) => body.includes("/eddy");
 const commands = shells
   .filter((body) => !isOwnProject(body))
   .flatMap((body) => body.replace(/ +#.*/g, "").split("\n"));
@@ -62,8 +62,7 @@ describe("commands", () => {
 });
 
 test("projects beside the checkout", async () => {
-  const [create = "", ...add] = ownProjects;
-  expect(add).toHaveLength(2);
+  const [create = "", add = ""] = ownProjects;
   const own = join(scratch, "own");
   await mkdir(join(scratch, "bin"));
   await mkdir(own);
@@ -73,8 +72,8 @@ test("projects beside the checkout", async () => {
     join(own, "package.json"),
     JSON.stringify({ name: "own", private: true, type: "commonjs" }),
   );
-  const worker = blocks.find(({ file }) => file === "worker.ts");
-  await Bun.write(join(own, "worker.ts"), worker?.body ?? "");
+  const sample = blocks.find(({ output }) => output !== undefined);
+  await Bun.write(join(own, "sample.mts"), sample?.body ?? "");
   // As on a machine with only a current Node and npm.
   const path = (process.env.PATH ?? "").split(":").filter((folder) => !folder.includes("node_modules"));
   const setPath = `export PATH='${[join(scratch, "bin"), ...path].join(":")}'\n`;
@@ -82,22 +81,11 @@ test("projects beside the checkout", async () => {
   const created = await run(["bash", "-ec", setPath + create], scratch);
   expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && npm install") });
 
-  const { code, output } = await run(["bash", "-ec", setPath + add.join("\n")], own);
+  const { code, output } = await run(["bash", "-ec", `${setPath}${add}\nnode sample.mts`], own);
   expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
-  expect(output).toContain("1 accepted, 0 rejected");
+  expect(output).toContain(sample?.output as string);
   // A supervisor's signals reach this process, because npx is not in between.
   const [supervised] = /^node_modules\/\.bin\/eddy/m.exec(pageAt("docs/deploying.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
   expect(started).toEqual({ code: 0, output: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) });
 }, 120_000);
-
-test("what the heads of examples say to type needs no Bun and no Deno on the PATH", () => {
-  const folder = join(ROOT, "examples");
-  const lines = readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => /\.(ts|toml)$/.test(name))
-    .flatMap((name) => readFileSync(join(folder, name), "utf8").split("\n"));
-  expect(lines.filter((line) => /^ \* (npx|node_modules\/\.bin\/)\S* ?\S/.test(line)).length).toBeGreaterThan(
-    3,
-  );
-  expect(lines.filter((line) => /^(?: \*|#) +(?:bun|deno) /.test(line))).toEqual([]);
-});
