@@ -41,17 +41,15 @@ function codeList(names: readonly string[]): string {
 
 function commandSection(commands: readonly Command[]): string {
   const partitionFlags: readonly Flag[] = Object.values(PARTITION_FLAGS);
-  const rows = commands.map(({ name, args, summary, flags }) => {
+  const items = commands.map(({ name, args, summary, flags }) => {
     const own = currentFlags(flags)
       .filter(([flagName, flag]) => !(flagName in QUEUE_FLAGS) && !partitionFlags.includes(flag))
       .map(([flagName]) => `--${flagName}`);
-    return `| \`${`${name} ${args}`.trim()}\` | ${summary} | ${codeList(own)} |`;
+    return `- \`${`${name} ${args}`.trim()}\`: ${summary}.${own.length > 0 ? ` Flags: ${codeList(own)}.` : ""}`;
   });
   return `## Commands
 
-| command | what it does | its own flags |
-| --- | --- | --- |
-${rows.join("\n")}`;
+${items.join("\n")}`;
 }
 
 function sharedFlagSection(): string {

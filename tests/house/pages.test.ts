@@ -2,10 +2,15 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import { type Page, pageAt, pages } from "../support/pages.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
+const CHANGELOG: Page = {
+  path: "CHANGELOG.md",
+  text: await readFile(join(ROOT, "CHANGELOG.md"), "utf8"),
+  blocks: [],
+};
 /** `console` is for commands that need an account or a server of the reader's. Nothing runs the last six. */
 const LANGUAGES = ["ts", "sh", "json", "toml", "text", "console", "conf", "redis", "sql", "lua"];
 
@@ -34,7 +39,7 @@ describe("links", () => {
 
   test("lead to files and headings that are there", async () => {
     const broken: string[] = [];
-    for (const page of pages) {
+    for (const page of [...pages, CHANGELOG]) {
       for (const link of linksOf(page)) {
         const [path = "", anchor] = link.split("#");
         const target = path === "" ? join(ROOT, page.path) : join(ROOT, dirname(page.path), path);
@@ -46,6 +51,23 @@ describe("links", () => {
     }
     expect(broken).toEqual([]);
   });
+
+  test("work in the installed package", async () => {
+    const pack = Bun.spawn(["npm", "pack", "--dry-run", "--json", "--ignore-scripts"], {
+      cwd: ROOT,
+      stderr: "ignore",
+    });
+    const [{ files }] = (await new Response(pack.stdout).json()) as [{ files: { path: string }[] }];
+    const packed = new Set(files.map(({ path }) => path));
+    const targets = [...pages, CHANGELOG].flatMap((page) => [
+      page.path,
+      ...linksOf(page).map((link) =>
+        join(dirname(page.path), link.replace(/#.*/, "") || basename(page.path)),
+      ),
+    ]);
+    expect([...new Set(targets)].filter((path) => !packed.has(path))).toEqual([]);
+    expect([...packed].filter((path) => /^docs\/(api|node_modules|\.vitepress)\//.test(path))).toEqual([]);
+  }, 60_000);
 
   function anchorsOf(text: string): Set<string> {
     const headings = text.matchAll(/^#+ (.+)$/gm);
