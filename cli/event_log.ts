@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { LogSink } from "../src/define/log.ts";
 import { BrokerRefusedError } from "../src/errors.ts";
+import type { LogSink } from "../src/log.ts";
 import { logIn } from "../src/partitions/definition.ts";
 import type { Platform } from "../src/platform.ts";
 import type { EddyEvent } from "../src/worker/events.ts";

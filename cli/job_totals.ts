@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LogSink } from "../src/define/log.ts";
+import type { LogSink } from "../src/log.ts";
 import type { CancelTimer, Platform } from "../src/platform.ts";
 import type { EddyEvent } from "../src/worker/events.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { jsonLine, jsonValue } from "../runtimes/console_log.ts";
-import type { LogLevel, LogSink } from "../src/define/log.ts";
+import type { LogLevel, LogSink } from "../src/log.ts";
 import { printable } from "./printable.ts";
 import { isOwnFrame } from "./stack_trace.ts";
 

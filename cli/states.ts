@@ -5,7 +5,7 @@
  */
 import type { JobState } from "../src/broker.ts";
 import { statusOf } from "../src/define/status.ts";
-import type { RunDetails } from "../src/workflow/details.ts";
+import type { RunDetails } from "../src/journal/details.ts";
 
 /** Returns the broker's name for a value of `--state`. */
 export function storedState(name: string): JobState {

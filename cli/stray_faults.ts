@@ -4,8 +4,8 @@
  * @module
  */
 import process from "node:process";
-import type { LogSink } from "../src/define/log.ts";
 import { cutErrorText, describeThrown } from "../src/errors.ts";
+import type { LogSink } from "../src/log.ts";
 import { placesOf } from "./stack_trace.ts";
 
 const EVENTS = ["uncaughtException", "unhandledRejection"] as const;

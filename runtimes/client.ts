@@ -10,15 +10,15 @@ import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../src/define/enque
 import { whyNotJson } from "../src/define/json.ts";
 import { checkJsonBody } from "../src/define/json_losses.ts";
 import type { Exact, JobResult, Returning } from "../src/define/result_type.ts";
-import type { JobDetails, ResultOptions } from "../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../src/errors.ts";
 import type { GroupDetails, ListGroupsOptions } from "../src/groups/lookup.ts";
+import type { RunStatus } from "../src/journal/details.ts";
+import type { JobDetails, ResultOptions } from "../src/producer/single_jobs.ts";
 import { idToSegment } from "../src/util/id_paths.ts";
 import { parseDuration } from "../src/util/parse_duration.ts";
 import type { Signalled } from "../src/waits/signal.ts";
 import type { SavedJournal } from "../src/workflow/check.ts";
 import type { RestartOptions } from "../src/workflow/control.ts";
-import type { RunStatus } from "../src/workflow/details.ts";
 import type { SendOptions, SendResult } from "../src/workflow/sending.ts";
 
 export interface ClientOptions {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LogLevel, LogSink } from "../src/define/log.ts";
+import type { LogLevel, LogSink } from "../src/log.ts";
 
 /** Prints each log line to the console, as JSON. */
 export const consoleLog: LogSink = (level, message, fields) => {

@@ -58,8 +58,7 @@ export {
 } from "./define/enqueue_options.ts";
 export type { FailedJob } from "./define/failed_job.ts";
 export type { HandlerOptionsInput } from "./define/handler_durations.ts";
-export type { Job, RetryOptions } from "./define/job.ts";
-export type { Log, LogLevel, LogSink } from "./define/log.ts";
+export type { Job, PauseKeyOptions, RetryOptions } from "./define/job.ts";
 export {
   type Around,
   type BackoffFunction,
@@ -90,8 +89,6 @@ export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/
 export type { Workflow, WorkflowOptions } from "./define/workflow.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
 export { type BudgetOptions, type DrainDeps, type DrainEnd, type DrainReport, drain } from "./drain/drain.ts";
-export { Producer, type ProducerDeps } from "./enqueue/producer.ts";
-export type { JobDetails, ResultOptions } from "./enqueue/single_jobs.ts";
 export {
   type BodyIssue,
   BrokerError,
@@ -121,12 +118,24 @@ export {
   WorkerStoppedError,
 } from "./errors.ts";
 export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
+export type {
+  AttemptDetails,
+  CallDetails,
+  LogLine,
+  RunDetails,
+  RunEvent,
+  RunStatus,
+  UnreadMessage,
+} from "./journal/details.ts";
+export type { Log, LogLevel, LogSink } from "./log.ts";
 export { shownId, storedId } from "./names.ts";
-export type { PausedKey, PauseKeyOptions } from "./paused_keys/changes.ts";
+export type { PausedKey } from "./paused_keys/changes.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
-export type { BulkOptions, ListOptions, RunQuery } from "./run_list/producer_methods.ts";
+export { Producer, type ProducerDeps } from "./producer/producer.ts";
+export type { BulkOptions, ListOptions, RunQuery } from "./producer/run_queries.ts";
+export type { JobDetails, ResultOptions } from "./producer/single_jobs.ts";
 export type {
   BulkAction,
   BulkPage,
@@ -147,13 +156,4 @@ export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";
-export type {
-  AttemptDetails,
-  CallDetails,
-  LogLine,
-  RunDetails,
-  RunEvent,
-  RunStatus,
-  UnreadMessage,
-} from "./workflow/details.ts";
 export type { SendOptions, SendResult } from "./workflow/sending.ts";

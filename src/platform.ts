@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { LogSink } from "./define/log.ts";
+import type { LogSink } from "./log.ts";
 
 /** Ends a timer; ending one that has fired, or twice, does nothing. */
 export type CancelTimer = () => void;

@@ -6,10 +6,10 @@
 import type { JobState } from "../../src/broker.ts";
 import type { QueueHandler } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { Journal } from "../../src/journal/journal.ts";
+import { JournalLostError } from "../../src/journal/pages.ts";
 import type { Platform } from "../../src/platform.ts";
 import { type Misfit, misfitOf } from "../../src/workflow/check.ts";
-import { Journal } from "../../src/workflow/journal.ts";
-import { JournalLostError } from "../../src/workflow/pages.ts";
 import type { ListedRun, StoredQueue } from "./stored_runs.ts";
 
 /** Listed twice, because a run may move to a state whose list was just read. */

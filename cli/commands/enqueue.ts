@@ -11,12 +11,12 @@ import { faultOf, withoutSchema } from "../../src/define/body.ts";
 import type { EnqueueOptions } from "../../src/define/enqueue_options.ts";
 import { hasPlainHandler } from "../../src/define/handler_kinds.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
-import { ingestLines, lineId } from "../../src/enqueue/ndjson.ts";
 import { ID, JOB_OPTIONS } from "../../src/enqueue/new_jobs.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
-import { sendSkippingInvalid } from "../../src/enqueue/skip_invalid.ts";
-import { SPLIT_VALUE } from "../../src/enqueue/split_values.ts";
 import { storedId } from "../../src/names.ts";
+import { ingestLines, lineId } from "../../src/producer/ndjson.ts";
+import { Producer } from "../../src/producer/producer.ts";
+import { sendSkippingInvalid } from "../../src/producer/skip_invalid.ts";
+import { SPLIT_VALUE } from "../../src/producer/split_values.ts";
 import { announceBroker } from "../broker_notice.ts";
 import {
   ANY_QUEUE_FLAG,

@@ -6,8 +6,8 @@
 
 import { statusOf } from "../../src/define/status.ts";
 import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { JobFailure } from "../../src/errors.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { shownDuration } from "../duration.ts";
 import { CommandError } from "../flags.ts";
 import { journalLines } from "../journal.ts";

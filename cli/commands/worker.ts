@@ -13,11 +13,11 @@ import {
 } from "../../runtimes/address.ts";
 import { describeBroker } from "../../runtimes/broker_spec.ts";
 import type { Broker } from "../../src/broker.ts";
-import type { LogSink } from "../../src/define/log.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
 import { createApp } from "../../src/http/app.ts";
 import { assertReadToken, assertToken } from "../../src/http/auth.ts";
+import type { LogSink } from "../../src/log.ts";
 import { brokerBackoffMs } from "../../src/util/async.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import {

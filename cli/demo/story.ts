@@ -8,7 +8,7 @@ import process from "node:process";
 import { runLengths } from "../../examples/prefetch.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
 import { defaultSettings, queue } from "../../src/define/queue.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import { inCheckout } from "../checkout.ts";
 import { CommandError } from "../flags.ts";
 import { invocation } from "../help.ts";

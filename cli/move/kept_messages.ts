@@ -13,11 +13,11 @@ import {
   supports,
 } from "../../src/broker.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
+import { lengthOf, MOST_INBOX_LENGTH } from "../../src/journal/inbox.ts";
+import { changeKept, KEPT_PREFIX, type KeptMessage, keptIn } from "../../src/journal/kept_messages.ts";
 import { shownId } from "../../src/names.ts";
 import type { Platform } from "../../src/platform.ts";
 import { ScheduleStore } from "../../src/schedules/store.ts";
-import { lengthOf, MOST_INBOX_LENGTH } from "../../src/workflow/inbox.ts";
-import { changeKept, KEPT_PREFIX, type KeptMessage, keptIn } from "../../src/workflow/kept_messages.ts";
 import { CommandError } from "../flags.ts";
 import { sameBroker } from "./same_broker.ts";
 

@@ -8,12 +8,8 @@ import { isRun, readSaved } from "../../src/define/saved.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { notSupported } from "../../src/errors.ts";
 import type { MovingQueue } from "../../src/groups/moving.ts";
-import { shownId } from "../../src/names.ts";
-import type { Platform } from "../../src/platform.ts";
-import { supports } from "../../src/port/capabilities.ts";
-import { ScheduleStore } from "../../src/schedules/store.ts";
-import { entriesOf } from "../../src/workflow/details.ts";
-import { Journal } from "../../src/workflow/journal.ts";
+import { entriesOf } from "../../src/journal/details.ts";
+import { Journal } from "../../src/journal/journal.ts";
 import {
   deletePages,
   FIRST_SWEEP_MS,
@@ -24,7 +20,11 @@ import {
   pageName,
   pagesOf,
   pagesOfRun,
-} from "../../src/workflow/pages.ts";
+} from "../../src/journal/pages.ts";
+import { shownId } from "../../src/names.ts";
+import type { Platform } from "../../src/platform.ts";
+import { supports } from "../../src/port/capabilities.ts";
+import { ScheduleStore } from "../../src/schedules/store.ts";
 
 type SavedJob = Pick<MovedJob, "id" | "saved">;
 

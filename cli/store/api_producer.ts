@@ -5,8 +5,8 @@
  */
 import { Buffer } from "node:buffer";
 import type { Enqueued } from "../../src/broker.ts";
-import type { Producer } from "../../src/enqueue/producer.ts";
 import { EnqueueError, InvalidBodyError } from "../../src/errors.ts";
+import type { Producer } from "../../src/producer/producer.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
 

@@ -5,12 +5,10 @@
  */
 import type { BrokerSpec } from "../../runtimes/broker_spec.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
+import type { ControlTarget } from "../../src/define/control_target.ts";
 import type { QueueDefinition } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { mustSupport } from "../../src/enqueue/new_jobs.ts";
-import { peekJobs } from "../../src/enqueue/peek.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
-import { SingleJobs } from "../../src/enqueue/single_jobs.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../src/groups/lookup.ts";
 import { cancelOrRefuse } from "../../src/http/jobs.ts";
@@ -20,7 +18,10 @@ import { assertTakesMessages } from "../../src/http/signals.ts";
 import { storedId } from "../../src/names.ts";
 import { pausedKeys, pauseKey, resumeKey } from "../../src/paused_keys/changes.ts";
 import type { Platform } from "../../src/platform.ts";
-import { actOnRuns } from "../../src/run_list/bulk.ts";
+import { actOnRuns } from "../../src/producer/bulk_actions.ts";
+import { peekJobs } from "../../src/producer/peek.ts";
+import { Producer } from "../../src/producer/producer.ts";
+import { SingleJobs } from "../../src/producer/single_jobs.ts";
 import { listRuns } from "../../src/run_list/list.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
@@ -34,7 +35,6 @@ import {
 } from "../../src/workflow/control.ts";
 import { redriveByIds, redriveOldest } from "../../src/workflow/redrive.ts";
 import { afterClear } from "../../src/workflow/sweep.ts";
-import type { ControlTarget } from "../../src/workflow/target.ts";
 import type { Context } from "../command.ts";
 import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";

@@ -5,16 +5,16 @@
  * @module
  */
 import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../src/broker.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { GroupDetails } from "../../src/groups/lookup.ts";
 import type { ListedJob } from "../../src/http/queues.ts";
+import type { RunStatus } from "../../src/journal/details.ts";
 import type { PausedKey } from "../../src/paused_keys/changes.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../src/run_list/types.ts";
 import type { ScheduleDetails } from "../../src/schedules/details.ts";
 import type { Signalled } from "../../src/waits/signal.ts";
 import type { SavedJournal } from "../../src/workflow/check.ts";
 import type { ChangedJob } from "../../src/workflow/control.ts";
-import type { RunStatus } from "../../src/workflow/details.ts";
 import type { Redriven } from "../../src/workflow/redrive.ts";
 import type { SendOptions, SendResult } from "../../src/workflow/sending.ts";
 

@@ -7,9 +7,9 @@
 import { useEffect, useReducer, useState } from "preact/hooks";
 import type { QueueRules, QueueSizes } from "../../src/broker.ts";
 import type { DrainReport } from "../../src/drain/drain.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
+import { joinDrains, type PastDrain } from "../../src/drain/past_drains.ts";
 import type { QueueActivity } from "../../src/history/activity.ts";
-import { joinDrains, type PastDrain } from "../../src/history/drains.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { idToSegment } from "../../src/util/id_paths.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import { afterPause } from "./attention.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
+import type { CallDetails, LogLine, RunDetails } from "../../src/journal/details.ts";
 import type { Span, TimeAxis } from "../../src/util/time_axis.ts";
-import type { CallDetails, LogLine, RunDetails } from "../../src/workflow/details.ts";
 
 export interface CallRow extends Span {
   readonly name: string;

@@ -10,7 +10,7 @@ import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
 import { assertKey } from "../../src/partitions/list.ts";
-import type { RunQuery } from "../../src/run_list/producer_methods.ts";
+import type { RunQuery } from "../../src/producer/run_queries.ts";
 import { streamResponse } from "../../src/streams/response.ts";
 import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
 import { isRecord, options, validate, whole } from "../../src/util/validate.ts";

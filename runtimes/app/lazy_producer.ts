@@ -5,8 +5,8 @@
  */
 import type { GroupOptions, QueueRef } from "../../src/define/enqueue_options.ts";
 import { EncodedBody } from "../../src/enqueue/new_jobs.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
 import { BrokerError } from "../../src/errors.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import type { Host } from "./host.ts";
 
 /** The methods of a {@linkcode Producer}. */

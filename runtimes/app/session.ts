@@ -11,10 +11,10 @@ import {
   type HostOptions,
   hostedDrain,
 } from "../../src/drain/drain.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
 import type { Drain } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
 import { BackgroundDrains } from "./background_drains.ts";

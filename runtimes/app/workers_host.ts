@@ -7,9 +7,9 @@
 import { env as bindings, waitUntil } from "cloudflare:workers";
 import type { Broker } from "../../src/broker.ts";
 import { hostedDrain } from "../../src/drain/drain.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import { type InvocationOptions, Invocations } from "../workers/invocations.ts";
 import { workersLimits } from "../workers/limits.ts";
 import { DurableObjectBroker } from "../workers/object_broker.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import type { Platform } from "../../src/platform.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { sleep } from "../../src/util/async.ts";
 
 /** The line that the engine logs. Its delivery may be over by then, so the store knows nothing of the call. */

@@ -5,6 +5,7 @@
  */
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { shownHeaders } from "../../src/groups/headers.ts";
+import type { RunDetails } from "../../src/journal/details.ts";
 import {
   defineWorker,
   drain,
@@ -17,7 +18,6 @@ import {
 } from "../../src/mod.ts";
 import { shownId } from "../../src/names.ts";
 import type { JobWait } from "../../src/waits/details.ts";
-import type { RunDetails } from "../../src/workflow/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 

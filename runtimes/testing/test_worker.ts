@@ -7,8 +7,8 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import type { QueueName } from "../../src/define/enqueue_options.ts";
 import type { JobResult, Returning } from "../../src/define/result_type.ts";
 import { readSaved } from "../../src/define/saved.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
 import { JobCancelledError, UnknownJobError } from "../../src/errors.ts";
+import type { RunDetails } from "../../src/journal/details.ts";
 import {
   type BrokerQueue,
   drain,
@@ -20,10 +20,10 @@ import {
   type WorkerDefinition,
 } from "../../src/mod.ts";
 import { ENDLESS } from "../../src/paused_keys/store.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import { type JobWait, waitingFor } from "../../src/waits/details.ts";
-import type { RunDetails } from "../../src/workflow/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 

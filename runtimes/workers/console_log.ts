@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { LogSink } from "../../src/define/log.ts";
+import type { LogSink } from "../../src/log.ts";
 import { ignoreRejection } from "../../src/util/async.ts";
 import { jsonLine } from "../console_log.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { definitionOf } from "./definition.ts";
 import { type InvocationOptions, Invocations } from "./invocations.ts";

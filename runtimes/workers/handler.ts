@@ -7,11 +7,11 @@
 
 import { getPath } from "hono/utils/url";
 import type { Broker } from "../../src/broker.ts";
-import type { LogSink } from "../../src/define/log.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import { type AppOptions, createInvocationApp } from "../../src/http/app.ts";
 import { isToken } from "../../src/http/auth.ts";
 import { DrainLock } from "../../src/http/drain.ts";
+import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
 import { type CronHandler, type CronHandlerOptions, createCronHandler } from "./cron.ts";
 import { definitionOf } from "./definition.ts";

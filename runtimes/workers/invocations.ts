@@ -6,10 +6,10 @@
  */
 
 import type { Broker } from "../../src/broker.ts";
-import type { LogSink } from "../../src/define/log.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
 import { survey } from "../../src/drain/survey.ts";
 import { InvalidOptionError, isEddyError, noError } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { closeAfter } from "../../src/streams/close_after.ts";
 import { consoleLog } from "./console_log.ts";

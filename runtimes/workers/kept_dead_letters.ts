@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { LogSink } from "../../src/define/log.ts";
+
 import { describeThrown } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import { LONGEST_DELAY_S } from "./cloudflare_queues.ts";
 import { copyOf } from "./pushed_jobs.ts";
 import type { Retention } from "./retention.ts";

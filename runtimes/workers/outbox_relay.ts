@@ -7,8 +7,8 @@
  * @module
  */
 import type { Outbox, OutboxBatch, Route } from "../../adapters/sqlite/outbox.ts";
-import type { LogSink } from "../../src/define/log.ts";
 import { BrokerError, describeThrown } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import type { CancelTimer, Platform } from "../../src/platform.ts";
 
 /** The longest call of another object, in milliseconds. */

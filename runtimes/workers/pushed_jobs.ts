@@ -16,9 +16,9 @@ import type {
   Verdict,
 } from "../../src/broker.ts";
 import { toJson } from "../../src/define/body.ts";
-import type { LogLevel, LogSink } from "../../src/define/log.ts";
 import type { WorkerQueue } from "../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../src/errors.ts";
+import type { LogLevel, LogSink } from "../../src/log.ts";
 import { BROKER, LONGEST_DELAY_S, MOST_MESSAGES } from "./cloudflare_queues.ts";
 import type { Retention } from "./retention.ts";
 import type { MessageBatch, MessageToSend, QueueBinding, QueueMessage } from "./types.ts";

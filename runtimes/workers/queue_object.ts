@@ -19,11 +19,11 @@
  */
 import { DurableObject } from "cloudflare:workers";
 import type { OutboxBatch, Route } from "../../adapters/sqlite/outbox.ts";
-import type { LogSink } from "../../src/define/log.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { isScratchName } from "../../src/diagnostics.ts";
 import { type BudgetOptions, hostedDrain } from "../../src/drain/drain.ts";
 import { describeThrown } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import type { PlatformLimits } from "../../src/platform.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { WorkWatch } from "../../src/worker/work_watch.ts";

@@ -5,10 +5,9 @@
  */
 
 import type { GroupCounts, Priority } from "../broker.ts";
-import type { PauseKeyOptions } from "../paused_keys/changes.ts";
+import type { Log } from "../log.ts";
 import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "./enqueue_options.ts";
-import type { Log } from "./log.ts";
 import type { JobResult, Returning } from "./result_type.ts";
 import type { StepResult } from "./step_result.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "./wait_options.ts";
@@ -161,4 +160,12 @@ export interface Job<Body = unknown> {
     jobs: readonly JobToEnqueue<NoInfer<Input>>[],
     group?: GroupOptions,
   ): Promise<readonly string[]>;
+}
+
+/** Without a time, the pause lasts until the key is resumed. */
+export interface PauseKeyOptions {
+  /** How long the pause lasts, such as `"10m"`. */
+  readonly for?: Duration | undefined;
+  /** The same in milliseconds. */
+  readonly forMs?: number | undefined;
 }

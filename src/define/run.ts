@@ -3,10 +3,11 @@
  *
  * @module
  */
+
+import type { Log } from "../log.ts";
 import type { Duration } from "../util/duration.ts";
 import type { EnqueueOptions, QueueRef } from "./enqueue_options.ts";
 import type { Job } from "./job.ts";
-import type { Log } from "./log.ts";
 import type { JobResult, Returning } from "./result_type.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "./wait_options.ts";
 

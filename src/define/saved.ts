@@ -11,7 +11,6 @@
 
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
-import { joinEdits, type OutputEdit } from "../streams/chunks.ts";
 import type { Entry, SavedRun } from "./saved_run.ts";
 import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 
@@ -213,4 +212,39 @@ function charactersOf(bytes: Uint8Array): string {
   let characters = "";
   for (const byte of bytes) characters += String.fromCharCode(byte);
   return characters;
+}
+
+/**
+ * A stretch of text. `after` is the highest `order` of the steps that had returned when it was written.
+ * `step` is the key of the step that wrote it.
+ */
+export type Chunk = readonly [text: string, after: number, step?: string | undefined];
+
+/** These chunks replace everything behind the first `at` characters. So a repeated edit does no harm. */
+export interface OutputEdit {
+  readonly at: number;
+  readonly chunks: readonly Chunk[];
+}
+
+/** Returns the whole output after these edits. */
+export function joinEdits(edits: readonly OutputEdit[]): OutputEdit {
+  const chunks: [...Chunk][] = [];
+  let length = 0;
+  for (const edit of edits) {
+    while (length > edit.at) {
+      const [text, ...origin] = chunks.pop() as Chunk;
+      length -= text.length;
+      if (length >= edit.at) continue;
+      chunks.push([text.slice(0, edit.at - length), ...origin]);
+      length = edit.at;
+    }
+    for (const chunk of edit.chunks) {
+      const [text, after, step] = chunk;
+      const last = chunks.at(-1);
+      if (last?.[1] === after && last[2] === step) last[0] += text;
+      else chunks.push([...chunk]);
+      length += text.length;
+    }
+  }
+  return { at: 0, chunks };
 }

@@ -8,9 +8,9 @@
  * @module
  */
 import type { Broker, BrokerQueue, Delivery, Priority, RecordSummary, Verdict } from "../broker.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import type { QueueRef } from "./enqueue_options.ts";
-import type { LogSink } from "./log.ts";
 
 /** The header of a schedule. Its value is a {@linkcode StoredSchedule} as JSON. */
 export const SCHEDULE_HEADER = "eddy-schedule";

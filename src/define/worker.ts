@@ -5,9 +5,9 @@
  */
 
 import * as v from "valibot";
+import type { LogSink } from "../log.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { callable, flag, having, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
-import type { LogSink } from "./log.ts";
 import { type Around, type ResolvedOptions, resolveOptions, type WorkerOptions } from "./options.ts";
 import { type HandlerParts, type QueueHandler, queueHandler } from "./queue.ts";
 import type { WorkerSchedules } from "./schedule.ts";

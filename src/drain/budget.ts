@@ -12,12 +12,11 @@ import { type Broker, type BrokerQueue, type Delivery, supports } from "../broke
 import { readSaved } from "../define/saved.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import type { Platform } from "../platform.ts";
+import type { BudgetEnd, Resource, StepCost } from "../running_job/job_budget.ts";
 import { Semaphore } from "../util/semaphore.ts";
 import type { Measured } from "../worker/claim_size.ts";
-import type { Resource, StepCost } from "../worker/job_budget.ts";
 import type { HeldJob, Run } from "../worker/records.ts";
-import type { Budget, BudgetEnd, QueueState } from "../worker/state.ts";
-import { NEVER } from "../worker/state.ts";
+import { type Budget, NEVER, type QueueState } from "../worker/state.ts";
 import {
   type BudgetLimits,
   type BudgetReserve,

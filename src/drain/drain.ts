@@ -7,11 +7,11 @@
 
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
 import { WorkerStoppedError } from "../errors.ts";
-import { recordEnd } from "../history/drain_end.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import { OutOfBudgetError } from "../running_job/job_budget.ts";
 import {
   callable,
   DEFINITION,
@@ -25,13 +25,13 @@ import {
 } from "../util/validate.ts";
 import { ClaimSize } from "../worker/claim_size.ts";
 import type { EventListener } from "../worker/events.ts";
-import { OutOfBudgetError } from "../worker/job_budget.ts";
 import { eventsOf } from "../worker/listeners.ts";
 import { WorkerLoop, type WorkerLoopDeps } from "../worker/loop.ts";
 import type { QueueState } from "../worker/state.ts";
 import { DrainBudget, type DrainLimits, NOTHING_SPENT, type Spent } from "./budget.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
+import { recordEnd } from "./record_end.ts";
 import { buildReport, type DrainReport } from "./report.ts";
 import { Turns } from "./turns.ts";
 import { isLimitInDoubt } from "./waiting.ts";

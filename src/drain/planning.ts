@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BudgetEnd } from "../worker/state.ts";
+import type { BudgetEnd } from "../running_job/job_budget.ts";
 
 /** The limits of a drain. `Infinity` for no limit. */
 export interface BudgetLimits {

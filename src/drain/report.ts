@@ -7,10 +7,11 @@
 import { type Broker, offers, type QueueSizes, supports } from "../broker.ts";
 import { DRAIN_COUNTS, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
+import type { DrainEnd } from "../running_job/job_budget.ts";
 import { withDeadline } from "../util/async.ts";
 import type { QueueEvents } from "../worker/events.ts";
 import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
-import type { DrainEnd, QueueState } from "../worker/state.ts";
+import type { QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
 import type { IdleQueues } from "./idle_queues.ts";
 import { isRateLimited } from "./waiting.ts";

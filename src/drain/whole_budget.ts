@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Resource } from "../worker/job_budget.ts";
+import type { Resource } from "../running_job/job_budget.ts";
 import type { Run } from "../worker/records.ts";
 import { NEVER, type QueueState } from "../worker/state.ts";
 import type { BudgetLimits } from "./planning.ts";

@@ -29,8 +29,8 @@ import {
 } from "../define/checked.ts";
 import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import { hasPlainHandler, isWorkflow } from "../define/handler_kinds.ts";
-import type { LogSink } from "../define/log.ts";
 import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { listedJob } from "../run_list/entries.ts";

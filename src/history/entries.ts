@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DrainEnd } from "../worker/state.ts";
+import type { DrainEnd } from "../running_job/job_budget.ts";
 
 export const MINUTE_MS = 60_000;
 export const MOST_MINUTES = 360;

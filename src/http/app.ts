@@ -9,10 +9,10 @@ import type { MiddlewareHandler } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import { Producer } from "../enqueue/producer.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import { Producer } from "../producer/producer.ts";
 import type { StreamSigner } from "../streams/token.ts";
 import {
   callable,

@@ -7,10 +7,10 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { BUDGET_LIMITS, drain } from "../drain/drain.ts";
 import { NotSupportedError } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
 import type { PastDrains } from "./history.ts";

@@ -8,10 +8,10 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import { isJobId } from "../broker.ts";
 import type { QueueDefinition } from "../define/queue.ts";
-import { type AcceptedLine, ingestLines, lineId, type RejectedLine } from "../enqueue/ndjson.ts";
-import type { Producer } from "../enqueue/producer.ts";
 import { BrokerError } from "../errors.ts";
 import { storedId } from "../names.ts";
+import { type AcceptedLine, ingestLines, lineId, type RejectedLine } from "../producer/ndjson.ts";
+import type { Producer } from "../producer/producer.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,

@@ -5,7 +5,7 @@
  */
 
 import type { Broker, QueueSizes } from "../broker.ts";
-import type { PastDrain } from "../history/drains.ts";
+import type { PastDrain } from "../drain/past_drains.ts";
 import { MOST_DRAINS, MOST_MINUTES, MINUTE_MS as STEP_MS } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import type { EddyEvent, QueueStats } from "../worker/events.ts";

@@ -8,10 +8,11 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../broker.ts";
-import type { Producer } from "../enqueue/producer.ts";
-import { RESTART } from "../enqueue/single_jobs.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { RunRefusedError } from "../errors.ts";
 import { storedId } from "../names.ts";
+import type { Producer } from "../producer/producer.ts";
+import { RESTART } from "../producer/single_jobs.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
 import { journalOf } from "../workflow/check.ts";
@@ -25,7 +26,6 @@ import {
   resumeRun,
   runJobNow,
 } from "../workflow/control.ts";
-import type { ControlTarget } from "../workflow/target.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import { BODIES, shownWithBody, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { joinDrains, type PastDrain } from "../history/drains.ts";
+import { joinDrains, type PastDrain } from "../drain/past_drains.ts";
 import { minuteAt } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import type { PastDrains, QueueColumns, WorkerHistory } from "./history.ts";

@@ -11,7 +11,7 @@ export {
   type IngestStep,
   ingestLines,
   type RejectedLine,
-} from "../enqueue/ndjson.ts";
+} from "../producer/ndjson.ts";
 export { type AppOptions, createApp } from "./app.ts";
 export { assertToken, isLoopbackHost, isToken } from "./auth.ts";
 export { DrainLock } from "./drain.ts";

@@ -10,7 +10,6 @@ import * as v from "valibot";
 import { isHeaderName, isHeaderValue } from "../broker.ts";
 import { joined } from "../define/body.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
-import type { LogSink } from "../define/log.ts";
 import { JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import {
   BrokerError,
@@ -29,6 +28,7 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { isPlain, options, validate, wholeText } from "../util/validate.ts";
 import { withDecodedIds } from "./id_headers.ts";

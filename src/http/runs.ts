@@ -5,7 +5,7 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { actOnRuns } from "../run_list/bulk.ts";
+import { actOnRuns } from "../producer/bulk_actions.ts";
 import { CURSOR, FILTER, listRuns } from "../run_list/list.ts";
 import { ACTS_ON, type BulkAction } from "../run_list/types.ts";
 import { options, wholeText } from "../util/validate.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 import type { PeekedJob } from "../broker.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { readSaved } from "../define/saved.ts";
 import { shownValue } from "../define/values.ts";
-import { detailsOf, type JobDetails, wholeDetailsOf } from "../enqueue/single_jobs.ts";
-import type { ControlTarget } from "../workflow/target.ts";
+import { detailsOf, type JobDetails, wholeDetailsOf } from "../producer/single_jobs.ts";
 
 /** The values of a run's calls may have this many characters of JSON together. So may its messages. */
 const MOST_VALUES_LENGTH = 100_000;

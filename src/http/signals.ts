@@ -8,6 +8,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { MOST_SIGNALS_LENGTH } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import {
   InvalidOptionError,
@@ -21,7 +22,6 @@ import { idFromSegment } from "../util/id_paths.ts";
 import { options } from "../util/validate.ts";
 import { MOST_SIGNAL_LENGTH } from "../waits/signal.ts";
 import { signalJob } from "../workflow/control.ts";
-import type { ControlTarget } from "../workflow/target.ts";
 import { encoded } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";

@@ -3,8 +3,9 @@
  *
  * @module
  */
+
+import { drainsOf, joinDrains, type PastDrain } from "../drain/past_drains.ts";
 import { averageOf } from "../history/activity.ts";
-import { drainsOf, joinDrains, type PastDrain } from "../history/drains.ts";
 import { COUNTS, MINUTE_MS, minuteAt, named, type StoredHistory } from "../history/entries.ts";
 import type { HistoryReport } from "./history.ts";
 

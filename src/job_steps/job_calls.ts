@@ -5,20 +5,17 @@
  * @module
  */
 import { type Delivery, supports, type Verdict } from "../broker.ts";
-import type { Log } from "../define/log.ts";
 import { hasWaited } from "../define/saved.ts";
-import type { Ending, Engine } from "../worker/engine.ts";
-import type { JobAbort } from "../worker/job_abort.ts";
-import { type JobSpending, OutOfBudgetError } from "../worker/job_budget.ts";
-import type { Outcome } from "../worker/outcome.ts";
-import type { SavedWork } from "../worker/saved_work.ts";
+import type { Log } from "../log.ts";
+import type { Ending, Engine } from "../running_job/engine.ts";
+import { type JobSpending, OutOfBudgetError } from "../running_job/job_budget.ts";
+import type { Outcome } from "../running_job/outcome.ts";
+import type { SavedWork } from "../running_job/saved_work.ts";
 import { never } from "./steps/call.ts";
 import { StepPromise } from "./steps/step_promise.ts";
-import type { StepsDeps } from "./steps/steps.ts";
-import { Steps } from "./steps/steps.ts";
+import { Steps, type StepsDeps } from "./steps/steps.ts";
 import type { WaitCalls } from "./waits/calls.ts";
-import type { WaitsDeps } from "./waits/waits.ts";
-import { Waits } from "./waits/waits.ts";
+import { Waits, type WaitsDeps } from "./waits/waits.ts";
 
 interface CallingJob {
   readonly delivery: Delivery;
@@ -27,7 +24,7 @@ interface CallingJob {
   readonly log: Log;
   readonly spending: JobSpending | undefined;
   readonly abortReason: Error | undefined;
-  readonly aborting: Pick<JobAbort, "noteCall">;
+  readonly aborting: { noteCall(): void };
 }
 
 interface JobCallsDeps

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { LogSink } from "../define/log.ts";
+
 import type { WorkerDefinition } from "../define/worker.ts";
+import type { LogSink } from "../log.ts";
 import type { EventListener } from "../worker/events.ts";
 import type { WithListeners } from "../worker/listeners.ts";
 import type { PartitionList } from "./list.ts";

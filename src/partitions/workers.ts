@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { LogSink } from "../define/log.ts";
+
 import type { WorkerDefinition } from "../define/worker.ts";
 import { isEddyError } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep } from "../util/async.ts";
 import { Events } from "../worker/events.ts";

@@ -5,20 +5,13 @@
  */
 import * as v from "valibot";
 import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
+import type { PauseKeyOptions } from "../define/job.ts";
 import { ID } from "../enqueue/new_jobs.ts";
 import { BrokerError, NotSupportedError, TooLargeError } from "../errors.ts";
 import { shownId, storedId } from "../names.ts";
-import { type Duration, inMilliseconds } from "../util/duration.ts";
+import { inMilliseconds } from "../util/duration.ts";
 import { options, validate, validateValue, whole } from "../util/validate.ts";
 import { ENDLESS, type PauseStore, readPauses, writePauses } from "./store.ts";
-
-/** Without a time, the pause lasts until the key is resumed. */
-export interface PauseKeyOptions {
-  /** How long the pause lasts, such as `"10m"`. */
-  readonly for?: Duration | undefined;
-  /** The same in milliseconds. */
-  readonly forMs?: number | undefined;
-}
 
 export interface PausedKey {
   readonly key: string;

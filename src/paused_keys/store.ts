@@ -12,8 +12,8 @@ import {
   type RecordWrite,
 } from "../broker.ts";
 import type { Platform } from "../platform.ts";
+import type { Send } from "../util/async.ts";
 import { hashOf } from "../util/hash.ts";
-import type { Send } from "../workflow/pages.ts";
 
 /** The name of the record. It also begins the name of each record that reports a new blocker. */
 export const PAUSES = "paused-keys:";

@@ -8,9 +8,9 @@ import { type Delivery, PARENT_HEADER, supports, type Verdict } from "../broker.
 import { LISTED_HEADER, TAGS_HEADER } from "../define/checked.ts";
 import { changeSaved, readSaved } from "../define/saved.ts";
 import type { Listing } from "../define/saved_run.ts";
+import type { Write } from "../journal/pages.ts";
+import type { JobContext } from "../running_job/job_context.ts";
 import { ignoreRejection } from "../util/async.ts";
-import type { JobContext } from "../worker/job_context.ts";
-import type { Write } from "../workflow/pages.ts";
 import { dailyCheck, MINUTE_MS, sweepAt } from "./due.ts";
 import { entryOf, firstPlace, hasEnded, namesOf, placeAt, recordsOf } from "./entries.ts";
 import { errorLine } from "./types.ts";

@@ -5,12 +5,12 @@
  */
 import * as v from "valibot";
 import { type Broker, type BrokerQueue, MOST_RECORDS, type RecordQueue } from "../broker.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { STATUSES } from "../define/status.ts";
 import { isUsersQueue } from "../diagnostics.ts";
 import { NotSupportedError, notSupported } from "../errors.ts";
 import { offers, supports } from "../port/capabilities.ts";
 import { oneOf, whole } from "../util/validate.ts";
-import type { ControlTarget } from "../workflow/target.ts";
 import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "./entries.ts";
 import { errorLine, type ListedRun, type RunFilter, type RunPage, withoutNumbers } from "./types.ts";
 

@@ -9,7 +9,7 @@ import { LISTED_HEADER } from "../define/checked.ts";
 import { readSaved } from "../define/saved.ts";
 import { STATUSES, type Status } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
-import type { Send } from "../workflow/pages.ts";
+import type { Send } from "../util/async.ts";
 import { ALL, entryOf, firstPlace, type IndexedJob, namesOf, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt } from "./list.ts";
 

@@ -5,13 +5,13 @@
  * @module
  */
 import { type ClearedState, offers, type PeekedJob, supports } from "../broker.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { readSaved } from "../define/saved.ts";
 import { STATUSES } from "../define/status.ts";
 import { BrokerError } from "../errors.ts";
+import { FIRST_SWEEP_MS, lateWritesMs } from "../journal/pages.ts";
 import { waitingFor } from "../waits/details.ts";
-import { FIRST_SWEEP_MS, lateWritesMs } from "../workflow/pages.ts";
-import type { ControlTarget } from "../workflow/target.ts";
 import { type Check, DUE, UNSURE } from "./due.ts";
 import { entryOf, LAST, namesOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";

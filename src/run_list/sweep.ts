@@ -6,7 +6,7 @@
  */
 import type { JobState, QueueRecord, RecordQueue, RecordWrite } from "../broker.ts";
 import { storedId } from "../names.ts";
-import type { Send } from "../workflow/pages.ts";
+import type { Send } from "../util/async.ts";
 import { type Check, dailyCheck, dueAtOf, sweepAt } from "./due.ts";
 import { ENDS, hasEnded, LAST, placeOfEnd, type RunEntry, recordsOf } from "./entries.ts";
 import { entriesAt, scan } from "./list.ts";

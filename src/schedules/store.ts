@@ -16,7 +16,7 @@ import {
 } from "../broker.ts";
 import { markOf } from "../paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
-import type { Send } from "../workflow/pages.ts";
+import type { Send } from "../util/async.ts";
 import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
 import { type Manifest, versionPrefix } from "./manifest.ts";
 

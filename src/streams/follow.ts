@@ -5,14 +5,14 @@
  * @module
  */
 import type { Broker, BrokerQueue, JobState, PeekedJob } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import { readSaved, type Saved } from "../define/saved.ts";
-import { JobChanges } from "../enqueue/job_changes.ts";
-import { newest } from "../enqueue/wait_for_end.ts";
 import { describeThrown } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { sleep } from "../util/async.ts";
 import { waitingFor } from "../waits/details.ts";
+import { JobChanges } from "../waits/job_changes.ts";
+import { newest } from "../waits/wait_for_end.ts";
 import { JobEvents, lastEvent } from "./events.ts";
 import type { UnsavedText } from "./live.ts";
 import { type Activity, LIVE_MS, leastPauseMs, pollInMs } from "./pace.ts";

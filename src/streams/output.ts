@@ -7,9 +7,9 @@
  * @module
  */
 import type { Verdict } from "../broker.ts";
-import { isFinal, type StepRecord } from "../define/saved.ts";
+import { type Chunk, isFinal, type OutputEdit, type StepRecord } from "../define/saved.ts";
 import { TooLargeError } from "../errors.ts";
-import { type Chunk, MOST_OUTPUT, type OutputEdit } from "./chunks.ts";
+import { MOST_OUTPUT } from "./chunks.ts";
 
 /** The characters that a stored chunk adds to its text and its step's key. */
 const CHUNK_OVERHEAD = 10;

@@ -6,7 +6,7 @@
  */
 import type { BrokerQueue } from "../broker.ts";
 import type { Saved } from "../define/saved.ts";
-import { pageName, STREAM_PAGE_LENGTH } from "../workflow/pages.ts";
+import { pageName, STREAM_PAGE_LENGTH } from "../journal/pages.ts";
 import { MOST_OUTPUT, textOf } from "./chunks.ts";
 import type { UnsavedText } from "./live.ts";
 

@@ -4,9 +4,9 @@
  * @module
  */
 import { type Broker, offers, supports } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { notSupported } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { LAST_ID } from "./events.ts";
 import { follow } from "./follow.ts";

@@ -115,3 +115,6 @@ export function fullJitter(attempt: number, random: number, baseMs: number, maxM
 export function brokerBackoffMs(failures: number, random: number, longestMs = 10_000): number {
   return fullJitter(failures, random, 100, longestMs);
 }
+
+/** Makes a call that takes this many requests. Workers add their deadline and their budget. */
+export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) => Promise<T>;

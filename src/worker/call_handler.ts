@@ -9,12 +9,12 @@ import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
+import type { Outcome } from "../running_job/outcome.ts";
+import { isPermanent } from "../running_job/permanent_errors.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { outcomeAfterAbort } from "./interruptions.ts";
 import { outcomeOfInvalid } from "./invalid_bodies.ts";
-import type { Outcome } from "./outcome.ts";
-import { isPermanent } from "./permanent_errors.ts";
 import type { Run } from "./records.ts";
 import { errorOf } from "./verdicts.ts";
 

@@ -7,10 +7,12 @@
  *
  * @module
  */
+
+import type { BudgetEnd } from "../running_job/job_budget.ts";
 import { claimWaitMs } from "../util/lease_times.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
 import type { Claim, HeldJob, Lease, Request, Run } from "./records.ts";
-import { AT_ONCE, type BudgetEnd, NEVER, type QueueState } from "./state.ts";
+import { AT_ONCE, NEVER, type QueueState } from "./state.ts";
 
 export type Action =
   /** Nothing to do before this time, unless something happens. */

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { LogSink } from "../define/log.ts";
+
 import { BrokerRefusedError, stackOf } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
 import type { EddyEvent, EventListener } from "./events.ts";

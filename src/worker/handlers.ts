@@ -14,19 +14,18 @@ import { EXPIRES_HEADER, hasExpired } from "../enqueue/new_jobs.ts";
 import { describeThrown, JobTimeoutError } from "../errors.ts";
 import { asExpired } from "../groups/nesting.ts";
 import type { Platform } from "../platform.ts";
+import type { JobContext } from "../running_job/job_context.ts";
+import type { Outcome } from "../running_job/outcome.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
 import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import { type QueueEvent, type QueueEvents, reportedAs } from "./events.ts";
-import type { JobContext } from "./job_context.ts";
 import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
-import type { Outcome } from "./outcome.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
 import { type HeldJob, Run } from "./records.ts";
-import type { Budget } from "./state.ts";
-import { NEVER, type QueueState } from "./state.ts";
+import { type Budget, NEVER, type QueueState } from "./state.ts";
 import {
   ACK,
   errorOf,

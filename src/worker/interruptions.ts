@@ -5,8 +5,8 @@
  * @module
  */
 import { JobTimeoutError } from "../errors.ts";
+import type { Outcome } from "../running_job/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { Outcome } from "./outcome.ts";
 import type { Run } from "./records.ts";
 
 /** Returns the reason of an abort that the handler could see. */

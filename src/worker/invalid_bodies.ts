@@ -5,8 +5,8 @@
  */
 import type { BodyFault } from "../define/body.ts";
 import { CHECKED_HEADER } from "../define/checked.ts";
+import type { Outcome } from "../running_job/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { Outcome } from "./outcome.ts";
 
 /** For how long after its enqueue a job waits for a worker with its producer's schema, in milliseconds. */
 const DEPLOY_MS = 3_600_000;

@@ -4,10 +4,10 @@
  * @module
  */
 import type { BrokerQueue, ClaimReply, RecordQueue, Verdict } from "../broker.ts";
-import { type KnownPauses, type PauseKeyOptions, pauseKey } from "../paused_keys/changes.ts";
+import type { PauseKeyOptions } from "../define/job.ts";
+import { type KnownPauses, pauseKey } from "../paused_keys/changes.ts";
 import { type Blocker, markOf, PAUSES, readPauses, stampOf } from "../paused_keys/store.ts";
-import { withDeadline } from "../util/async.ts";
-import type { Send } from "../workflow/pages.ts";
+import { type Send, withDeadline } from "../util/async.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
 const NONE: KnownPauses = { mark: "", ends: new Map() };

@@ -7,14 +7,15 @@
 
 import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import type { Job } from "../define/job.ts";
-import type { LogSink } from "../define/log.ts";
 import { type Around, assertBrokerCan } from "../define/options.ts";
 import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { type BrokerRefusedError, notSupported, type WorkerStoppedError } from "../errors.ts";
 import { hasHistory } from "../history/activity.ts";
-import { HistoryRecorder } from "../history/recorder.ts";
+import type { LogSink } from "../log.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
+import { OutOfBudgetError, outsideHandlers } from "../running_job/job_budget.ts";
+import type { JobContext } from "../running_job/job_context.ts";
 import { settledWithin, withDeadline } from "../util/async.ts";
 import { addRunner, type JobRunner } from "../util/running_jobs.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -22,8 +23,7 @@ import type { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
 import { type Events, QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
-import { OutOfBudgetError, outsideHandlers } from "./job_budget.ts";
-import type { JobContext } from "./job_context.ts";
+import { HistoryRecorder } from "./history_recorder.ts";
 import { QueueConsumer, type QueueConsumerDeps } from "./queue_consumer.ts";
 import { RecordKeeper } from "./record_keeper.ts";
 import { type Budget, NEVER, QueueState, WorkerState } from "./state.ts";

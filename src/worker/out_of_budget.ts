@@ -4,10 +4,11 @@
  *
  * @module
  */
+
+import { OutOfBudgetError, type Resource } from "../running_job/job_budget.ts";
+import type { Outcome } from "../running_job/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { seenAbort } from "./interruptions.ts";
-import { OutOfBudgetError, type Resource } from "./job_budget.ts";
-import type { Outcome } from "./outcome.ts";
 import type { Run } from "./records.ts";
 
 /** How the budget ended a run. */

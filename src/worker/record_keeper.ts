@@ -7,8 +7,7 @@
 import type { RecordPage, RecordQueue, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
 import { tendBlockers } from "../paused_keys/blockers.ts";
-import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
-import type { Send } from "../workflow/pages.ts";
+import { asError, brokerBackoffMs, ignoreRejection, type Send, withDeadline } from "../util/async.ts";
 import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
 
 export const UNKNOWN_SCHEDULE =

@@ -9,9 +9,9 @@ import type { Delivery, Settlement, Verdict } from "../broker.ts";
 import type { BodyFault } from "../define/body.ts";
 import { attemptOf } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
+import type { PendingSave } from "../running_job/engine.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { PendingSave } from "./engine.ts";
 
 /** One claim's lease. */
 export interface Lease {

@@ -9,6 +9,7 @@ import type { BrokerLimits, BrokerQueue, Delivery, Save, Verdict } from "../brok
 import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
+import type { BudgetEnd, JobBudget, Resource } from "../running_job/job_budget.ts";
 import {
   leaseDeadline,
   leaseMarginMs,
@@ -20,7 +21,6 @@ import { Chain } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { BlockWatch } from "./block_watch.ts";
 import type { ClaimSize, Measured } from "./claim_size.ts";
-import type { JobBudget, Resource } from "./job_budget.ts";
 import {
   type Claim,
   type HeldJob,
@@ -40,12 +40,6 @@ export const AT_ONCE = Number.NEGATIVE_INFINITY;
 const MAX_SETTLE = 1_000;
 /** The most characters of results, follow-ups and saved texts in one request. A single job may have more. */
 const MAX_WORK_SIZE = 500_000;
-
-/** The part of a drain's budget that is used up. */
-export type BudgetEnd = Resource | "jobs";
-
-/** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
-export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";
 
 /** Bounds a drain. A worker has none. */
 export interface Budget extends JobBudget, ScheduleBudget {

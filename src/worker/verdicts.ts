@@ -19,18 +19,18 @@ import {
 import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { ackOfMember } from "../groups/nesting.ts";
+import { controlsIn } from "../journal/signals.ts";
 import type { Platform } from "../platform.ts";
 import { withListing } from "../run_list/commits.ts";
+import { retryDelay } from "../running_job/backoff.ts";
+import type { Ending } from "../running_job/engine.ts";
+import { withFailureJob } from "../running_job/failure_jobs.ts";
+import type { JobContext } from "../running_job/job_context.ts";
+import type { Outcome } from "../running_job/outcome.ts";
+import { isPermanent } from "../running_job/permanent_errors.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent, withMessages } from "../waits/answers.ts";
-import { controlsIn } from "../workflow/signals.ts";
 import type { ActiveJob } from "./active_job.ts";
-import { retryDelay } from "./backoff.ts";
-import type { Ending } from "./engine.ts";
-import { withFailureJob } from "./failure_jobs.ts";
-import type { JobContext } from "./job_context.ts";
-import type { Outcome } from "./outcome.ts";
-import { isPermanent } from "./permanent_errors.ts";
 import type { QueueState } from "./state.ts";
 
 export interface VerdictContext {

@@ -6,10 +6,9 @@
 
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import type { BrokerRefusedError } from "../errors.ts";
-import { WorkerStoppedError } from "../errors.ts";
+import { type BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";

@@ -10,14 +10,14 @@ import type { Control, Halt } from "../define/saved_run.ts";
 import { encodeValue } from "../define/values.ts";
 import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
+import { MOST_REMEMBERED, unreadIn, withEarly } from "../journal/inbox.ts";
+import { Journal } from "../journal/journal.ts";
+import { lateWritesMs } from "../journal/pages.ts";
+import { newControls, receivedBy, usedSignals } from "../journal/signals.ts";
+import { withFailureJob } from "../running_job/failure_jobs.ts";
 import { plainError } from "../util/plain_error.ts";
 import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
-import { withFailureJob } from "../worker/failure_jobs.ts";
-import { MOST_REMEMBERED, unreadIn, withEarly } from "./inbox.ts";
-import { Journal } from "./journal.ts";
-import { lateWritesMs } from "./pages.ts";
 import type { Returned } from "./replay.ts";
-import { newControls, receivedBy, usedSignals } from "./signals.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
 
 /** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */

@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { Log } from "../define/log.ts";
+
 import { describeThrown } from "../errors.ts";
-import type { LogLine } from "./details.ts";
+import type { LogLine } from "../journal/details.ts";
+import type { Log } from "../log.ts";
 
 /** The most characters of a journal's lines together, and of one line. */
 export const MOST_LOG_LENGTH = 50_000;

@@ -10,10 +10,10 @@ import type { QueueRef } from "../define/enqueue_options.ts";
 import { assertAllFit, jobSize } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { withHeader } from "../groups/headers.ts";
+import type { Call } from "../journal/journal.ts";
+import { controlValue } from "../journal/signals.ts";
 import { withEntry } from "../run_list/entries.ts";
-import type { JobContext } from "../worker/job_context.ts";
-import type { Call } from "./journal.ts";
-import { controlValue } from "./signals.ts";
+import type { JobContext } from "../running_job/job_context.ts";
 
 /** One request carries about this many jobs and messages, and this many characters of bodies. */
 const MOST_ITEMS = 500;

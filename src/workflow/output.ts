@@ -3,9 +3,11 @@
  *
  * @module
  */
+
+import type { Chunk, OutputEdit } from "../define/saved.ts";
 import { TooLargeError } from "../errors.ts";
-import { type Chunk, MOST_OUTPUT, type OutputEdit } from "../streams/chunks.ts";
-import { STREAM_PAGE_LENGTH } from "./pages.ts";
+import { STREAM_PAGE_LENGTH } from "../journal/pages.ts";
+import { MOST_OUTPUT } from "../streams/chunks.ts";
 
 /** The characters that a stored chunk adds to its text. */
 const CHUNK_OVERHEAD = 16;

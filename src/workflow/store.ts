@@ -8,10 +8,10 @@ import { byteLength } from "../define/body.ts";
 import type { Saved } from "../define/saved.ts";
 import type { Listing } from "../define/saved_run.ts";
 import type { Status } from "../define/status.ts";
+import { runOf } from "../journal/details.ts";
 import { relisted } from "../run_list/commits.ts";
-import type { PendingSave, Work } from "../worker/engine.ts";
-import type { JobContext } from "../worker/job_context.ts";
-import { runOf } from "./details.ts";
+import type { PendingSave, Work } from "../running_job/engine.ts";
+import type { JobContext } from "../running_job/job_context.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 

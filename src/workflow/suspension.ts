@@ -4,16 +4,16 @@
  * @module
  */
 import { ANY_SIGNAL, type Delivery, isJobId, type Signal, type Verdict } from "../broker.ts";
-import type { Log } from "../define/log.ts";
 import type { OpenWait } from "../define/saved_run.ts";
 import { cutErrorText } from "../errors.ts";
+import { unreadIn } from "../journal/inbox.ts";
+import { type Call, isListening, isStep, type Journal } from "../journal/journal.ts";
+import { usedSignals } from "../journal/signals.ts";
+import type { Log } from "../log.ts";
 import { storedId } from "../names.ts";
-import type { JobContext } from "../worker/job_context.ts";
-import type { Outcome } from "../worker/outcome.ts";
-import { unreadIn } from "./inbox.ts";
-import { type Call, isListening, isStep, type Journal } from "./journal.ts";
+import type { JobContext } from "../running_job/job_context.ts";
+import type { Outcome } from "../running_job/outcome.ts";
 import type { Outbox } from "./outbox.ts";
-import { usedSignals } from "./signals.ts";
 import type { RunText } from "./text.ts";
 
 /** The delay of a run whose waits have no end, in milliseconds. It then waits again. */

@@ -9,10 +9,7 @@ import { byteLength } from "../define/body.ts";
 import { changeSaved, type Saved } from "../define/saved.ts";
 import type { Entry } from "../define/saved_run.ts";
 import { TooLargeError } from "../errors.ts";
-import { textOf } from "../streams/chunks.ts";
-import type { UnsavedText } from "../streams/live.ts";
-import { lengthOf } from "./inbox.ts";
-import { RunOutput } from "./output.ts";
+import { lengthOf } from "../journal/inbox.ts";
 import {
   FIRST_SWEEP_MS,
   type Owner,
@@ -23,7 +20,10 @@ import {
   type StoredJournal,
   toPages,
   type Write,
-} from "./pages.ts";
+} from "../journal/pages.ts";
+import { textOf } from "../streams/chunks.ts";
+import type { UnsavedText } from "../streams/live.ts";
+import { RunOutput } from "./output.ts";
 
 /** The most bytes of the first entries that stay with the job, if the broker can append. */
 const MOST_INLINE = 200_000;

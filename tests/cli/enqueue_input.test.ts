@@ -1,8 +1,8 @@
 /** Tests `enqueue` with JSON arrays, and with input that is nearly NDJSON. */
 import { expect, test } from "bun:test";
 import { openJsonInput } from "../../cli/json_input.ts";
-import { ingestLines } from "../../src/enqueue/ndjson.ts";
 import { Producer, queue } from "../../src/mod.ts";
+import { ingestLines } from "../../src/producer/ndjson.ts";
 import { memoryBroker, platform } from "../http/fixture.ts";
 import { eddy, scratch } from "./process.ts";
 

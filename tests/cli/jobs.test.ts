@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import * as v from "valibot";
 import { rowsOf } from "../../cli/commands/job.ts";
 import { DURATION, shownDuration } from "../../cli/duration.ts";
-import type { JobDetails } from "../../src/enqueue/single_jobs.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { eddy, scratch } from "./process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");

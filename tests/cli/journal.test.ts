@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { measuredDuration } from "../../cli/duration.ts";
 import { journalLines } from "../../cli/journal.ts";
-import type { CallDetails, RunDetails } from "../../src/workflow/details.ts";
+import type { CallDetails, RunDetails } from "../../src/journal/details.ts";
 
 const DAY = 86_400_000;
 const lines = (run: Omit<RunDetails, "status">, now = 0) => journalLines({ status: "running", ...run }, now);

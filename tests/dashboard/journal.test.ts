@@ -2,8 +2,8 @@
 import { expect, test } from "bun:test";
 import { failingCall, marksOf, rowsOf } from "../../dashboard/page/journal_rows.ts";
 import { foldStack } from "../../dashboard/page/stack.ts";
+import type { CallDetails } from "../../src/journal/details.ts";
 import { timeAxis } from "../../src/util/time_axis.ts";
-import type { CallDetails } from "../../src/workflow/details.ts";
 
 const DAY = 86_400_000;
 const step = (name: string, more: Partial<CallDetails>): CallDetails => ({

@@ -87,6 +87,22 @@ function wrongImports(allowed: (source: Source, to: string) => boolean, inRoom: 
     .map(({ source, to }) => `${source.path} imports ${to}`);
 }
 
+/** Returns the circles among files or folders, given what each of them imports. */
+function circlesIn(imports: ReadonlyMap<string, readonly string[]>): string[] {
+  /** The paths whose imports were all followed. */
+  const done = new Set<string>();
+  const circles: string[] = [];
+  const follow = (path: string, way: readonly string[]): void => {
+    const from = way.indexOf(path);
+    if (from >= 0) circles.push([...way.slice(from), path].join(" > "));
+    if (from >= 0 || done.has(path)) return;
+    for (const next of imports.get(path) ?? []) follow(next, [...way, path]);
+    done.add(path);
+  };
+  for (const path of imports.keys()) follow(path, []);
+  return circles;
+}
+
 const CLIENTS: Record<string, readonly RegExp[]> = {
   nats: [/^nats\.ws$/],
   rabbitmq: [/^@cloudamqp\/amqp-client$/],
@@ -171,18 +187,20 @@ describe("imports", () => {
         .filter(({ path }) => room(path) !== "tests")
         .map((source) => [source.path, source.imports.map((one) => target(source, one))]),
     );
-    /** Files whose imports were all followed. */
-    const done = new Set<string>();
-    const circles: string[] = [];
-    const follow = (path: string, way: readonly string[]): void => {
-      const from = way.indexOf(path);
-      if (from >= 0) circles.push([...way.slice(from), path].join(" > "));
-      if (from >= 0 || done.has(path)) return;
-      for (const next of imports.get(path) ?? []) follow(next, [...way, path]);
-      done.add(path);
-    };
-    for (const path of imports.keys()) follow(path, []);
-    expect(circles).toEqual([]);
+    expect(circlesIn(imports)).toEqual([]);
+  });
+
+  test("between the folders of src go one way, also for types", () => {
+    // The files directly in src count as one folder. Only the public barrel imports from everywhere.
+    const folderOf = (path: string): string => dirname(path).split("/").slice(0, 2).join("/");
+    const imports = new Map<string, string[]>();
+    for (const source of sources.filter(({ path }) => room(path) === "src" && path !== "src/mod.ts")) {
+      const own = folderOf(source.path);
+      const folders = source.imports.map((one) => folderOf(target(source, one)));
+      imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
+    }
+    expect(imports.get("src/drain")).toContain("src/worker");
+    expect(circlesIn(imports)).toEqual([]);
   });
 
   test("of packages match the dependencies", () => {

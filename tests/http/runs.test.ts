@@ -3,8 +3,8 @@ import { describe, expect, spyOn, test } from "bun:test";
 import { createClient } from "../../runtimes/client.ts";
 import { readSaved } from "../../src/define/saved.ts";
 import { createApp } from "../../src/http/mod.ts";
+import { deletePages } from "../../src/journal/pages.ts";
 import { defineWorker, queue, type Run } from "../../src/mod.ts";
-import { deletePages } from "../../src/workflow/pages.ts";
 import { app, fail, type Tools } from "../workflow/app.ts";
 import { ask, expectRefusal, memoryBroker, openApp, post } from "./fixture.ts";
 

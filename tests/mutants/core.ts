@@ -574,7 +574,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-request-id-an-enqueue",
     loses: "an enqueue that is sent again counts once",
-    file: "src/enqueue/requests.ts",
+    file: "src/producer/requests.ts",
     search: "const next = await sendOnce(to, request, isShared);",
     replace: "const next = await sendOnce(to, { ...request, id: to.platform.randomId() }, isShared);",
     tests: ["tests/unit/producer.test.ts"],
@@ -582,7 +582,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-repeat-without-dedupe",
     loses: "where a second copy would count, nothing is enqueued again",
-    file: "src/enqueue/requests.ts",
+    file: "src/producer/requests.ts",
     search: `overloaded || !supports(broker, "dedupe");`,
     replace: "overloaded;",
     tests: ["tests/unit/producer.test.ts"],
@@ -590,7 +590,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "refused-after-a-lost-answer",
     loses: "after a lost reply, an enqueue is not reported as unchanged",
-    file: "src/enqueue/producer.ts",
+    file: "src/producer/producer.ts",
     search: "error instanceof BrokerRefusedError && unchanged && done === 0",
     replace: "error instanceof BrokerRefusedError && done === 0",
     tests: ["tests/unit/producer.test.ts"],
@@ -655,7 +655,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-group-fits-into-requests",
     loses: "what jobs carry for their group counts in the size of a request",
-    file: "src/enqueue/producer.ts",
+    file: "src/producer/producer.ts",
     search: "(sizes[index] as number) + jobSize(job) - job.body.length",
     replace: "(sizes[index] as number) + 0 * jobSize(job)",
     tests: [SINGLE_JOBS],

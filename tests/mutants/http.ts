@@ -33,7 +33,7 @@ export const HTTP: readonly Mutant[] = [
   {
     name: "client-repeats-its-request",
     loses: "a call of the client adds its jobs once, also when a response was lost",
-    file: "src/enqueue/producer.ts",
+    file: "src/producer/producer.ts",
     search: "id: name ?? this.#requestIds.next()",
     replace: "id: this.#requestIds.next()",
     tests: ["tests/http/limits.test.ts"],
@@ -57,7 +57,7 @@ export const HTTP: readonly Mutant[] = [
   {
     name: "http-named-lines",
     loses: "many jobs can be sent again after a lost response without duplicates",
-    file: "src/enqueue/ndjson.ts",
+    file: "src/producer/ndjson.ts",
     search: "id: ids === undefined ? undefined : lineId(ids, line)",
     replace: "id: undefined",
     tests: ["tests/http/enqueue.test.ts"],

@@ -6,8 +6,8 @@
 
 import type { Job } from "../../src/define/job.ts";
 import { JobTimeoutError, WorkerStoppedError } from "../../src/errors.ts";
+import { OutOfBudgetError } from "../../src/running_job/job_budget.ts";
 import type { ActiveJob } from "../../src/worker/active_job.ts";
-import { OutOfBudgetError } from "../../src/worker/job_budget.ts";
 import type { Machine } from "./machine.ts";
 import type { QueueModel } from "./model.ts";
 import type { Fail } from "./violation.ts";

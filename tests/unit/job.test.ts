@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import type { StandardSchema } from "../../src/define/body.ts";
 import type { Job } from "../../src/define/job.ts";
-import type { LogLevel } from "../../src/define/log.ts";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
 import { JobTimeoutError, WorkerStoppedError } from "../../src/errors.ts";
+import type { LogLevel } from "../../src/log.ts";
 import { startWorker } from "../../src/worker/worker.ts";
 import { run } from "../support/handling.ts";
 import { noStrayRejections, World } from "../support/world.ts";

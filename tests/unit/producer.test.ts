@@ -3,7 +3,6 @@ import fc from "fast-check";
 import * as v from "valibot";
 import type { Broker } from "../../src/broker.ts";
 import { type QueueDefinition, queue } from "../../src/define/queue.ts";
-import { Producer } from "../../src/enqueue/producer.ts";
 import {
   BrokerError,
   BrokerRefusedError,
@@ -11,6 +10,7 @@ import {
   InvalidBodyError,
   NotSupportedError,
 } from "../../src/errors.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import { LINK_FAULT } from "../support/faulty_broker.ts";
 import { noStrayRejections, World, type WorldOptions } from "../support/world.ts";
 

@@ -1,9 +1,9 @@
 /** `plan` as a pure function, from a journal and a situation to commands. */
 import { expect, test } from "bun:test";
 import type { CallEntry, Entry } from "../../src/define/saved_run.ts";
-import { Journal } from "../../src/workflow/journal.ts";
+import { Journal } from "../../src/journal/journal.ts";
+import { controlValue } from "../../src/journal/signals.ts";
 import { type FunctionState, plan, type Situation } from "../../src/workflow/plan.ts";
-import { controlValue } from "../../src/workflow/signals.ts";
 
 const at = 0;
 const call = (kind: CallEntry["kind"], name: string, more: Partial<CallEntry> = {}): Entry => ({

@@ -5,9 +5,9 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../runtimes/simulated.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { activityOf, readQueue } from "../../src/history/activity.ts";
+import { ownerName, ownerWrite } from "../../src/journal/pages.ts";
 import { defineWorker, drain, Producer, queue, type Run, startWorker } from "../../src/mod.ts";
 import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
-import { ownerName, ownerWrite } from "../../src/workflow/pages.ts";
 import { sweepGone } from "../../src/workflow/sweep.ts";
 import { wrapBroker } from "../schedules/station.ts";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { readSaved } from "../../src/define/saved.ts";
 import type { Entry } from "../../src/define/saved_run.ts";
-import { readJournal } from "../../src/workflow/pages.ts";
+import { readJournal } from "../../src/journal/pages.ts";
 import { RunText } from "../../src/workflow/text.ts";
 
 /** A store that saves one entry in each delivery. */

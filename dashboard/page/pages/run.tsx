@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
-import type { RunDetails } from "../../../src/workflow/details.ts";
+import type { RunDetails } from "../../../src/journal/details.ts";
 import { call, type Job, queuePath, usePolled } from "../api.ts";
 import { firstLine, visible, withoutName } from "../format.ts";
 import { failingCall, rowsOf } from "../journal_rows.ts";

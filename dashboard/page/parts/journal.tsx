@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import type { CallDetails } from "../../../src/journal/details.ts";
 import { type Span, type TimeAxis, timeAxis } from "../../../src/util/time_axis.ts";
-import type { CallDetails } from "../../../src/workflow/details.ts";
 import {
   capital,
   clock,

@@ -4,8 +4,8 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { JobDetails } from "../../../src/enqueue/single_jobs.ts";
-import type { RunDetails } from "../../../src/workflow/details.ts";
+import type { RunDetails } from "../../../src/journal/details.ts";
+import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import { runNow } from "../actions.tsx";
 import { call, queuePath } from "../api.ts";
 import { visible } from "../format.ts";

@@ -8,8 +8,8 @@
  * @module
  */
 import type { StepRecord } from "../../define/saved.ts";
-import { isPermanent } from "../../worker/permanent_errors.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
+import { isPermanent } from "../../running_job/permanent_errors.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
 import { hasLostClass } from "./error_classes.ts";
 import { saveError } from "./saved_errors.ts";

@@ -7,8 +7,8 @@
 
 import { isFinal } from "../../define/saved.ts";
 import type { Platform } from "../../platform.ts";
-import type { Enqueuer } from "../../worker/follow_ups.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
+import type { Enqueuer } from "../follow_ups.ts";
 import { Failures } from "./failures.ts";
 import { Races } from "./races.ts";
 import { ResultOrder } from "./result_order.ts";

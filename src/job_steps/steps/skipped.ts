@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { Log } from "../../define/log.ts";
+
 import { isFinal } from "../../define/saved.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
+import type { Log } from "../../log.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
 import type { Steps } from "./steps.ts";
 
 const SKIPPED =

@@ -4,15 +4,15 @@
  * @module
  */
 
-import type { Log } from "../../define/log.ts";
 import { isFinal, type StepRecord } from "../../define/saved.ts";
 import { decodeResult, type Encoding, encodeResult } from "../../define/step_result.ts";
 import { PermanentError, TooLargeError } from "../../errors.ts";
+import type { Log } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
-import type { FollowUps } from "../../worker/follow_ups.ts";
-import type { Outcome } from "../../worker/outcome.ts";
-import { isPermanent } from "../../worker/permanent_errors.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
+import type { Outcome } from "../../running_job/outcome.ts";
+import { isPermanent } from "../../running_job/permanent_errors.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
+import type { FollowUps } from "../follow_ups.ts";
 import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";

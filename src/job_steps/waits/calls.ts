@@ -4,7 +4,6 @@
  * @module
  */
 import type { QueueRef } from "../../define/enqueue_options.ts";
-import type { Log } from "../../define/log.ts";
 import { resolveStepOptions } from "../../define/options.ts";
 import type { SavedWait } from "../../define/saved_waits.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../../define/wait_options.ts";
@@ -15,11 +14,12 @@ import {
   PermanentError,
   TooLargeError,
 } from "../../errors.ts";
+import type { Log } from "../../log.ts";
+import { retryDelay } from "../../running_job/backoff.ts";
+import { isPermanent } from "../../running_job/permanent_errors.ts";
 import type { Duration } from "../../util/duration.ts";
 import { errorOfChild } from "../../waits/answers.ts";
 import { storedName } from "../../waits/signal.ts";
-import { retryDelay } from "../../worker/backoff.ts";
-import { isPermanent } from "../../worker/permanent_errors.ts";
 import type { StepCall, WaitEnd } from "../steps/call.ts";
 import { isCausedBy } from "../steps/causes.ts";
 import type { StepPromise } from "../steps/step_promise.ts";

@@ -10,12 +10,12 @@ import type { SavedChild, SavedWait } from "../../define/saved_waits.ts";
 import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../enqueue/new_jobs.ts";
 import { withHeader } from "../../groups/headers.ts";
 import { withEntry } from "../../run_list/entries.ts";
+import type { JobContext } from "../../running_job/job_context.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
 import { hashOf } from "../../util/hash.ts";
 import { invalid } from "../../util/validate.ts";
 import { isResult, readAnswer } from "../../waits/answers.ts";
-import type { FollowUps } from "../../worker/follow_ups.ts";
-import type { JobContext } from "../../worker/job_context.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
+import type { FollowUps } from "../follow_ups.ts";
 import type { OpenWaits } from "./open_waits.ts";
 
 export interface ChildrenDeps {

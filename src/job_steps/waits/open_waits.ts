@@ -7,9 +7,9 @@
 import type { FollowUp, JobMessage, JobRef, Signal, Wait } from "../../broker.ts";
 import type { SavedChild, SavedWait, Suspension } from "../../define/saved_waits.ts";
 import { storedId } from "../../names.ts";
+import type { SavedWork } from "../../running_job/saved_work.ts";
 import { isResult, readAnswer } from "../../waits/answers.ts";
 import { signalValue } from "../../waits/signal.ts";
-import type { SavedWork } from "../../worker/saved_work.ts";
 import type { WaitEnd } from "../steps/call.ts";
 
 /** A parent asks this often whether its children still exist, in milliseconds. */

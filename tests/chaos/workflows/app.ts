@@ -8,6 +8,7 @@
  */
 import { UNFINISHED } from "../../../adapters/kit/groups.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
+import { OWNERS } from "../../../src/journal/pages.ts";
 import {
   type Broker,
   defineWorker,
@@ -21,7 +22,6 @@ import { DUE } from "../../../src/run_list/due.ts";
 import { LAST } from "../../../src/run_list/entries.ts";
 import { directly } from "../../../src/run_list/outside_changes.ts";
 import { sweepList } from "../../../src/run_list/sweep.ts";
-import { OWNERS } from "../../../src/workflow/pages.ts";
 import { LEASE_MS } from "../settings.ts";
 
 export interface Order {

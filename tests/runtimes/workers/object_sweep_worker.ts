@@ -5,9 +5,9 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../runtimes/workers/mod.ts";
+import { ownerName, ownerWrite, toPages } from "../../../src/journal/pages.ts";
 import { defineWorker, Producer, queue } from "../../../src/mod.ts";
 import { every, schedules } from "../../../src/schedules/mod.ts";
-import { ownerName, ownerWrite, toPages } from "../../../src/workflow/pages.ts";
 
 const runs = queue<boolean>("runs").workflow(async (run) => {
   if (!run.body) return;

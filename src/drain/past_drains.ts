@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { DrainReport } from "../drain/report.ts";
-import { DRAIN_COUNTS, MOST_DRAINS, named, type StoredHistory } from "./entries.ts";
+
+import { DRAIN_COUNTS, MOST_DRAINS, named, type StoredHistory } from "../history/entries.ts";
+import type { DrainReport } from "./report.ts";
 
 export interface PastDrain {
   /** The same for all queues of a drain. Left out if the drain is only known to this app. */

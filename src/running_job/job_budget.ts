@@ -150,3 +150,9 @@ export class JobSpending {
     return this.refusal;
   }
 }
+
+/** The part of a drain's budget that is used up. */
+export type BudgetEnd = Resource | "jobs";
+
+/** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
+export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";

@@ -4,10 +4,10 @@
  * @module
  */
 import type { Broker, BrokerQueue, RecordPage, RecordQuery, Signal } from "../broker.ts";
-import type { LogSink } from "../define/log.ts";
+import type { PauseKeyOptions } from "../define/job.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { QueueDefinition } from "../define/queue.ts";
-import type { PauseKeyOptions } from "../paused_keys/changes.ts";
+import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import type { JobBudget } from "./job_budget.ts";
 

@@ -6,8 +6,8 @@
  */
 import type { Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import { changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
-import { type Chunk, textOf } from "../streams/chunks.ts";
+import { type Chunk, changeSaved, readSaved, type Saved, type StepRecord } from "../define/saved.ts";
+import { textOf } from "../streams/chunks.ts";
 import type { UnsavedText } from "../streams/live.ts";
 import { Output } from "../streams/output.ts";
 import type { PendingSave } from "./engine.ts";

@@ -8,10 +8,10 @@ import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../brok
 import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../define/saved.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
 import { TooLargeError } from "../errors.ts";
-import { StepPromise } from "../job_steps/steps/step_promise.ts";
-import { SentJobs } from "../job_steps/waits/sent_jobs.ts";
 import type { Platform } from "../platform.ts";
-import type { SavedWork } from "./saved_work.ts";
+import type { SavedWork } from "../running_job/saved_work.ts";
+import { StepPromise } from "./steps/step_promise.ts";
+import { SentJobs } from "./waits/sent_jobs.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
 const MOST_FOLLOW_UPS = 1_000;

@@ -9,11 +9,20 @@
  */
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import { isSchedule } from "../define/schedule.ts";
+import {
+  COUNTS,
+  type Counts,
+  DRAIN_COUNTS,
+  MINUTE_MS,
+  type Note,
+  named,
+  summarize,
+} from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
-import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "../worker/events.ts";
-import type { Request } from "../worker/records.ts";
-import type { DrainEnd, QueueState } from "../worker/state.ts";
-import { COUNTS, type Counts, DRAIN_COUNTS, MINUTE_MS, type Note, named, summarize } from "./entries.ts";
+import type { DrainEnd } from "../running_job/job_budget.ts";
+import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "./events.ts";
+import type { Request } from "./records.ts";
+import type { QueueState } from "./state.ts";
 
 /** A busy worker writes at least one note in each period of this length, in milliseconds. */
 const PERIOD_MS = 10_000;

@@ -7,6 +7,7 @@
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobListener, JobState, JobWatch, PeekedJob } from "../broker.ts";
 import { RUN_HEADER, TAGS_HEADER } from "../define/checked.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
 import { queue as defineQueue } from "../define/queue.ts";
@@ -24,17 +25,28 @@ import {
   UnknownJobError,
 } from "../errors.ts";
 import { type GroupTies, shownHeaders, tiesOf } from "../groups/headers.ts";
+import {
+  entriesOf,
+  inboxOf,
+  JOURNAL_LOST,
+  type RunDetails,
+  type RunStatus,
+  runOf,
+  timelineOf,
+} from "../journal/details.ts";
+import { Journal } from "../journal/journal.ts";
+import { JournalLostError } from "../journal/pages.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { tagsOf } from "../run_list/entries.ts";
 import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
-import type { OpenTargets } from "../run_list/producer_methods.ts";
 import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
 import { type Signalled, unknownReceiver } from "../waits/signal.ts";
+import { waitForEnd } from "../waits/wait_for_end.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
   cancelJob,
@@ -48,21 +60,9 @@ import {
   signalJob,
   unbegun,
 } from "../workflow/control.ts";
-import {
-  entriesOf,
-  inboxOf,
-  JOURNAL_LOST,
-  type RunDetails,
-  type RunStatus,
-  runOf,
-  timelineOf,
-} from "../workflow/details.ts";
-import { Journal } from "../workflow/journal.ts";
-import { JournalLostError } from "../workflow/pages.ts";
 import { waitsOf } from "../workflow/suspension.ts";
-import type { ControlTarget } from "../workflow/target.ts";
 import { withShownIds } from "./peek.ts";
-import { waitForEnd } from "./wait_for_end.ts";
+import type { OpenTargets } from "./run_queries.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
 export interface JobDetails

@@ -4,11 +4,9 @@
  * @module
  */
 import * as v from "valibot";
+import type { ControlTarget } from "../define/control_target.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
-import { callable, invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
-import type { ControlTarget } from "../workflow/target.ts";
-import { actOnRuns } from "./bulk.ts";
-import { CURSOR, FILTER, listRuns } from "./list.ts";
+import { CURSOR, FILTER, listRuns } from "../run_list/list.ts";
 import {
   ACTS_ON,
   type BulkAction,
@@ -16,7 +14,9 @@ import {
   type BulkResult,
   type RunFilter,
   type RunPage,
-} from "./types.ts";
+} from "../run_list/types.ts";
+import { callable, invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
+import { actOnRuns } from "./bulk_actions.ts";
 
 /** Selects runs. A run must match all fields, and texts must be equal. */
 export interface RunQuery extends Omit<RunFilter, "queue" | "since" | "until"> {

@@ -5,13 +5,19 @@
  */
 
 import type { PeekedJob } from "../broker.ts";
+import type { ControlTarget } from "../define/control_target.ts";
 import { readSaved } from "../define/saved.ts";
 import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
+import { type Found, findRuns, matches, type PageRequest } from "../run_list/list.ts";
+import { placeOf, unlist } from "../run_list/outside_changes.ts";
+import {
+  ACTS_ON,
+  type BulkAction,
+  type BulkPage,
+  type BulkRefusal,
+  type RunFilter,
+} from "../run_list/types.ts";
 import { cancelJob, pauseRun, restartRun, resumeRun } from "../workflow/control.ts";
-import type { ControlTarget } from "../workflow/target.ts";
-import { type Found, findRuns, matches, type PageRequest } from "./list.ts";
-import { placeOf, unlist } from "./outside_changes.ts";
-import { ACTS_ON, type BulkAction, type BulkPage, type BulkRefusal, type RunFilter } from "./types.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
 const CLOCK_SLACK_MS = 60_000;

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import type { DrainBudget } from "../drain/budget.ts";
-import type { DrainReport } from "../drain/report.ts";
+
 import type { Platform } from "../platform.ts";
 import { settledWithin } from "../util/async.ts";
-import type { HistoryRecorder } from "./recorder.ts";
+import type { HistoryRecorder } from "../worker/history_recorder.ts";
+import type { DrainBudget } from "./budget.ts";
+import type { DrainReport } from "./report.ts";
 
 /** The longest time that a drain waits for its last notes, in milliseconds. */
 const FLUSH_WAIT_MS = 2_000;

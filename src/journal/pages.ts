@@ -21,11 +21,9 @@ import {
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Entry, SavedRun } from "../define/saved_run.ts";
+import type { Send } from "../util/async.ts";
 
 export type Write = NonNullable<Commit<never>["writes"]>[number];
-
-/** Makes a call that takes this many requests. Workers add their deadline and their budget. */
-export type Send = <T>(verb: string, call: () => Promise<T>, requests?: number) => Promise<T>;
 
 /** Begins the names of owners and pages. */
 export const RUN_PREFIX = "run:";

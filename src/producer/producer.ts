@@ -15,8 +15,11 @@ import type {
   QueueRef,
 } from "../define/enqueue_options.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
+import type { PauseKeyOptions } from "../define/job.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
+import { planEnqueue } from "../enqueue/new_groups.ts";
+import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
 import { BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
 import {
   cancelGroup,
@@ -25,23 +28,11 @@ import {
   type ListGroupsOptions,
   listGroups,
 } from "../groups/lookup.ts";
+import type { RunStatus } from "../journal/details.ts";
 import { shownId } from "../names.ts";
-import {
-  type PausedKey,
-  type PauseKeyOptions,
-  pausedKeys,
-  pauseKey,
-  resumeKey,
-} from "../paused_keys/changes.ts";
+import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import {
-  actOnAll,
-  type BulkOptions,
-  type ListOptions,
-  listPage,
-  type RunQuery,
-} from "../run_list/producer_methods.ts";
 import type { BulkAction, BulkResult, RunPage } from "../run_list/types.ts";
 import { withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
@@ -50,12 +41,10 @@ import { invalid, milliseconds, options, PORTS, validate } from "../util/validat
 import type { Signalled } from "../waits/signal.ts";
 import type { SavedJournal } from "../workflow/check.ts";
 import type { RestartOptions } from "../workflow/control.ts";
-import type { RunStatus } from "../workflow/details.ts";
 import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/sending.ts";
 import { hasDeadline, withinDeadline } from "./max_delay.ts";
-import { planEnqueue } from "./new_groups.ts";
-import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "./new_jobs.ts";
 import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
+import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
 

@@ -4,10 +4,9 @@
  * @module
  */
 
-import type { JobNote, Saved, StepRecord } from "../define/saved.ts";
+import type { Chunk, JobNote, Saved, StepRecord } from "../define/saved.ts";
 import type { EncodedResult } from "../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../errors.ts";
-import type { Chunk } from "../streams/chunks.ts";
 import type { Output } from "../streams/output.ts";
 import type { Work } from "./engine.ts";
 import type { JobSize } from "./job_size.ts";
