@@ -5,7 +5,8 @@
  */
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { type DrainReport, drain } from "../../src/drain/drain.ts";
+import { drain } from "../../src/drain/drain.ts";
+import type { DrainReport } from "../../src/drain/report.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { announceBroker } from "../broker_notice.ts";

@@ -6,7 +6,7 @@
 
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { BUDGET, type BudgetOptions } from "../../src/drain/drain.ts";
+import { BUDGET, type BudgetOptions } from "../../src/drain/options.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
 import { assertKey } from "../../src/partitions/list.ts";

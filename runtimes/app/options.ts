@@ -8,7 +8,7 @@ import type { Broker } from "../../src/broker.ts";
 import type { WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
 import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
-import { type BudgetOptions, JOB_COSTS } from "../../src/drain/drain.ts";
+import { type BudgetOptions, JOB_COSTS } from "../../src/drain/options.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { Platform } from "../../src/platform.ts";

@@ -142,7 +142,7 @@ export interface SavedRun {
   readonly run?: string | undefined;
   /** The journal's first entries. */
   readonly journal?: JournalEdit | undefined;
-  /** The number of records that hold the other entries. See `workflow/pages.ts`. */
+  /** The number of records that hold the other entries. See `journal/pages.ts`. */
   readonly pages?: number | undefined;
   /** The lines that follow the pages, and are too few for a page of their own. */
   readonly tail?: string | undefined;

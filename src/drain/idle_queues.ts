@@ -8,8 +8,9 @@
  */
 import type { QueueOutlook } from "../broker.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
+import type { WorkerLoop } from "../worker/loop.ts";
 import { DUE_MARGIN_MS } from "../worker/polling.ts";
+import type { WorkerLoopDeps } from "../worker/queue_setup.ts";
 import { AT_ONCE, NEVER } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
 import { survey } from "./survey.ts";

@@ -10,7 +10,8 @@ import type { Platform } from "../platform.ts";
 import type { DrainEnd } from "../running_job/job_budget.ts";
 import { withDeadline } from "../util/async.ts";
 import type { QueueEvents } from "../worker/events.ts";
-import type { WorkerLoop, WorkerLoopDeps } from "../worker/loop.ts";
+import type { WorkerLoop } from "../worker/loop.ts";
+import type { WorkerLoopDeps } from "../worker/queue_setup.ts";
 import type { QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
 import type { IdleQueues } from "./idle_queues.ts";
@@ -67,8 +68,6 @@ export interface DrainReport {
    */
   readonly nextDueMs: number | null;
 }
-
-export type { DrainEnd };
 
 interface ReportDeps extends WorkerLoopDeps {
   readonly budget: DrainBudget;

@@ -6,7 +6,7 @@
 import type { QueueOutlook } from "../broker.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { withDeadline } from "../util/async.ts";
-import type { WorkerLoopDeps } from "../worker/loop.ts";
+import type { WorkerLoopDeps } from "../worker/queue_setup.ts";
 
 export interface SurveyOptions {
   /** The queues whose rules and schedules the caller has just stored. Default none. */

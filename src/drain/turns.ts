@@ -10,7 +10,8 @@
 import type { BrokerQueue } from "../broker.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { withDeadline } from "../util/async.ts";
-import { openQueue, type WorkerLoop, type WorkerLoopDeps } from "../worker/loop.ts";
+import type { WorkerLoop } from "../worker/loop.ts";
+import { openQueue, type WorkerLoopDeps } from "../worker/queue_setup.ts";
 import type { QueueState } from "../worker/state.ts";
 import type { DrainBudget } from "./budget.ts";
 import { turnIn, withTurn } from "./memo.ts";

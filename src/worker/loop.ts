@@ -5,64 +5,32 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
+import { type BrokerQueue, offers, supports } from "../broker.ts";
 import type { Job } from "../define/job.ts";
-import { type Around, assertBrokerCan } from "../define/options.ts";
-import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import { type BrokerRefusedError, notSupported, type WorkerStoppedError } from "../errors.ts";
+import type { WorkerStoppedError } from "../errors.ts";
 import { hasHistory } from "../history/activity.ts";
-import type { LogSink } from "../log.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
-import { OutOfBudgetError, outsideHandlers } from "../running_job/job_budget.ts";
-import type { JobContext } from "../running_job/job_context.ts";
-import { settledWithin, withDeadline } from "../util/async.ts";
+import { outsideHandlers } from "../running_job/job_budget.ts";
+import { settledWithin } from "../util/async.ts";
 import { addRunner, type JobRunner } from "../util/running_jobs.ts";
-import type { ActiveJob } from "./active_job.ts";
-import type { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
-import { type Events, QueueEvents } from "./events.ts";
+import { QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { HistoryRecorder } from "./history_recorder.ts";
 import { QueueConsumer, type QueueConsumerDeps } from "./queue_consumer.ts";
-import { RecordKeeper } from "./record_keeper.ts";
-import { type Budget, NEVER, QueueState, WorkerState } from "./state.ts";
+import { contextOf, type OpenedQueue, prepareQueue, type WorkerLoopDeps } from "./queue_setup.ts";
+import { NEVER, QueueState, WorkerState } from "./state.ts";
 import type { WorkWatch } from "./work_watch.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
 const CHECK_MS = 10;
-/** The same while handlers run and the loop has nothing to do. */
+/** The time between those checks while handlers run and the loop is idle, in milliseconds. */
 const IDLE_CHECK_MS = 1_000;
 /** The most that rounding can change a time on a large clock, in milliseconds. */
 const ROUNDING_MS = 0.001;
 /** How long closing may take, in milliseconds. */
 const CLOSE_WAIT_MS = 1_000;
-
-export interface WorkerLoopDeps {
-  readonly broker: Broker;
-  readonly platform: Platform;
-  readonly events: Events;
-  readonly log: LogSink | undefined;
-  readonly around: Around | undefined;
-  readonly schedules: WorkerSchedules | undefined;
-  readonly queues: readonly WorkerQueue[];
-  /** The most bytes of bodies that the worker holds. Its queues share them equally. */
-  readonly maxHeldBytes: number;
-  /** True to write the history of the queues, if the broker keeps one. */
-  readonly history: boolean;
-  /** Called when the broker refuses the worker. */
-  readonly refused: (error: BrokerRefusedError) => void;
-  /** Pass `WorkWatch` to have the broker report new work, if it can. */
-  readonly watch?: typeof WorkWatch | undefined;
-  /** Begins the ids of leases. */
-  readonly leasePrefix?: string;
-  /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
-  readonly claimSize: typeof ClaimSize;
-  /** Bounds a drain. A worker has none. */
-  readonly budget?: Budget | undefined;
-  /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
-  readonly readerFor?: ((source: string) => Broker) | undefined;
-}
 
 /** How long each part of a stop may take, in milliseconds. */
 export interface StopTimes {
@@ -88,19 +56,18 @@ export class WorkerLoop implements JobRunner {
   readonly #deps: WorkerLoopDeps;
   readonly #platform: Platform;
   readonly #consumers: QueueConsumer[] = [];
-  /** The same in the order in which they act. */
+  /** The consumers in the order in which they act. */
   #inTurn: readonly QueueConsumer[] = [];
   /** The subscriptions to news of the queues, if the broker reports new work. */
   readonly #watches: WorkWatch[] = [];
   #cancelTimer: CancelTimer | undefined;
-  /** When the timer fires. */
   #firesAt = NEVER;
   readonly #waiters = new Set<() => void>();
   /** True while the queues act. */
   #isPassing = false;
   /** True if the state has changed since the queues were last asked for their next action. */
   #isStale = false;
-  /** Set while the event loop has its turn. */
+  /** Set while the loop pauses, so that the runtime can do I/O and fire timers. */
   #cancelYield: CancelTimer | undefined;
   #removeRunner: (() => void) | undefined;
   #isClosed = false;
@@ -137,13 +104,12 @@ export class WorkerLoop implements JobRunner {
 
   /** Begins to consume. Resolves when the broker has been asked to report new work. */
   async start(): Promise<void> {
-    // Only for the producer's warning about ids that are used again.
+    // Lets a producer warn if it enqueues the id of a job that is running here.
     this.#removeRunner = addRunner(this);
     this.#pass();
     await Promise.all(this.#watches.map((watch) => watch.start()));
   }
 
-  /** The number of running handlers. */
   get running(): number {
     return this.state.running;
   }
@@ -155,8 +121,8 @@ export class WorkerLoop implements JobRunner {
   }
 
   /**
-   * Waits until the condition holds, but not beyond this time. Returns how late that was noticed, in
-   * milliseconds: a handler may have computed past it.
+   * Waits until the condition holds, or until the time `at`. Returns the milliseconds by which a busy handler
+   * made the wait overshoot `at`.
    */
   async until(at: number, condition: () => boolean): Promise<number> {
     const platform = this.#platform;
@@ -302,11 +268,11 @@ export class WorkerLoop implements JobRunner {
       const abortedAt = platform.now();
       this.state.phase = "interrupting";
       for (const { handlers } of this.#consumers) handlers.abortAll(reason);
-      // A handler that ends at once is done after this turn of the event loop. That takes no time to wait.
+      // Even with no time left, handlers that end at once get one turn of the event loop.
       await new Promise<void>((resolve) => {
         platform.setTimer(0, resolve);
       });
-      // The time that listeners of the signals need does not count either.
+      // The time spent in abort listeners does not shorten the next waits.
       overAt += platform.now() - abortedAt;
       await wait(times.abortWaitMs, isDone);
       for (const { handlers } of this.#consumers) handlers.leaveAll();
@@ -335,7 +301,7 @@ export class WorkerLoop implements JobRunner {
     workerQueue: WorkerQueue,
     { queue, takeSchedule, keeper }: OpenedQueue,
   ): QueueConsumer {
-    const { broker, platform, events, log, queues, maxHeldBytes, refused, budget } = deps;
+    const { broker, platform, events, queues, maxHeldBytes, refused, budget } = deps;
     const { handler, options } = workerQueue;
     const waits = supports(broker, "waits");
     const state = new QueueState(this.state, {
@@ -352,42 +318,6 @@ export class WorkerLoop implements JobRunner {
       maxBytes: Math.ceil(maxHeldBytes / queues.length),
     });
     state.schedules = keeper;
-    const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
-    const { timeoutMs = NEVER } = options;
-    const opened = new Map([[queue.name, queue]]);
-    const toRead = { ...options.settings, rules: undefined, create: false };
-    const context: JobContext<ActiveJob> = {
-      broker,
-      platform,
-      queue: handler.queue,
-      options,
-      isBatch: handler.callback.kind === "batch",
-      isWorkflow: handler.workflow !== undefined,
-      isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
-      signalPollMs: () => consumer.signalPollMs,
-      readRecords: (query) => outsideHandlers(platform, () => consumer.readRecords(query)),
-      openToRead: async (name) => {
-        if (!state.worker.canAfford("claim", state)) throw new OutOfBudgetError("requests");
-        const other = opened.get(name) ?? (deps.readerFor?.(queue.name) ?? broker).queue(name, toRead);
-        if (!opened.has(name)) await other.open();
-        opened.set(name, other);
-        return other;
-      },
-      maxJobBytes: queue.limits.maxJobBytes,
-      log,
-      deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
-      budget,
-      pause: (forMs) => outsideHandlers(platform, () => consumer.pause(forMs)),
-      pauseKey: (...pause) => outsideHandlers(platform, () => consumer.keys.pause(...pause)),
-      save: (job, withinMs) => consumer.save(job, withinMs),
-      publish:
-        queue.publish &&
-        (async (...args) => (await outsideHandlers(platform, () => queue.publish?.(...args))) === true),
-      signal: (...signal) => outsideHandlers(platform, () => consumer.signal(...signal)),
-      signalsOf: (id) => outsideHandlers(platform, () => consumer.signalsOf(id)),
-      leave: (job, error) => consumer.handlers.leave(job, error),
-      mayBeLost: (job) => consumer.mayBeLost(job),
-    };
     const queueEvents = new QueueEvents(queue.name, events);
     this.queueEvents.push(queueEvents);
     const consumerDeps: QueueConsumerDeps = {
@@ -398,14 +328,14 @@ export class WorkerLoop implements JobRunner {
       callback: handler.callback,
       around: deps.around,
       takeSchedule,
-      context,
+      context: contextOf(deps, workerQueue, queue, state, () => consumer, this.#pass),
       events: queueEvents,
       recorder: this.#recorderOf(queue, state, queueEvents),
       leasePrefix: deps.leasePrefix ?? "",
       changed: this.#pass,
       refused,
     };
-    const consumer = new QueueConsumer(consumerDeps);
+    const consumer: QueueConsumer = new QueueConsumer(consumerDeps);
     // Claims that wait at the broker bring new jobs themselves.
     if (deps.watch && supports(broker, "wake") && !waits)
       this.#watches.push(new deps.watch(consumer, consumerDeps));
@@ -420,43 +350,4 @@ export class WorkerLoop implements JobRunner {
     this.recorders.push(recorder);
     return recorder;
   }
-}
-
-interface OpenedQueue {
-  readonly queue: BrokerQueue;
-  /** Set if the queue has records. Otherwise a worker with schedules has `takeSchedule`. */
-  readonly keeper?: ScheduleKeeper;
-  readonly takeSchedule?: TakeSchedule | undefined;
-}
-
-/** Opens a queue at the broker. */
-export async function openQueue(
-  { broker, platform, budget }: Pick<WorkerLoopDeps, "broker" | "platform" | "budget">,
-  { handler, options: { settings } }: WorkerQueue,
-): Promise<BrokerQueue> {
-  const queue = broker.queue(handler.queue.name, settings);
-  // Opening may take several requests.
-  const withinMs = Math.min(settings.requestTimeoutMs * 4, budget?.openWithinMs ?? NEVER);
-  await withDeadline(platform, withinMs, broker.name, "open", queue.open());
-  return queue;
-}
-
-async function prepareQueue(
-  deps: WorkerLoopDeps,
-  workerQueue: WorkerQueue,
-  known: BrokerQueue | undefined,
-): Promise<OpenedQueue> {
-  const { broker } = deps;
-  const { handler, options } = workerQueue;
-  const { settings } = options;
-  const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
-  if (handler.workflow !== undefined && !supports(broker, "commit"))
-    throw notSupported(broker, `workflows, and queue ${queue.name} has one`);
-  assertBrokerCan(handler.queue.name, options, queue.limits, broker);
-  if (offers(queue, "records")) {
-    const keeper = deps.schedules && (await deps.schedules.keep(queue, deps, settings.requestTimeoutMs));
-    return { queue, keeper: keeper ?? new RecordKeeper(queue, deps, settings.requestTimeoutMs) };
-  }
-  const takeSchedule = await deps.schedules?.start(handler.queue, queue, deps, settings.requestTimeoutMs);
-  return { queue, takeSchedule };
 }

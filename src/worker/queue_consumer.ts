@@ -8,15 +8,10 @@
 import type {
   BrokerQueue,
   ClaimReply,
-  ClaimRequest,
   ExchangeReply,
-  HistoryWrite,
-  RecordPage,
-  RecordQuery,
   RenewResult,
   Settlement,
   SettleResult,
-  Signal,
 } from "../broker.ts";
 import { MEMBER_HEADER } from "../broker.ts";
 import { withoutOverrun } from "../define/saved.ts";
@@ -35,8 +30,9 @@ import type { HistoryRecorder } from "./history_recorder.ts";
 import { KeyGate } from "./key_gate.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
-import type { Claim, HeldJob, Lease, OutgoingSave, OutgoingVerdict, Request } from "./records.ts";
+import type { Claim, HeldJob, Lease, OutgoingVerdict, Request } from "./records.ts";
 import { ScheduleLink } from "./schedule_link.ts";
+import { sendRequest, verbOf } from "./send_request.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
 /** The longest pauses after failed requests, in milliseconds. A stop has little time. */
@@ -66,7 +62,7 @@ export class QueueConsumer {
   #failures = 0;
   /** Polls in a row that found the queue empty. */
   emptyPolls = 0;
-  /** True if it is unclear what the last reply meant, because its claim had been sent again. */
+  /** True if the last claim was a repeat and brought no job. The queue may have jobs all the same. */
   #wasUnclear = false;
   /** Ends the wait of a claim at the broker. */
   #endClaimWait: AbortController | undefined;
@@ -82,7 +78,7 @@ export class QueueConsumer {
     this.#leaseIds = new NumberedIds(deps.leasePrefix + deps.platform.randomId());
   }
 
-  /** Performs an action. Returns the time after it. */
+  /** Returns the time after the action, which may have run a handler. */
   perform(action: Exclude<Action, { kind: "wait" | "yield" }>, now: number): number {
     const { state } = this;
     const { worker } = state;
@@ -123,7 +119,7 @@ export class QueueConsumer {
         this.#endClaimWait = undefined;
         break;
       case "abandon":
-        // Without a request left for it, the lease has to run out.
+        // If the budget has no request left to abandon the lease, it expires instead.
         if (!worker.canAfford("verdicts", state)) state.unansweredClaim = undefined;
         else this.#send({ abandon: action.leaseId }, now);
         break;
@@ -145,7 +141,7 @@ export class QueueConsumer {
     state.unqueue(jobs);
     state.taken -= jobs.length;
     for (const job of jobs) {
-      // A job that overran is put off only once. It now comes first, except for higher priorities.
+      // Forget that the job outlasted an earlier drain, so that drains put it off only once.
       const saved = withoutOverrun(job.delivery.saved);
       state.addVerdict(job, { kind: "release", ...(saved !== undefined && { saved }) }, now);
       if (job.isLastChance) state.releasedLastChances += 1;
@@ -175,7 +171,7 @@ export class QueueConsumer {
     if (claim !== undefined) this.#send({ claim }, now);
   }
 
-  /** Gives a claim its lease id. One that is sent again keeps its own. */
+  /** Gives a new claim its lease id. A repeated claim keeps the id that it has. */
   #identified(claim: PlannedClaim): Claim {
     return claim.leaseId === undefined ? { ...claim, leaseId: this.#leaseIds.next() } : (claim as Claim);
   }
@@ -202,7 +198,7 @@ export class QueueConsumer {
       (reply) => {
         history?.confirm(reply.history);
         const reading = reply.claimed && this.keys.refresh(reply.claimed);
-        // If that fails, the request is sent again and brings the same jobs.
+        // If the paused keys cannot be read, the request is repeated and brings the same jobs.
         if (reading) reading.then(() => this.#answered(request, reply), fail);
         else this.#answered(request, reply);
       },
@@ -263,7 +259,7 @@ export class QueueConsumer {
     const membership = job.delivery.headers[MEMBER_HEADER];
     if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
       state.worker.pollAgain(readMembership(membership).target);
-    // The next claim shows that a blocker's record is due.
+    // This job now blocks its paused key. A claim finds out if the key was resumed meanwhile.
     if (verdict.kind === "retry" && verdict.keepsTurn) state.pollNow();
     if (verdict.kind === "retry")
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
@@ -324,7 +320,7 @@ export class QueueConsumer {
     }
     joinAloneLine(state, got);
 
-    // An empty reply to a repeated claim may only mean that its lease has ended. The next reply is clear.
+    // A repeated claim also brings no job if its lease has ended. So claim once more to be sure.
     const isUnclear = got === 0 && isResent && !this.#wasUnclear;
     this.#wasUnclear = isUnclear;
     if (!isUnclear) state.claimSize.claimed(max, got, slots);
@@ -338,7 +334,7 @@ export class QueueConsumer {
     if (got > 0) this.emptyPolls = 0;
     const waitsAgain = state.can.waits && !state.worker.isDrain;
     if (hasMore || isUnclear || waitsAgain) state.pollNow();
-    // If something happened during the claim, the next one is planned already.
+    // `pollAt` is already set if new jobs were reported while the claim was in flight.
     else if (state.pollAt === NEVER) this.#planPoll(got, state.dueInMs, now);
   }
 
@@ -417,42 +413,6 @@ export class QueueConsumer {
     changed();
   }
 
-  /** See {@linkcode JobContext.signal}. */
-  async signal(id: string, name: string, value: string): Promise<void> {
-    const { state } = this;
-    if (!state.worker.canAfford("verdicts", state)) throw new OutOfBudgetError("requests");
-    await this.#deps.queue.signal?.(id, name, value);
-    state.worker.pollAgain(state.name);
-    this.#deps.changed();
-  }
-
-  /** See {@linkcode JobContext.signalsOf}. */
-  async signalsOf(id: string): Promise<readonly Signal[]> {
-    const { state } = this;
-    if (!state.worker.canAfford("renewal", state)) throw new OutOfBudgetError("requests");
-    const job = await this.#deps.queue.find?.(id, ["held"]);
-    if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
-    return job.signals ?? [];
-  }
-
-  /** See {@linkcode JobContext.signalPollMs}. */
-  get signalPollMs(): number {
-    return this.isWatched ? 10_000 : this.state.worker.budget?.isRemote ? 5_000 : 1_000;
-  }
-
-  /** See {@linkcode JobContext.readRecords}. */
-  async readRecords(query: RecordQuery): Promise<RecordPage> {
-    const { platform, broker, queue } = this.#deps;
-    const reply = queue.readRecords?.(query) as Promise<RecordPage>;
-    return await withDeadline(
-      platform,
-      this.state.options.settings.requestTimeoutMs * 4,
-      broker,
-      "readRecords",
-      reply,
-    );
-  }
-
   /** See {@linkcode JobContext.save}. */
   save(job: ActiveJob, withinMs: number): void {
     const { saves } = this.state;
@@ -460,14 +420,6 @@ export class QueueConsumer {
     saves.set(job, Math.min(saves.get(job) ?? NEVER, dueAt));
     if (this.state.runs.size > 1) this.handlers.changedSoon();
     else this.#deps.changed();
-  }
-
-  /** See {@linkcode JobContext.mayBeLost}. */
-  mayBeLost({ leaseId, work }: ActiveJob): boolean {
-    // An engine that stores no leases may deliver a job twice. The first save shows that.
-    if (!this.state.can.fenced && !work.wasStored) return true;
-    const lease = this.state.leases.find(({ id }) => id === leaseId);
-    return lease === undefined || lease.isLate || lease.deadline <= this.#deps.platform.now();
   }
 
   /**
@@ -494,7 +446,7 @@ export class QueueConsumer {
 
   // --- losses ---
 
-  /** Where the engine stores no leases, the other jobs of the lease are still held. */
+  /** Call when the broker rejects a save. If it stores no leases, only this job is lost. */
   #saveWasLost(job: ActiveJob): void {
     if (this.state.can.fenced) this.#leaseWasLost(job.leaseId);
     else this.handlers.abort(job, new LeaseLostError(job.id, "the broker no longer holds it"));
@@ -547,8 +499,6 @@ export class QueueConsumer {
     }
   }
 
-  // --- pauses ---
-
   /** Shortens the pause after failed requests, because a stop has little time. */
   hurry(): void {
     this.#failures = 0;
@@ -560,78 +510,4 @@ export class QueueConsumer {
     const longestMs = this.state.worker.phase === "running" ? LONGEST_PAUSE_MS : LONGEST_PAUSE_STOPPING_MS;
     return brokerBackoffMs(Math.max(1, this.#failures), this.#deps.platform.random(), longestMs);
   }
-}
-
-// --- sending a request ---
-
-type RequestVerb = "exchange" | "claim" | "settle" | "renew" | "abandon";
-
-/** Returns the broker's method that takes all parts of a request. */
-function verbOf({ verdicts, saves, renew, claim, abandon }: Request, exchanges: boolean): RequestVerb {
-  if (abandon !== undefined) return "abandon";
-  if (exchanges && (verdicts.length + saves.length > 0 || claim !== undefined)) return "exchange";
-  if (claim !== undefined) return "claim";
-  return renew.length > 0 ? "renew" : "settle";
-}
-
-/**
- * Sends a request to the broker. In the reply, the results of saves come before those of verdicts. Rejects if
- * the request fails, or if the reply leaves something out.
- *
- * @param signal Ends the broker's wait for a first job.
- * @param memo A text to keep with the queue.
- */
-async function sendRequest(
-  queue: BrokerQueue,
-  broker: string,
-  verb: RequestVerb,
-  request: Request,
-  signal: AbortSignal | undefined,
-  memo: string | undefined,
-  history: HistoryWrite | undefined,
-): Promise<ExchangeReply> {
-  const { saves, verdicts } = request;
-  const settle = saves.length === 0 ? verdicts : [...saves.map(settlementOf), ...verdicts];
-  const renew = request.renew.map(({ id }) => id);
-  const reply = await callVerb();
-  const isWhole =
-    reply.settled.length === settle.length &&
-    reply.renewed.length === renew.length &&
-    (request.claim === undefined || reply.claimed !== undefined);
-  if (isWhole) return reply;
-  throw new BrokerError(broker, verb, `The ${broker} broker answered only a part of ${verb}`);
-
-  async function callVerb(): Promise<ExchangeReply> {
-    const claim = request.claim && claimRequest(request.claim, signal);
-    switch (verb) {
-      case "exchange":
-        return await (queue.exchange as NonNullable<BrokerQueue["exchange"]>)({
-          settle,
-          renew,
-          claim,
-          remember: memo,
-          history,
-        });
-      case "claim":
-        return { settled: [], renewed: [], claimed: await queue.claim(claim as ClaimRequest) };
-      case "settle":
-        return { settled: await queue.settle(settle), renewed: [] };
-      case "renew":
-        return { settled: [], renewed: await queue.renew(renew) };
-      case "abandon":
-        await queue.abandon?.([request.abandon as string]);
-        return { settled: [], renewed: [] };
-    }
-  }
-}
-
-function settlementOf({ job, save }: OutgoingSave): Settlement {
-  return { delivery: job.delivery, verdict: save.verdict };
-}
-
-function claimRequest(claim: NonNullable<Request["claim"]>, signal: AbortSignal | undefined): ClaimRequest {
-  const { leaseId, max, maxBytes, waitMs } = claim;
-  return signal === undefined
-    ? { leaseId, max, maxBytes, waitMs }
-    : { leaseId, max, maxBytes, waitMs, signal };
 }

@@ -1,0 +1,156 @@
+/**
+ * Sets up one queue for the loop: opens it, and builds the context that its jobs share.
+ *
+ * @module
+ */
+import { type Broker, type BrokerQueue, offers, type RecordPage, supports } from "../broker.ts";
+import { type Around, assertBrokerCan } from "../define/options.ts";
+import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
+import type { WorkerQueue } from "../define/worker.ts";
+import { type BrokerRefusedError, LeaseLostError, notSupported } from "../errors.ts";
+import type { LogSink } from "../log.ts";
+import { shownId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { OutOfBudgetError, outsideHandlers } from "../running_job/job_budget.ts";
+import type { JobContext } from "../running_job/job_context.ts";
+import { withDeadline } from "../util/async.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { ClaimSize } from "./claim_size.ts";
+import type { Events } from "./events.ts";
+import type { QueueConsumer } from "./queue_consumer.ts";
+import { RecordKeeper } from "./record_keeper.ts";
+import { type Budget, NEVER, type QueueState } from "./state.ts";
+import type { WorkWatch } from "./work_watch.ts";
+
+export interface WorkerLoopDeps {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly events: Events;
+  readonly log: LogSink | undefined;
+  readonly around: Around | undefined;
+  readonly schedules: WorkerSchedules | undefined;
+  readonly queues: readonly WorkerQueue[];
+  /** The most bytes of bodies that the worker holds. Its queues share them equally. */
+  readonly maxHeldBytes: number;
+  /** True to write the history of the queues, if the broker keeps one. */
+  readonly history: boolean;
+  /** Called when the broker refuses the worker. */
+  readonly refused: (error: BrokerRefusedError) => void;
+  /** Pass `WorkWatch` to have the broker report new work, if it can. */
+  readonly watch?: typeof WorkWatch | undefined;
+  /** Begins the ids of leases. */
+  readonly leasePrefix?: string;
+  /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
+  readonly claimSize: typeof ClaimSize;
+  /** Bounds a drain. A worker has none. */
+  readonly budget?: Budget | undefined;
+  /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
+  readonly readerFor?: ((source: string) => Broker) | undefined;
+}
+
+export interface OpenedQueue {
+  readonly queue: BrokerQueue;
+  /** Set if the queue has records. Otherwise a worker with schedules has `takeSchedule`. */
+  readonly keeper?: ScheduleKeeper;
+  readonly takeSchedule?: TakeSchedule | undefined;
+}
+
+export async function openQueue(
+  { broker, platform, budget }: Pick<WorkerLoopDeps, "broker" | "platform" | "budget">,
+  { handler, options: { settings } }: WorkerQueue,
+): Promise<BrokerQueue> {
+  const queue = broker.queue(handler.queue.name, settings);
+  // Opening may take several requests.
+  const withinMs = Math.min(settings.requestTimeoutMs * 4, budget?.openWithinMs ?? NEVER);
+  await withDeadline(platform, withinMs, broker.name, "open", queue.open());
+  return queue;
+}
+
+export async function prepareQueue(
+  deps: WorkerLoopDeps,
+  workerQueue: WorkerQueue,
+  known: BrokerQueue | undefined,
+): Promise<OpenedQueue> {
+  const { broker } = deps;
+  const { handler, options } = workerQueue;
+  const { settings } = options;
+  const queue = known?.name === handler.queue.name ? known : await openQueue(deps, workerQueue);
+  if (handler.workflow !== undefined && !supports(broker, "commit"))
+    throw notSupported(broker, `workflows, and queue ${queue.name} has one`);
+  assertBrokerCan(handler.queue.name, options, queue.limits, broker);
+  if (offers(queue, "records")) {
+    const keeper = deps.schedules && (await deps.schedules.keep(queue, deps, settings.requestTimeoutMs));
+    return { queue, keeper: keeper ?? new RecordKeeper(queue, deps, settings.requestTimeoutMs) };
+  }
+  const takeSchedule = await deps.schedules?.start(handler.queue, queue, deps, settings.requestTimeoutMs);
+  return { queue, takeSchedule };
+}
+
+/** @param consumer Returns the queue's consumer, which is created after its context. */
+export function contextOf(
+  deps: WorkerLoopDeps,
+  { handler, options }: WorkerQueue,
+  queue: BrokerQueue,
+  state: QueueState,
+  consumer: () => QueueConsumer,
+  changed: () => void,
+): JobContext<ActiveJob> {
+  const { broker, platform, log, queues, budget } = deps;
+  const endsAt = () => budget?.workEndsAtWall() ?? NEVER;
+  const { timeoutMs = NEVER, settings } = options;
+  const opened = new Map([[queue.name, queue]]);
+  const toRead = { ...settings, rules: undefined, create: false };
+  return {
+    broker,
+    platform,
+    queue: handler.queue,
+    options,
+    isBatch: handler.callback.kind === "batch",
+    isWorkflow: handler.workflow !== undefined,
+    isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
+    signalPollMs: () => (consumer().isWatched ? 10_000 : budget?.isRemote ? 5_000 : 1_000),
+    readRecords: (query) =>
+      outsideHandlers(platform, async () => {
+        const reply = queue.readRecords?.(query) as Promise<RecordPage>;
+        return await withDeadline(platform, settings.requestTimeoutMs * 4, broker.name, "readRecords", reply);
+      }),
+    openToRead: async (name) => {
+      if (!state.worker.canAfford("claim", state)) throw new OutOfBudgetError("requests");
+      const other = opened.get(name) ?? (deps.readerFor?.(queue.name) ?? broker).queue(name, toRead);
+      if (!opened.has(name)) await other.open();
+      opened.set(name, other);
+      return other;
+    },
+    maxJobBytes: queue.limits.maxJobBytes,
+    log,
+    deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
+    budget,
+    pause: (forMs) => outsideHandlers(platform, () => consumer().pause(forMs)),
+    pauseKey: (...pause) => outsideHandlers(platform, () => consumer().keys.pause(...pause)),
+    save: (job, withinMs) => consumer().save(job, withinMs),
+    publish:
+      queue.publish &&
+      (async (...args) => (await outsideHandlers(platform, () => queue.publish?.(...args))) === true),
+    signal: (...signal) =>
+      outsideHandlers(platform, async () => {
+        if (!state.worker.canAfford("verdicts", state)) throw new OutOfBudgetError("requests");
+        await queue.signal?.(...signal);
+        state.worker.pollAgain(state.name);
+        changed();
+      }),
+    signalsOf: (id) =>
+      outsideHandlers(platform, async () => {
+        if (!state.worker.canAfford("renewal", state)) throw new OutOfBudgetError("requests");
+        const job = await queue.find?.(id, ["held"]);
+        if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
+        return job.signals ?? [];
+      }),
+    leave: (job, error) => consumer().handlers.leave(job, error),
+    mayBeLost: ({ leaseId, work }) => {
+      // A broker that stores no leases may deliver a job twice. Only the first save reveals that.
+      if (!state.can.fenced && !work.wasStored) return true;
+      const lease = state.leases.find(({ id }) => id === leaseId);
+      return lease === undefined || lease.isLate || lease.deadline <= platform.now();
+    },
+  };
+}
