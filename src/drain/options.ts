@@ -71,7 +71,6 @@ export const BUDGET_LIMITS = {
   maxWaitMs: v.optional(whole(0)),
 };
 
-/** The options of a budget that say what one job costs. */
 export const JOB_COSTS = {
   cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
   requestsPerJob: v.optional(whole(0)),

@@ -18,7 +18,6 @@ import { readJournal } from "./pages.ts";
 /** The status of a run. `define/status.ts` describes each value. */
 export type RunStatus = Status;
 
-/** One attempt of a step. */
 export interface AttemptDetails {
   readonly at: number;
   /** Unset while it runs. */

@@ -18,7 +18,6 @@ export interface Call extends CallEntry {
   isCut: boolean;
   isClosed: boolean;
   closedAt?: number | undefined;
-  /** The number of attempts that have failed. */
   failures: number;
   lastError?: string | undefined;
   /** When its sleep, timeout or backoff ends. */

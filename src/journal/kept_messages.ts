@@ -16,7 +16,6 @@ export interface KeptMessage {
   readonly until: number;
 }
 
-/** The value of a record. */
 export interface Kept {
   /** The stored id of the run. */
   readonly id: string;

@@ -43,7 +43,6 @@ export function lateWritesMs(broker: Pick<Broker, "capabilities">): number {
   return supports(broker, "atomic") ? 0 : FIRST_SWEEP_MS;
 }
 
-/** The value of an owner record. */
 export interface Owner {
   /** The stored id of the job. Unset if the pages are known to be of no more use. */
   readonly job?: string | undefined;
@@ -105,7 +104,6 @@ export interface StoredJournal {
   readonly partBytes: number;
 }
 
-/** Thrown if the store has lost a part of a journal. */
 export class JournalLostError extends Error {}
 
 /** Returns all entries of a run. Makes a request for each part of its pages. */

@@ -168,7 +168,6 @@ async function enqueueLines(
   }
 }
 
-/** One line of the input. */
 export interface Line {
   /** From 1. Blank lines count. */
   readonly number: number;

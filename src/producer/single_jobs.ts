@@ -108,7 +108,6 @@ const NEW_MS = 1;
 
 export const RESTART = options({ from: v.optional(v.string("the name of a call")) });
 
-/** Finds and changes single jobs. */
 export class SingleJobs {
   readonly #broker: Broker;
   readonly #platform: Platform;

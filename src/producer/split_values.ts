@@ -17,7 +17,6 @@ export const SPLIT_VALUE: BodyFault = {
 
 const decoder = new TextDecoder();
 
-/** Follows the lines of one input. */
 export class SplitValues {
   /** The number of brackets that the current value has left open. */
   #depth = 0;

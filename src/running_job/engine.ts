@@ -43,7 +43,6 @@ export interface Ending {
 
 export interface Engine {
   readonly work: Work;
-  /** Called when the job must stop. */
   abort?(reason: Error): void;
   /** Called in the context of a request that the abort has made fail. */
   callFailed(): void;

@@ -26,7 +26,6 @@ export interface StepCost {
 }
 
 export interface JobBudget {
-  /** The connections that handlers may use. */
   readonly connections: Semaphore;
   /** The share of the requests that is used. 0 if requests to the broker are free. */
   readonly usedShare: number;
@@ -36,7 +35,6 @@ export interface JobBudget {
   countRedirect(): void;
   /** Call when the platform has refused a handler's request. */
   hitRequestLimit(): void;
-  /** Call when a step begins. */
   countStep(): void;
   /** Returns what would run out during a step. */
   refusesStep(cost: StepCost): Resource | undefined;
@@ -55,7 +53,6 @@ interface SpendingJob {
 
 /** Charges the requests and steps of one job to the budget, and aborts the job when the budget is used up. */
 export class JobSpending {
-  /** The number of requests that the handler made. */
   requests = 0;
   /** The number of its requests that have no response yet. */
   inFlight = 0;

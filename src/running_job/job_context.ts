@@ -19,7 +19,6 @@ export interface JobContext<Job = never> {
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
   readonly isWorkflow: boolean;
-  /** See `BrokerLimits.maxJobBytes`. */
   readonly maxJobBytes?: number | undefined;
   readonly log: LogSink | undefined;
   /** Returns by when a job that starts now has to be done, in Unix milliseconds. */

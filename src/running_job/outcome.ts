@@ -5,7 +5,6 @@
  */
 import type { JobTimeoutError } from "../errors.ts";
 
-/** How a handler ended. */
 export type Outcome =
   | { readonly kind: "returned"; readonly value?: unknown }
   /** With `isFinal`, no further attempt follows. */

@@ -48,7 +48,6 @@ export class SavedWork implements Work {
 
   /** The job's free attempts if this run is killed after a step. Undefined outside drains. */
   readonly #freeIfKilled: number | undefined;
-  /** True if a step has finished in this run. */
   hasNewStep = false;
   /** True if the broker has delivered saved steps, or confirmed a save of this run. */
   wasStored: boolean;
@@ -95,12 +94,10 @@ export class SavedWork implements Work {
     return this.#text.nextSave(canAppend);
   }
 
-  /** See {@linkcode SavedText.lastSave}. */
   lastSave(canAppend: boolean): ReturnType<SavedText["lastSave"]> {
     return this.#text.lastSave(canAppend);
   }
 
-  /** Call when the broker has confirmed this save. */
   confirm(save: TextSave): void {
     this.#text.confirm(save);
     this.wasStored = true;
@@ -279,7 +276,6 @@ export class SavedWork implements Work {
     this.#add({ notes });
   }
 
-  /** Keeps the reason why an attempt failed. */
   setFailure(failure: JobFailure): void {
     const { stack } = failure;
     const cut = stack === undefined ? failure : { ...failure, stack: stack.slice(0, MOST_STACK_LENGTH) };
@@ -307,7 +303,6 @@ export class SavedWork implements Work {
     return longRuns;
   }
 
-  /** The job becomes a dead letter. */
   setDead(): void {
     this.#add({ wasDead: true });
   }

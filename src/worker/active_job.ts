@@ -419,7 +419,6 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return this.work.lastSave(supports(this.#context.broker, "verdictAppend"));
   }
 
-  /** The work that the handler saves with the job. */
   get work(): SavedWork {
     const { maxJobBytes, platform, publish } = this.#context;
     this.#work ??= new SavedWork(
@@ -553,7 +552,6 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return this.#delivery.attempt - this.attempt;
   }
 
-  /** The reason of the aborted signal. */
   get abortReason(): Error | undefined {
     return this.#abort?.reason;
   }

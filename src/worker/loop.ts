@@ -29,7 +29,6 @@ const CHECK_MS = 10;
 const IDLE_CHECK_MS = 1_000;
 /** The most that rounding can change a time on a large clock, in milliseconds. */
 const ROUNDING_MS = 0.001;
-/** How long closing may take, in milliseconds. */
 const CLOSE_WAIT_MS = 1_000;
 
 /** How long each part of a stop may take, in milliseconds. */
@@ -143,8 +142,6 @@ export class WorkerLoop implements JobRunner {
     }
     return Math.max(0, platform.now() - at);
   }
-
-  // --- the loop itself ---
 
   /** Lets the queues act until all of them wait. Called after every change of the state. */
   readonly #pass = (now?: number): void => {

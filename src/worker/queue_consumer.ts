@@ -46,11 +46,9 @@ export interface QueueConsumerDeps extends HandlerRunnerDeps {
   /** Undefined if no history is kept. */
   readonly recorder: HistoryRecorder | undefined;
   readonly leasePrefix: string;
-  /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
 }
 
-/** Acts for one queue of a worker or a drain. The `WorkerLoop` in loop.ts calls it with each action. */
 export class QueueConsumer {
   readonly state: QueueState;
   readonly handlers: HandlerRunner;
@@ -81,7 +79,6 @@ export class QueueConsumer {
   /** Returns the time after the action, which may have run a handler. */
   perform(action: Exclude<Action, { kind: "wait" | "yield" }>, now: number): number {
     const { state } = this;
-    const { worker } = state;
     switch (action.kind) {
       case "loseLease":
         this.#loseLease(action.lease, "it ran out before it could be renewed");
@@ -120,7 +117,7 @@ export class QueueConsumer {
         break;
       case "abandon":
         // If the budget has no request left to abandon the lease, it expires instead.
-        if (!worker.canAfford("verdicts", state)) state.unansweredClaim = undefined;
+        if (!state.worker.canAfford("verdicts", state)) state.unansweredClaim = undefined;
         else this.#send({ abandon: action.leaseId }, now);
         break;
       case "leaveAloneLine":
@@ -413,7 +410,6 @@ export class QueueConsumer {
     changed();
   }
 
-  /** See {@linkcode JobContext.save}. */
   save(job: ActiveJob, withinMs: number): void {
     const { saves } = this.state;
     const dueAt = this.#deps.platform.now() + withinMs;

@@ -34,7 +34,6 @@ export interface WorkerLoopDeps {
   readonly maxHeldBytes: number;
   /** True to write the history of the queues, if the broker keeps one. */
   readonly history: boolean;
-  /** Called when the broker refuses the worker. */
   readonly refused: (error: BrokerRefusedError) => void;
   /** Pass `WorkWatch` to have the broker report new work, if it can. */
   readonly watch?: typeof WorkWatch | undefined;
@@ -42,7 +41,6 @@ export interface WorkerLoopDeps {
   readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
   readonly claimSize: typeof ClaimSize;
-  /** Bounds a drain. A worker has none. */
   readonly budget?: Budget | undefined;
   /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
   readonly readerFor?: ((source: string) => Broker) | undefined;

@@ -131,7 +131,6 @@ export class WorkerState {
     queue.pollNow();
   }
 
-  /** The number of running handlers. */
   get running(): number {
     let running = 0;
     for (const queue of this.queues) running += queue.runs.size;
@@ -148,7 +147,6 @@ export class WorkerState {
     );
   }
 
-  /** True if the worker has no lease in any queue. */
   get holdsNoLease(): boolean {
     return this.queues.every((queue) => queue.holdsNoLease);
   }
@@ -219,7 +217,6 @@ export class QueueState {
   batchWaitsUntil = AT_ONCE;
 
   // --- when to claim ---
-  /** When to poll. */
   pollAt = AT_ONCE;
   /** When a job comes due that this worker sent back for a retry. */
   retryAt = NEVER;
@@ -422,7 +419,6 @@ export class QueueState {
     this.#startedAtSum = this.runs.size === 0 ? 0 : this.#startedAtSum - run.startedAt;
   }
 
-  /** Adds a verdict to send. */
   addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
     const size = sizeOf(verdict);
     this.#verdictSize += size;
@@ -492,7 +488,6 @@ export class QueueState {
     }
   }
 
-  /** Call when a renewal succeeded. */
   extendLease(lease: Lease, sentAt: number): void {
     const { leaseMs } = this.limits;
     const deadline = leaseDeadline(sentAt, leaseMs);
@@ -585,7 +580,6 @@ export class QueueState {
     return taken;
   }
 
-  /** Adds a request that is being sent. */
   addRequest(request: Request): void {
     this.requests.push(request);
     this.attendAt(request.deadline);

@@ -307,7 +307,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "abandon-on-stop",
     loses: "a claim without a reply is abandoned at a stop",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/worker/send_request.ts",
     search: "await queue.abandon?.([request.abandon as string]);",
     replace: "",
     tests: ["tests/unit/loop_stop.test.ts"],
@@ -549,7 +549,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-drain-opens-in-time",
     loses: "opening takes no longer than the drain's budget",
-    file: "src/worker/loop.ts",
+    file: "src/worker/queue_setup.ts",
     search: "budget?.openWithinMs ?? NEVER",
     replace: "NEVER",
     tests: [REGRESSIONS],
