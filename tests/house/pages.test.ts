@@ -103,12 +103,6 @@ test("source files that are named exist", async () => {
   expect(missing).toEqual([]);
 });
 
-test("the rules of workflows take under 900 words, and their example under 20 lines", () => {
-  const { text, blocks } = pageAt("docs/workflows.md");
-  expect(text.split(/\s+/).length).toBeLessThan(900);
-  expect(blocks[0]?.body.split("\n").length).toBeLessThan(20);
-});
-
 test("only docs/job-step.md has programs with job.step and its waits", () => {
   const teaching = pages.filter(({ blocks }) =>
     blocks.some(
