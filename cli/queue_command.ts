@@ -69,7 +69,9 @@ export interface QueueCommand<F extends Flags> {
   readonly exits?: Readonly<Record<number, string>>;
   /** The flags that only this command has. */
   readonly flags?: F;
-  /** True if it is about the whole queue when no argument follows `QUEUE`. It then runs in every partition. */
+  /**
+   * True if it is about the whole queue when no argument follows `QUEUE`. It then runs in every partition.
+   */
   readonly isForWholeQueue?: boolean;
   readonly printsJsonLines?: boolean;
   /** True to create a missing file or queue. By default a missing one is an error. */

@@ -292,8 +292,8 @@ interface Retry extends Changes {
   /** True if the delivery does not count as an attempt. An engine without `save` may ignore it. */
   readonly isFree?: boolean | undefined;
   /**
-   * True if the job keeps its key's turn, as under the rule `ordered`. No further job of the key becomes ready
-   * until this one is claimed or deleted. Needs `keys` and `commit`.
+   * True if the job keeps its key's turn, as under the rule `ordered`. No further job of the key becomes
+   * ready until this one is claimed or deleted. Needs `keys` and `commit`.
    */
   readonly keepsTurn?: boolean | undefined;
   /** Needs `signals`. */

@@ -3,8 +3,8 @@
  * does. `tcp/mod.ts` reaches the same data at a `redis://` address.
  *
  * **Keys.** For the queue `emails` and the prefix `eddy`, every key begins with `eddy:{emails}:`. A cluster
- * keeps such keys together. With `redis+cluster://`, keys begin with `{eddy}:{emails}:`, which keeps all queues
- * together.
+ * keeps such keys together. With `redis+cluster://`, keys begin with `{eddy}:{emails}:`, which keeps all
+ * queues together.
  *
  * - `queue` (hash): `generation`, a random mark that is lost with the data; `place`, a counter; `paused`;
  *   `memo`; `largest`, the size of the largest record so far; `passed:1` and `passed:2`, how often normal and

@@ -39,7 +39,10 @@ export function dropPauses(source: BrokerQueue, platform: Platform, ends: Ends):
   return change(storeOf(source, platform), ends, (all, key) => all.delete(key));
 }
 
-/** Returns the jobs without the delays that a pause has given them. No resume at the new broker would end those. */
+/**
+ * Returns the jobs without the delays that a pause has given them. No resume at the new broker would end
+ * those.
+ */
 export async function unblocked(
   source: BrokerQueue,
   platform: Platform,

@@ -48,7 +48,7 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   readonly streamSecret?: string | undefined;
   /** The plan of your Cloudflare account. Default `"free"`. */
   readonly plan?: WorkersPlan;
-  /** What one job costs. It holds for crons, `drain`, `drainInBackground` and Durable Objects. */
+  /** The costs of one job. They hold for crons, `drain`, `drainInBackground` and Durable Objects. */
   readonly budget?: Pick<BudgetOptions, "cpuMsPerJob" | "requestsPerJob">;
   /**
    * On Cloudflare Workers, `false` removes Eddy's wrapper from the global `fetch`. Drains then count only

@@ -10,7 +10,10 @@ import { objectOptions } from "./partition_objects.ts";
 import { warningObject } from "./warning_object.ts";
 import { partsOf } from "./workers_jobs.ts";
 
-/** Returns the class of the Durable Object that keeps and runs a queue's jobs. Bind a subclass as `EDDY_QUEUE`. */
+/**
+ * Returns the class of the Durable Object that keeps and runs a queue's jobs. Bind a subclass as
+ * `EDDY_QUEUE`.
+ */
 export function createQueueObject(jobs: BaseJobs): ObjectClass {
   const { settings } = partsOf(jobs);
   const options = { ...objectOptions(settings), plan: settings.plan, budget: settings.budget };

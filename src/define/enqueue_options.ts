@@ -53,8 +53,9 @@ export interface EnqueueOptions {
   /** How long the job waits before it can run, in milliseconds. Default 0. */
   readonly delayMs?: number | undefined;
   /**
-   * With `unique: "latest"` and a delay: the job is ready at most this long after the first of the enqueues that
-   * replace each other, in milliseconds. Costs one more request. Not for `job.enqueue`. By default unlimited.
+   * With `unique: "latest"` and a delay: the job is ready at most this long after the first of the enqueues
+   * that replace each other, in milliseconds. Costs one more request. Not for `job.enqueue`. By default
+   * unlimited.
    */
   readonly maxDelayMs?: number | undefined;
   /**

@@ -87,8 +87,8 @@ export interface Job<Body = unknown> {
    */
   pauseQueue(options: { readonly forMs: number }): Promise<void>;
   /**
-   * Pauses this job's key for all workers, for a time or until it is resumed. Other keys go on, and so do jobs
-   * that have started. A pause that ends later stays.
+   * Pauses this job's key for all workers, for a time or until it is resumed. Other keys go on, and so do
+   * jobs that have started. A pause that ends later stays.
    *
    * @throws {InvalidOptionError} if the job has no key.
    * @throws {NotSupportedError} if the broker has no keys.

@@ -7,7 +7,9 @@ import { BrokerError } from "../errors.ts";
 import type { PartitionList } from "./list.ts";
 import { checkMembership, type WithBroker, WrongListError } from "./membership.ts";
 
-/** Rejects if the partition is down or belongs to another list. Returns the requests that it took to find out. */
+/**
+ * Rejects if the partition is down or belongs to another list. Returns the requests that it took to find out.
+ */
 export type Admit = (name: string) => Promise<number>;
 
 const NEW_STORE =
@@ -46,7 +48,8 @@ export function admission(
   return (name) => {
     const verdict = verdicts.get(name);
     if (verdict !== undefined) return verdict === "admitted" ? Promise.resolve(0) : Promise.reject(verdict);
-    // Only calls that are made together share a check. A later one may belong to another invocation of a Worker.
+    // Only calls that are made together share a check. A later one may belong to another invocation of a
+    // Worker.
     const checking = started.get(name) ?? check(name);
     started.set(name, checking);
     void Promise.resolve().then(() => started.delete(name));

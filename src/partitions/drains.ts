@@ -1,8 +1,8 @@
 /**
  * Drains all partitions within one budget.
  *
- * Time can be shared, so partitions drain side by side if nothing else is limited. Otherwise they take turns in
- * a random order, and each gets what the earlier ones have left.
+ * Time can be shared, so partitions drain side by side if nothing else is limited. Otherwise they take turns
+ * in a random order, and each gets what the earlier ones have left.
  *
  * @module
  */
@@ -22,7 +22,10 @@ const ENDS: readonly DrainEnd[] = ["signal", "time", "requests", "jobs", "limits
 const USED_UP: readonly DrainEnd[] = ENDS.slice(0, 4);
 /** A turn needs requests to check its partition, to open a queue, and to claim and settle a job. */
 const LEAST_REQUESTS = 12;
-/** A check that fails reports no requests. It may have opened a queue and read a record, with a script for each. */
+/**
+ * A check that fails reports no requests. It may have opened a queue and read a record, with a script for
+ * each.
+ */
 const FAILED_CHECK_REQUESTS = 4;
 
 /**

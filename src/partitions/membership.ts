@@ -1,6 +1,6 @@
 /**
- * Refuses a process that would look for a key's jobs in the wrong store. Each store keeps a record of its name
- * and of the hashed partitions. The records are written at the first use of a list, and never change.
+ * Refuses a process that would look for a key's jobs in the wrong store. Each store keeps a record of its
+ * name and of the hashed partitions. The records are written at the first use of a list, and never change.
  *
  * @module
  */
@@ -26,8 +26,8 @@ const DELETION = { name: RECORD, ifVersion: "1", version: "1", value: undefined 
 const SETTINGS = defaultSettings(defineQueue(PARTITION_QUEUE));
 
 /**
- * Checks that a partition's store belongs to this list. The first use of a list needs all stores to be up, and
- * a store that joins later needs one other. Returns true if the store has just joined.
+ * Checks that a partition's store belongs to this list. The first use of a list needs all stores to be up,
+ * and a store that joins later needs one other. Returns true if the store has just joined.
  *
  * @throws {WrongListError} if it does not.
  */

@@ -1,6 +1,7 @@
 /**
- * What a store supports. Adapters state it by capabilities, by optional methods and by two `lacks` fields. The
- * core asks only here. Answers are not kept, because a later request may find an old schema or missing rights.
+ * The abilities of a store. Adapters state them by capabilities, by optional methods and by two `lacks`
+ * fields. The core asks only here. Answers are not kept, because a later request may find an old schema or
+ * missing rights.
  *
  * @module
  */
@@ -19,8 +20,8 @@ import type { RecordMethods } from "./records.ts";
  *   knows the lease, and the lease ends at its deadline.
  * - `atomic`: an enqueue stores all of its jobs or none. Without it, a failed enqueue may have stored some of
  *   them. Sending it again adds the others.
- * - `sharing`: the jobs of several callers may travel in one enqueue. Needs `atomic` and `dedupe`. Leave it out
- *   if a request may become part of its caller's transaction.
+ * - `sharing`: the jobs of several callers may travel in one enqueue. Needs `atomic` and `dedupe`. Leave it
+ *   out if a request may become part of its caller's transaction.
  * - `delay`, `priority`, `dedupe`: these fields of {@linkcode NewJob} work.
  * - `lastingIds`: an id stays taken until its job has ended. Without it, an id is taken for `dedupeWindowMs`
  *   after the enqueue, so the producer refuses a job with its own id and a longer delay.

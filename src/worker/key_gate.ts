@@ -52,8 +52,8 @@ export class KeyGate {
   }
 
   /**
-   * Returns the jobs of paused keys that have not started. The first of each key becomes a blocker. The others
-   * join their key's line, so that a resume has few jobs to wake.
+   * Returns the jobs of paused keys that have not started. The first of each key becomes a blocker. The
+   * others join their key's line, so that a resume has few jobs to wake.
    */
   putBack(now: number): void {
     const { ends } = this.#known;

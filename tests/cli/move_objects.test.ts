@@ -1,5 +1,7 @@
 // needs: postgres
-/** Tests how `eddy move` takes jobs into and out of Durable Objects, in workerd with the free plan's rules. */
+/**
+ * Tests how `eddy move` takes jobs into and out of Durable Objects, in workerd with the free plan's rules.
+ */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue, NewJob } from "../../src/broker.ts";

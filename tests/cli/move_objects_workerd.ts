@@ -1,6 +1,6 @@
 /**
- * A Worker with two sets of objects. `createJobs` serves one below `/admin/jobs`. `createWorkersHandler` serves
- * the other below `/other`. Tests call the producers and set faults at `test` below each.
+ * A Worker with two sets of objects. `createJobs` serves one below `/admin/jobs`. `createWorkersHandler`
+ * serves the other below `/other`. Tests call the producers and set faults at `test` below each.
  *
  * @module
  */

@@ -15,7 +15,7 @@ describe("an enqueue", () => {
     }
     const other = await post(app, JOBS, GOOD, { "Eddy-Colour": "red" });
     expect(other.json.error).toBe(
-      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags',
+      'Unknown option "eddy-colour". Use one of eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags',
     );
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);
   });
@@ -26,7 +26,7 @@ describe("an enqueue", () => {
       const answer = await post(app, `${JOBS}?${query}`, GOOD);
       expectRefusal(answer, 400, "invalid-option", "60000");
       expect(answer.json.error).toBe(
-        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and eddy-header-NAME`,
+        `Unknown parameter "${query.split("=")[0]}". A job's options are the headers eddy-id, eddy-delay-ms, eddy-max-delay-ms, eddy-expires-ms, eddy-priority, eddy-key, eddy-unique, eddy-tags and eddy-header-NAME`,
       );
     }
     expect((await ask(app, "/v1/queues/emails/ready")).json.jobs).toEqual([]);

@@ -2,9 +2,9 @@
  * Keeps a broker in one slot of a Redis Cluster. The prefix is the hash tag of all keys.
  *
  * Scripts derive most of their keys, so one that ran while the slot moves would find only some of them. Each
- * script therefore also declares the fence, a key that never exists. While a slot moves, its old owner answers
- * ASK or TRYAGAIN to every command with a missing key, before it runs. The new owner answers MOVED until the
- * slot is its own, because Eddy never sends ASKING. So a script runs with all keys, or not at all.
+ * script therefore also declares the fence, a key that never exists. While a slot moves, its old owner
+ * answers ASK or TRYAGAIN to every command with a missing key, before it runs. The new owner answers MOVED
+ * until the slot is its own, because Eddy never sends ASKING. So a script runs with all keys, or not at all.
  *
  * @module
  */

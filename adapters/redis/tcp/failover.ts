@@ -1,8 +1,8 @@
 /**
  * Sends a broker's requests to the primary that a cluster or the sentinels name.
  *
- * The primary is looked up before each new connection. While there is none, a request waits, and is sent again
- * until its time is up. That only happens if it has changed nothing, or if it only reads.
+ * The primary is looked up before each new connection. While there is none, a request waits, and is sent
+ * again until its time is up. That only happens if it has changed nothing, or if it only reads.
  *
  * The library's own clients for clusters and sentinels do not carry the requests. They keep a process alive,
  * and wait for a hanging node without a limit. The one for sentinels also repeats a write after a lost reply.
@@ -10,7 +10,6 @@
  * @module
  */
 import { setTimeout as later } from "node:timers";
-import { setTimeout as sleep } from "node:timers/promises";
 import { closedError } from "../../kit/checked_queue.ts";
 import type { RedisClient, Transport } from "../client.ts";
 import type { RedisNode } from "./address.ts";
@@ -138,7 +137,7 @@ export class FailoverTransport implements Transport {
         if (!(error instanceof Unavailable && (error.unchanged || REPEATABLE.has(verb)))) throw error;
         failure = error;
       }
-      await sleep(Math.max(0, Math.min(pauseMs, usableMs())));
+      await new Promise((resolve) => later(resolve, Math.max(0, Math.min(pauseMs, usableMs()))));
     }
     throw failure;
   }

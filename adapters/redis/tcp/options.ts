@@ -11,8 +11,8 @@ import { type RedisAddress, type RedisNode, readAddress } from "./address.ts";
 
 export interface RedisTcpOptions extends RedisSettings {
   /**
-   * `redis://USER:PASSWORD@HOST:PORT/DATABASE`, or `rediss://` for TLS. Only the host is required. A cluster is
-   * `redis+cluster://HOST,HOST`, and sentinels are `redis+sentinel://HOST,HOST?name=PRIMARY`.
+   * `redis://USER:PASSWORD@HOST:PORT/DATABASE`, or `rediss://` for TLS. Only the host is required. A cluster
+   * is `redis+cluster://HOST,HOST`, and sentinels are `redis+sentinel://HOST,HOST?name=PRIMARY`.
    */
   readonly url: string;
   /** For `rediss://`. The URL can name files instead: `?ca=FILE&cert=FILE&key=FILE`. */

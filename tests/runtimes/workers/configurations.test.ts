@@ -36,13 +36,15 @@ test("git ignores secrets and wrangler's own files, and the package holds none",
   const ignored = readFileSync(join(ROOT, ".gitignore"), "utf8").split("\n");
   expect(ignored).toContain(".dev.vars*");
   expect(ignored).toContain(".wrangler/");
-  // Besides the build, the package has the files for Prometheus and Grafana, and the templates. Their
-  // `.gitignore` keeps secrets out of them.
+  // Besides the build, the package has the manual, the files for Prometheus and Grafana, and the templates.
+  // Their `.gitignore` keeps secrets out of them.
   const { files } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8")) as { files: string[] };
   expect(files.filter((entry) => !entry.startsWith("!"))).toEqual([
     "dist",
     "templates",
     "monitoring",
+    "docs/**/*.md",
+    "docs/public/dashboard-*.png",
     "CHANGELOG.md",
   ]);
 });
