@@ -5,6 +5,7 @@
  */
 import * as v from "valibot";
 import type { BaseJobs } from "../runtimes/app/jobs.ts";
+import { notConfigured } from "../runtimes/app/routes.ts";
 import { readBody } from "../src/define/body.ts";
 import type { QueueRef } from "../src/define/enqueue_options.ts";
 import { InvalidOptionError, isEddyError } from "../src/errors.ts";
@@ -54,8 +55,15 @@ export async function chatResponse<Input>(
   const { start = { body: {} as Input } } = options ?? {};
   const { method, headers, signal } = request;
   if (!isJobId(storedId(id))) return refusal(400, "invalid-id", "The chat's id is empty or too long");
+  let token: string;
+  try {
+    // A POST needs no token, but nobody could read its answer without one.
+    token = await jobs.streamToken(chats, id);
+  } catch (error) {
+    return notConfigured(error);
+  }
   if (method === "GET") {
-    const url = new URL(`?edits=1&token=${await jobs.streamToken(chats, id)}`, request.url);
+    const url = new URL(`?edits=1&token=${token}`, request.url);
     const { body, status, headers: own } = await jobs.stream(new Request(url, { headers, signal }));
     // Here the app's cookies may be the credential, so the app decides which origins may read.
     return new Response(body, {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { CHECKING } from "../../runtimes/app/previews.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import { announceBroker } from "../broker_notice.ts";
@@ -39,6 +40,7 @@ still comes from FILE. That needs the full token, and fails if a state has more 
   async run(context, { flags, positionals }) {
     if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
     const api = chosenApi(flags, context);
+    Reflect.set(globalThis, CHECKING, true);
     const worker = await load(positionals[0], context);
     const check = (queues: readonly StoredQueue[]) =>
       checkQueues(chosen(queues, flags.queue, worker), worker, context.platform);

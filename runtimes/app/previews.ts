@@ -1,12 +1,18 @@
 /**
- * Keeps previews from running jobs, because hosts give them production's database by default.
+ * Keeps code that is not deployed from running production's jobs. Hosts give previews that database by
+ * default.
  *
  * @module
  */
 import { deploymentName } from "./detect.ts";
 
+/** `eddy check` sets this on `globalThis`, because the app may have its own copy of Eddy. */
+export const CHECKING = Symbol.for("eddy.checking");
+
 /** Returns why this deployment may not run jobs, or undefined if it may. */
 export function whyNoJobs(timelines: readonly string[]): string | undefined {
+  if (CHECKING in globalThis)
+    return "This file starts a worker or a drain, but no jobs run during eddy check";
   const name = deploymentName();
   if (name === undefined || timelines.includes(name)) return undefined;
   return (

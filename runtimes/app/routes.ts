@@ -25,9 +25,14 @@ export function reportingSettings(route: RouteHandler): RouteHandler {
     try {
       return await route(request);
     } catch (error) {
-      if (!isEddyError(error) || error.code !== "invalid-option") throw error;
-      consoleLog("error", error.message, {});
-      return refusal(503, "not-configured", error.message);
+      return notConfigured(error);
     }
   };
+}
+
+/** Logs a missing or wrong setting, and returns it with status 503. Throws any other error again. */
+export function notConfigured(error: unknown): Response {
+  if (!isEddyError(error) || error.code !== "invalid-option") throw error;
+  consoleLog("error", error.message, {});
+  return refusal(503, "not-configured", error.message);
 }

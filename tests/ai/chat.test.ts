@@ -4,7 +4,7 @@ import { APICallError, type ModelMessage, type ToolSet, tool } from "ai";
 import * as v from "valibot";
 import { z } from "zod";
 import { answer, type ChatOptions, chat, chatResponse, stepOf } from "../../ai/mod.ts";
-import { defineWorker, queue } from "../../runtimes/app/mod.ts";
+import { createJobs, defineWorker, queue } from "../../runtimes/app/mod.ts";
 import { testWorker } from "../../runtimes/testing.ts";
 import { until } from "../support/until.ts";
 import { app, calling, closeApps, echo, inputSchema } from "./app.ts";
@@ -363,4 +363,18 @@ test("answer works in a workflow of one's own", async () => {
   await jobs.enqueue(agents, {}, { id: "a" });
   await jobs.run();
   expect(await jobs.result(agents, "a")).toEqual(["done", "user", "assistant", "tool", "assistant"]);
+});
+
+test("a chat without a secret for its stream takes no message", async () => {
+  const chats = queue("chats").workflow(() => {});
+  const jobs = createJobs({ queues: [chats], broker: "memory:" });
+  const body = JSON.stringify(message("1", "hi"));
+  const init = { method: "POST", body, headers: { "content-type": "application/json" } };
+  const response = await chatResponse(jobs, chats, "42", new Request("http://localhost", init));
+  expect([response.status, (await response.json()).error]).toEqual([
+    503,
+    expect.stringContaining("EDDY_TOKEN"),
+  ]);
+  expect(await jobs.find(chats, "42")).toBeUndefined();
+  await jobs.close();
 });

@@ -163,3 +163,17 @@ describe("Durable Objects", () => {
     expect(report).toMatchObject({ code: 1, problems: [], unchecked: [{ queue: "plain", jobs: 3 }] });
   });
 });
+
+test("runs no job, even if the file starts a worker", async () => {
+  const app = JSON.stringify(join(import.meta.dir, "../../runtimes/app/mod.ts"));
+  await using folder = await scratch({
+    "server.ts": `import { createJobs, queue } from ${app};
+const orders = queue("orders").workflow((run) => run.step("charge", () => process.exit(9)));
+export const jobs = createJobs({ queues: [orders] });
+await jobs.enqueue(orders, 1);
+await jobs.start();
+await new Promise((resolve) => setTimeout(resolve, 300));`,
+  });
+  const { code, out, err } = await eddy(["check", "server.ts"], { cwd: folder.path });
+  expect([code, out + err]).toEqual([0, expect.stringContaining("no jobs run during eddy check")]);
+});
