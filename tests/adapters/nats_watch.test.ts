@@ -69,9 +69,9 @@ for (const [what, size] of [
     const { worker, delivery } = await held();
     const watching = await watch(worker);
     await save(worker, delivery);
-    expect(watching.isPolling!()).toBe(false);
+    await until("the record has arrived", () => !watching.isPolling!());
     await save(worker, delivery, "x".repeat(size));
-    expect(watching.reports()).toBeGreaterThan(0);
+    await until("it is reported", () => watching.reports() > 0);
     await save(worker, delivery, "y");
     expect(watching.isPolling!()).toBe(true);
   });

@@ -91,7 +91,10 @@ test("a queue that the replica never had is reported as lost", async () => {
   const handle = open(group.url, 60_000);
   await handle.open();
   await primary.kill();
-  await until("it has taken over", async () => (await send(replica, "ROLE")).startsWith("master"));
+  // A promotion closes the replica's connections.
+  await until("it has taken over", async () =>
+    (await send(replica, "ROLE").catch(String)).startsWith("master"),
+  );
   await expect(handle.sizes!()).rejects.toThrow("jobs may be lost");
 });
 
