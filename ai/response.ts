@@ -42,7 +42,7 @@ interface Starting<Input> {
  * Serves one chat to `eddy/ai/client`. GET streams it, and POST sends it a message, an approval or a stop. It
  * checks no permission, so call it only for a user who may read and write this chat.
  *
- * @param options.start the body and options with which the first message starts the run. Default: the body
+ * The option `start` has the body and options with which the first message starts the run. Default: the body
  * `{}`.
  */
 export async function chatResponse<Input>(

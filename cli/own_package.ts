@@ -25,9 +25,12 @@ export async function packInto(folder: string): Promise<string> {
   const file = `eddy-${manifest.version}.tgz`;
   const copy = await mkdtemp(join(tmpdir(), "eddy-pack-"));
   try {
+    const filter = (path: string): boolean =>
+      !manifest.files.some((name: string) => name.startsWith("!") && join(EDDY, name.slice(1)) === path);
     // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
     for (const name of [...manifest.files, "LICENSE", "README.md"])
-      if (existsSync(join(EDDY, name))) await cp(join(EDDY, name), join(copy, name), { recursive: true });
+      if (existsSync(join(EDDY, name)))
+        await cp(join(EDDY, name), join(copy, name), { recursive: true, filter });
     await writeFile(join(copy, "package.json"), JSON.stringify(manifest, null, 2));
     await pack(copy);
     await cp(join(copy, file), join(folder, file));

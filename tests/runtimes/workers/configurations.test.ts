@@ -43,8 +43,7 @@ test("git ignores secrets and wrangler's own files, and the package holds none",
     "dist",
     "templates",
     "monitoring",
-    "docs/**/*.md",
-    "docs/public/dashboard-*.png",
+    "docs",
     "CHANGELOG.md",
   ]);
 });
