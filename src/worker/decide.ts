@@ -11,6 +11,7 @@
 import type { BudgetEnd } from "../running_job/job_budget.ts";
 import { claimWaitMs } from "../util/lease_times.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
+import { hasSendable, sendable } from "./next_request.ts";
 import type { Claim, HeldJob, Lease, Request, Run } from "./records.ts";
 import { AT_ONCE, NEVER, type QueueState } from "./state.ts";
 
@@ -231,7 +232,7 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   const isForLastChance = worker.aloneLine.length > 0;
 
   // Verdicts that are sent with the claim make room for new jobs.
-  const leaving = queue.sendable;
+  const leaving = sendable(queue);
   const held = queue.heldCount - leaving.length;
   const heldBytes = leaving.reduce((sum, { delivery }) => sum - delivery.body.length, queue.heldBytes);
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
@@ -272,7 +273,7 @@ function abandonsAt({ worker, failedClaim, can, requests, pausedUntil }: QueueSt
  */
 function verdictsAt(queue: QueueState): number {
   const [oldest] = queue.verdicts;
-  if (oldest === undefined || queue.hasVerdictsInFlight || !queue.hasSendable) return NEVER;
+  if (oldest === undefined || queue.hasVerdictsInFlight || !hasSendable(queue)) return NEVER;
   return Math.max(queue.pausedUntil, patientUntil(queue, oldest.since));
 }
 

@@ -29,6 +29,7 @@ import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import type { HistoryRecorder } from "./history_recorder.ts";
 import { KeyGate } from "./key_gate.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
+import { renewWithSteps, takeRenewals, takeSaves, takeVerdicts } from "./next_request.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import type { Claim, HeldJob, Lease, OutgoingVerdict, Request } from "./records.ts";
 import { ScheduleLink } from "./schedule_link.ts";
@@ -93,7 +94,7 @@ export class QueueConsumer {
       case "interrupt":
         this.handlers.abortAll(new OutOfBudgetError("requests"));
         // No request is left to renew these leases. Check them again later.
-        for (const lease of state.takeRenewals(now, false)) state.renewalFailed(lease, now);
+        for (const lease of takeRenewals(state, now, false)) state.renewalFailed(lease, now);
         break;
       case "release":
         this.#release(action.jobs, now);
@@ -104,10 +105,10 @@ export class QueueConsumer {
         this.#sendVerdictsAndClaim(action.claim, now);
         break;
       case "renew":
-        this.#send({ renew: state.takeRenewals(now, false) }, now);
+        this.#send({ renew: takeRenewals(state, now, false) }, now);
         break;
       case "dropVerdicts":
-        for (const { job } of state.dropVerdicts()) this.#loseJob(job);
+        for (const { job } of state.verdicts.splice(0)) this.#loseJob(job);
         this.#deps.changed(now);
         break;
       case "endClaimWait":
@@ -154,15 +155,15 @@ export class QueueConsumer {
   #sendVerdictsAndClaim(planned: PlannedClaim | undefined, now: number): void {
     const { state } = this;
     const claim = planned && this.#identified(planned);
-    const verdicts = state.takeVerdicts();
+    const verdicts = takeVerdicts(state);
     // Without `exchange`, saves beside a claim would be one more request. After a failure they are sent
     // alone, because a text that cannot be stored must not hold up other jobs.
     const canRide = this.#failures === 0 && (state.can.exchanges || verdicts.length > 0);
     const isForSaves = verdicts.length === 0 && claim === undefined;
-    const saves = canRide || isForSaves ? state.takeSaves(verdicts) : [];
-    state.renewWithSteps(saves, now);
+    const saves = canRide || isForSaves ? takeSaves(state, verdicts) : [];
+    renewWithSteps(state, saves, now);
     if (state.can.exchanges) {
-      return this.#send({ verdicts, saves, renew: state.takeRenewals(now, true), claim }, now);
+      return this.#send({ verdicts, saves, renew: takeRenewals(state, now, true), claim }, now);
     }
     if (verdicts.length + saves.length > 0) this.#send({ verdicts, saves }, now);
     if (claim !== undefined) this.#send({ claim }, now);

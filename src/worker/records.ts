@@ -5,10 +5,11 @@
  * @module
  */
 
-import type { Delivery, Settlement, Verdict } from "../broker.ts";
+import type { Delivery, Save, Settlement, Verdict } from "../broker.ts";
 import type { BodyFault } from "../define/body.ts";
 import { attemptOf } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
+import { jobSize } from "../enqueue/new_jobs.ts";
 import type { PendingSave } from "../running_job/engine.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -102,6 +103,16 @@ export interface OutgoingSave {
   readonly job: ActiveJob;
   readonly save: PendingSave;
   readonly size: number;
+}
+
+/** Returns how many characters a verdict carries besides the decision. */
+export function sizeOf(verdict: Verdict | Save): number {
+  const text = verdict.saved?.length ?? 0;
+  const saved = verdict.writes?.reduce((sum, { value = "" }) => sum + value.length, text) ?? text;
+  const { keep, enqueue, messages } = verdict as Extract<Verdict, { kind: "ack" }>;
+  if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
+  const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;
+  return saved + followUps + (keep?.result?.length ?? 0) + (JSON.stringify(messages)?.length ?? 0);
 }
 
 export interface Claim {

@@ -5,18 +5,11 @@
  * @module
  */
 
-import type { BrokerLimits, BrokerQueue, Delivery, Save, Verdict } from "../broker.ts";
+import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
-import { jobSize } from "../enqueue/new_jobs.ts";
 import type { BudgetEnd, JobBudget, Resource } from "../running_job/job_budget.ts";
-import {
-  leaseDeadline,
-  leaseMarginMs,
-  renewalDue,
-  renewalRetryAt,
-  renewalWorthwhile,
-} from "../util/lease_times.ts";
+import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "../util/lease_times.ts";
 import { Chain } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { BlockWatch } from "./block_watch.ts";
@@ -26,20 +19,15 @@ import {
   type HeldJob,
   isLastChance,
   type Lease,
-  type OutgoingSave,
   type OutgoingVerdict,
   type Request,
   type Run,
+  sizeOf,
 } from "./records.ts";
 
 export const NEVER = Number.POSITIVE_INFINITY;
 /** A time that has come on any clock. A clock may start below zero. */
 export const AT_ONCE = Number.NEGATIVE_INFINITY;
-
-/** The most verdicts that one request carries. */
-const MAX_SETTLE = 1_000;
-/** The most characters of results, follow-ups and saved texts in one request. A single job may have more. */
-const MAX_WORK_SIZE = 500_000;
 
 /** Bounds a drain. A worker has none. */
 export interface Budget extends JobBudget, ScheduleBudget {
@@ -193,8 +181,6 @@ export class QueueState {
   #startedAtSum = 0;
   /** Verdicts to send, oldest first. */
   verdicts: OutgoingVerdict[] = [];
-  /** The characters that they carry. */
-  #verdictSize = 0;
   /** Running jobs with work to save, and by when to send it. Usually an earlier request takes it along. */
   readonly saves = new Map<ActiveJob, number>();
   /** The number of jobs claimed and not settled. */
@@ -308,28 +294,6 @@ export class QueueState {
     return this.runs.size * now - this.#startedAtSum;
   }
 
-  /**
-   * The verdicts that the next request can take. Those whose lease is being renewed wait, so that the two
-   * never race. Without `exchange`, all wait for the reply to the verdicts in flight.
-   */
-  get sendable(): readonly OutgoingVerdict[] {
-    if (!this.hasSendable) return [];
-    const ready = this.#isRenewing ? this.verdicts.filter(({ job }) => !job.lease.isRenewing) : this.verdicts;
-    const light = this.#verdictSize > MAX_WORK_SIZE ? fittingRequest(ready) : ready;
-    return light.length > MAX_SETTLE ? light.slice(0, MAX_SETTLE) : light;
-  }
-
-  /** True if there are sendable verdicts. Does not collect them, because `decide` asks before each start. */
-  get hasSendable(): boolean {
-    if (!this.can.exchanges && this.hasVerdictsInFlight) return false;
-    if (!this.#isRenewing) return this.verdicts.length > 0;
-    return this.verdicts.some(({ job }) => !job.lease.isRenewing);
-  }
-
-  get #isRenewing(): boolean {
-    return this.requests.some(({ renew }) => renew.length > 0);
-  }
-
   /** Makes sure that {@linkcode QueueState.attentionAt} is no later than `at`. */
   attendAt(at: number): void {
     if (at < this.attentionAt) this.attentionAt = at;
@@ -420,15 +384,7 @@ export class QueueState {
   }
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
-    const size = sizeOf(verdict);
-    this.#verdictSize += size;
-    this.verdicts.push({ delivery: job.delivery, verdict, size, job, since: now });
-  }
-
-  /** Removes and returns all verdicts. Call when they cannot be sent any more. */
-  dropVerdicts(): readonly OutgoingVerdict[] {
-    this.#verdictSize = 0;
-    return this.verdicts.splice(0);
+    this.verdicts.push({ delivery: job.delivery, verdict, size: sizeOf(verdict), job, since: now });
   }
 
   /** Returns the jobs with this id that are in hand, not cancelled, and have no verdict yet. */
@@ -462,12 +418,7 @@ export class QueueState {
     const lost = this.runs.all().flatMap((run) => run.held.filter(isLost));
     const unstarted = [...this.waiting, ...this.lastChances].filter(isLost);
     this.unqueue(unstarted);
-    lost.push(...unstarted);
-    for (const { job, size } of this.verdicts) {
-      if (!isLost(job)) continue;
-      lost.push(job);
-      this.#verdictSize -= size;
-    }
+    lost.push(...unstarted, ...this.verdicts.map(({ job }) => job).filter(isLost));
     this.verdicts = this.verdicts.filter(({ job }) => !isLost(job));
     return lost;
   }
@@ -517,67 +468,9 @@ export class QueueState {
 
   // --- requests ---
 
-  /** Removes and returns the verdicts that the next request takes. */
-  takeVerdicts(): readonly OutgoingVerdict[] {
-    const taken = this.sendable;
-    if (taken.length === this.verdicts.length) this.verdicts = [];
-    else {
-      const isTaken = new Set(taken);
-      this.verdicts = this.verdicts.filter((one) => !isTaken.has(one));
-    }
-    for (const { job, size } of taken) {
-      job.lease.settling += 1;
-      this.#verdictSize -= size;
-    }
-    return taken;
-  }
-
   /** True while saved work is in flight. Newer work waits for the reply, and is then sent together. */
   get isSaving(): boolean {
     return this.requests.some(({ saves }) => saves.length > 0);
-  }
-
-  /** Takes the work to save that fits into a request with these verdicts. */
-  takeSaves(beside: readonly OutgoingVerdict[]): readonly OutgoingSave[] {
-    if (this.saves.size === 0 || this.isSaving) return NO_SAVES;
-    const saves = [...this.saves.keys()].map((job): OutgoingSave => {
-      const save = job.nextSave();
-      return { job, save, size: sizeOf(save.verdict) };
-    });
-    const verdictSize = beside.reduce((sum, { size }) => sum + size, 0);
-    const taken = fittingRequest(saves, verdictSize);
-    for (const { job } of taken) this.saves.delete(job);
-    return taken;
-  }
-
-  /** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
-  renewWithSteps(saves: readonly OutgoingSave[], now: number): void {
-    if (!(this.worker.isDrain || this.can.waits) || !this.options.renew) return;
-    for (const { job } of saves) {
-      const lease = this.leases.find(({ id }) => id === job.leaseId);
-      if (lease === undefined || lease.isRenewing || !job.stored.hasWaitingStep) continue;
-      if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
-    }
-  }
-
-  /**
-   * Takes the leases to renew: those that are due or, in a request that is sent anyway, those that soon will
-   * be.
-   */
-  takeRenewals(now: number, isRiding: boolean): readonly Lease[] {
-    if (!this.options.renew) return [];
-    const { leaseMs } = this.limits;
-    const taken = this.leases.filter(
-      (lease) =>
-        !lease.isRenewing &&
-        lease.settling < lease.open &&
-        (lease.renewAt <= now || (isRiding && renewalWorthwhile(now, lease.sentAt, leaseMs))),
-    );
-    for (const lease of taken) {
-      lease.isRenewing = true;
-      lease.renewAt = NEVER;
-    }
-    return taken;
   }
 
   addRequest(request: Request): void {
@@ -610,33 +503,6 @@ export class QueueState {
   putBack(verdicts: readonly OutgoingVerdict[]): HeldJob[] {
     const again = verdicts.filter(({ job }) => !job.lease.isLost);
     if (again.length > 0) this.verdicts = [...again, ...this.verdicts];
-    for (const { size } of again) this.#verdictSize += size;
     return verdicts.filter(({ job }) => job.lease.isLost).map(({ job }) => job);
   }
-}
-
-/** The shortest time between two renewals that travel with steps, in milliseconds. Each costs commands. */
-const CANCEL_CHECK_MS = 250;
-
-const NO_SAVES: readonly OutgoingSave[] = [];
-
-/** Returns the first items that fit into a request. One that is too large gets a request without others. */
-function fittingRequest<T extends { readonly size: number }>(items: readonly T[], taken = 0): readonly T[] {
-  let size = taken;
-  const end = items.findIndex((item) => {
-    const isFirst = size === 0;
-    size += item.size;
-    return !isFirst && size > MAX_WORK_SIZE;
-  });
-  return end < 0 ? items : items.slice(0, end);
-}
-
-/** Returns how many characters a verdict carries besides the decision. */
-function sizeOf(verdict: Verdict | Save): number {
-  const text = verdict.saved?.length ?? 0;
-  const saved = verdict.writes?.reduce((sum, { value = "" }) => sum + value.length, text) ?? text;
-  const { keep, enqueue, messages } = verdict as Extract<Verdict, { kind: "ack" }>;
-  if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
-  const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;
-  return saved + followUps + (keep?.result?.length ?? 0) + (JSON.stringify(messages)?.length ?? 0);
 }

@@ -70,8 +70,8 @@ export const CORE: readonly Mutant[] = [
   {
     name: "renewal-awaited-before-settling",
     loses: "a renewal in flight and the settling of its lease never race",
-    file: "src/worker/state.ts",
-    search: "return this.requests.some(({ renew }) => renew.length > 0);",
+    file: "src/worker/next_request.ts",
+    search: "return queue.requests.some(({ renew }) => renew.length > 0);",
     replace: "return false;",
     tests: ["tests/unit/leases.test.ts"],
   },

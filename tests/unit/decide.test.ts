@@ -8,6 +8,7 @@ import { defineWorker, type WorkerQueue } from "../../src/define/worker.ts";
 import { Semaphore } from "../../src/util/semaphore.ts";
 import { ClaimSize } from "../../src/worker/claim_size.ts";
 import { type Action, decide } from "../../src/worker/decide.ts";
+import { takeRenewals, takeVerdicts } from "../../src/worker/next_request.ts";
 import { type Claim, type HeldJob, type Request, Run } from "../../src/worker/records.ts";
 import {
   AT_ONCE,
@@ -202,12 +203,12 @@ describe("claims", () => {
     const queue = idle({ exchanges: false, limits: { maxInFlight: 3 }, maxBytes: 10 });
     const [first, second] = take(queue, 2, { body: "1234" }) as [HeldJob, HeldJob];
     finish(queue, [first], 0);
-    const request = send(queue, { verdicts: queue.takeVerdicts() });
+    const request = send(queue, { verdicts: takeVerdicts(queue) });
     finish(queue, [second], 0);
     queue.pollAt = AT_ONCE;
     // The second verdict waits for the reply to the first.
     expect(decide(queue, 0)).toMatchObject({ kind: "send", claim: { max: 1, maxBytes: 2 } });
-    expect(queue.takeVerdicts()).toEqual([]);
+    expect(takeVerdicts(queue)).toEqual([]);
     queue.removeRequest(request);
     queue.forgetJob(first);
     expect(decide(queue, 0)).toMatchObject({ kind: "send", claim: { max: 1, maxBytes: 10 } });
@@ -239,7 +240,7 @@ describe("verdicts", () => {
   test("wait while their lease is being renewed, so that the two requests cannot race", () => {
     const queue = idle();
     finish(queue, take(queue, 1), 10_100);
-    const renew = queue.takeRenewals(10_100, false);
+    const renew = takeRenewals(queue, 10_100, false);
     const request = send(queue, { renew }, 10_100);
     expect(decide(queue, 10_100)).toEqual({ kind: "wait", until: 15_100 });
     queue.removeRequest(request);
@@ -264,7 +265,7 @@ describe("deadlines", () => {
     run(queue, take(queue, 1));
     expect(decide(queue, 0)).toEqual({ kind: "wait", until: 10_000 });
     expect(decide(queue, 10_000).kind).toBe("renew");
-    queue.takeRenewals(10_000, false);
+    takeRenewals(queue, 10_000, false);
     queue.attentionAt = AT_ONCE;
     expect(decide(queue, 28_999)).toEqual({ kind: "wait", until: 29_000 });
     expect(decide(queue, 29_000).kind).toBe("loseLease");
@@ -303,7 +304,7 @@ describe("a blocked event loop", () => {
     queue.worker.blocks.hadTurn();
     expect(queue.worker.blockedMs).toBe(39_980);
     expect(decide(queue, 40_000).kind).toBe("renew");
-    const renew = queue.takeRenewals(40_000, false);
+    const renew = takeRenewals(queue, 40_000, false);
     const request = send(queue, { renew }, 40_000);
     expect(decide(queue, 40_000).kind).toBe("wait");
     const waiting = queue.waiting.splice(0);
@@ -318,7 +319,7 @@ describe("a blocked event loop", () => {
   test("costs no lease if the reply to an earlier renewal is read after it", () => {
     const queue = idle();
     run(queue, take(queue, 1));
-    const renew = queue.takeRenewals(10_000, false);
+    const renew = takeRenewals(queue, 10_000, false);
     const request = send(queue, { renew }, 10_000);
     queue.worker.blocks.acts(10_000);
     queue.worker.noticeBlock(50_000);
@@ -349,7 +350,7 @@ describe("a blocked event loop", () => {
     expect(decide(queue, 801).kind).toBe("start");
     // Its verdict has waited long enough.
     expect(decide(queue, 1_100).kind).toBe("send");
-    const request = send(queue, { verdicts: queue.takeVerdicts() }, 1_100);
+    const request = send(queue, { verdicts: takeVerdicts(queue) }, 1_100);
     expect(decide(queue, 1_100).kind).toBe("wait");
     queue.removeRequest(request);
     expect(decide(queue, 1_110).kind).toBe("start");
@@ -392,7 +393,7 @@ describe("a suspect on its last attempt", () => {
     queue.unqueue(last);
     queue.addVerdict(last[0] as HeldJob, { kind: "release" }, 0);
     expect(decide(queue, 0)).toEqual({ kind: "send" });
-    send(queue, { verdicts: queue.takeVerdicts() });
+    send(queue, { verdicts: takeVerdicts(queue) });
     expect(decide(queue, 0).kind).toBe("wait");
     queue.forgetJob(last[0] as HeldJob);
     expect(decide(queue, 0)).toEqual({ kind: "start", jobs: [other] });
@@ -466,7 +467,7 @@ describe("a drain", () => {
     expect(decide(queue, 10_000)).toEqual({ kind: "stopTaking", why: "requests" });
     queue.stoppedTaking = "requests";
     expect(decide(queue, 10_000).kind).toBe("interrupt");
-    for (const lease of queue.takeRenewals(10_000, false)) queue.renewalFailed(lease, 10_000);
+    for (const lease of takeRenewals(queue, 10_000, false)) queue.renewalFailed(lease, 10_000);
     expect(decide(queue, 10_000)).toEqual({ kind: "release", jobs: [next] });
   });
 

@@ -1,0 +1,104 @@
+/**
+ * Chooses the verdicts, saves and renewals that a queue's next request carries.
+ *
+ * @module
+ */
+import { renewalWorthwhile } from "../util/lease_times.ts";
+import { type Lease, type OutgoingSave, type OutgoingVerdict, sizeOf } from "./records.ts";
+import { NEVER, type QueueState } from "./state.ts";
+
+/** The most verdicts that one request carries. */
+const MAX_SETTLE = 1_000;
+/** The most characters of results, follow-ups and saved texts in one request. A single job may have more. */
+const MAX_WORK_SIZE = 500_000;
+/** The shortest time between two renewals that travel with steps, in milliseconds. Each costs commands. */
+const CANCEL_CHECK_MS = 250;
+
+const NO_SAVES: readonly OutgoingSave[] = [];
+
+/**
+ * Returns the verdicts that the next request can take. Those whose lease is being renewed wait, so that the
+ * two never race. Without `exchange`, all wait for the reply to the verdicts in flight.
+ */
+export function sendable(queue: QueueState): readonly OutgoingVerdict[] {
+  if (!hasSendable(queue)) return [];
+  const ready = isRenewing(queue)
+    ? queue.verdicts.filter(({ job }) => !job.lease.isRenewing)
+    : queue.verdicts;
+  const light = fittingRequest(ready);
+  return light.length > MAX_SETTLE ? light.slice(0, MAX_SETTLE) : light;
+}
+
+/** True if there are sendable verdicts. Does not collect them, because `decide` asks before each start. */
+export function hasSendable(queue: QueueState): boolean {
+  if (!queue.can.exchanges && queue.hasVerdictsInFlight) return false;
+  if (!isRenewing(queue)) return queue.verdicts.length > 0;
+  return queue.verdicts.some(({ job }) => !job.lease.isRenewing);
+}
+
+function isRenewing(queue: QueueState): boolean {
+  return queue.requests.some(({ renew }) => renew.length > 0);
+}
+
+/** Removes and returns the verdicts that the next request takes. */
+export function takeVerdicts(queue: QueueState): readonly OutgoingVerdict[] {
+  const taken = sendable(queue);
+  if (taken.length === queue.verdicts.length) queue.verdicts = [];
+  else {
+    const isTaken = new Set(taken);
+    queue.verdicts = queue.verdicts.filter((one) => !isTaken.has(one));
+  }
+  for (const { job } of taken) job.lease.settling += 1;
+  return taken;
+}
+
+/** Takes the work to save that fits into a request with these verdicts. */
+export function takeSaves(queue: QueueState, beside: readonly OutgoingVerdict[]): readonly OutgoingSave[] {
+  if (queue.saves.size === 0 || queue.isSaving) return NO_SAVES;
+  const saves = [...queue.saves.keys()].map((job): OutgoingSave => {
+    const save = job.nextSave();
+    return { job, save, size: sizeOf(save.verdict) };
+  });
+  const verdictSize = beside.reduce((sum, { size }) => sum + size, 0);
+  const taken = fittingRequest(saves, verdictSize);
+  for (const { job } of taken) queue.saves.delete(job);
+  return taken;
+}
+
+/** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
+export function renewWithSteps(queue: QueueState, saves: readonly OutgoingSave[], now: number): void {
+  if (!(queue.worker.isDrain || queue.can.waits) || !queue.options.renew) return;
+  for (const { job } of saves) {
+    const lease = queue.leases.find(({ id }) => id === job.leaseId);
+    if (lease === undefined || lease.isRenewing || !job.stored.hasWaitingStep) continue;
+    if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
+  }
+}
+
+/** Takes the leases whose renewal is due. If the request is sent anyway, it also takes those due soon. */
+export function takeRenewals(queue: QueueState, now: number, isSentAnyway: boolean): readonly Lease[] {
+  if (!queue.options.renew) return [];
+  const { leaseMs } = queue.limits;
+  const taken = queue.leases.filter(
+    (lease) =>
+      !lease.isRenewing &&
+      lease.settling < lease.open &&
+      (lease.renewAt <= now || (isSentAnyway && renewalWorthwhile(now, lease.sentAt, leaseMs))),
+  );
+  for (const lease of taken) {
+    lease.isRenewing = true;
+    lease.renewAt = NEVER;
+  }
+  return taken;
+}
+
+/** Returns the first items that fit into a request. One that is too large gets a request without others. */
+function fittingRequest<T extends { readonly size: number }>(items: readonly T[], taken = 0): readonly T[] {
+  let size = taken;
+  const end = items.findIndex((item) => {
+    const isFirst = size === 0;
+    size += item.size;
+    return !isFirst && size > MAX_WORK_SIZE;
+  });
+  return end < 0 ? items : items.slice(0, end);
+}
