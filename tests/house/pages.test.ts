@@ -11,8 +11,8 @@ const CHANGELOG: Page = {
   text: await readFile(join(ROOT, "CHANGELOG.md"), "utf8"),
   blocks: [],
 };
-/** `console` is for commands that need an account or a server of the reader's. Nothing runs the last six. */
-const LANGUAGES = ["ts", "sh", "json", "toml", "text", "console", "conf", "redis", "sql", "lua"];
+/** `console` is for commands that need an account or a server of the reader's. */
+const LANGUAGES = ["ts", "sh", "json", "toml", "text", "console", "conf", "redis", "sql"];
 
 test("code blocks are in known languages", () => {
   const unknown = pages.flatMap(({ path, blocks }) =>
