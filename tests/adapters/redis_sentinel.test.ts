@@ -84,6 +84,24 @@ test("another sentinel reports the failover if the first has gone, and no write 
   expect(await held).toMatchObject([{ unchanged: false }, { ready: 1 }]);
 });
 
+test("a failover is noticed although the sentinel that was asked hangs", async () => {
+  const handle = open(group.url, 90_000);
+  await handle.open();
+  await handle.enqueue("a", job("a"));
+  const [primary, replica] = await group.pair();
+  await caughtUp(primary, replica);
+  group.sentinels[0]!.freeze();
+  await send(group.sentinels[1]!, "SENTINEL FAILOVER main");
+  // The old primary now cannot tell of the failover either.
+  primary.freeze();
+  expect(await handle.sizes!()).toMatchObject({ ready: 1 });
+}, 120_000);
+
+test("one sentinel that does not know the name does not refuse for all", async () => {
+  await send(group.sentinels[0]!, "SENTINEL REMOVE main");
+  expect(await open().enqueue("a", job("a"))).toMatchObject([{ duplicate: false }]);
+});
+
 test("a queue that the replica never had is reported as lost", async () => {
   const [primary, replica] = await group.pair();
   await send(replica, "CONFIG SET masterauth wrong");

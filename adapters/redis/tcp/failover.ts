@@ -10,6 +10,7 @@
  * @module
  */
 import { setTimeout as later } from "node:timers";
+import { BrokerRefusedError } from "../../../src/errors.ts";
 import { closedError } from "../../kit/checked_queue.ts";
 import type { RedisClient, Transport } from "../client.ts";
 import type { RedisNode } from "./address.ts";
@@ -23,6 +24,9 @@ export interface Found {
   readonly others: readonly RedisNode[];
 }
 
+/** Has the primary looked up again. `announcer` is the node to ask, if one has reported a change. */
+export type OnDoubt = (announcer?: Endpoint) => void;
+
 /** The part in which a cluster and sentinels differ. */
 export interface Finder {
   /**
@@ -30,7 +34,7 @@ export interface Finder {
    *
    * @throws {BrokerError} after `timeoutMs` at the latest.
    */
-  find(node: Endpoint, timeoutMs: number, onDoubt: () => void): Promise<Found>;
+  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found>;
   /** Returns a client whose requests only take effect on the primary. */
   guard?(client: RedisClient): RedisClient;
   close?(): void;
@@ -62,6 +66,8 @@ export class FailoverTransport implements Transport {
   #nodes: readonly Endpoint[];
   /** Selects the node to ask. It advances after each failure, because that node may know too little. */
   #turn = 0;
+  /** The nodes that have refused a lookup since the last success. A refusal is final once all agree. */
+  readonly #refusing = new Set<string>();
   #finding: Promise<void> | undefined;
   #primary: { readonly origin: string; readonly transport: TcpTransport } | undefined;
   #isClosed = false;
@@ -146,8 +152,14 @@ export class FailoverTransport implements Transport {
   #find(timeoutMs: number): Promise<void> {
     const node = this.#nodes[this.#turn % this.#nodes.length] as Endpoint;
     this.#finding ??= this.#finder
-      .find(node, Math.ceil(timeoutMs * FIND_SHARE), () => void this.#check(timeoutMs))
+      .find(node, Math.ceil(timeoutMs * FIND_SHARE), (announcer) => void this.#check(timeoutMs, announcer))
       .then((found) => (this.#isClosed ? this.close() : this.#follow(found)))
+      .catch((error: unknown) => {
+        if (!(error instanceof BrokerRefusedError)) throw error;
+        this.#refusing.add(node.origin);
+        if (this.#nodes.every(({ origin }) => this.#refusing.has(origin))) throw error;
+        throw new Unavailable("redis", FIND, error.message, { unchanged: true });
+      })
       .finally(() => {
         this.#finding = undefined;
       });
@@ -155,6 +167,7 @@ export class FailoverTransport implements Transport {
   }
 
   #follow({ primary, others }: Found): void {
+    this.#refusing.clear();
     const nodes = [...this.#endpoint.nodes, ...others].map((node) => endpointAt(this.#endpoint, node));
     this.#nodes = [...new Map(nodes.map((node) => [node.origin, node])).values()];
     const endpoint = endpointAt(this.#endpoint, primary);
@@ -168,10 +181,11 @@ export class FailoverTransport implements Transport {
   }
 
   /** Looks the primary up while requests go on. Never rejects. */
-  async #check(timeoutMs: number): Promise<void> {
+  async #check(timeoutMs: number, announcer?: Endpoint): Promise<void> {
     // An answer that is on its way may be older than the doubt.
     await this.#finding?.catch(() => {});
     if (this.#isClosed) return;
+    if (announcer) this.#turn = this.#nodes.findIndex(({ origin }) => origin === announcer.origin);
     await this.#find(timeoutMs).catch(() => {
       this.#turn += 1;
       later(() => void this.#check(timeoutMs), CHECK_AGAIN_MS).unref();

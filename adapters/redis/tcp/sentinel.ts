@@ -1,5 +1,5 @@
 /**
- * Asks a sentinel for the primary, and listens to it for a change.
+ * Asks a sentinel for the primary, and listens to all of them for a change, because one may hang.
  *
  * A former primary accepts writes for several seconds after a failover, until a sentinel tells it. Those
  * writes are lost, so waiting for its READONLY would be too late.
@@ -7,23 +7,34 @@
  * @module
  */
 import { type BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
+import { ignoreRejection } from "../../../src/util/async.ts";
 import { Outage, Unavailable } from "./errors.ts";
-import { FIND, type Finder, type Found } from "./failover.ts";
-import type { Endpoint } from "./options.ts";
+import { FIND, type Finder, type Found, type OnDoubt } from "./failover.ts";
+import { type Endpoint, endpointAt } from "./options.ts";
 import { RedisSocket } from "./socket.ts";
 
 export class SentinelFinder implements Finder {
-  /** The connection to the sentinel that was asked last. */
-  #socket: RedisSocket | undefined;
+  /** The connection to each sentinel, by its origin. */
+  readonly #sockets = new Map<string, RedisSocket>();
 
-  async find(node: Endpoint, timeoutMs: number, onDoubt: () => void): Promise<Found> {
-    this.close();
+  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found> {
+    const finding = this.#ask(node, timeoutMs, onDoubt);
+    for (const other of node.nodes.map((one) => endpointAt(node, one)))
+      if (!this.#sockets.get(other.origin)?.isUsable) ignoreRejection(this.#ask(other, timeoutMs, onDoubt));
+    return finding;
+  }
+
+  async #ask(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found> {
     const { name, ...login } = node.sentinel;
+    let isListening = false;
     const socket = new RedisSocket({ ...node, ...login, database: 0 }, timeoutMs, () => {
-      if (this.#socket === socket) onDoubt();
+      if (isListening && this.#sockets.get(node.origin) === socket) onDoubt();
     });
+    const former = this.#sockets.get(node.origin);
+    this.#sockets.set(node.origin, socket);
+    former?.destroy();
     const onSwitch = (text: string): void => {
-      if (text.startsWith(`${name} `)) onDoubt();
+      if (text.startsWith(`${name} `)) onDoubt(node);
     };
     try {
       // Both commands leave together, so that no change falls between them.
@@ -37,7 +48,7 @@ export class SentinelFinder implements Finder {
         const why = "knows no primary of that name; correct the parameter name in the URL";
         throw new Outage(why, "refused").during(FIND, node.origin);
       }
-      this.#socket = socket;
+      isListening = true;
       // A connection that subscribes returns bytes.
       return { primary: { host: String(address[0]), port: Number(address[1]) }, others: [] };
     } catch (error) {
@@ -47,9 +58,7 @@ export class SentinelFinder implements Finder {
   }
 
   close(): void {
-    const socket = this.#socket;
-    this.#socket = undefined;
-    socket?.destroy();
+    for (const socket of this.#sockets.values()) socket.destroy();
   }
 }
 
