@@ -1,5 +1,12 @@
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import { type Broker, type BrokerQueue, type MovedBatch, type MovedJob, offers } from "../../src/broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  MEMBER_HEADER,
+  type MovedBatch,
+  type MovedJob,
+  offers,
+} from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import { hasWaited, readSaved } from "../../src/define/saved.ts";
 import { isSchedule } from "../../src/define/schedule.ts";
@@ -94,8 +101,10 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
       await families.prepareFor(source, jobs);
       const ids = new Set(jobs.map(({ id }) => id));
       messages += await moveKept(move, platform, (id) => ids.has(id));
-      const arrive = async (): Promise<number> =>
-        moveIn({ id: batch.id, jobs: (await unblocked(source, platform, jobs)).map(compact) });
+      const arrive = async (): Promise<number> => {
+        const current = await withoutReplaced(target, await unblocked(source, platform, jobs));
+        return moveIn({ id: batch.id, jobs: current.map(compact) });
+      };
       moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
@@ -125,6 +134,21 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
     ...(schedules > 0 && { schedules }),
     ...(messages > 0 && { messages }),
   };
+}
+
+/**
+ * Leaves out each debounced job that has a successor at the new broker. It would run after that one, with an
+ * older body. Jobs that have started, and members of groups, still have to end.
+ */
+async function withoutReplaced(target: BrokerQueue, jobs: readonly MovedJob[]): Promise<MovedJob[]> {
+  const kept: MovedJob[] = [];
+  for (const job of jobs) {
+    const hasStarted = job.attempts > 0 || job.diedAt !== undefined || hasWaited(job);
+    const isReplaceable = job.unique !== undefined && !hasStarted && !(MEMBER_HEADER in job.headers);
+    const other = isReplaceable ? await target.find?.(job.id) : undefined;
+    if (other === undefined || other.enqueuedAt <= job.enqueuedAt) kept.push(job);
+  }
+  return kept;
 }
 
 function keepingPaused(source: BrokerQueue, families: FamilyMove): BrokerQueue {

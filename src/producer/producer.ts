@@ -76,6 +76,8 @@ export class Producer {
   readonly #requestIds: NumberedIds;
   readonly #shared = new Map<BrokerQueue, SharedRequests>();
   #lastLookups: Promise<void> | undefined;
+  /** The calls that wait for those lookups. A later call with a key or `unique` must not overtake them. */
+  #callsInLine = 0;
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: ProducerDeps) {
@@ -422,7 +424,15 @@ export class Producer {
     requestId?: string,
   ): Promise<readonly Enqueued[]> {
     if (given.length === 0) return [];
-    const jobs = given.some(hasDeadline) ? await this.#withinDeadlines(definition, given) : given;
+    let jobs = given;
+    if (given.some((job) => hasDeadline(job) || (this.#callsInLine > 0 && (job.key ?? job.unique)))) {
+      this.#callsInLine += 1;
+      try {
+        jobs = await this.#withinDeadlines(definition, given);
+      } finally {
+        this.#callsInLine -= 1;
+      }
+    }
     if (!supports(this.#broker, "lastingIds")) this.#assertIdsLast(definition, jobs);
     const queue = await this.#queues.get(definition);
     const { maxBodyBytes, maxEnqueue } = queue.limits;

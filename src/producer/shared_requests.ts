@@ -3,7 +3,7 @@
  *
  * - Calls that are made together leave together. No timer waits for more.
  * - While two requests are in flight, further calls wait and share the next one.
- * - A call never overtakes an earlier one with the same key.
+ * - A call never overtakes an earlier one with the same key. Without a key, a `unique` id counts as one.
  * - If the broker rejects a shared request, each call is sent on its own, so a bad job fails only its call.
  *
  * @module
@@ -47,7 +47,7 @@ export class SharedRequests {
 
   /** Sends jobs that fit into one request. Never rejects. */
   send({ id, jobs }: EnqueueRequest, bytes: number): Promise<Sent> {
-    const keys = jobs.flatMap(({ key }) => key ?? []);
+    const keys = jobs.flatMap(({ key, unique, id }) => key ?? (unique ? id : []));
     return new Promise((resolve) => {
       this.#waiting.push({ id, jobs, bytes, keys, resolve });
       this.#plan(this.#inFlight > 0);

@@ -52,13 +52,28 @@ test("the job keeps its id, and a cancel ends its burst", async () => {
   expect([job?.state, job?.priority, job?.headers]).toEqual(["delayed", "normal", headers]);
 });
 
-test("a slow lookup does not let an older body replace a newer one", async () => {
+test.each(["10s", undefined] as const)(
+  "a slow lookup does not let an older body replace one with maxDelay %p",
+  async (maxDelay) => {
+    const world = new ObservedMemory();
+    const { broker, platform } = world;
+    const producer = new Producer({ broker, platform });
+    const delays = [100, 0];
+    world.before = (method) => method === "find" && platform.sleep(delays.shift() ?? 0);
+    const older = producer.enqueue(saves, 1, DEBOUNCED);
+    await platform.run(Promise.all([older, producer.enqueue(saves, 2, { ...DEBOUNCED, maxDelay })]));
+    expect((await world.producer.find(saves, "doc 7"))?.body).toBe("2");
+  },
+);
+
+test("a slow request does not let an older body without a key replace a newer one", async () => {
   const world = new ObservedMemory();
   const { broker, platform } = world;
-  const producer = new Producer({ broker, platform });
+  const producer = new Producer({ broker, platform: Object.assign(platform, { defer: queueMicrotask }) });
   const delays = [100, 0];
-  world.before = (method) => method === "find" && platform.sleep(delays.shift() ?? 0);
-  await platform.run(Promise.all([1, 2].map((body) => producer.enqueue(saves, body, DEBOUNCED))));
+  world.before = (method) => method === "enqueue" && platform.sleep(delays.shift() ?? 0);
+  const save = (body: number) => producer.enqueue(saves, body, { id: "doc 7", unique: "latest" });
+  await platform.run(Promise.all([save(1), platform.sleep(10).then(() => save(2))]));
   expect((await world.producer.find(saves, "doc 7"))?.body).toBe("2");
 });
 
