@@ -22,6 +22,8 @@ export interface Step {
   readonly attempt: number;
   /** The same in every attempt of this step, and different for all other steps. Give it to other services. */
   readonly idempotencyKey: string;
+  /** Pauses the run's key, like {@linkcode Job.pauseKey}. The run starts no step until the pause ends. */
+  readonly pauseKey: Job["pauseKey"];
 }
 
 /** The options that a step leaves out are those of its workflow. */

@@ -24,7 +24,7 @@ export interface StepWork {
   readonly undo?: ((value: unknown, step: Step) => unknown) | undefined;
 }
 
-export interface AttemptsDeps {
+export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
   readonly platform: Platform;
   readonly journal: Journal;
   readonly log: Log;
@@ -126,7 +126,7 @@ export class Attempts {
   }
 
   #begin(attempt: Attempt, work: StepWork["work"]): unknown {
-    const { platform, runId, around } = this.#deps;
+    const { platform, runId, around, pauseKey } = this.#deps;
     const { call, controller, settings } = attempt;
     attempt.hasBegun = true;
     attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => {
@@ -140,6 +140,7 @@ export class Attempts {
     const step: Step = {
       attempt: call.failures + 1,
       idempotencyKey: `${runId}-${call.round ?? 0}-${call.number}`,
+      pauseKey,
       get signal(): AbortSignal {
         attempt.isExposed = true;
         return controller.signal;

@@ -6,6 +6,7 @@
  */
 import type { Delivery, Signal, Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
+import type { Job } from "../define/job.ts";
 import { readSaved } from "../define/saved.ts";
 import type { CallOutcome, Entry, Listing } from "../define/saved_run.ts";
 import type { Status } from "../define/status.ts";
@@ -60,7 +61,7 @@ const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { 
 const partsInMemory = new WeakMap<object, number>();
 
 /** The job that carries the run. */
-export interface RunJob extends Omit<RunFields, "body"> {
+export interface RunJob extends Omit<RunFields, "body">, Pick<Job, "pauseKey"> {
   readonly delivery: Delivery;
   /** When the broker was asked for the delivery, in Unix milliseconds. */
   readonly claimedAt: number;
@@ -86,6 +87,7 @@ export class Execution implements Engine {
   /** When to ask for the signals again. */
   #refreshAt: number;
   #readFailedAt = -Infinity;
+  #hasPausedKey = false;
   #interruption: Error | undefined;
   #ending: Conclusion | undefined;
   /** True if something has happened since the last plan. */
@@ -204,6 +206,10 @@ export class Execution implements Engine {
       spending,
       around: stepWrapperOf(this.#job),
       runId,
+      pauseKey: async (options) => {
+        await this.#job.pauseKey(options);
+        this.#hasPausedKey = true;
+      },
       stored: () => work.stored(),
       hasRoomFor: (value) => work.text.hasRoomFor(value),
       wake: this.#wake,
@@ -274,6 +280,7 @@ export class Execution implements Engine {
       signals,
       signalsAt: this.#signalsAt,
       hasTakenKept,
+      hasPausedKey: this.#hasPausedKey,
       deadlineMs,
     };
     const commands = plan(this.#journal, situation);

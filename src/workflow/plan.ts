@@ -34,6 +34,8 @@ export interface Situation {
   /** False until the messages that were kept for the run are among the signals. */
   readonly hasTakenKept: boolean;
   readonly deadlineMs: number | undefined;
+  /** True once a step has paused the run's key. The run then starts nothing, and returns to its queue. */
+  readonly hasPausedKey?: boolean;
 }
 
 export type Command =
@@ -126,7 +128,7 @@ export function plan(journal: Journal, situation: Situation): Command[] {
     return [{ type: "suspend", until: now }];
   const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);
-  if (due.length > 0) return due.map((call) => ({ type: "start", call }));
+  if (due.length > 0 && !situation.hasPausedKey) return due.map((call) => ({ type: "start", call }));
 
   // Waits and children do not hold up a function that has ended, but steps do.
   if (fn.hasEnded && work.length + running.size === 0) {
@@ -135,9 +137,9 @@ export function plan(journal: Journal, situation: Situation): Command[] {
     return [{ type: isStale ? "refresh" : "finish" }];
   }
   if (open.length === 0 && !fn.hasEnded) return idle({ type: "block", reason: STUCK, until: deadlineAt });
-  const waiting = [...open, ...work].filter((call) => !running.has(call));
+  const waiting = [...open, ...work].filter((call) => !running.has(call) && !due.includes(call));
   const until = Math.min(deadlineAt, firstDue(waiting));
-  return idle({ type: "suspend", until }, until);
+  return idle({ type: "suspend", until: due.length > 0 ? now : until }, until);
 }
 
 /** Returns the halt of a run that could not undo the loser of a race. */

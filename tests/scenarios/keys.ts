@@ -29,6 +29,31 @@ export const KEY_SCENARIOS: readonly Scenario[] = [
     expected: { recorded: [1, 2, 3].map((body) => [body, 1, true]) },
   },
   {
+    name: "a step pauses its run's key after a 429, and its next attempt waits for the pause",
+    needs: ["keys"],
+    app: ({ record }) => {
+      let refusedAt = 0;
+      const syncs = queue("tenant-syncs").workflow(
+        (run) =>
+          Promise.all([
+            run.step("beside", () => new Promise((resolve) => setTimeout(resolve, 100))),
+            run.step("call", async ({ attempt, pauseKey }) => {
+              if (attempt > 1) return record([attempt, Date.now() >= refusedAt + 500]);
+              refusedAt = Date.now();
+              await pauseKey({ for: "500ms" });
+              throw new Error("429");
+            }),
+          ]).then(() => "synced"),
+        { backoff: () => 0 },
+      );
+      return {
+        queues: [syncs],
+        start: (producer) => producer.enqueue(syncs, null, { id: "S-1", key: "ada" }),
+      };
+    },
+    expected: { recorded: [[2, true]], results: { "S-1": "synced" } },
+  },
+  {
     name: "a key is paused before its first job, others go on, and a resume runs its backlog",
     needs: ["keys"],
     app: ({ record }) => {
