@@ -16,7 +16,7 @@ import { UsageError } from "../flags.ts";
 import { withoutWorker } from "../load_worker.ts";
 import { FamilyMove } from "../move/families.ts";
 import { intoObject } from "../move/into_objects.ts";
-import { assertSamePartition } from "../move/partitions.ts";
+import { assertSamePartition, retireOldStore } from "../move/partitions.ts";
 import { type Move, moveQueue, type Result } from "../move/queue.ts";
 import { assertRunsCanMove } from "../move/runs.ts";
 import { sameBroker } from "../move/same_broker.ts";
@@ -137,7 +137,9 @@ TO_EDDY_TOKEN.`,
           io.err(
             `${counted(waiting, "group")} cannot complete until the old queues are empty. Run this command again`,
           );
-        return !areFamiliesWhole || waiting > 0 || results.some(({ held }) => held > 0) ? WORK_LEFT : 0;
+        if (!areFamiliesWhole || waiting > 0 || results.some(({ held }) => held > 0)) return WORK_LEFT;
+        if (named.length === 0) await retireOldStore(from, to);
+        return 0;
       });
     });
   },

@@ -1,10 +1,10 @@
 /**
- * Refuses a move that would take jobs away from the partition of their keys.
+ * Keeps a move from taking jobs away from the store that their keys lead to.
  *
  * @module
  */
 import type { Broker } from "../../src/broker.ts";
-import { type Membership, membershipOf } from "../../src/partitions/membership.ts";
+import { type Membership, membershipOf, replaceMembership } from "../../src/partitions/membership.ts";
 import { CommandError } from "../flags.ts";
 import { WorkerBroker } from "./worker_broker.ts";
 
@@ -19,6 +19,18 @@ export async function assertSamePartition(from: Broker, to: Broker): Promise<voi
   throw new CommandError(
     `Cannot move the jobs of ${origin} into partition ${name}: their keys would lead to another store. Move them to an empty store`,
   );
+}
+
+/**
+ * Call when all queues have moved. If the app already uses the new store, processes that start with the old
+ * one are refused from now on, because no worker would run their jobs.
+ */
+export async function retireOldStore(from: Broker, to: Broker): Promise<void> {
+  if ((await partitionOf(to)) === undefined) return;
+  for (const broker of [to, from]) {
+    const stored = broker instanceof WorkerBroker ? undefined : await membershipOf(broker);
+    if (stored !== undefined) await replaceMembership(broker, { ...stored, hasMoved: broker === from });
+  }
 }
 
 async function partitionOf(broker: Broker): Promise<(Partial<Membership> & { name: string }) | undefined> {

@@ -18,7 +18,8 @@ type Args = ParsedArgs<Flags>;
 export async function runInPartitions(command: Command, context: Context, args: Args): Promise<number> {
   let partition = choiceOf(command.flags, args);
   const keyFlag = keyFlagOf(command.flags);
-  if (partition?.key !== undefined && command.inEveryPartition?.(args)) {
+  const selectsJobs = (args.flags.key ?? args.flags.tag) !== undefined;
+  if (partition?.key !== undefined && !selectsJobs && command.inEveryPartition?.(args)) {
     throw new UsageError(
       `--${keyFlag} does not select one customer's jobs: this command would affect all keys of the partition. Remove the flag, or use --partition`,
     );

@@ -76,19 +76,20 @@ export function urlIn({ name, key }: PartitionChoice = {}, url: URL): URL {
 }
 
 /**
- * Returns the choice if the app has partitions, and otherwise undefined.
+ * Returns the chosen partition by its name, or undefined if the app has no partitions.
  *
  * @throws {UsageError} if it has no partition of that name.
  */
 export async function partitionAt(api: Api, choice: PartitionChoice): Promise<PartitionChoice | undefined> {
-  const { partitions } = await request<{ partitions: string[] }>(api, "/partitions", {
-    expects: "partitions",
-  }).catch((error) => {
+  const namesAt = (url: URL): Promise<{ partitions: string[] }> =>
+    request({ ...api, url }, "/partitions", { expects: "partitions" });
+  const { partitions } = await namesAt(api.url).catch((error) => {
     if (error instanceof ApiError && error.status === 404) return { partitions: [] };
     throw error;
   });
   assertPartition(choice.name, partitions);
-  return partitions.length > 0 ? choice : undefined;
+  if (partitions.length === 0) return undefined;
+  return { name: choice.name ?? (await namesAt(urlIn(choice, api.url))).partitions[0] };
 }
 
 export interface ApiRequest<Reply> {

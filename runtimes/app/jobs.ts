@@ -55,7 +55,8 @@ export interface BaseJobs extends JobsMethods, Runner {
   /** Returns the option `partitions`, for Eddy's commands. */
   partitionsOption(): Partitions | undefined;
   /**
-   * Returns the partition of a key, such as a customer's id. Sends no request.
+   * Returns the partition of a key, such as a customer's id. Sends no request. Other keys share that
+   * partition, so its `list` and `bulk` need the filter `key` or `tag`.
    *
    * @throws {InvalidOptionError} if the key is no text, or the option `place` names no partition.
    */
@@ -137,9 +138,24 @@ export function jobsOn<Own extends Host>(
     partitionsOption: () => partitions,
     for(key) {
       assertKey(key);
-      return partitions ? (byName.get(partitions.list.of(key)) as Partition) : only;
+      return forOneKey(partitions ? (byName.get(partitions.list.of(key)) as Partition) : only);
     },
     partitions: partitions ? [...byName.values()] : [only],
   };
   return { jobs, settings, host };
+}
+
+/** Refuses queries that would seem to cover one customer's runs, but cover those of the whole partition. */
+function forOneKey(partition: Partition): Partition {
+  const checked = <Query extends RunQuery>(query: Query | undefined): Query => {
+    if (query?.key !== undefined || query?.tag !== undefined) return query;
+    throw new InvalidOptionError(
+      "jobs.for(key) does not select one customer's runs. Add the filter key or tag, or loop over jobs.partitions",
+    );
+  };
+  return {
+    ...partition,
+    list: async (query) => partition.list(checked(query)),
+    bulk: async (action, query, options) => partition.bulk(action, checked(query), options),
+  };
 }

@@ -40,6 +40,11 @@ export function partitionsOf(given: Given): Partitions | undefined {
       `Partition ${unprefixed} has the objects from a time without partitions, and the hash would send their keys elsewhere. Pass hashed: ["${unprefixed}"]. Only if they have no jobs, write "objects:${unprefixed}" instead`,
     );
   }
+  if (list.hashed.length === 1 && objectPrefix(partitions[list.first])) {
+    throw new InvalidOptionError(
+      `Partition ${list.first} gets all keys, but its prefix would hide the objects from a time without partitions. Write "objects:"`,
+    );
+  }
   // A variable may be missing while the app is built, so only a use of the partition fails.
   const missing = (name: string) => (): never => {
     throw new InvalidOptionError(`Partition ${name} has no broker. Is its variable set?`);

@@ -19,6 +19,9 @@ export interface PartitionApps {
 /** The paths that every partition's app answers alike, even if its store is down. */
 const WITHOUT_STORE = /^\/(?:dashboard(?:\/.*)?|openapi\.json|v1\/access)?$/;
 
+/** The paths that may follow `/for/KEY`. Others would seem to cover that key, but cover its whole partition. */
+const FOR_A_KEY = /^\/(?:health|v1\/partitions|v1\/queues\/[^/]+\/(?:batch|jobs|(?:jobs|groups)\/.+))$/;
+
 /** Splits a path into the part that selects a partition, if it has one, and the path within the app. */
 export function splitPath(path: string): [scope: string, rest: string] {
   const scope = /^\/(?:partitions|for)\/[^/]+/.exec(path)?.[0] ?? "";
@@ -59,7 +62,8 @@ export function partitionsApp({
 
     // Only the signed token may choose here, because ids repeat between partitions.
     if (path === "/v1/stream") return await forward(streamPartition(list, request));
-    if (WITHOUT_STORE.test(path)) return await fromAnyApp(url, request.method);
+    const isTooWide = scope.startsWith("/for/") && !FOR_A_KEY.test(path);
+    if (WITHOUT_STORE.test(path) && !isTooWide) return await fromAnyApp(url, request.method);
     let names = list.names;
     try {
       if (scope !== "") names = [chosen(list, scope)];
@@ -70,8 +74,9 @@ export function partitionsApp({
     if (path === "/health") return await health(names.map((name) => admit(name).then(() => forward(name))));
     if (path === "/v1/partitions" && request.method === "GET")
       return await answer(200, { partitions: names });
-    if (scope === "") {
-      const error = "This app has partitions. Begin the path with /for/KEY or /partitions/NAME";
+    if (scope === "" || isTooWide) {
+      const error =
+        "This app has partitions. Begin the path with /partitions/NAME. /for/KEY only enqueues, or reaches one job or group";
       return await answer(400, { error, code: "partition-required", partitions: names });
     }
     const name = names[0] as string;

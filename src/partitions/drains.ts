@@ -49,6 +49,7 @@ export async function drainPartitions(
   const leftMs = (): number => Math.floor((budget?.maxMs ?? limits.wallMs) - (platform.now() - startedAt));
   const reports: DrainReport[] = [];
   const failures: unknown[] = [];
+  const waiting = [...names];
   let requests = 0;
   let usedUp: DrainEnd | undefined;
 
@@ -86,7 +87,8 @@ export async function drainPartitions(
         if (error instanceof BrokerError) requests += FAILED_CHECK_REQUESTS;
         throw error;
       });
-      const ms = leftMs();
+      // A partition that hangs must leave time for those after it.
+      const ms = waiting.length > 0 ? Math.ceil(leftMs() / 2) : leftMs();
       const checkedWith = await (ms < Infinity
         ? withDeadline(platform, ms, "partition's", "open", checking)
         : checking);
@@ -101,7 +103,6 @@ export async function drainPartitions(
     if (leftMs() <= 0) usedUp ??= "time";
   };
 
-  const waiting = [...names];
   if (!takesTurns) await Promise.all(waiting.splice(0).map(take));
   while (waiting.length > 0 && usedUp === undefined)
     await take(waiting.splice(Math.floor(platform.random() * waiting.length), 1)[0] as string);

@@ -1,6 +1,6 @@
 /**
  * Refuses a process that would look for a key's jobs in the wrong store. Each store keeps a record of its
- * name and of the hashed partitions. The records are written at the first use of a list, and never change.
+ * name and of the hashed partitions. The records are written at the first use of a list.
  *
  * @module
  */
@@ -19,6 +19,8 @@ export class WrongListError extends InvalidOptionError {}
 export interface Membership {
   readonly name: string;
   readonly hashed: readonly string[];
+  /** True if the partition has left this store for another. */
+  readonly hasMoved?: boolean;
 }
 
 const RECORD = "membership";
@@ -74,6 +76,12 @@ export async function membershipOf(broker: Broker): Promise<Membership | undefin
   return offers(queue, "records") ? await read(queue) : undefined;
 }
 
+/** Replaces the record of a store that has one. */
+export async function replaceMembership(broker: Broker, membership: Membership): Promise<void> {
+  const write = { name: RECORD, ifVersion: "1", version: "1", value: JSON.stringify(membership) };
+  await (await open(membership.name, broker)).writeRecords([write], []);
+}
+
 async function read(queue: RecordQueue): Promise<Membership | undefined> {
   const { records } = await queue.readRecords({ kind: "named", names: [RECORD] });
   return records[0] && JSON.parse(records[0].value);
@@ -110,6 +118,8 @@ async function hasJobs(broker: Broker): Promise<boolean> {
     await queue.open();
     const { ready = 0, delayed = 0, held = 0, dead = 0 } = (await queue.sizes?.()) ?? {};
     if (ready + delayed + held + dead > 0) return true;
+    // Finished runs still hold their ids and results.
+    if ((await queue.peek?.("done", 1))?.length) return true;
   }
   return false;
 }
@@ -123,6 +133,10 @@ async function hasRecord(list: PartitionList, name: string, broker: Broker): Pro
       `The broker of partition ${name} is the store of partition ${stored.name}. Give each partition its own store, and keep its name`,
     );
   }
+  if (stored.hasMoved)
+    throw new WrongListError(
+      `Partition ${name} has moved to another store. Use that URL, or move it back with eddy move`,
+    );
   if (String(stored.hashed) === String(list.hashed)) return true;
   throw new WrongListError(
     `Partition ${name} belongs to the list ${stored.hashed.join(", ")}, but this process hashes keys over ${list.hashed.join(", ")}. Keep those partitions, and pass hashed: ${JSON.stringify(stored.hashed)}`,

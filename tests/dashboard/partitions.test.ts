@@ -111,8 +111,6 @@ test("a partition that is down or slow is missing from the sums, and delays no o
   await click(page, "down");
   await sees(page, "Partition down", ".partition");
   await sees(page, "has no broker", ".problem");
-  await page.goto(`${app.url}/for/a%2F7`);
-  await sees(page, "Partition a", ".partition");
   await page.goto(`${app.url}/partitions/nowhere/`);
   await sees(page, "Unknown partition", ".partition");
 });

@@ -21,7 +21,7 @@ test("an app without partitions has one, for every key", async () => {
   const jobs = scratch.create({ queues: [mails] });
   const { id } = await jobs.for("acme").enqueue(mails, 1);
   expect((await jobs.find(mails, id))?.state).toBe("ready");
-  expect(jobs.partitions).toEqual([jobs.for("other")]);
+  expect(await Promise.all(jobs.partitions.map((one) => one.find(mails, id)))).toMatchObject([{ id }]);
 });
 
 test("a producer's methods need a key", async () => {
@@ -31,6 +31,19 @@ test("a producer's methods need a key", async () => {
   await expect(jobs.find(mails, "1")).rejects.toThrow(message);
   await expect(jobs.list()).rejects.toThrow(message);
   await expect(jobs.streamToken(mails, "1")).rejects.toThrow(message);
+});
+
+test("a key's partition lists and changes only runs that a key or a tag selects", async () => {
+  const orders = queue("orders").workflow(() => {});
+  const jobs = scratch.create({ queues: [orders], partitions: files("a") });
+  for (const key of ["ada", "bob"]) await jobs.for(key).enqueue(orders, null, { id: key, key, tags: [key] });
+  const ada = jobs.for("ada");
+  await expect(ada.list()).rejects.toThrow("Add the filter key or tag");
+  await expect(ada.bulk("cancel", { state: "ready" })).rejects.toThrow("Add the filter key or tag");
+  expect((await ada.list({ tag: "ada" })).runs).toMatchObject([{ id: "ada" }]);
+  await ada.bulk("cancel", { key: "ada" });
+  await jobs.drain();
+  expect((await jobs.partitions[0]!.list({ state: "done" })).runs).toMatchObject([{ id: "bob" }]);
 });
 
 test("a missing variable fails its partition, and does not lead to the default broker", async () => {
@@ -106,11 +119,13 @@ test("an error at the first use names the partition that is down", async () => {
   );
 });
 
-test("a store with jobs keeps its keys", async () => {
-  await scratch.create({ broker: file("a") }).enqueue(mails, 1, { id: "old" });
+test.each(["ready", "done"] as const)("a store with jobs that are %s keeps its keys", async (state) => {
+  const before = scratch.create({ queues: [mails], broker: file("a") });
+  await before.enqueue(mails, 1, { id: "old" });
+  if (state === "done") await before.drain();
   await expect(app(files("a", "b")).for("b").enqueue(mails, 1)).rejects.toThrow('Pass hashed: ["a"]');
   const jobs = scratch.create({ partitions: files("a", "b"), hashed: ["a"] });
-  expect((await jobs.for("acme").find(mails, "old"))?.state).toBe("ready");
+  expect((await jobs.for("acme").find(mails, "old"))?.state).toBe(state);
 });
 
 describe("a drain", () => {
@@ -227,6 +242,19 @@ describe("the HTTP API", () => {
       expect(await ask(`${wrong}/v1/queues`)).toMatchObject({ status: 404, code: "unknown-partition" });
   });
 
+  test("refuses a key before a path that covers other keys too", async () => {
+    const jobs = app(files("a", "b"));
+    await fill(jobs, 1);
+    const ask = serve(jobs);
+    const refusal = { status: 400, code: "partition-required", partitions: ["b"] };
+    const init = { headers, method: "POST", body: '{"states":["ready"]}' };
+    for (const path of ["queues/mails/clear", "queues/mails/pause", "runs/cancel"])
+      expect(await ask(`/for/b/v1/${path}`, init)).toMatchObject(refusal);
+    for (const path of ["/", "/v1/runs", "/v1/queues/mails/ready"])
+      expect(await ask(`/for/b${path}`)).toMatchObject(refusal);
+    expect(await jobs.drain()).toMatchObject({ acked: 2 });
+  });
+
   test("names no partition without a token", async () => {
     const ask = serve(app(files("alpha", "beta")));
     for (const path of [
@@ -242,7 +270,7 @@ describe("the HTTP API", () => {
   test("refuses another list", async () => {
     await fill(app(files("a", "b")), 1);
     const ask = serve(app(files("a")));
-    expect(await ask("/for/a/v1/queues")).toMatchObject({ status: 503, code: "not-configured" });
+    expect(await ask("/for/a/v1/queues/mails/jobs/1")).toMatchObject({ status: 503, code: "not-configured" });
     expect((await ask("/health")).status).not.toBe("ok");
   });
 

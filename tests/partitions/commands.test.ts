@@ -285,6 +285,15 @@ describe("pause, resume and move", () => {
     expect(await at.json("pause", "mails", "--list")).toMatchObject({ a: paused, b: paused });
   });
 
+  test("--for chooses the partition in which to pause a key", async () => {
+    await using at = await filled();
+    await at.run("pause", "mails", "--key", "acme", "--for-key", keyOf("b"));
+    expect(await at.json("pause", "mails", "--list")).toMatchObject({
+      a: { keys: [] },
+      b: { keys: [{ key: "acme" }] },
+    });
+  });
+
   test("--for is refused where it would seem to select one customer's jobs", async () => {
     await using at = await filled();
     for (const args of [
@@ -313,6 +322,21 @@ describe("pause, resume and move", () => {
     const stats = async () => (await at.run("stats", "--worker", "typo.ts", "--partition", "b")).err;
     expect(await stats()).toContain("Partition b: This partition has a new store");
     expect(await stats()).not.toContain("new store");
+  });
+
+  test("a store that its partition has left is refused, until the partition moves back", async () => {
+    await using at = await filled({ "new.ts": workerFile(TWO.replace("b.sqlite", "new.sqlite")) });
+    const enqueue = (file: string) => at.run("enqueue", "mails", "4", "--partition", "b", "--worker", file);
+    const move = (from: string, to: string) =>
+      at.run("move", "--from", `sqlite:${from}.sqlite`, "--to", `sqlite:${to}.sqlite`);
+    // No process uses the new store yet.
+    await move("b", "new");
+    expect([(await enqueue("worker.ts")).code, (await enqueue("new.ts")).code]).toEqual([0, 0]);
+    await move("b", "new");
+    expect(await enqueue("worker.ts")).toEqual(refused("Partition b has moved", 1));
+    await move("new", "b");
+    expect(await enqueue("new.ts")).toEqual(refused("Partition b has moved", 1));
+    expect(await at.json("drain")).toMatchObject({ acked: 5 });
   });
 
   test("move takes one partition or one store, and only its own flags choose the target", async () => {

@@ -82,7 +82,13 @@ test("a partition that is down stops neither producers, drains, workers nor the 
   expect((await jobs.for("b").find(invoices, "early"))?.state).toBe("done");
   const route = jobs.dashboard({ authorize: () => true });
   const statusOf = async (path: string) => (await route(new Request(`http://localhost${path}`))).status;
-  const paths = ["/", "/health", "/for/b/v1/queues", "/for/a/v1/queues", "/partitions/a/health"];
+  const paths = [
+    "/",
+    "/health",
+    "/partitions/b/v1/queues",
+    "/partitions/a/v1/queues",
+    "/partitions/a/health",
+  ];
   expect(await Promise.all(paths.map(statusOf))).toEqual([200, 200, 200, 503, 503]);
 
   await jobs.start();

@@ -75,6 +75,15 @@ test("the requests to partitions that are down count", async () => {
   }
 });
 
+test("partitions that hang leave time for the others' turns", async () => {
+  for (const seed of SEEDS) {
+    const { jobs } = await drainBeside(seed, { maxMs: 5_000, maxJobs: 50 }, (platform) =>
+      platform.sleep(60_000),
+    );
+    expect(jobs).toBeGreaterThan(0);
+  }
+});
+
 test.each([
   [{ maxMs: 3_000 }, 5_000],
   [{ maxMs: 3_000 }, 900],

@@ -29,6 +29,7 @@ test.each<[object, string]>([
   [{ partitions: two, hashed: ["c"] }, "one or more of a, b"],
   [{ place: () => "a" }, "need partitions"],
   [{ partitions: { a: "objects:", b: "objects:b" } }, 'Pass hashed: ["a"]'],
+  [{ partitions: { a: "objects:a", b: "objects:b" }, hashed: ["a"] }, 'Write "objects:"'],
 ])("refuses %j", (options, message) => {
   expect(() => createJobs(options as JobsOptions)).toThrow(message);
 });

@@ -8,7 +8,7 @@ import { type PartitionNames, urlOf, usePolled } from "../api.ts";
 import { Icon } from "./icon.tsx";
 
 /** True if the app's URL ends like that of a partition. */
-export const MAY_BE_PARTITION: boolean = /\/(partitions|for)\/[^/]+\/$/.test(urlOf(""));
+export const MAY_BE_PARTITION: boolean = /\/partitions\/[^/]+\/$/.test(urlOf(""));
 
 /** Returns the words that name this page's partition. Undefined outside of one. */
 export function usePartition(isOverview: boolean): string | undefined {
