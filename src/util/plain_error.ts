@@ -44,7 +44,8 @@ export function plainCopy(thrown: unknown, fieldsOf: (error: Error) => object = 
       const value: unknown = Reflect.get(from, name);
       if (typeof value === "string") to[name] = cutErrorText(value);
       else if (value === null || typeof value === "number" || typeof value === "boolean") to[name] = value;
-      else if (typeof value === "object" && depth < MOST_DEPTH && !ArrayBuffer.isView(value)) {
+      else if (depth > 0 && value instanceof Date) to[name] = value.toJSON();
+      else if (typeof value === "object" && depth < MOST_DEPTH && !isCollection(value)) {
         const copy = value instanceof Error ? fieldsOf(value) : Array.isArray(value) ? [] : {};
         to[name] = copy;
         pending.push({ from: value, to: copy as typeof top, depth: depth + 1 });
@@ -53,6 +54,13 @@ export function plainCopy(thrown: unknown, fieldsOf: (error: Error) => object = 
     }
   }
   return top.thrown;
+}
+
+/** True for a Map, a Set or bytes. Their content is not in their fields, so a copy would look empty. */
+function isCollection(value: object): boolean {
+  return (
+    value instanceof Map || value instanceof Set || value instanceof ArrayBuffer || ArrayBuffer.isView(value)
+  );
 }
 
 function fieldNames(value: object): string[] {

@@ -156,7 +156,10 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return this.work.isReturning(this.#followUps?.lastStep ?? 0);
   }
 
-  async fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
+  /** Needs no `this`, so that handlers can pass it to an SDK. */
+  readonly fetch: Job["fetch"] = (input, init) => this.#fetch(input, init);
+
+  async #fetch(input: string | URL | Request, init?: RequestInit): Promise<Response> {
     const own = init?.signal ?? (input instanceof Request ? input.signal : undefined);
     const ofJob = this.aborting.fetchSignal;
     const signal = own ? AbortSignal.any([own, ofJob]) : ofJob;

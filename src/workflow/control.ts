@@ -105,7 +105,7 @@ export async function pauseRun(target: ControlTarget, id: string): Promise<RunSt
 
 export async function resumeRun(target: ControlTarget, id: string): Promise<RunStatus> {
   const { status, reason, job, saved } = await mustFindRun(target, id, "resume");
-  if (job.state === "done") throw new RunRefusedError(id, "resume", `it is ${status}. Use restart`);
+  if (job.state === "done") throw new RunRefusedError(id, "resume", `it is already ${status}`);
   if (status !== "failed") await request(target, id, "resume");
   else if (reason === undefined) await redrive(target, job);
   else throw notResumable(id, job, reason);

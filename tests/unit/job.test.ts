@@ -283,7 +283,8 @@ describe("job.fetch", () => {
       async (job) => {
         const answer = await job.fetch("https://receiver.example/", { method: "POST", signal: own.signal });
         expect(await answer.text()).toBe("fine");
-        await job.fetch(new Request("https://receiver.example/"));
+        const sdk = { fetch: job.fetch };
+        await sdk.fetch(new Request("https://receiver.example/"));
         await new Promise((_, reject) =>
           job.signal.addEventListener("abort", () => reject(job.signal.reason)),
         );
