@@ -13,6 +13,7 @@ import {
   streamToken,
 } from "../../src/mod.ts";
 import { untilTrue } from "../scenarios/waits.ts";
+import { until } from "../support/until.ts";
 
 const stops: (() => unknown)[] = [];
 afterEach(async () => {
@@ -65,7 +66,14 @@ async function serve() {
   );
   const jobs = new Producer({ broker, platform });
   const say = async (...contents: unknown[]) => {
-    for (const content of contents) await jobs.send(echoes, "e", "say", content, { start: { body: null } });
+    for (const content of contents) {
+      await until("the inbox has room", () =>
+        jobs.send(echoes, "e", "say", content, { start: { body: null } }).then(
+          () => true,
+          (error) => (error.code === "inbox-full" ? false : Promise.reject(error)),
+        ),
+      );
+    }
   };
   const token = (expiresIn = "1h") => streamToken(streams, echoes, "e", { expiresIn });
   const open = (options: Partial<JobStreamOptions> = {}) =>
@@ -77,7 +85,7 @@ test("has all parts at its first call, reports what is taken back, and returns t
   const { state, say, open } = await serve();
   const large = { result: "x".repeat(60_000) };
   await say("a", "b", [1]);
-  for (let n = 0; n < 15; n += 1) await say(large).then(() => Bun.sleep(20));
+  for (let n = 0; n < 15; n += 1) await say(large);
   await say("c");
   const first = open();
   const seen = new AbortController();

@@ -1,3 +1,4 @@
+// needs: solo
 /** Tests jobs that wait in Durable Objects, with the free plan's rules. A restart kills workerd. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { resolve } from "node:path";
