@@ -37,6 +37,8 @@ async function expectNewsAfter(group: RedisGroup, ...changes: (() => Promise<voi
     await change();
     // Workers and readers subscribe again then.
     await until("the subscriptions have ended", () => seen.has("end") && watch.isPolling!());
+    // Each broker follows by itself. A read waits for that, but a write to the old primary would fail.
+    await Promise.all([listening, publishing, acting].map((handle) => handle.sizes!()));
   }
 }
 
