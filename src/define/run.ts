@@ -22,7 +22,7 @@ export interface Step {
   readonly attempt: number;
   /** The same in every attempt of this step, and different for all other steps. Give it to other services. */
   readonly idempotencyKey: string;
-  /** Pauses the run's key, like {@linkcode Job.pauseKey}. The run starts no step until the pause ends. */
+  /** Pauses the run's key, like {@linkcode Job.pauseKey}. Later steps wait, but undos can still run. */
   readonly pauseKey: Job["pauseKey"];
 }
 
@@ -99,8 +99,8 @@ export interface Run<Body = unknown, Input = Body>
     options?: EnqueueOptions,
   ): Promise<string>;
   /**
-   * Like `Promise.race` for calls of this run, but closes the losers. Their steps are aborted, their children are
-   * cancelled, their signals and messages stay for later waits, and their promises never settle.
+   * Like `Promise.race` for calls of this run, but closes the losers. Their steps are aborted, their children
+   * are cancelled, their signals and messages stay for later waits, and their promises never settle.
    */
   race<const Calls extends readonly Promise<unknown>[]>(calls: Calls): Promise<Awaited<Calls[number]>>;
   /** The same with a name for each call, to tell which one has won. */

@@ -76,7 +76,7 @@ export class Producer {
   readonly #requestIds: NumberedIds;
   readonly #shared = new Map<BrokerQueue, SharedRequests>();
   #lastLookups: Promise<void> | undefined;
-  /** The calls that wait for those lookups. A later call with a key or `unique` must not overtake them. */
+  /** How many calls wait for a `maxDelay` lookup. Later calls with a key or `unique` wait behind them. */
   #callsInLine = 0;
 
   /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */

@@ -147,7 +147,7 @@ function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
   return undo?.outcome?.error && { reason: "failed", error: undo.outcome.error, step: undo.label };
 }
 
-/** Returns the outcomes that are known: those from before a rewind, and then signals and times in their order. */
+/** Returns the known outcomes: those from before a rewind, and then signals and timers in their order. */
 function planOutcomes(journal: Journal, situation: Situation): Command[] {
   const { now, fn, signalsAt, hasTakenKept } = situation;
   const open = [...journal.open];

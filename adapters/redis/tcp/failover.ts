@@ -24,7 +24,7 @@ export interface Found {
   readonly others: readonly RedisNode[];
 }
 
-/** Has the primary looked up again. `announcer` is the node to ask, if one has reported a change. */
+/** Starts a new lookup of the primary. `announcer` is the node to ask, if one has reported a change. */
 export type OnDoubt = (announcer?: Endpoint) => void;
 
 /** The part in which a cluster and sentinels differ. */
