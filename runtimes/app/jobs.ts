@@ -89,11 +89,12 @@ export function jobsOn<Own extends Host>(
     if (found !== undefined) return found;
     throw new InvalidOptionError("Streams need a secret. Set EDDY_TOKEN, or pass streamSecret to createJobs");
   };
-  const stream = reportingSettings((request) =>
-    (partitioned?.in(streamPartition(partitioned.list, request)) ?? host).withPorts((ports, stopping) =>
-      streamResponse({ ...ports, secret: secret(), stopping }, request),
-    ),
-  );
+  const stream = reportingSettings((request) => {
+    const partition = partitioned && streamPartition(partitioned.list, request);
+    return (partitioned?.in(partition as string) ?? host).withPorts((ports, stopping) =>
+      streamResponse({ ...ports, secret: secret(), partition, stopping }, request),
+    );
+  });
   const withWorkflows = <Query extends RunQuery>(query: Query): Query => {
     if (!isRecord(query) || "queue" in query) return query;
     const queue = worker().queues.flatMap(({ handler }) => (handler.workflow ? handler.queue : []));

@@ -12,7 +12,7 @@ import { fromBase64, toBase64 } from "../util/base64.ts";
 import { options } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
-import { PARTITION_HEADER } from "./streams.ts";
+import { partitionOf } from "./streams.ts";
 
 /** The methods of a queue that a move needs. */
 export const MOVE_VERBS = [
@@ -71,7 +71,7 @@ export function moveRoute(registry: QueueRegistry, maxRequestBytes: number): Hon
       const { broker, names } = registry;
       return c.json({
         broker: broker.name,
-        partition: c.req.header(PARTITION_HEADER),
+        partition: partitionOf.get(c.req.raw),
         capabilities: [...broker.capabilities],
         queues: names.map((name) => ({ name, dedupeWindowMs: registry.define(name).dedupeWindowMs })),
       } satisfies MoveOffer);

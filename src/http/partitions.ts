@@ -8,7 +8,8 @@ import { isEddyError } from "../errors.ts";
 import type { Admit } from "../partitions/admission.ts";
 import type { PartitionList } from "../partitions/list.ts";
 import { partitionOfToken } from "../streams/token.ts";
-import { PARTITION_HEADER } from "./streams.ts";
+import { queryOf } from "../util/query.ts";
+import { partitionOf } from "./streams.ts";
 
 export interface PartitionApps {
   readonly list: PartitionList;
@@ -38,12 +39,10 @@ export function partitionsApp({
     const [scope, path] = splitPath(url.pathname);
     url.pathname = path;
     const forward = async (name: string): Promise<Response> => {
-      const { method, body, signal } = request;
-      const headers = new Headers(request.headers);
-      headers.set(PARTITION_HEADER, name);
-      return await appOf(name)(
-        new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit),
-      );
+      const { method, headers, body, signal } = request;
+      const own = new Request(url, { method, headers, body, signal, duplex: "half" } as RequestInit);
+      partitionOf.set(own, name);
+      return await appOf(name)(own);
     };
     const fromAnyApp = async (own: URL, method: string): Promise<Response> => {
       const ask = async (name: string) =>
@@ -103,9 +102,9 @@ function chosen(list: PartitionList, scope: string): string {
   return list.of(key);
 }
 
-/** Returns the partition that a request's stream token names. The signature is checked there. */
+/** Returns the partition that answers a stream request. It refuses a token that was not signed for it. */
 export function streamPartition(list: PartitionList, request: Request): string {
-  const named = partitionOfToken(new URLSearchParams(request.url.split("?")[1]).get("token") ?? "");
+  const named = partitionOfToken(queryOf(request).get("token") ?? "");
   return list.names.find((name) => name === named) ?? list.first;
 }
 

@@ -30,6 +30,7 @@ import {
 } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
+import { queryOf } from "../util/query.ts";
 import { isPlain, options, validate, wholeText } from "../util/validate.ts";
 import { withDecodedIds } from "./id_headers.ts";
 
@@ -176,8 +177,7 @@ export function withTextDurations<S extends v.GenericSchema>(
 
 /** Returns the query's parameters. */
 export function parametersOf<S extends v.GenericSchema>(c: Context, schema: S): v.InferOutput<S> {
-  const at = c.req.url.indexOf("?");
-  const given = at < 0 ? [] : [...new URLSearchParams(c.req.url.slice(at))];
+  const given = [...queryOf(c.req)];
   const names = given.map(([name]) => name);
   const twice = names.find((name, i) => names.indexOf(name) < i);
   if (twice !== undefined && isPlain(twice)) {
@@ -188,8 +188,7 @@ export function parametersOf<S extends v.GenericSchema>(c: Context, schema: S): 
 
 /** Refuses a request with parameters, which would be ignored. `instead` says where options go. */
 export function assertNoParameters(c: Context, instead = "Leave it out"): void {
-  const at = c.req.url.indexOf("?");
-  const [name] = at < 0 ? [] : new URLSearchParams(c.req.url.slice(at)).keys();
+  const [name] = queryOf(c.req).keys();
   if (name === undefined) return;
   const shown = isPlain(name) ? name : "…";
   throw new Refusal(400, "invalid-option", `Unknown parameter "${shown}". ${instead}`);

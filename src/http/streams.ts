@@ -12,8 +12,8 @@ import { idOf } from "./jobs.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, parametersOf, refuseOtherMethods } from "./request.ts";
 
-/** Tells an app that it serves one of several partitions. See `partitions.ts`. */
-export const PARTITION_HEADER = "x-eddy-partition";
+/** The partition that `partitions.ts` has sent a request to. A caller could forge a header. */
+export const partitionOf: WeakMap<Request, string> = new WeakMap();
 
 export const STREAM = options({ token: v.string("a stream token") });
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
@@ -21,7 +21,8 @@ export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined
 /** Returns the route for browsers. */
 export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => StreamSigner): Hono {
   const routes = new Hono();
-  const respond = (request: Request) => streamResponse({ ...signer(), ...ports }, request);
+  const respond = (request: Request) =>
+    streamResponse({ ...signer(), ...ports, partition: partitionOf.get(request) }, request);
   routes.get("/stream", (c) => {
     // A request without any parameter lacks its token, and gets 401.
     if (c.req.url.includes("?")) parametersOf(c, STREAM);
@@ -40,7 +41,7 @@ export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSi
     const queue = await registry.find(c.req.param("queue"));
     const { expiresInMs } = await jsonOptionsOf(c.req.raw, STREAM_TOKEN);
     const id = idOf(c);
-    const partition = c.req.header(PARTITION_HEADER);
+    const partition = partitionOf.get(c.req.raw);
     const token = await streamToken({ ...signer(), partition }, queue, id, { expiresIn: expiresInMs });
     return c.json({ queue: queue.name, id, token });
   });

@@ -8,6 +8,7 @@ import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
 import { notSupported } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import { queryOf } from "../util/query.ts";
 import { LAST_ID } from "./events.ts";
 import { follow } from "./follow.ts";
 import { readToken, type StreamSigner } from "./token.ts";
@@ -38,9 +39,9 @@ export async function streamResponse(options: StreamOptions, request: Request): 
     const error = "This path does not support the method. Use GET";
     return refusal(405, { error, code: "wrong-method", allow: METHODS }, { Allow: METHODS.join(", ") });
   }
-  const [, query] = request.url.split(/\?(.*)/);
-  const parameters = new URLSearchParams(query);
-  const grant = await readToken(secret, parameters.get("token") ?? "");
+  const parameters = queryOf(request);
+  const signed = await readToken(secret, parameters.get("token") ?? "");
+  const grant = signed?.partition === options.partition ? signed : undefined;
   if (grant === undefined || grant.expiresAt <= platform.wallNow()) {
     const fault = grant === undefined ? "is missing or wrong" : "has expired";
     const error = `The stream token ${fault}. Send a new one as the parameter token`;

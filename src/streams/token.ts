@@ -13,7 +13,7 @@ export interface StreamSigner {
   /** Signs the tokens. Use a long random text, because anyone with a token can test guesses of it. */
   readonly secret: string;
   readonly platform: Pick<Platform, "wallNow">;
-  /** The partition of the jobs. Tokens name it. */
+  /** The partition of the jobs. Tokens name it, and open no other. */
   readonly partition?: string | undefined;
 }
 
@@ -28,6 +28,7 @@ export interface Grant {
   readonly id: string;
   readonly issuedAt: number;
   readonly expiresAt: number;
+  readonly partition?: string | undefined;
 }
 
 const PURPOSE = "for a stream token";
@@ -64,8 +65,8 @@ export async function readToken(secret: string, token: string): Promise<Grant | 
   if (content === undefined || signature === undefined) return undefined;
   if (!(await crypto.subtle.verify("HMAC", key, fromBase64Url(signature), encoder.encode(content))))
     return undefined;
-  const [queue, id, issuedAt, expiresAt] = fieldsOf(content) as [string, string, number, number];
-  return { queue, id, issuedAt, expiresAt };
+  const [queue, id, issuedAt, expiresAt, partition] = fieldsOf(content);
+  return { queue, id, issuedAt, expiresAt, partition } as Grant;
 }
 
 /** Returns the partition that a token names, without checking its signature. */

@@ -289,6 +289,28 @@ describe("the HTTP API", () => {
         const response = await respond(new Request(`http://localhost/partitions/a/v1/stream?token=${token}`));
         expect(await response.text()).toContain("data: 222");
       }
+      const odd = await jobs.stream(new Request(`http://localhost/live?from=/home?tab=1&token=${token}`));
+      expect(await odd.text()).toContain("data: 222");
+      const escaped = await route(new Request(`http://localhost/partitions/a/v1/%73tream?token=${token}`));
+      expect(escaped.status).toBe(401);
+    }
+  });
+
+  test("a stream token of an unknown partition, or of none, opens nothing", async () => {
+    const options = { streamSecret: "secret" };
+    const jobs = app(files("a", "b"), options);
+    const plain = scratch.create({ queues: [mails], ...options });
+    const foreign = await app(files("c", "d"), options).for("c").streamToken(mails, "same");
+    for (const [target, token] of [
+      [jobs, foreign],
+      [jobs, await plain.streamToken(mails, "same")],
+      [plain, foreign],
+    ] as const) {
+      const init = { method: "HEAD", headers: { "x-eddy-partition": "c" } };
+      for (const respond of [target.stream, target.dashboard({ token: "secret" })])
+        expect((await respond(new Request(`http://localhost/v1/stream?token=${token}`, init))).status).toBe(
+          401,
+        );
     }
   });
 });
