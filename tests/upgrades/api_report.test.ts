@@ -14,6 +14,7 @@ test.each([
   ["849d2178", "70523c1351dfafd106717aca1e0b74d3ad623af0bca5e0a4d755ef9a65bdd04e"],
   ["e183adf3", "11a98d6ed1d7591271c47a7de07ac0799367f6e62f2e92df51c13d6eaa82415f"],
   ["2f20e1ae", "94a15dd005af6b970a1d9b2dcddf0a952e324b2457943498f8f13419f7e66cbb"],
+  ["87c04888", "4474494a20834b62ab510c493a9bb30ef69503919752da9a6f20b0f2bdfebe55"],
 ])("the report of release %s is unchanged", async (commit, checksum) => {
   const text = await Bun.file(join(API, "reports", `${commit}.txt`)).text();
   expect(Bun.SHA256.hash(text, "hex")).toBe(checksum);
