@@ -81,14 +81,11 @@ export {
 } from "./define/queue.ts";
 export type { Exact, JobResult, Returning } from "./define/result_type.ts";
 export type { RaceWinner, Run, RunStepOptions, Step } from "./define/run.ts";
-export type { JobNote } from "./define/saved.ts";
-export { type Status, statusOf } from "./define/status.ts";
 export type { StepResult } from "./define/step_result.ts";
 export type { InvokeOptions, StepOptions, WaitOptions } from "./define/wait_options.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
 export type { Workflow, WorkflowOptions } from "./define/workflow.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
-export { type BudgetOptions, type DrainDeps, type DrainEnd, type DrainReport, drain } from "./drain/drain.ts";
 export {
   type BodyIssue,
   BrokerError,
@@ -117,25 +114,7 @@ export {
   UnknownJobError,
   WorkerStoppedError,
 } from "./errors.ts";
-export type { GroupDetails, ListGroupsOptions } from "./groups/lookup.ts";
-export type {
-  AttemptDetails,
-  CallDetails,
-  LogLine,
-  RunDetails,
-  RunEvent,
-  RunStatus,
-  UnreadMessage,
-} from "./journal/details.ts";
-export type { Log, LogLevel, LogSink } from "./log.ts";
-export { shownId, storedId } from "./names.ts";
-export type { PausedKey } from "./paused_keys/changes.ts";
-export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
-export type { GroupCounts, GroupRef } from "./port/groups.ts";
-export type { JobRef } from "./port/signals.ts";
-export { Producer, type ProducerDeps } from "./producer/producer.ts";
-export type { BulkOptions, ListOptions, RunQuery } from "./producer/run_queries.ts";
-export type { JobDetails, ResultOptions } from "./producer/single_jobs.ts";
+export type { GroupDetails, ListGroupsOptions } from "./job/groups/lookup.ts";
 export type {
   BulkAction,
   BulkPage,
@@ -144,16 +123,43 @@ export type {
   ListedRun,
   RunFilter,
   RunPage,
-} from "./run_list/types.ts";
-export { type StreamOptions, streamResponse } from "./streams/response.ts";
-export { type StreamSigner, type StreamTokenOptions, streamToken } from "./streams/token.ts";
+} from "./job/list/types.ts";
+export type { PausedKey } from "./job/paused_keys/changes.ts";
+export type { JobNote } from "./job/saved.ts";
+export { type Status, statusOf } from "./job/status.ts";
+export { type StreamOptions, streamResponse } from "./job/streams/response.ts";
+export { type StreamSigner, type StreamTokenOptions, streamToken } from "./job/streams/token.ts";
+export type { JobWait } from "./job/waits/details.ts";
+export type { Signalled } from "./job/waits/signal.ts";
+export type { Log, LogLevel, LogSink } from "./log.ts";
+export { shownId, storedId } from "./names.ts";
+export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
+export type { GroupCounts, GroupRef } from "./port/groups.ts";
+export type { JobRef } from "./port/signals.ts";
+export { Producer, type ProducerDeps } from "./producer/producer.ts";
+export type { JobDetails, ResultOptions } from "./producer/single_jobs.ts";
 export type { Duration } from "./util/duration.ts";
 export { retryAfterMs } from "./util/retry_after.ts";
-export type { JobWait } from "./waits/details.ts";
-export type { Signalled } from "./waits/signal.ts";
+export {
+  type BudgetOptions,
+  type DrainDeps,
+  type DrainEnd,
+  type DrainReport,
+  drain,
+} from "./worker/drain/drain.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
 export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";
+export type {
+  AttemptDetails,
+  CallDetails,
+  LogLine,
+  RunDetails,
+  RunEvent,
+  RunStatus,
+  UnreadMessage,
+} from "./workflow/journal/details.ts";
+export type { BulkOptions, ListOptions, RunQuery } from "./workflow/list/run_queries.ts";
 export type { SendOptions, SendResult } from "./workflow/sending.ts";

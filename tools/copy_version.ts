@@ -7,7 +7,12 @@ import { $ } from "bun";
 import manifest from "../package.json" with { type: "json" };
 
 /** Only the first version in each of these files is Eddy's. */
-const DECLARING = ["cli/version.ts", "create-eddy/package.json", "dashboard/openapi.json", "deno.json"];
+const DECLARING = [
+  "runtimes/cli/version.ts",
+  "tools/create-eddy/package.json",
+  "src/http/dashboard/openapi.json",
+  "deno.json",
+];
 
 async function replace(path: string, pattern: RegExp): Promise<void> {
   await Bun.write(path, (await Bun.file(path).text()).replace(pattern, manifest.version));

@@ -6,12 +6,12 @@
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
-import type { Command } from "../cli/command.ts";
-import { ENV_FLAGS } from "../cli/env_files.ts";
-import { currentFlags, type Flag } from "../cli/flags.ts";
-import { COMMANDS } from "../cli/main.ts";
-import { PARTITION_FLAGS } from "../cli/partitions/choice.ts";
-import { QUEUE_FLAGS } from "../cli/queue_command.ts";
+import type { Command } from "../runtimes/cli/command.ts";
+import { ENV_FLAGS } from "../runtimes/cli/env_files.ts";
+import { currentFlags, type Flag } from "../runtimes/cli/flags.ts";
+import { COMMANDS } from "../runtimes/cli/main.ts";
+import { PARTITION_FLAGS } from "../runtimes/cli/partitions/choice.ts";
+import { QUEUE_FLAGS } from "../runtimes/cli/queue_command.ts";
 import { type OpenApi, openApi } from "./openapi/document.ts";
 import { ERRORS } from "./openapi/errors.ts";
 import { OPERATIONS } from "./openapi/operations.ts";

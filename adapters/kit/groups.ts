@@ -18,8 +18,8 @@ import {
   type PeekedJob,
   type StoredGroup,
 } from "../../src/broker.ts";
-import { fromSavedFollowUp } from "../../src/define/saved.ts";
-import { NO_MEMBERS, readMembership, withHeader, writeCounts } from "../../src/groups/headers.ts";
+import { NO_MEMBERS, readMembership, withHeader, writeCounts } from "../../src/job/groups/headers.ts";
+import { fromSavedFollowUp } from "../../src/job/saved.ts";
 
 export interface GroupRecord extends StoredGroup {
   /** The queue that stores this record. */

@@ -11,7 +11,7 @@ import {
   type Settlement,
   type SettleResult,
 } from "../../src/broker.ts";
-import { readMembership } from "../../src/groups/headers.ts";
+import { readMembership } from "../../src/job/groups/headers.ts";
 import { groupText, jobArgs } from "./enqueue_parts.ts";
 import { textAndDelay } from "./queue_records.ts";
 import { waitTexts } from "./waits.ts";

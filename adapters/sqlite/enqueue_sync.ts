@@ -7,8 +7,8 @@
 
 import type { Enqueued } from "../../src/broker.ts";
 import type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
-import { checkAndEncodeSync, sizesWithin } from "../../src/enqueue/new_jobs.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
+import { checkAndEncodeSync, sizesWithin } from "../../src/job/enqueue/new_jobs.ts";
 import { shownId } from "../../src/names.ts";
 import { CallersDriver, type OpenDatabase } from "./callers_driver.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";

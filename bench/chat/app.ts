@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { chat, chatResponse } from "../../ai/mod.ts";
+
 import type { Jobs } from "../../runtimes/app/app_jobs.ts";
+import { chat, chatResponse } from "../../src/integrations/ai/mod.ts";
 import { queue } from "../../src/mod.ts";
 import { scripted } from "../../tests/ai/model.ts";
 

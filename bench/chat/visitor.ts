@@ -4,8 +4,8 @@
  * @module
  */
 import { Chat } from "@ai-sdk/react";
-import { createChat } from "../../ai/client.ts";
-import { JobStream } from "../../runtimes/stream.ts";
+import { JobStream } from "../../src/http/clients/stream.ts";
+import { createChat } from "../../src/integrations/ai/client.ts";
 
 /** A run needs this long to suspend after its page has the answer, and a drain to end, in milliseconds. */
 const SETTLES_MS = 1_500;

@@ -17,7 +17,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { job, put, settle, take } from "../../conformance/steps.ts";
+import { job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { createApp } from "../../src/http/mod.ts";

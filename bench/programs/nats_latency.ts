@@ -5,8 +5,9 @@
  *
  * @module
  */
+
+import { job, leaseId, put } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { job, leaseId, put } from "../../conformance/steps.ts";
 import { startNats } from "../../tests/support/nats_server.ts";
 
 const ROUNDS = 20;

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { BudgetOptions } from "../../src/drain/drain.ts";
+
 import type { Drain as Via } from "../../src/partitions/drains.ts";
+import type { BudgetOptions } from "../../src/worker/drain/drain.ts";
 
 type Budget = BudgetOptions & { readonly maxMs: number };
 

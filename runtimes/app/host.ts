@@ -3,10 +3,11 @@
  *
  * @module
  */
-import type { BudgetOptions, DrainDeps, DrainReport } from "../../src/drain/drain.ts";
+
 import type { Drain } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import type { Producer } from "../../src/producer/producer.ts";
+import type { BudgetOptions, DrainDeps, DrainReport } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
 import type { QueueObjectStub } from "../workers/object_protocol.ts";

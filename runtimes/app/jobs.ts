@@ -6,14 +6,14 @@
 
 import * as v from "valibot";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { BUDGET, type BudgetOptions } from "../../src/drain/options.ts";
 import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
 import { streamPartition } from "../../src/http/partitions.ts";
+import { streamResponse } from "../../src/job/streams/response.ts";
+import { type StreamTokenOptions, streamToken } from "../../src/job/streams/token.ts";
 import { assertKey } from "../../src/partitions/list.ts";
-import type { RunQuery } from "../../src/producer/run_queries.ts";
-import { streamResponse } from "../../src/streams/response.ts";
-import { type StreamTokenOptions, streamToken } from "../../src/streams/token.ts";
 import { isRecord, options, validate, whole } from "../../src/util/validate.ts";
+import { BUDGET, type BudgetOptions } from "../../src/worker/drain/options.ts";
+import type { RunQuery } from "../../src/workflow/list/run_queries.ts";
 import { consoleLog } from "../console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
 import type { Host, RouteHandler, Runner } from "./host.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import type { GroupOptions, QueueRef } from "../../src/define/enqueue_options.ts";
-import { EncodedBody } from "../../src/enqueue/new_jobs.ts";
 import { BrokerError } from "../../src/errors.ts";
+import { EncodedBody } from "../../src/job/enqueue/new_jobs.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import type { Host } from "./host.ts";
 

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import type { BudgetOptions, DrainReport } from "../../src/drain/drain.ts";
+
 import { InvalidOptionError } from "../../src/errors.ts";
 import { type Admit, admission } from "../../src/partitions/admission.ts";
 import { definitionIn, listenerIn } from "../../src/partitions/definition.ts";
 import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
 import type { PartitionList } from "../../src/partitions/list.ts";
 import { startWorkers } from "../../src/partitions/workers.ts";
+import type { BudgetOptions, DrainReport } from "../../src/worker/drain/drain.ts";
 import { consoleLog } from "../console_log.ts";
 import type { DrainOptions, Host, StartOptions } from "./host.ts";
 import type { Settings } from "./options.ts";

@@ -149,7 +149,7 @@ async function createApi(
   tokens: Tokens,
 ): Promise<RouteHandler> {
   const { createApp } = await import("../../src/http/app.ts");
-  const { dashboard } = await import("../../dashboard/mod.ts");
+  const { dashboard } = await import("../../src/http/dashboard/mod.ts");
   const app = createApp({
     ...ports,
     ...tokens,

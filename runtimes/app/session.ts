@@ -5,16 +5,16 @@
  */
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { EnqueueError, isEddyError } from "../../src/errors.ts";
+import type { Drain } from "../../src/partitions/drains.ts";
+import type { Platform } from "../../src/platform.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import {
   type BudgetOptions,
   type DrainReport,
   type HostOptions,
   hostedDrain,
-} from "../../src/drain/drain.ts";
-import { EnqueueError, isEddyError } from "../../src/errors.ts";
-import type { Drain } from "../../src/partitions/drains.ts";
-import type { Platform } from "../../src/platform.ts";
-import { Producer } from "../../src/producer/producer.ts";
+} from "../../src/worker/drain/drain.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
 import { BackgroundDrains } from "./background_drains.ts";

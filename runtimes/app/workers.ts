@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { dashboard as files } from "../../dashboard/mod.ts";
+
 import type { Broker } from "../../src/broker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
+import { dashboard as files } from "../../src/http/dashboard/mod.ts";
 import type { Platform } from "../../src/platform.ts";
 import { connectRedisOverHttp } from "../redis_over_http.ts";
 import type { Jobs } from "./app_jobs.ts";

@@ -5,7 +5,7 @@
  */
 import { env } from "cloudflare:workers";
 import type { Hono } from "hono";
-import { ASSETS_FOLDER, dashboardRoutes, type FileName } from "../../dashboard/routes.ts";
+import { ASSETS_FOLDER, dashboardRoutes, type FileName } from "../../src/http/dashboard/routes.ts";
 import { having, isRecord, validateValue } from "../../src/util/validate.ts";
 import { createWorkersHandler } from "../workers/handler.ts";
 import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";

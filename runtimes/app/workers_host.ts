@@ -6,10 +6,10 @@
  */
 import { env as bindings, waitUntil } from "cloudflare:workers";
 import type { Broker } from "../../src/broker.ts";
-import { hostedDrain } from "../../src/drain/drain.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import type { Platform } from "../../src/platform.ts";
 import { Producer } from "../../src/producer/producer.ts";
+import { hostedDrain } from "../../src/worker/drain/drain.ts";
 import { type InvocationOptions, Invocations } from "../workers/invocations.ts";
 import { workersLimits } from "../workers/limits.ts";
 import { DurableObjectBroker } from "../workers/object_broker.ts";

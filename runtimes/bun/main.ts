@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { main } from "../../cli/main.ts";
-import { bunShell } from "../../cli/shells/bun.ts";
+import { main } from "../cli/main.ts";
+import { bunShell } from "../cli/shells/bun.ts";
 
 await main(bunShell());

@@ -7,9 +7,9 @@ import process from "node:process";
 import * as v from "valibot";
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { type DrainDeps, type DrainReport, drain } from "../../src/drain/drain.ts";
 import type { Platform } from "../../src/platform.ts";
 import { callable, validateValue } from "../../src/util/validate.ts";
+import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
 import { denoDeployLimits } from "./limits.ts";
 import { denoPlatform } from "./platform.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { main } from "../../cli/main.ts";
-import { denoShell } from "../../cli/shells/deno.ts";
+import { main } from "../cli/main.ts";
+import { denoShell } from "../cli/shells/deno.ts";
 
 await main(denoShell());

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { main } from "../../cli/main.ts";
-import { nodeShell } from "../../cli/shells/node.ts";
+import { main } from "../cli/main.ts";
+import { nodeShell } from "../cli/shells/node.ts";
 
 await main(nodeShell());

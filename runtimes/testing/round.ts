@@ -10,9 +10,9 @@ import { type QueueHandler, queueHandler } from "../../src/define/queue.ts";
 import type { Run, Step } from "../../src/define/run.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { RunsWorkflows, Workflow } from "../../src/define/workflow.ts";
-import { type DrainDeps, type DrainReport, drain } from "../../src/drain/drain.ts";
 import { shownId } from "../../src/names.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
+import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
 import { asyncContext } from "../async_context.ts";
 import { hostedTestWorker, type TestOptions, type TestWorker } from "./test_worker.ts";
 

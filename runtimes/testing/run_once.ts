@@ -4,8 +4,8 @@
  * @module
  */
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { shownHeaders } from "../../src/groups/headers.ts";
-import type { RunDetails } from "../../src/journal/details.ts";
+import { shownHeaders } from "../../src/job/groups/headers.ts";
+import type { JobWait } from "../../src/job/waits/details.ts";
 import {
   defineWorker,
   drain,
@@ -17,7 +17,7 @@ import {
   type RawBody,
 } from "../../src/mod.ts";
 import { shownId } from "../../src/names.ts";
-import type { JobWait } from "../../src/waits/details.ts";
+import type { RunDetails } from "../../src/workflow/journal/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 

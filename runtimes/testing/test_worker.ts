@@ -6,9 +6,10 @@
 import { MemoryBroker } from "../../adapters/memory.ts";
 import type { QueueName } from "../../src/define/enqueue_options.ts";
 import type { JobResult, Returning } from "../../src/define/result_type.ts";
-import { readSaved } from "../../src/define/saved.ts";
 import { JobCancelledError, UnknownJobError } from "../../src/errors.ts";
-import type { RunDetails } from "../../src/journal/details.ts";
+import { ENDLESS } from "../../src/job/paused_keys/store.ts";
+import { readSaved } from "../../src/job/saved.ts";
+import { type JobWait, waitingFor } from "../../src/job/waits/details.ts";
 import {
   type BrokerQueue,
   drain,
@@ -19,11 +20,10 @@ import {
   type QueueRef,
   type WorkerDefinition,
 } from "../../src/mod.ts";
-import { ENDLESS } from "../../src/paused_keys/store.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
-import { type JobWait, waitingFor } from "../../src/waits/details.ts";
+import type { RunDetails } from "../../src/workflow/journal/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 

@@ -16,8 +16,8 @@ import type {
 } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
 import { withoutMark } from "../../src/define/checked.ts";
-import { EXPIRES_HEADER } from "../../src/enqueue/new_jobs.ts";
 import { BrokerError, BrokerRefusedError, describeThrown } from "../../src/errors.ts";
+import { EXPIRES_HEADER } from "../../src/job/enqueue/new_jobs.ts";
 import { having, invalid, options, validate } from "../../src/util/validate.ts";
 import { consoleLog } from "./console_log.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";

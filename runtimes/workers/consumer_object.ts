@@ -14,11 +14,11 @@
 
 import { DurableObject } from "cloudflare:workers";
 import type { Broker } from "../../src/broker.ts";
-import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
-import { LONGEST_LINGER_MS } from "../../src/drain/lingering.ts";
 import { noError } from "../../src/errors.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
+import { LONGEST_LINGER_MS } from "../../src/worker/drain/lingering.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { consoleLog } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";

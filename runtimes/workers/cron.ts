@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/drain/drain.ts";
+
 import { Producer } from "../../src/producer/producer.ts";
+import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { definitionOf } from "./definition.ts";
 import { type InvocationOptions, Invocations } from "./invocations.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { DrainReport } from "../../src/drain/drain.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
+import type { DrainReport } from "../../src/worker/drain/drain.ts";
 
 /** The shortest and the longest pause, in milliseconds. */
 export interface GapOptions {

@@ -7,11 +7,11 @@
 
 import type { Broker } from "../../src/broker.ts";
 import { defaultSettings } from "../../src/define/queue.ts";
-import { survey } from "../../src/drain/survey.ts";
 import { InvalidOptionError, isEddyError, noError } from "../../src/errors.ts";
+import { closeAfter } from "../../src/job/streams/close_after.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
-import { closeAfter } from "../../src/streams/close_after.ts";
+import { survey } from "../../src/worker/drain/survey.ts";
 import { consoleLog } from "./console_log.ts";
 import type { ConsumerObjectStub } from "./consumer_object.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";

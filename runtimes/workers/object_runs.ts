@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { DrainReport } from "../../src/drain/drain.ts";
+import type { DrainReport } from "../../src/worker/drain/drain.ts";
 import { goesOn } from "./gaps.ts";
 import { BACKSTOP_MS, type ObjectAlarm } from "./object_alarm.ts";
 

@@ -5,9 +5,9 @@
  */
 import { assertBrokerCan } from "../../src/define/options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { hostedDrain } from "../../src/drain/drain.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import { invalid, validateValue, whole } from "../../src/util/validate.ts";
+import { hostedDrain } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";

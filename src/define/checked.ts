@@ -25,7 +25,7 @@ export const CHILD_HEADER = "eddy_child";
 /** The producer knew that the job is a run. So anybody who cancels it leaves a record. */
 export const RUN_HEADER = "eddy_run";
 
-/** The time and sequence number under which the producer listed the run. See `run_list/entries.ts`. */
+/** The time and sequence number under which the producer listed the run. See `job/list/entries.ts`. */
 export const LISTED_HEADER = "eddy_listed";
 /** The run's tags, stored like ids, with a space between them. */
 export const TAGS_HEADER = "eddy_tags";

@@ -10,10 +10,10 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
+import type { StreamSigner } from "../job/streams/token.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { Producer } from "../producer/producer.ts";
-import type { StreamSigner } from "../streams/token.ts";
 import {
   callable,
   DEFINITION,

@@ -5,8 +5,8 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { doctor } from "../doctor/doctor.ts";
 import type { Platform } from "../platform.ts";
+import { doctor } from "../producer/doctor/doctor.ts";
 import { options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from "./request.ts";

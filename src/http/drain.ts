@@ -8,12 +8,12 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import { drain } from "../drain/drain.ts";
-import { BUDGET_LIMITS } from "../drain/options.ts";
 import { NotSupportedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
+import { drain } from "../worker/drain/drain.ts";
+import { BUDGET_LIMITS } from "../worker/drain/options.ts";
 import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {

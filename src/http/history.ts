@@ -5,10 +5,10 @@
  */
 
 import type { Broker, QueueSizes } from "../broker.ts";
-import type { PastDrain } from "../drain/past_drains.ts";
-import { MOST_DRAINS, MOST_MINUTES, MINUTE_MS as STEP_MS } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
+import type { PastDrain } from "../worker/drain/past_drains.ts";
 import type { EddyEvent, QueueStats } from "../worker/events.ts";
+import { MOST_DRAINS, MOST_MINUTES, MINUTE_MS as STEP_MS } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { Histogram, SECONDS } from "./histogram.ts";
 

@@ -6,9 +6,9 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { BrokerError } from "../errors.ts";
-import { MOST_MINUTES, type StoredHistory } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
+import { MOST_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ, refuseOtherMethods } from "./request.ts";

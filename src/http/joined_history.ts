@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { joinDrains, type PastDrain } from "../drain/past_drains.ts";
-import { minuteAt } from "../history/entries.ts";
+
 import type { Platform } from "../platform.ts";
+import { joinDrains, type PastDrain } from "../worker/drain/past_drains.ts";
+import { minuteAt } from "../worker/history/entries.ts";
 import type { PastDrains, QueueColumns, WorkerHistory } from "./history.ts";
 import { type ReportHistory, storedReport } from "./stored_history.ts";
 

@@ -5,12 +5,12 @@
  */
 
 import { type Broker, type BrokerQueue, isQueueName, type QueueRules } from "../broker.ts";
-import type { ControlTarget } from "../define/control_target.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../define/queue.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import { hasHistory, type QueueReading, readQueue } from "../history/activity.ts";
+import type { ControlTarget } from "../job/control_target.ts";
 import type { Platform } from "../platform.ts";
-import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
+import { hasHistory, type QueueReading, readQueue } from "../worker/history/activity.ts";
+import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
 import type { OtherQueue } from "./other_queues.ts";
 import { Refusal } from "./request.ts";
 

@@ -10,7 +10,6 @@ import * as v from "valibot";
 import { isHeaderName, isHeaderValue } from "../broker.ts";
 import { joined } from "../define/body.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
-import { JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import {
   BrokerError,
   BrokerRefusedError,
@@ -28,6 +27,7 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
+import { JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import type { LogSink } from "../log.ts";
 import { type DurationNames, inMilliseconds } from "../util/duration.ts";
 import { queryOf } from "../util/query.ts";

@@ -5,10 +5,10 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { actOnRuns } from "../producer/bulk_actions.ts";
-import { CURSOR, FILTER, listRuns } from "../run_list/list.ts";
-import { ACTS_ON, type BulkAction } from "../run_list/types.ts";
+import { ACTS_ON, type BulkAction } from "../job/list/types.ts";
 import { options, wholeText } from "../util/validate.ts";
+import { actOnRuns } from "../workflow/list/bulk_actions.ts";
+import { CURSOR, FILTER, listRuns } from "../workflow/list/list.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,

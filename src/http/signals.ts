@@ -8,8 +8,6 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { MOST_SIGNALS_LENGTH } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import type { ControlTarget } from "../define/control_target.ts";
-import { JOB_DURATIONS, JOB_OPTIONS } from "../enqueue/new_jobs.ts";
 import {
   InvalidOptionError,
   isEddyError,
@@ -17,10 +15,12 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
+import { MOST_SIGNAL_LENGTH } from "../job/waits/signal.ts";
 import { isJobId, storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options } from "../util/validate.ts";
-import { MOST_SIGNAL_LENGTH } from "../waits/signal.ts";
 import { signalJob } from "../workflow/control.ts";
 import { encoded } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";

@@ -4,9 +4,9 @@
  * @module
  */
 
-import { drainsOf, joinDrains, type PastDrain } from "../drain/past_drains.ts";
-import { averageOf } from "../history/activity.ts";
-import { COUNTS, MINUTE_MS, minuteAt, named, type StoredHistory } from "../history/entries.ts";
+import { drainsOf, joinDrains, type PastDrain } from "../worker/drain/past_drains.ts";
+import { averageOf } from "../worker/history/activity.ts";
+import { COUNTS, MINUTE_MS, minuteAt, named, type StoredHistory } from "../worker/history/entries.ts";
 import type { HistoryReport } from "./history.ts";
 
 /**

@@ -5,11 +5,11 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../broker.ts";
-import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../define/saved.ts";
-import { jobSize } from "../enqueue/new_jobs.ts";
 import { TooLargeError } from "../errors.ts";
+import { jobSize } from "../job/enqueue/new_jobs.ts";
+import type { SavedWork } from "../job/running/saved_work.ts";
+import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../job/saved.ts";
 import type { Platform } from "../platform.ts";
-import type { SavedWork } from "../running_job/saved_work.ts";
 import { StepPromise } from "./steps/step_promise.ts";
 import { SentJobs } from "./waits/sent_jobs.ts";
 

@@ -6,12 +6,13 @@
  *
  * @module
  */
-import { NOTHING_SPENT } from "../drain/budget.ts";
-import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../drain/drain.ts";
+
 import { BrokerError } from "../errors.ts";
-import { DRAIN_COUNTS, named } from "../history/entries.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
+import { NOTHING_SPENT } from "../worker/drain/budget.ts";
+import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
+import { DRAIN_COUNTS, named } from "../worker/history/entries.ts";
 import type { Admit } from "./admission.ts";
 import { listenerIn, logIn } from "./definition.ts";
 

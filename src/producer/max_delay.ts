@@ -6,7 +6,7 @@
  */
 import type { NewJob, PeekedJob } from "../broker.ts";
 import { DEADLINE_HEADER } from "../define/checked.ts";
-import { withHeader } from "../groups/headers.ts";
+import { withHeader } from "../job/groups/headers.ts";
 
 export function hasDeadline({ headers }: NewJob): boolean {
   return DEADLINE_HEADER in headers;

@@ -18,33 +18,39 @@ import { isWorkflow } from "../define/handler_kinds.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
-import { planEnqueue } from "../enqueue/new_groups.ts";
-import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
 import { BrokerRefusedError, EnqueueError, NotSupportedError } from "../errors.ts";
+import { planEnqueue } from "../job/enqueue/new_groups.ts";
+import { assertAllFit, jobSize, sizesWithin, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import {
   cancelGroup,
   findGroup,
   type GroupDetails,
   type ListGroupsOptions,
   listGroups,
-} from "../groups/lookup.ts";
-import type { RunStatus } from "../journal/details.ts";
+} from "../job/groups/lookup.ts";
+import type { BulkAction, BulkResult, RunPage } from "../job/list/types.ts";
+import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
+import type { Signalled } from "../job/waits/signal.ts";
 import { shownId } from "../names.ts";
-import { type PausedKey, pausedKeys, pauseKey, resumeKey } from "../paused_keys/changes.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import type { BulkAction, BulkResult, RunPage } from "../run_list/types.ts";
 import { withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
-import type { Signalled } from "../waits/signal.ts";
 import type { SavedJournal } from "../workflow/check.ts";
 import type { RestartOptions } from "../workflow/control.ts";
+import type { RunStatus } from "../workflow/journal/details.ts";
+import {
+  actOnAll,
+  type BulkOptions,
+  type ListOptions,
+  listPage,
+  type RunQuery,
+} from "../workflow/list/run_queries.ts";
 import { type Recipient, type SendOptions, type SendResult, sendMessage } from "../workflow/sending.ts";
 import { hasDeadline, withinDeadline } from "./max_delay.ts";
 import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
-import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
 

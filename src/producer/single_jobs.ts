@@ -7,13 +7,10 @@
 import * as v from "valibot";
 import type { Broker, BrokerQueue, JobListener, JobState, JobWatch, PeekedJob } from "../broker.ts";
 import { RUN_HEADER, TAGS_HEADER } from "../define/checked.ts";
-import type { ControlTarget } from "../define/control_target.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
 import { queue as defineQueue } from "../define/queue.ts";
 import { readResult } from "../define/result.ts";
-import { hasJobSteps, type JobNote, readSaved } from "../define/saved.ts";
-import type { Entry } from "../define/saved_run.ts";
 import { decodeValue } from "../define/values.ts";
 import {
   JobCancelledError,
@@ -24,29 +21,21 @@ import {
   ResultLostError,
   UnknownJobError,
 } from "../errors.ts";
-import { type GroupTies, shownHeaders, tiesOf } from "../groups/headers.ts";
-import {
-  entriesOf,
-  inboxOf,
-  JOURNAL_LOST,
-  type RunDetails,
-  type RunStatus,
-  runOf,
-  timelineOf,
-} from "../journal/details.ts";
-import { Journal } from "../journal/journal.ts";
-import { JournalLostError } from "../journal/pages.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
+import { tagsOf } from "../job/list/entries.ts";
+import { JournalLostError } from "../job/pages.ts";
+import { hasJobSteps, type JobNote, readSaved } from "../job/saved.ts";
+import type { Entry } from "../job/saved_run.ts";
+import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
+import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
+import { waitForEnd } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import { tagsOf } from "../run_list/entries.ts";
-import { allQueueNames, assertHasWorkflows } from "../run_list/list.ts";
 import { withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
-import { type WaitDetails, waitDetailsOf } from "../waits/details.ts";
-import { type Signalled, unknownReceiver } from "../waits/signal.ts";
-import { waitForEnd } from "../waits/wait_for_end.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
 import {
   cancelJob,
@@ -60,9 +49,20 @@ import {
   signalJob,
   unbegun,
 } from "../workflow/control.ts";
+import {
+  entriesOf,
+  inboxOf,
+  JOURNAL_LOST,
+  type RunDetails,
+  type RunStatus,
+  runOf,
+  timelineOf,
+} from "../workflow/journal/details.ts";
+import { Journal } from "../workflow/journal/journal.ts";
+import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
+import type { OpenTargets } from "../workflow/list/run_queries.ts";
 import { waitsOf } from "../workflow/suspension.ts";
 import { withShownIds } from "./peek.ts";
-import type { OpenTargets } from "./run_queries.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
 export interface JobDetails

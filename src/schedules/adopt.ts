@@ -8,7 +8,7 @@
  */
 import { type BrokerQueue, MAIN_RECORD, type NewJob, offers, type QueueRecord } from "../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
-import { isManifest } from "../paused_keys/store.ts";
+import { isManifest } from "../job/paused_keys/store.ts";
 import { type Entry, hasSameTimes, readEntry, recordName } from "./entry.ts";
 import { type Change, ScheduleStore, type StorePlatform } from "./store.ts";
 

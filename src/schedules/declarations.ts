@@ -4,7 +4,7 @@
  * @module
  */
 import { MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
-import { isManifest } from "../paused_keys/store.ts";
+import { isManifest } from "../job/paused_keys/store.ts";
 import { adoptAll } from "./adopt.ts";
 import { DECLARED, isForgotten, readEntry, removed, type Template } from "./entry.ts";
 import { type Manifest, nextStep, type Phase, versionPrefix } from "./manifest.ts";

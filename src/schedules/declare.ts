@@ -10,7 +10,7 @@ import { toBytes } from "../define/body.ts";
 import { LISTED_HEADER, withoutMark } from "../define/checked.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
-import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../enqueue/new_jobs.ts";
+import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../job/enqueue/new_jobs.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { hashOf } from "../util/hash.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
-import { mustSupport } from "../enqueue/new_jobs.ts";
+import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { merge, readUpgraded } from "./adopt.ts";
 import { deleted, dueAtOf, type Entry, readEntry, recordName } from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";

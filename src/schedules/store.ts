@@ -14,7 +14,7 @@ import {
   type RecordQueue,
   type RecordWrite,
 } from "../broker.ts";
-import { markOf } from "../paused_keys/store.ts";
+import { markOf } from "../job/paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
 import type { Send } from "../util/async.ts";
 import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { BudgetEnd } from "../running_job/job_budget.ts";
+import type { BudgetEnd } from "../job/running/job_budget.ts";
 import { claimWaitMs } from "../util/lease_times.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
 import { hasSendable, sendable } from "./next_request.ts";

@@ -9,6 +9,9 @@
  */
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import { isSchedule } from "../define/schedule.ts";
+import type { DrainEnd } from "../job/running/job_budget.ts";
+import type { Platform } from "../platform.ts";
+import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "./events.ts";
 import {
   COUNTS,
   type Counts,
@@ -17,10 +20,7 @@ import {
   type Note,
   named,
   summarize,
-} from "../history/entries.ts";
-import type { Platform } from "../platform.ts";
-import type { DrainEnd } from "../running_job/job_budget.ts";
-import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "./events.ts";
+} from "./history/entries.ts";
 import type { Request } from "./records.ts";
 import type { QueueState } from "./state.ts";
 

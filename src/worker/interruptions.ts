@@ -5,7 +5,7 @@
  * @module
  */
 import { JobTimeoutError } from "../errors.ts";
-import type { Outcome } from "../running_job/outcome.ts";
+import type { Outcome } from "../job/running/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Run } from "./records.ts";
 

@@ -5,7 +5,7 @@
  */
 import type { BodyFault } from "../define/body.ts";
 import { CHECKED_HEADER } from "../define/checked.ts";
-import type { Outcome } from "../running_job/outcome.ts";
+import type { Outcome } from "../job/running/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
 
 /** For how long after its enqueue a job waits for a worker with its producer's schema, in milliseconds. */

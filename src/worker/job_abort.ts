@@ -4,10 +4,10 @@
  * @module
  */
 import type { FollowUp } from "../broker.ts";
+import { OutOfBudgetError } from "../job/running/job_budget.ts";
 import type { Scope } from "../job_steps/steps/scope.ts";
 import type { Steps } from "../job_steps/steps/steps.ts";
 import type { Log } from "../log.ts";
-import { OutOfBudgetError } from "../running_job/job_budget.ts";
 
 interface AbortedJob {
   readonly steps: Steps | undefined;

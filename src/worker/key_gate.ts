@@ -5,8 +5,8 @@
  */
 import type { BrokerQueue, ClaimReply, RecordQueue, Verdict } from "../broker.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
-import { type KnownPauses, pauseKey } from "../paused_keys/changes.ts";
-import { type Blocker, markOf, PAUSES, readPauses, stampOf } from "../paused_keys/store.ts";
+import { type KnownPauses, pauseKey } from "../job/paused_keys/changes.ts";
+import { type Blocker, markOf, PAUSES, readPauses, stampOf } from "../job/paused_keys/store.ts";
 import { type Send, withDeadline } from "../util/async.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 

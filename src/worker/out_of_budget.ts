@@ -5,8 +5,8 @@
  * @module
  */
 
-import { OutOfBudgetError, type Resource } from "../running_job/job_budget.ts";
-import type { Outcome } from "../running_job/outcome.ts";
+import { OutOfBudgetError, type Resource } from "../job/running/job_budget.ts";
+import type { Outcome } from "../job/running/outcome.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { seenAbort } from "./interruptions.ts";
 import type { Run } from "./records.ts";

@@ -14,12 +14,12 @@ import type {
   SettleResult,
 } from "../broker.ts";
 import { MEMBER_HEADER } from "../broker.ts";
-import { withoutOverrun } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { BrokerError, BrokerRefusedError, JobCancelledError, LeaseLostError } from "../errors.ts";
-import { readMembership } from "../groups/headers.ts";
+import { readMembership } from "../job/groups/headers.ts";
+import { OutOfBudgetError } from "../job/running/job_budget.ts";
+import { withoutOverrun } from "../job/saved.ts";
 import { shownId } from "../names.ts";
-import { OutOfBudgetError } from "../running_job/job_budget.ts";
 import { asError, brokerBackoffMs, ignoreRejection, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";

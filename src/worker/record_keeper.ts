@@ -6,7 +6,7 @@
  */
 import type { RecordPage, RecordQueue, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
-import { tendBlockers } from "../paused_keys/blockers.ts";
+import { tendBlockers } from "../job/paused_keys/blockers.ts";
 import { asError, brokerBackoffMs, ignoreRejection, type Send, withDeadline } from "../util/async.ts";
 import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
 

@@ -7,10 +7,10 @@
 
 import type { Delivery, Save, Settlement, Verdict } from "../broker.ts";
 import type { BodyFault } from "../define/body.ts";
-import { attemptOf } from "../define/saved.ts";
 import { isSchedule } from "../define/schedule.ts";
-import { jobSize } from "../enqueue/new_jobs.ts";
-import type { PendingSave } from "../running_job/engine.ts";
+import { jobSize } from "../job/enqueue/new_jobs.ts";
+import type { PendingSave } from "../job/running/engine.ts";
+import { attemptOf } from "../job/saved.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
 

@@ -8,7 +8,7 @@
 import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts";
 import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
-import type { BudgetEnd, JobBudget, Resource } from "../running_job/job_budget.ts";
+import type { BudgetEnd, JobBudget, Resource } from "../job/running/job_budget.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "../util/lease_times.ts";
 import { Chain } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";

@@ -8,6 +8,15 @@ import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdi
 import { NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
 import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
+import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
+import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
+import { ackOfMember } from "../job/groups/nesting.ts";
+import { retryDelay } from "../job/running/backoff.ts";
+import type { Ending } from "../job/running/engine.ts";
+import { withFailureJob } from "../job/running/failure_jobs.ts";
+import type { JobContext } from "../job/running/job_context.ts";
+import type { Outcome } from "../job/running/outcome.ts";
+import { isPermanent } from "../job/running/permanent_errors.ts";
 import {
   attemptOf,
   BEGUN_WITH_JOB_STEP,
@@ -15,21 +24,18 @@ import {
   hasJobSteps,
   isRun,
   readSaved,
-} from "../define/saved.ts";
-import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
-import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
-import { ackOfMember } from "../groups/nesting.ts";
-import { controlsIn } from "../journal/signals.ts";
+} from "../job/saved.ts";
+import {
+  failureMessage,
+  parentOf,
+  resultMessage,
+  whyOnlyByParent,
+  withMessages,
+} from "../job/waits/answers.ts";
 import type { Platform } from "../platform.ts";
-import { withListing } from "../run_list/commits.ts";
-import { retryDelay } from "../running_job/backoff.ts";
-import type { Ending } from "../running_job/engine.ts";
-import { withFailureJob } from "../running_job/failure_jobs.ts";
-import type { JobContext } from "../running_job/job_context.ts";
-import type { Outcome } from "../running_job/outcome.ts";
-import { isPermanent } from "../running_job/permanent_errors.ts";
 import { plainError } from "../util/plain_error.ts";
-import { failureMessage, parentOf, resultMessage, whyOnlyByParent, withMessages } from "../waits/answers.ts";
+import { controlsIn } from "../workflow/journal/signals.ts";
+import { withListing } from "../workflow/list/commits.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { QueueState } from "./state.ts";
 

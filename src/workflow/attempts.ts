@@ -5,17 +5,17 @@
  */
 
 import type { Step } from "../define/run.ts";
-import type { CallOutcome } from "../define/saved_run.ts";
 import { encodeValue } from "../define/values.ts";
 import type { StepSettings } from "../define/workflow.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
-import type { Call, Journal } from "../journal/journal.ts";
+import { retryDelay } from "../job/running/backoff.ts";
+import type { JobSpending } from "../job/running/job_budget.ts";
+import { isPermanent } from "../job/running/permanent_errors.ts";
+import type { CallOutcome } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
 import type { Platform } from "../platform.ts";
-import { retryDelay } from "../running_job/backoff.ts";
-import type { JobSpending } from "../running_job/job_budget.ts";
-import { isPermanent } from "../running_job/permanent_errors.ts";
 import { plainError } from "../util/plain_error.ts";
+import type { Call, Journal } from "./journal/journal.ts";
 import type { StepWrapper } from "./step_wrappers.ts";
 
 export interface StepWork {

@@ -5,10 +5,10 @@
  */
 import type { BrokerQueue } from "../broker.ts";
 import { readResult } from "../define/result.ts";
-import { readSaved } from "../define/saved.ts";
 import { BrokerRefusedError } from "../errors.ts";
-import { entriesOf } from "../journal/details.ts";
-import { JournalLostError } from "../journal/pages.ts";
+import { JournalLostError } from "../job/pages.ts";
+import { readSaved } from "../job/saved.ts";
+import { entriesOf } from "./journal/details.ts";
 
 /** Returns the result as JSON, or undefined if it was not kept. Rejects if a later try may find it. */
 export async function keptResult(opening: Promise<BrokerQueue>, id: string): Promise<string | undefined> {

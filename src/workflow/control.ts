@@ -5,23 +5,23 @@
  */
 import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, offers, type PeekedJob } from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
-import type { ControlTarget } from "../define/control_target.ts";
-import { changeSaved, hasJobSteps, readSaved, type Saved } from "../define/saved.ts";
-import type { Control, ControlAction } from "../define/saved_run.ts";
-import { statusOf } from "../define/status.ts";
-import { EXPIRES_HEADER } from "../enqueue/new_jobs.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
-import { withoutTies } from "../groups/headers.ts";
-import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "../journal/details.ts";
-import { Journal } from "../journal/journal.ts";
-import { deletePages, JournalLostError, lateWritesMs, pagesOfRun } from "../journal/pages.ts";
-import { controlsIn, controlValue } from "../journal/signals.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
+import { withoutTies } from "../job/groups/headers.ts";
+import { deletePages, JournalLostError, lateWritesMs, pagesOfRun } from "../job/pages.ts";
+import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
+import type { Control, ControlAction } from "../job/saved_run.ts";
+import { statusOf } from "../job/status.ts";
+import { type Signalled, sendSignal } from "../job/waits/signal.ts";
+import { newest } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
-import { listAsReady, listRequested } from "../run_list/outside_changes.ts";
-import { whileUnlisting } from "../run_list/removal.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
-import { type Signalled, sendSignal } from "../waits/signal.ts";
-import { newest } from "../waits/wait_for_end.ts";
+import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
+import { Journal } from "./journal/journal.ts";
+import { controlsIn, controlValue } from "./journal/signals.ts";
+import { listAsReady, listRequested } from "./list/outside_changes.ts";
+import { whileUnlisting } from "./list/removal.ts";
 
 export interface RestartOptions {
   /** The name of the call to begin with, such as `"ship"` or `"send #2"`. Default: the run's beginning. */

@@ -6,17 +6,17 @@
 import { type JobMessage, type JobRef, MEMBER_HEADER, type Verdict } from "../broker.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
 import { lostResult, MOST_RESULT_LENGTH } from "../define/result.ts";
-import type { Control, Halt } from "../define/saved_run.ts";
 import { encodeValue } from "../define/values.ts";
-import { assertAllFit } from "../enqueue/new_jobs.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
-import { MOST_REMEMBERED, unreadIn, withEarly } from "../journal/inbox.ts";
-import { Journal } from "../journal/journal.ts";
-import { lateWritesMs } from "../journal/pages.ts";
-import { newControls, receivedBy, usedSignals } from "../journal/signals.ts";
-import { withFailureJob } from "../running_job/failure_jobs.ts";
+import { assertAllFit } from "../job/enqueue/new_jobs.ts";
+import { lateWritesMs } from "../job/pages.ts";
+import { withFailureJob } from "../job/running/failure_jobs.ts";
+import type { Control, Halt } from "../job/saved_run.ts";
+import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../job/waits/answers.ts";
 import { plainError } from "../util/plain_error.ts";
-import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../waits/answers.ts";
+import { MOST_REMEMBERED, unreadIn, withEarly } from "./journal/inbox.ts";
+import { Journal } from "./journal/journal.ts";
+import { newControls, receivedBy, usedSignals } from "./journal/signals.ts";
 import type { Returned } from "./replay.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
 

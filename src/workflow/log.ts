@@ -5,8 +5,8 @@
  */
 
 import { describeThrown } from "../errors.ts";
-import type { LogLine } from "../journal/details.ts";
 import type { Log } from "../log.ts";
+import type { LogLine } from "./journal/details.ts";
 
 /** The most characters of a journal's lines together, and of one line. */
 export const MOST_LOG_LENGTH = 50_000;

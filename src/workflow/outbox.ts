@@ -7,13 +7,13 @@
 import { type Delivery, type FollowUp, type JobMessage, type NewJob, PARENT_HEADER } from "../broker.ts";
 import { CHILD_HEADER } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
-import { assertAllFit, jobSize } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
-import { withHeader } from "../groups/headers.ts";
-import type { Call } from "../journal/journal.ts";
-import { controlValue } from "../journal/signals.ts";
-import { withEntry } from "../run_list/entries.ts";
-import type { JobContext } from "../running_job/job_context.ts";
+import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
+import { withHeader } from "../job/groups/headers.ts";
+import { withEntry } from "../job/list/entries.ts";
+import type { JobContext } from "../job/running/job_context.ts";
+import type { Call } from "./journal/journal.ts";
+import { controlValue } from "./journal/signals.ts";
 
 /** One request carries about this many jobs and messages, and this many characters of bodies. */
 const MOST_ITEMS = 500;

@@ -4,10 +4,10 @@
  * @module
  */
 
-import type { Chunk, OutputEdit } from "../define/saved.ts";
 import { TooLargeError } from "../errors.ts";
-import { STREAM_PAGE_LENGTH } from "../journal/pages.ts";
-import { MOST_OUTPUT } from "../streams/chunks.ts";
+import { STREAM_PAGE_LENGTH } from "../job/pages.ts";
+import type { Chunk, OutputEdit } from "../job/saved.ts";
+import { MOST_OUTPUT } from "../job/streams/chunks.ts";
 
 /** The characters that a stored chunk adds to its text. */
 const CHUNK_OVERHEAD = 16;

@@ -4,10 +4,10 @@
  * @module
  */
 import type { Signal } from "../broker.ts";
-import type { CallOutcome, Control, Halt } from "../define/saved_run.ts";
-import { isMessage, lengthOf } from "../journal/inbox.ts";
-import { type Call, isListening, isStep, type Journal } from "../journal/journal.ts";
-import { answeredCalls, newControls } from "../journal/signals.ts";
+import type { CallOutcome, Control, Halt } from "../job/saved_run.ts";
+import { isMessage, lengthOf } from "./journal/inbox.ts";
+import { type Call, isListening, isStep, type Journal } from "./journal/journal.ts";
+import { answeredCalls, newControls } from "./journal/signals.ts";
 
 /** The state of the workflow's function, after it has run as far as it can. */
 export interface FunctionState {

@@ -5,11 +5,11 @@
  * @module
  */
 import { type BrokerQueue, offers, type PeekedJob } from "../broker.ts";
-import type { ControlTarget } from "../define/control_target.ts";
-import { readSaved } from "../define/saved.ts";
-import { type RunDetails, runOf } from "../journal/details.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { readSaved } from "../job/saved.ts";
 import { isJobId, shownId, storedId } from "../names.ts";
-import { listAsReady } from "../run_list/outside_changes.ts";
+import { type RunDetails, runOf } from "./journal/details.ts";
+import { listAsReady } from "./list/outside_changes.ts";
 
 /** The most dead letters that are redriven without a limit. */
 export const MOST_REDRIVEN = 1_000_000;

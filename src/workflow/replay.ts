@@ -4,13 +4,14 @@
  *
  * @module
  */
-import type { CallEntry, CallOutcome, Halt } from "../define/saved_run.ts";
+
 import { decodeValue } from "../define/values.ts";
 import { InvalidOptionError, NotSupportedError, StepError, stackOf, TooLargeError } from "../errors.ts";
-import type { Call, Journal, ScriptLine } from "../journal/journal.ts";
+import type { CallEntry, CallOutcome, Halt } from "../job/saved_run.ts";
+import { errorOfChild } from "../job/waits/answers.ts";
 import { plainError } from "../util/plain_error.ts";
-import { errorOfChild } from "../waits/answers.ts";
 import type { StepWork } from "./attempts.ts";
+import type { Call, Journal, ScriptLine } from "./journal/journal.ts";
 import type { PlannedJob } from "./outbox.ts";
 import type { FunctionState } from "./plan.ts";
 

@@ -9,14 +9,14 @@ import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { Run, RunStepOptions, Step } from "../define/run.ts";
 import type { InvokeOptions, WaitOptions } from "../define/wait_options.ts";
 import { resolveStep, type Workflow } from "../define/workflow.ts";
-import { type Target, toNewJobs, withBody } from "../enqueue/new_jobs.ts";
 import { InvalidOptionError } from "../errors.ts";
-import type { Call } from "../journal/journal.ts";
+import { type Target, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import type { Log, LogLevel } from "../log.ts";
 import { storedId } from "../names.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
+import type { Call } from "./journal/journal.ts";
 import type { PlannedJob } from "./outbox.ts";
 import type { Replay } from "./replay.ts";
 

@@ -6,7 +6,6 @@
 import * as v from "valibot";
 import { type Broker, type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal, supports } from "../broker.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
-import { changeSaved } from "../define/saved.ts";
 import { encodeValue } from "../define/values.ts";
 import {
   InboxFullError,
@@ -16,13 +15,14 @@ import {
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
-import { lengthOf, MOST_INBOX_LENGTH, messageSignal } from "../journal/inbox.ts";
-import { changeKept, type KeptMessage } from "../journal/kept_messages.ts";
+import { changeSaved } from "../job/saved.ts";
+import { MOST_SIGNAL_LENGTH, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { isRecord, options, validate } from "../util/validate.ts";
-import { MOST_SIGNAL_LENGTH, storedName } from "../waits/signal.ts";
+import { lengthOf, MOST_INBOX_LENGTH, messageSignal } from "./journal/inbox.ts";
+import { changeKept, type KeptMessage } from "./journal/kept_messages.ts";
 
 export interface SendOptions<Input = unknown> {
   /** The sender's own id for this message. The run receives only one message with this name and id. */

@@ -7,8 +7,8 @@ import type { Delivery, RawBody } from "../broker.ts";
 import { readBody } from "../define/body.ts";
 import { decodeValue } from "../define/values.ts";
 import type { Workflow } from "../define/workflow.ts";
-import type { Journal } from "../journal/journal.ts";
 import type { Platform } from "../platform.ts";
+import type { Journal } from "./journal/journal.ts";
 import type { Replay } from "./replay.ts";
 import { createRun, type RunFields, type RunHost } from "./run.ts";
 

@@ -5,13 +5,13 @@
  */
 import { type Delivery, type JobState, supports, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import type { Saved } from "../define/saved.ts";
-import type { Listing } from "../define/saved_run.ts";
-import type { Status } from "../define/status.ts";
-import { runOf } from "../journal/details.ts";
-import { relisted } from "../run_list/commits.ts";
-import type { PendingSave, Work } from "../running_job/engine.ts";
-import type { JobContext } from "../running_job/job_context.ts";
+import type { PendingSave, Work } from "../job/running/engine.ts";
+import type { JobContext } from "../job/running/job_context.ts";
+import type { Saved } from "../job/saved.ts";
+import type { Listing } from "../job/saved_run.ts";
+import type { Status } from "../job/status.ts";
+import { runOf } from "./journal/details.ts";
+import { relisted } from "./list/commits.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 

@@ -4,15 +4,15 @@
  * @module
  */
 import { ANY_SIGNAL, type Delivery, isJobId, type Signal, type Verdict } from "../broker.ts";
-import type { OpenWait } from "../define/saved_run.ts";
 import { cutErrorText } from "../errors.ts";
-import { unreadIn } from "../journal/inbox.ts";
-import { type Call, isListening, isStep, type Journal } from "../journal/journal.ts";
-import { usedSignals } from "../journal/signals.ts";
+import type { JobContext } from "../job/running/job_context.ts";
+import type { Outcome } from "../job/running/outcome.ts";
+import type { OpenWait } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
 import { storedId } from "../names.ts";
-import type { JobContext } from "../running_job/job_context.ts";
-import type { Outcome } from "../running_job/outcome.ts";
+import { unreadIn } from "./journal/inbox.ts";
+import { type Call, isListening, isStep, type Journal } from "./journal/journal.ts";
+import { usedSignals } from "./journal/signals.ts";
 import type { Outbox } from "./outbox.ts";
 import type { RunText } from "./text.ts";
 

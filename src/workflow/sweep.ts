@@ -14,17 +14,17 @@ import {
   type RecordPage,
   type RecordQueue,
 } from "../broker.ts";
-import type { ControlTarget } from "../define/control_target.ts";
-import { readSaved } from "../define/saved.ts";
-import { KEPT_PREFIX, keptIn } from "../journal/kept_messages.ts";
-import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, pagesOfRun } from "../journal/pages.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, pagesOfRun } from "../job/pages.ts";
+import { PAUSES } from "../job/paused_keys/store.ts";
+import { readSaved } from "../job/saved.ts";
 import type { LogSink } from "../log.ts";
 import { shownId } from "../names.ts";
-import { PAUSES } from "../paused_keys/store.ts";
-import { DUE } from "../run_list/due.ts";
-import { unlistCleared } from "../run_list/removal.ts";
-import { sweepList } from "../run_list/sweep.ts";
 import { ignoreRejection, type Send } from "../util/async.ts";
+import { KEPT_PREFIX, keptIn } from "./journal/kept_messages.ts";
+import { DUE } from "./list/due.ts";
+import { unlistCleared } from "./list/removal.ts";
+import { sweepList } from "./list/sweep.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
 /** One call handles this many owners, so that the queue's claims and schedules get their turn. */

@@ -6,10 +6,7 @@
  */
 import { MOST_RECORDS, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import { changeSaved, type Saved } from "../define/saved.ts";
-import type { Entry } from "../define/saved_run.ts";
 import { TooLargeError } from "../errors.ts";
-import { lengthOf } from "../journal/inbox.ts";
 import {
   FIRST_SWEEP_MS,
   type Owner,
@@ -20,9 +17,12 @@ import {
   type StoredJournal,
   toPages,
   type Write,
-} from "../journal/pages.ts";
-import { textOf } from "../streams/chunks.ts";
-import type { UnsavedText } from "../streams/live.ts";
+} from "../job/pages.ts";
+import { changeSaved, type Saved } from "../job/saved.ts";
+import type { Entry } from "../job/saved_run.ts";
+import { textOf } from "../job/streams/chunks.ts";
+import type { UnsavedText } from "../job/streams/live.ts";
+import { lengthOf } from "./journal/inbox.ts";
 import { RunOutput } from "./output.ts";
 
 /** The most bytes of the first entries that stay with the job, if the broker can append. */

@@ -3,8 +3,8 @@
  * behind.
  */
 import { describe, expect, test } from "bun:test";
+import { ids, put, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker, type NatsBrokerOptions } from "../../adapters/nats/mod.ts";
-import { ids, put, take } from "../../conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";

@@ -1,6 +1,6 @@
 /** Tests the sizes of streams, and the limits of a hosted account. */
 import { expect, test } from "bun:test";
-import { ACK, ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { queue as define, defineWorker, drain } from "../../src/mod.ts";

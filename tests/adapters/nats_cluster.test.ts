@@ -3,8 +3,8 @@
  * longer, with more kinds of failures.
  */
 import { afterAll, afterEach, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { ids, put, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker, type NatsBrokerOptions } from "../../adapters/nats/mod.ts";
-import { ids, put, take } from "../../conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { NatsCluster } from "../support/nats_cluster.ts";

@@ -1,7 +1,7 @@
 /** The records that commits write: their fence, their two places, and their cost. */
 import { expect, test } from "bun:test";
-import { waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import {
   ANY_SIGNAL,
   type BrokerQueue,

@@ -3,7 +3,17 @@
  * Late verdicts are not sent.
  */
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
-import { ACK, DEAD, drain, ids, idsOf, leaseId, put, settle, take } from "../../conformance/steps.ts";
+import {
+  ACK,
+  DEAD,
+  drain,
+  ids,
+  idsOf,
+  leaseId,
+  put,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";
 import { startNats } from "../support/nats_server.ts";
 import { tapped } from "../support/nats_tap.ts";

@@ -1,6 +1,6 @@
 /** Tests copies of claims, and copies of jobs. */
 import { expect, test } from "bun:test";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 
 const nats = natsForFile();

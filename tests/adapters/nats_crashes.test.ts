@@ -1,10 +1,10 @@
 /** A client may die after any of its writes. Others finish what it had committed, once. */
 import { expect, test } from "bun:test";
-import { counted, group } from "../../conformance/group_steps.ts";
-import { invoke, ref, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, counts, DEAD, job, put, settle, take } from "../../conformance/steps.ts";
+import { counted, group } from "../../adapters/conformance/group_steps.ts";
+import { invoke, ref, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, counts, DEAD, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Commit, Delivery, FollowUp, Verdict } from "../../src/broker.ts";
-import { tiesOf } from "../../src/groups/headers.ts";
+import { tiesOf } from "../../src/job/groups/headers.ts";
 import { eventually } from "../support/eventually.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 import { DyingClient, kindsIn, sweep } from "../support/nats_state.ts";

@@ -3,8 +3,8 @@
  * reported.
  */
 import { expect, test } from "bun:test";
+import { ACK, DEAD, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ACK, DEAD, ids, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { defineWorker, queue as named, Producer, startWorker } from "../../src/mod.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";

@@ -1,7 +1,7 @@
 /** The ids of jobs that have a record last longer than the server remembers them. */
 import { describe, expect, test } from "bun:test";
-import { waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, DEAD, job, put, settle, take } from "../../conformance/steps.ts";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, DEAD, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { tapped } from "../support/nats_tap.ts";

@@ -3,8 +3,8 @@
  * and hold up no others.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ACK, DEAD, ids, job, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";

@@ -1,6 +1,6 @@
 /** Tests managing a queue over several connections at the same time. */
 import { expect, test } from "bun:test";
-import { DEAD, drain, ids, idsOf, put, settle, take } from "../../conformance/steps.ts";
+import { DEAD, drain, ids, idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 
 const nats = natsForFile();

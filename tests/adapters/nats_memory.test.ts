@@ -1,7 +1,7 @@
 /** Tests memory: enqueued jobs are not kept, and neither is a batch while one of its jobs runs for long. */
 import { heapStats } from "bun:jsc";
 import { expect, test } from "bun:test";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { Delivery } from "../../src/broker.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 

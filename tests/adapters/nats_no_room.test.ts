@@ -1,6 +1,6 @@
 /** Tests full streams while delayed jobs become due. Other jobs continue, and make space for them. */
 import { expect, test } from "bun:test";
-import { ACK, ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 

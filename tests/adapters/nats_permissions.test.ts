@@ -3,8 +3,8 @@
  * job runs repeatedly because of it.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ACK, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ACK, job, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { LONG } from "../support/nats_fixture.ts";

@@ -1,6 +1,6 @@
 /** Tests pulls: statuses, late messages, one request per claim, and messages of other clients. */
 import { expect, test } from "bun:test";
-import { ACK, drain, ids, idsOf, job, leaseId, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, drain, ids, idsOf, job, leaseId, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { defineWorker, queue as named, startWorker } from "../../src/mod.ts";

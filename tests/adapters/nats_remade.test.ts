@@ -2,7 +2,7 @@
  * Tests JetStream's streams and consumers that are deleted, created again or changed under a running worker.
  */
 import { expect, test } from "bun:test";
-import { ACK, DEAD, ids, leaseId, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, DEAD, ids, leaseId, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 

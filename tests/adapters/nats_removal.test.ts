@@ -1,7 +1,7 @@
 /** `clear` and `cancel` while other clients move the same jobs, on a real nats-server. */
 import { describe, expect, test } from "bun:test";
-import { invoke, ref, signalsOf, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, counts, DEAD, job, put, settle, take } from "../../conformance/steps.ts";
+import { invoke, ref, signalsOf, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, counts, DEAD, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Verdict } from "../../src/broker.ts";
 import { NotSupportedError } from "../../src/errors.ts";
 import { eventually } from "../support/eventually.ts";

@@ -1,8 +1,8 @@
 /** A killed server can revive an earlier value of a key that the sweeper has removed. */
 import { describe, expect, test } from "bun:test";
-import { counted, countsOf, finish, group } from "../../conformance/group_steps.ts";
-import { waitFor } from "../../conformance/signal_steps.ts";
-import { ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { counted, countsOf, finish, group } from "../../adapters/conformance/group_steps.ts";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { type NatsFixture, natsForFile } from "../support/nats_fixture.ts";

@@ -1,7 +1,18 @@
 /** The permissions in the documentation are enough for each NATS user, and each of them is needed. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import {
+  ACK,
+  DEAD,
+  ids,
+  job,
+  leaseId,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ACK, DEAD, ids, job, leaseId, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, QueueSettings } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { LONG } from "../support/nats_fixture.ts";

@@ -1,6 +1,6 @@
 /** Searches for plain jobs that move meanwhile, on a real nats-server. */
 import { describe, expect, test } from "bun:test";
-import { ACK, DEAD, idsOf, job, put, RETRY, settle, take } from "../../conformance/steps.ts";
+import { ACK, DEAD, idsOf, job, put, RETRY, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { atEveryMoment, interrupted } from "../support/nats_races.ts";
 import { natsWorkers } from "../support/nats_workers.ts";

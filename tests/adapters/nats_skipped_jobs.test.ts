@@ -5,7 +5,7 @@
 import { expect, test } from "bun:test";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, NewJob } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { natsForFile } from "../support/nats_fixture.ts";

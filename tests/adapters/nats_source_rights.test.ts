@@ -1,7 +1,7 @@
 /** The permissions in the documentation are enough for a queue's source, and each of them is needed. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ACK, DEAD, job, leaseId, put, RELEASE, RETRY, settle } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ACK, DEAD, job, leaseId, put, RELEASE, RETRY, settle } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { LONG } from "../support/nats_fixture.ts";

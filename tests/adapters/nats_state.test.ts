@@ -1,7 +1,7 @@
 /** The state stream: its clean-up, its checks, and lookups of jobs that are not in it. */
 import { expect, test } from "bun:test";
-import { invoke, ref, signalsOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, DEAD, idsOf, job, put, RETRY, settle, take } from "../../conformance/steps.ts";
+import { invoke, ref, signalsOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, DEAD, idsOf, job, put, RETRY, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { type BrokerQueue, GONE } from "../../src/broker.ts";
 import { queue as define, defineWorker, drain } from "../../src/mod.ts";

@@ -1,7 +1,7 @@
 /** The documented permissions for a queue's state are enough, and an error names each that is missing. */
 import { expect, test } from "bun:test";
+import { DEAD, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { DEAD, job, put, settle, take } from "../../conformance/steps.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { LONG } from "../support/nats_fixture.ts";

@@ -3,8 +3,8 @@
  * created.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ids, idsOf, put, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { ids, idsOf, put, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";
 

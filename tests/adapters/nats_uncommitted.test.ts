@@ -1,6 +1,17 @@
 /** Tests messages that a cluster has not committed when they are sent again. They may never be stored. */
 import { describe, expect, test } from "bun:test";
-import { ACK, counts, DEAD, ids, job, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
+import {
+  ACK,
+  counts,
+  DEAD,
+  ids,
+  job,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { type EnqueueError, queue as named, Producer } from "../../src/mod.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";

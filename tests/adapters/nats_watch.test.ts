@@ -1,6 +1,6 @@
 /** Watches of single jobs on a real nats-server. */
 import { expect, test } from "bun:test";
-import { ACK, DEAD, put, settle, takeOne } from "../../conformance/steps.ts";
+import { ACK, DEAD, put, settle, takeOne } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Delivery, Watch } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { natsForFile } from "../support/nats_fixture.ts";

@@ -2,9 +2,9 @@
 /** Verdicts and saves that write records, add jobs and wake jobs, beside other requests. */
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import type postgres from "postgres";
+import { signalsOf, stateOf } from "../../adapters/conformance/signal_steps.ts";
+import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker, type PostgresQuery } from "../../adapters/postgres/mod.ts";
-import { signalsOf, stateOf } from "../../conformance/signal_steps.ts";
-import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../conformance/steps.ts";
 import type { BrokerQueue, Commit, Delivery, FollowUp, QueueRules } from "../../src/broker.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 

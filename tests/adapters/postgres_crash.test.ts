@@ -1,7 +1,7 @@
 /** No job is lost, or waits for long, when the server crashes again and again. */
 import { expect, test } from "bun:test";
+import { ACK, job, put, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { ACK, job, put, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { startPostgres } from "../support/postgres_server.ts";

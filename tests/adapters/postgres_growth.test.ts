@@ -2,9 +2,9 @@
 /** Requests read about as many pages in a large queue as in a small one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type postgres from "postgres";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../src/broker.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 

@@ -2,8 +2,8 @@
 /** Eddy works under the rules of Hyperdrive, Supabase and Neon, which are modelled on PGlite. */
 import { afterAll, expect, test } from "bun:test";
 import { PGlite } from "@electric-sql/pglite";
+import { ACK, ids, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker, type PostgresBrokerOptions } from "../../adapters/postgres/mod.ts";
-import { ACK, ids, put, settle, take } from "../../conformance/steps.ts";
 import { withHyperdriveCache } from "../support/hyperdrive_cache.ts";
 
 const database = new PGlite();

@@ -1,8 +1,8 @@
 /** Many jobs at once, odd texts, and small pools. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import pg from "pg";
+import { DEAD, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { DEAD, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";

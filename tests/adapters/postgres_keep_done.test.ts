@@ -1,8 +1,8 @@
 // needs: nothing
 import { expect, test } from "bun:test";
 import { PGlite } from "@electric-sql/pglite";
+import { ids, idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { ids, idsOf, put, settle, take } from "../../conformance/steps.ts";
 
 const ENTRIES_READ = `select sum(pg_stat_get_xact_tuples_returned(indexrelid))::int as n
   from pg_index where indrelid = 'eddy.jobs'::regclass`;

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import pg from "pg";
+import { idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { idsOf, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { Producer, queue } from "../../src/mod.ts";
 import { testNotifiedWaits } from "../support/notified.ts";

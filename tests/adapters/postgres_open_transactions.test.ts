@@ -2,7 +2,6 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import postgres from "postgres";
-import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import {
   ACK,
   DEAD,
@@ -15,7 +14,8 @@ import {
   RETRY,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
+import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue, NewJob, QueueRules } from "../../src/broker.ts";
 import * as eddy from "../../src/mod.ts";

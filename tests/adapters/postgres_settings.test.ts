@@ -1,8 +1,8 @@
 /** Eddy works with unusual settings of the database, the client and the queue. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import postgres from "postgres";
+import { drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { QueueRules } from "../../src/broker.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 

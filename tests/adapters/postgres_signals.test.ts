@@ -1,9 +1,9 @@
 /** Signals and messages between jobs, beside open transactions and other requests. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import type postgres from "postgres";
+import { signalsOf, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, claim, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker, type PostgresQuery } from "../../adapters/postgres/mod.ts";
-import { signalsOf, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, claim, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import {
   type BrokerQueue,

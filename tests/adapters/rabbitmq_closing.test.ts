@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AMQPChannel } from "@cloudamqp/amqp-client";
-import { claim, drain, idsOf, put } from "../../conformance/steps.ts";
+import { claim, drain, idsOf, put } from "../../adapters/conformance/steps.ts";
 import type { QueueSettings } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { type RabbitMqServer, startRabbitMq } from "../support/rabbitmq_server.ts";

@@ -1,6 +1,6 @@
 /** Tests leases, delays and windows with the real clock. */
 import { expect, test } from "bun:test";
-import { ACK, claim, ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, claim, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 

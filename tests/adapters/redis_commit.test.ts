@@ -1,7 +1,18 @@
 /** Tests commits where Redis has ways of its own: refused writes, unreachable queues and billed commands. */
 import { beforeEach, expect, test } from "bun:test";
-import { ref, signalsOf, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, claim, DEAD, ids, job, put, RELEASE, RETRY, take, takeOne } from "../../conformance/steps.ts";
+import { ref, signalsOf, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import {
+  ACK,
+  claim,
+  DEAD,
+  ids,
+  job,
+  put,
+  RELEASE,
+  RETRY,
+  take,
+  takeOne,
+} from "../../adapters/conformance/steps.ts";
 import { ANY_SIGNAL, type BrokerQueue, type Settlement } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 import { type Refusal, upstashForFile } from "../support/upstash_model.ts";

@@ -1,8 +1,8 @@
 /** Tests the Redis commands and requests of a batch, which do not depend on its size or the backlog. */
 
 import { expect, test } from "bun:test";
+import { ACK, idsOf, job, leaseId, put, RELEASE, settle, take } from "../../adapters/conformance/steps.ts";
 import { PermissionCheck } from "../../adapters/redis/permissions.ts";
-import { ACK, idsOf, job, leaseId, put, RELEASE, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, Settlement } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 

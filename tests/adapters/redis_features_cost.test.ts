@@ -3,7 +3,7 @@
  * queue without them runs the commands that it always ran.
  */
 import { expect, test } from "bun:test";
-import { ACK, job, leaseId } from "../../conformance/steps.ts";
+import { ACK, job, leaseId } from "../../adapters/conformance/steps.ts";
 import type { Delivery, NewJob, QueueRules } from "../../src/broker.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 

@@ -1,6 +1,6 @@
 /** Tests the format number of a queue. `tests/upgrades` opens the data of earlier releases. */
 import { expect, test } from "bun:test";
-import { ACK, ids, job, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { finish, group } from "../../conformance/group_steps.ts";
-import { put } from "../../conformance/steps.ts";
+import { finish, group } from "../../adapters/conformance/group_steps.ts";
+import { put } from "../../adapters/conformance/steps.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 import { upstashForFile } from "../support/upstash_model.ts";
 

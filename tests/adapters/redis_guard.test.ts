@@ -1,6 +1,5 @@
 /** Tests the checks for a Redis that loses jobs: eviction, a flush, and full memory. */
 import { expect, test } from "bun:test";
-import { RedisBroker, type RedisBrokerOptions } from "../../adapters/redis/mod.ts";
 import {
   ACK,
   drain,
@@ -13,7 +12,8 @@ import {
   RETRY,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
+import { RedisBroker, type RedisBrokerOptions } from "../../adapters/redis/mod.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { startGateway } from "../../tools/gateway/gateway.ts";

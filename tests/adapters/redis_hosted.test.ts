@@ -1,6 +1,7 @@
 /** Kinds of hosted Redis that evict keys, hide their settings from scripts, or are a cluster. */
 import { expect, test } from "bun:test";
 import * as library from "@redis/client";
+import { ids, put, take } from "../../adapters/conformance/steps.ts";
 import { BaseRedisBroker } from "../../adapters/redis/broker.ts";
 import type { Transport } from "../../adapters/redis/client.ts";
 import { Connection } from "../../adapters/redis/connection.ts";
@@ -10,7 +11,6 @@ import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
 import { resolveEndpoint } from "../../adapters/redis/tcp/options.ts";
 import { useLibrary } from "../../adapters/redis/tcp/socket.ts";
 import { TcpTransport } from "../../adapters/redis/tcp/transport.ts";
-import { ids, put, take } from "../../conformance/steps.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { freePort } from "../support/kept_server.ts";

@@ -1,6 +1,17 @@
 /** Tests lookups by id in queues that are long enough to get an index. */
 import { expect, test } from "bun:test";
-import { ACK, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
+import {
+  ACK,
+  DEAD,
+  ids,
+  idsOf,
+  job,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, NewJob } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";

@@ -1,7 +1,7 @@
 /** Tests the work with single jobs where it is hard: long queues, moving jobs, large texts and refusals. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ACK, ids, idsOf, job, put, RETRY, settle, take } from "../../adapters/conformance/steps.ts";
 import { RedisBroker } from "../../adapters/redis/mod.ts";
-import { ACK, ids, idsOf, job, put, RETRY, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, FollowUp, JobState, Verdict } from "../../src/broker.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { answering, HttpProxy, passing } from "../support/http_proxy.ts";

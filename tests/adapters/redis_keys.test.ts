@@ -15,7 +15,7 @@ import {
   RETRY,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Delivery, NewJob, QueueRules } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";

@@ -1,6 +1,17 @@
 /** Tests managing a queue with large numbers or unusual arguments. */
 import { expect, test } from "bun:test";
-import { ACK, DEAD, drain, ids, idsOf, job, leaseId, put, settle, take } from "../../conformance/steps.ts";
+import {
+  ACK,
+  DEAD,
+  drain,
+  ids,
+  idsOf,
+  job,
+  leaseId,
+  put,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, JobState } from "../../src/broker.ts";
 import { QueueAbsentError } from "../../src/errors.ts";
 import { passRedisTime } from "../support/redis_clock.ts";

@@ -14,7 +14,7 @@ import {
   RETRY,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { isJobId } from "../../src/broker.ts";

@@ -5,6 +5,7 @@
  */
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { bytes, job } from "../../adapters/conformance/steps.ts";
 import {
   evictionBaseline,
   evictionProblem,
@@ -15,7 +16,6 @@ import { splitIntoParts } from "../../adapters/redis/enqueue_parts.ts";
 import { resolveRedisOptions } from "../../adapters/redis/options.ts";
 import { fromEscaped, newRecord, readRecord } from "../../adapters/redis/record.ts";
 import { planSettlements, tokensOf } from "../../adapters/redis/settlements.ts";
-import { bytes, job } from "../../conformance/steps.ts";
 import type { Delivery, NewJob, Priority, Settlement, Verdict } from "../../src/broker.ts";
 import { fromBase64, toBase64 } from "../../src/util/base64.ts";
 

@@ -4,9 +4,19 @@
  */
 
 import { describe, expect, test } from "bun:test";
-import { group } from "../../conformance/group_steps.ts";
-import { invoke, ref, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, DEAD, job, leaseId, put, RELEASE, RETRY, settle, take } from "../../conformance/steps.ts";
+import { group } from "../../adapters/conformance/group_steps.ts";
+import { invoke, ref, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import {
+  ACK,
+  DEAD,
+  job,
+  leaseId,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, FollowUp, NewJob, QueueRules, Settlement } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/port/groups.ts";
 import { passRedisTime } from "../support/redis_clock.ts";

@@ -1,7 +1,18 @@
 /** Tests requests: their number, failures, lost responses, and error messages. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import {
+  ACK,
+  bytes,
+  drain,
+  ids,
+  idsOf,
+  job,
+  leaseId,
+  put,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import { RedisBroker } from "../../adapters/redis/mod.ts";
-import { ACK, bytes, drain, ids, idsOf, job, leaseId, put, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, ExchangeRequest } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { answering, HttpProxy, passing } from "../support/http_proxy.ts";

@@ -3,9 +3,9 @@
  * so no job is moved halfway.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ACK, drain, ids, job, leaseId, settle, take } from "../../adapters/conformance/steps.ts";
 import { RedisBroker } from "../../adapters/redis/mod.ts";
 import * as SCRIPTS from "../../adapters/redis/scripts/mod.ts";
-import { ACK, drain, ids, job, leaseId, settle, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { type Gateway, startGateway } from "../../tools/gateway/gateway.ts";

@@ -1,7 +1,7 @@
 /** Tests signals and children where Redis has ways of its own: long queues, shared ids and left messages. */
 import { beforeEach, expect, test } from "bun:test";
-import { invoke, ref, signalsOf, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, DEAD, ids, job, put, RELEASE, settle, take } from "../../conformance/steps.ts";
+import { invoke, ref, signalsOf, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, DEAD, ids, job, put, RELEASE, settle, take } from "../../adapters/conformance/steps.ts";
 import { type BrokerQueue, GONE, type JobRef, type NewJob, type QueueRules } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";

@@ -1,7 +1,18 @@
 /** Tests queues that take their jobs from a list which other programs fill. */
 import { expect, test } from "bun:test";
+import {
+  ACK,
+  bytes,
+  drain,
+  ids,
+  idsOf,
+  job,
+  leaseId,
+  put,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import type { RedisSource } from "../../adapters/redis/mod.ts";
-import { ACK, bytes, drain, ids, idsOf, job, leaseId, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, startWorker } from "../../src/mod.ts";

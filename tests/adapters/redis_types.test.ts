@@ -3,7 +3,6 @@
  * no job is lost or duplicated.
  */
 import { describe, expect, test } from "bun:test";
-import { KEY_NAMES } from "../../adapters/redis/scripts/head.ts";
 import {
   ACK,
   bytes,
@@ -15,7 +14,8 @@ import {
   RETRY,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
+import { KEY_NAMES } from "../../adapters/redis/scripts/head.ts";
 import type { BrokerQueue, Delivery, JobState, NewJob, Verdict } from "../../src/broker.ts";
 import { BrokerError } from "../../src/errors.ts";
 import { redisForFile } from "../support/redis_fixture.ts";

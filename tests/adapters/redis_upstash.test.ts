@@ -1,6 +1,17 @@
 /** Tests Upstash's quotas and its Lua interpreter, against a model of them in front of a real Redis. */
 import { describe, expect, test } from "bun:test";
-import { ACK, bytes, DEAD, ids, idsOf, job, put, RETRY, settle, take } from "../../conformance/steps.ts";
+import {
+  ACK,
+  bytes,
+  DEAD,
+  ids,
+  idsOf,
+  job,
+  put,
+  RETRY,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, QueueRules } from "../../src/broker.ts";
 import { passRedisTime } from "../support/redis_clock.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";

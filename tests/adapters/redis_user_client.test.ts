@@ -5,8 +5,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { Redis } from "@upstash/redis";
 import { Redis as CloudflareRedis } from "@upstash/redis/cloudflare";
+import { ACK, drain, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { RedisBroker, type UpstashRedis } from "../../adapters/redis/mod.ts";
-import { ACK, drain, ids, job, put, settle, take } from "../../conformance/steps.ts";
 import { answering, HttpProxy, passing } from "../support/http_proxy.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 

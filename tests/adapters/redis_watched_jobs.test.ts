@@ -1,7 +1,7 @@
 /** Redis reports the changes of watched jobs, and of no others. */
 import { expect, test } from "bun:test";
+import { ACK, idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
-import { ACK, idsOf, put, settle, take } from "../../conformance/steps.ts";
 import type { Watch } from "../../src/broker.ts";
 import { BrokerError } from "../../src/errors.ts";
 import { testNotifiedWaits } from "../support/notified.ts";

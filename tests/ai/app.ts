@@ -5,8 +5,8 @@
  */
 import { z } from "zod";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { type ChatOptions, chat, chatResponse } from "../../ai/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { type ChatOptions, chat, chatResponse } from "../../src/integrations/ai/mod.ts";
 import { call, type Script, scripted } from "./model.ts";
 import { openChat } from "./page.ts";
 

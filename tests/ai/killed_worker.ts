@@ -6,8 +6,8 @@
 import { appendFileSync, existsSync, writeFileSync } from "node:fs";
 import { tool } from "ai";
 import { z } from "zod";
-import { chat } from "../../ai/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { chat } from "../../src/integrations/ai/mod.ts";
 import { call, scripted } from "./model.ts";
 
 async function mayDie(turn: number, place: number): Promise<void> {

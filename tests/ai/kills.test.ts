@@ -4,8 +4,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isToolUIPart } from "ai";
-import { chatResponse } from "../../ai/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { chatResponse } from "../../src/integrations/ai/mod.ts";
 import { lineOf, openChat } from "./page.ts";
 
 const TURNS = Array.from({ length: 500 }, (_, turn) => String(turn));

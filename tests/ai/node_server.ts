@@ -3,9 +3,10 @@
  *
  * @module
  */
-import { chatResponse } from "../../ai/mod.ts";
+
 import { createJobs, type HandledQueue } from "../../runtimes/app/mod.ts";
 import { serveHttp } from "../../runtimes/node/mod.ts";
+import { chatResponse } from "../../src/integrations/ai/mod.ts";
 
 export async function serve(chats: HandledQueue): Promise<void> {
   const jobs = createJobs({ queues: [chats], log: () => {} });

@@ -5,7 +5,7 @@
  */
 import { Chat } from "@ai-sdk/react";
 import { getToolName, isToolUIPart, type UIMessage } from "ai";
-import { createChat } from "../../ai/client.ts";
+import { createChat } from "../../src/integrations/ai/client.ts";
 import { until } from "../support/until.ts";
 
 export function lineOf({ role, parts }: UIMessage): string {

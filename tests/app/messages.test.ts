@@ -1,8 +1,8 @@
 /** What the commands say about an app and its jobs. */
 import { expect, test } from "bun:test";
-import { readable } from "../../cli/commands/drain.ts";
-import { rowsOf } from "../../cli/commands/job.ts";
 import { queue } from "../../runtimes/app/mod.ts";
+import { readable } from "../../runtimes/cli/commands/drain.ts";
+import { rowsOf } from "../../runtimes/cli/commands/job.ts";
 import { eddy } from "../cli/process.ts";
 import { scratchJobs } from "./scratch.ts";
 

@@ -8,7 +8,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { AMQPClient } from "@cloudamqp/amqp-client";
-import { job, put } from "../../conformance/steps.ts";
+import { job, put } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { Producer, queue } from "../../src/mod.ts";
 import { ids, readLedger, untilLedger } from "../support/ledger.ts";

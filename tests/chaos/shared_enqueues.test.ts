@@ -2,9 +2,9 @@
 /** Sixteen callers enqueue while replies are lost and the server is killed. */
 import { expect, test } from "bun:test";
 import postgres from "postgres";
+import { drain } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
-import { drain } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { type Broker, BrokerError, type NewJob, Producer, queue } from "../../src/mod.ts";
 import { startPostgres } from "../support/postgres_server.ts";

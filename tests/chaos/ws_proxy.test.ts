@@ -4,8 +4,8 @@
  * loop recovers on its own, its messages are clear and contain no secrets, and no verdict is applied twice.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { idsOf, leaseId, put, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { idsOf, leaseId, put, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import {
   BrokerError,

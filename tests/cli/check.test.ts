@@ -2,7 +2,7 @@
 import { Database } from "bun:sqlite";
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { Workerd } from "../support/workerd.ts";
 import { eddy, IMPORT_EDDY, scratch } from "./process.ts";
 

@@ -1,11 +1,11 @@
 /** Tests `eddy groups`, and how `eddy move` takes groups along. */
 import { afterEach, expect, test } from "bun:test";
+import { counted, finish, group, outcomeOf } from "../../adapters/conformance/group_steps.ts";
+import { DEAD, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { counted, finish, group, outcomeOf } from "../../conformance/group_steps.ts";
-import { DEAD, put, settle, take } from "../../conformance/steps.ts";
 import { MEMBER_HEADER } from "../../src/broker.ts";
-import { ackOfMember } from "../../src/groups/nesting.ts";
+import { ackOfMember } from "../../src/job/groups/nesting.ts";
 import { eddy, scratch } from "./process.ts";
 
 const brokers: SqliteBroker[] = [];

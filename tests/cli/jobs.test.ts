@@ -2,8 +2,8 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import * as v from "valibot";
-import { rowsOf } from "../../cli/commands/job.ts";
-import { DURATION, shownDuration } from "../../cli/duration.ts";
+import { rowsOf } from "../../runtimes/cli/commands/job.ts";
+import { DURATION, shownDuration } from "../../runtimes/cli/duration.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { eddy, scratch } from "./process.ts";
 

@@ -1,8 +1,8 @@
 /** Tests how a run's journal is drawn. */
 import { expect, test } from "bun:test";
-import { measuredDuration } from "../../cli/duration.ts";
-import { journalLines } from "../../cli/journal.ts";
-import type { CallDetails, RunDetails } from "../../src/journal/details.ts";
+import { measuredDuration } from "../../runtimes/cli/duration.ts";
+import { journalLines } from "../../runtimes/cli/journal.ts";
+import type { CallDetails, RunDetails } from "../../src/workflow/journal/details.ts";
 
 const DAY = 86_400_000;
 const lines = (run: Omit<RunDetails, "status">, now = 0) => journalLines({ status: "running", ...run }, now);

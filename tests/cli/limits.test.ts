@@ -1,14 +1,14 @@
 /** Tests what the commands show of limits, keys and pauses, and the flags for them. */
 import { describe, expect, test } from "bun:test";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { exitCode, readable } from "../../cli/commands/drain.ts";
-import { rowsOf } from "../../cli/commands/job.ts";
-import { notesOf } from "../../cli/commands/stats.ts";
-import { exactDuration } from "../../cli/duration.ts";
-import { peekAt } from "../../cli/peeking.ts";
-import type { AtQueue } from "../../cli/queue_command.ts";
-import { managedQueue } from "../../cli/store/broker_store.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { exitCode, readable } from "../../runtimes/cli/commands/drain.ts";
+import { rowsOf } from "../../runtimes/cli/commands/job.ts";
+import { notesOf } from "../../runtimes/cli/commands/stats.ts";
+import { exactDuration } from "../../runtimes/cli/duration.ts";
+import { peekAt } from "../../runtimes/cli/peeking.ts";
+import type { AtQueue } from "../../runtimes/cli/queue_command.ts";
+import { managedQueue } from "../../runtimes/cli/store/broker_store.ts";
 import { defineWorker, drain, Producer, queue } from "../../src/mod.ts";
 import { platform } from "../http/fixture.ts";
 import { eddy, scratch } from "./process.ts";

@@ -1,9 +1,9 @@
 // needs: redis, nats, postgres
 /** Tests `eddy move` between real brokers. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { DEAD, ids, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { DEAD, ids, job, put, settle, take } from "../../conformance/steps.ts";
 import type { Broker, BrokerQueue, NewJob, PeekedJob } from "../../src/broker.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type NatsServer, startNats } from "../support/nats_server.ts";

@@ -2,12 +2,12 @@
 /** Tests how `eddy move` takes waiting jobs, parents and children from one kind of store to another. */
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { finish, group } from "../../adapters/conformance/group_steps.ts";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { DEAD, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { finish, group } from "../../conformance/group_steps.ts";
-import { waitFor } from "../../conformance/signal_steps.ts";
-import { DEAD, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { type Broker, GONE, PARENT_HEADER } from "../../src/broker.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";

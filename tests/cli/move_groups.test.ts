@@ -1,10 +1,10 @@
 // needs: redis, postgres
 /** Tests how `eddy move` takes groups from one kind of store to another. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { counted, finish, group, outcomeOf } from "../../adapters/conformance/group_steps.ts";
+import { DEAD, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { counted, finish, group, outcomeOf } from "../../conformance/group_steps.ts";
-import { DEAD, put, settle, take } from "../../conformance/steps.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { eddy, scratch } from "./process.ts";

@@ -5,10 +5,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { BrokerQueue, NewJob } from "../../src/broker.ts";
-import { readSaved } from "../../src/define/saved.ts";
 import { createApp } from "../../src/http/mod.ts";
+import { readSaved } from "../../src/job/saved.ts";
+import { readStream } from "../../src/job/streams/reading.ts";
 import { drain, Producer } from "../../src/mod.ts";
-import { readStream } from "../../src/streams/reading.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
 import { until } from "../support/until.ts";
 import { Workerd } from "../support/workerd.ts";

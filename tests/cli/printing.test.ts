@@ -3,8 +3,8 @@ import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { printable, shownMoment } from "../../cli/printable.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
+import { printable, shownMoment } from "../../runtimes/cli/printable.ts";
 import { Producer, queue } from "../../src/mod.ts";
 import { eddy, scratch } from "./process.ts";
 

@@ -1,10 +1,10 @@
 /** Tests what long commands show on a terminal. */
 import { expect, test } from "bun:test";
 import { join, resolve } from "node:path";
+import { ids, put, take } from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import type { Io } from "../../cli/io.ts";
-import { bar, progressBar, showingProgress, steadyProgress } from "../../cli/progress.ts";
-import { ids, put, take } from "../../conformance/steps.ts";
+import type { Io } from "../../runtimes/cli/io.ts";
+import { bar, progressBar, showingProgress, steadyProgress } from "../../runtimes/cli/progress.ts";
 import { SimulatedPlatform } from "../../runtimes/simulated.ts";
 import { eddy, scratch, startOnTerminal } from "./process.ts";
 

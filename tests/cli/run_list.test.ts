@@ -1,9 +1,9 @@
 /** Finds runs and acts on them with `runs`, through a broker and through the API. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { confirmingWords } from "../../cli/commands/runs.ts";
-import { shellWord } from "../../cli/printable.ts";
-import { readFilter } from "../../cli/runs/filter.ts";
-import type { ListedRun } from "../../src/run_list/types.ts";
+import { confirmingWords } from "../../runtimes/cli/commands/runs.ts";
+import { shellWord } from "../../runtimes/cli/printable.ts";
+import { readFilter } from "../../runtimes/cli/runs/filter.ts";
+import type { ListedRun } from "../../src/job/list/types.ts";
 import { eddy, IMPORT_EDDY, RunningCommand, START, scratch, startEddy } from "./process.ts";
 
 const WORKER = `${IMPORT_EDDY}

@@ -1,8 +1,8 @@
 /** Tests `top`: its picture, its order, and the command on each runtime, also in a real terminal. */
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
-import { picture, type View } from "../../cli/top/picture.ts";
-import { RecentReadings } from "../../cli/top/recent.ts";
+import { picture, type View } from "../../runtimes/cli/top/picture.ts";
+import { RecentReadings } from "../../runtimes/cli/top/recent.ts";
 import type { QueueReport } from "../../src/http/queues.ts";
 import type { QueueStats } from "../../src/worker/events.ts";
 import { DENO } from "../runtimes/deno/process.ts";

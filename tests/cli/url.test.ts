@@ -1,7 +1,7 @@
 /** Runs the same commands with `--url` against a worker's process and a Worker in workerd. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { Workerd } from "../support/workerd.ts";
 import { eddy, scratch, startEddy } from "./process.ts";
 

@@ -52,7 +52,7 @@ describe("help", () => {
     async (command) => {
       const { code, out, err } = await eddy([command, "x", "--help"]);
       expect([code, err]).toEqual([0, ""]);
-      const module = (await import(join(ROOT, `cli/commands/${command.replace("-", "_")}.ts`))) as {
+      const module = (await import(join(ROOT, `runtimes/cli/commands/${command.replace("-", "_")}.ts`))) as {
         default: { flags: Record<string, { kind: string; default?: unknown }> };
       };
       for (const [name, flag] of Object.entries(module.default.flags)) {

@@ -1,8 +1,8 @@
 /** Tests the check of what an adapter declares, with a memory broker that declares too much. */
 import { expect, test } from "bun:test";
+import { cases, checkDeclared } from "../../adapters/conformance/mod.ts";
 import type { BrokerQueue } from "../../adapters/kit/mod.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { cases, checkDeclared } from "../../conformance/mod.ts";
 import { memoryHarness } from "./harnesses.ts";
 
 test("a capability whose method is missing is named", () => {

@@ -8,9 +8,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { EngineUnderTest, Harness } from "../../adapters/conformance/case.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { SqliteBroker, type SqlSource } from "../../adapters/sqlite/mod.ts";
-import type { EngineUnderTest, Harness } from "../../conformance/case.ts";
 import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */

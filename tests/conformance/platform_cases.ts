@@ -5,7 +5,7 @@
  * @module
  */
 
-import { rejects, same, that } from "../../conformance/assert.ts";
+import { rejects, same, that } from "../../adapters/conformance/assert.ts";
 import { isJobId } from "../../src/broker.ts";
 import type { Platform } from "../../src/platform.ts";
 

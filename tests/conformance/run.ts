@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { cases, type Harness, registerCases } from "../../conformance/mod.ts";
+import { cases, type Harness, registerCases } from "../../adapters/conformance/mod.ts";
 
 /**
  * Registers the cases for an adapter, and checks that there are exactly `expected`, so that a missing

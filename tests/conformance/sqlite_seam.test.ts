@@ -5,6 +5,7 @@
  */
 
 import { Database } from "bun:sqlite";
+import type { Harness } from "../../adapters/conformance/case.ts";
 import {
   type SqlDriver,
   SqliteBroker,
@@ -12,7 +13,6 @@ import {
   type SqlSource,
   type SqlValue,
 } from "../../adapters/sqlite/mod.ts";
-import type { Harness } from "../../conformance/case.ts";
 import { EXPECTED } from "./harnesses.ts";
 import { conformance } from "./run.ts";
 

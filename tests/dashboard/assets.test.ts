@@ -1,6 +1,6 @@
 /** The files of the dashboard: few bytes, nothing from elsewhere, and the licences of bundled packages. */
 import { expect, test } from "bun:test";
-import { dashboard } from "../../dashboard/mod.ts";
+import { dashboard } from "../../src/http/dashboard/mod.ts";
 
 const get = (path: string) => dashboard.request(`http://127.0.0.1${path}`);
 

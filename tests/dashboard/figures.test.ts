@@ -1,6 +1,6 @@
 /** The figures and texts that the dashboard shows. */
 import { describe, expect, test } from "bun:test";
-import type { History, Queue, QueueHistory } from "../../dashboard/page/api.ts";
+import type { History, Queue, QueueHistory } from "../../src/http/dashboard/page/api.ts";
 import {
   addSample,
   boardOf,
@@ -10,10 +10,17 @@ import {
   requestsPerJob,
   type Sample,
   summed,
-} from "../../dashboard/page/board.ts";
-import { timesShown, valuesLabelled } from "../../dashboard/page/chart_axes.ts";
-import { causeOf, clock, duration, firstLine, isoTime, visible } from "../../dashboard/page/format.ts";
-import { type Description, pathWith, typeText } from "../../dashboard/page/openapi.ts";
+} from "../../src/http/dashboard/page/board.ts";
+import { timesShown, valuesLabelled } from "../../src/http/dashboard/page/chart_axes.ts";
+import {
+  causeOf,
+  clock,
+  duration,
+  firstLine,
+  isoTime,
+  visible,
+} from "../../src/http/dashboard/page/format.ts";
+import { type Description, pathWith, typeText } from "../../src/http/dashboard/page/openapi.ts";
 
 function queueWith(stats: object, sizes: object = {}): Queue {
   const counters = { acked: 0, retried: 0, dead: 0, claims: 0, renewals: 0, ...stats };

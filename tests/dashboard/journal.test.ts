@@ -1,9 +1,9 @@
 /** The rows, labels and stacks of a run's page. */
 import { expect, test } from "bun:test";
-import { failingCall, marksOf, rowsOf } from "../../dashboard/page/journal_rows.ts";
-import { foldStack } from "../../dashboard/page/stack.ts";
-import type { CallDetails } from "../../src/journal/details.ts";
+import { failingCall, marksOf, rowsOf } from "../../src/http/dashboard/page/journal_rows.ts";
+import { foldStack } from "../../src/http/dashboard/page/stack.ts";
 import { timeAxis } from "../../src/util/time_axis.ts";
+import type { CallDetails } from "../../src/workflow/journal/details.ts";
 
 const DAY = 86_400_000;
 const step = (name: string, more: Partial<CallDetails>): CallDetails => ({

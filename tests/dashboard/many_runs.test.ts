@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import type { Browser } from "puppeteer-core";
+import type { RunPage } from "../../src/job/list/types.ts";
 import { defineWorker } from "../../src/mod.ts";
-import type { RunPage } from "../../src/run_list/types.ts";
 import { openPage, startBrowser } from "../support/browser.ts";
 import { eventually } from "../support/eventually.ts";
 import { startPostgres } from "../support/postgres_server.ts";

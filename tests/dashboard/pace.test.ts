@@ -1,6 +1,6 @@
 /** Tests how often an unattended dashboard polls. */
 import { expect, test } from "bun:test";
-import { pauseMs } from "../../dashboard/page/pace.ts";
+import { pauseMs } from "../../src/http/dashboard/page/pace.ts";
 
 function pollsInADay(isWall: boolean) {
   let polls = 0;

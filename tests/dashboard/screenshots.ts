@@ -1,7 +1,7 @@
 /**
  * Takes the pictures of the docs, from a real worker whose clock is moved.
  *
- * Usage: `bun run dashboard/build.ts && bun tests/dashboard/screenshots.ts [folder]`. With a folder, it takes
+ * Usage: `bun run tools/dashboard/build.ts && bun tests/dashboard/screenshots.ts [folder]`. With a folder, it takes
  * every page in both themes and at phone width instead.
  *
  * @module

@@ -5,8 +5,8 @@
  */
 import { Hono } from "hono";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { dashboard } from "../../dashboard/mod.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import { dashboard } from "../../src/http/dashboard/mod.ts";
 import { createApp } from "../../src/http/mod.ts";
 import { type Broker, Producer, startWorker, type WorkerDefinition } from "../../src/mod.ts";
 import { READ_TOKEN, TOKEN } from "./tokens.ts";

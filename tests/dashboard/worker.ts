@@ -3,13 +3,14 @@
  *
  * @module
  */
-import { dashboard } from "../../dashboard/mod.ts";
+
 import {
   createWorkersHandler,
   DurableObjectBroker,
   type ObjectNamespace,
   queueObject,
 } from "../../runtimes/workers/mod.ts";
+import { dashboard } from "../../src/http/dashboard/mod.ts";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { orders } from "./shop.ts";
 import { TOKEN } from "./tokens.ts";

@@ -1,7 +1,7 @@
 /** Each check notices its fault, in a broker that was given that fault. */
 import { expect, test } from "bun:test";
+import { take } from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { take } from "../../conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { scratchName } from "../../src/diagnostics.ts";
 import { checksWith, examine, expectProblems, platform, queueWithJobs } from "./examine.ts";

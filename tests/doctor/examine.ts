@@ -1,10 +1,10 @@
 /** Helpers for the doctor's tests. */
 import { expect } from "bun:test";
-import { put, take } from "../../conformance/steps.ts";
+import { put, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import type { Broker } from "../../src/broker.ts";
 import { type Finding, scratchName } from "../../src/diagnostics.ts";
-import { type DoctorOptions, doctor } from "../../src/doctor/doctor.ts";
+import { type DoctorOptions, doctor } from "../../src/producer/doctor/doctor.ts";
 import { eddy } from "../cli/process.ts";
 
 export const platform = bunPlatform();

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { job, put } from "../../conformance/steps.ts";
+import { job, put } from "../../adapters/conformance/steps.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
 import {
   checksWith,

@@ -3,7 +3,7 @@ import { describe, expect, setSystemTime, test } from "bun:test";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { registerCases } from "../../conformance/mod.ts";
+import { registerCases } from "../../adapters/conformance/mod.ts";
 import { JsonFile, JsonFileBroker } from "../../examples/json_file_broker.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { BrokerError, defineWorker, drain, Producer, queue } from "../../src/mod.ts";

@@ -1,6 +1,7 @@
 /** Groups whose queues are in different databases, with messages that arrive in any order of routes. */
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { group } from "../../adapters/conformance/group_steps.ts";
 import {
   applyMessages,
   type GroupMessage,
@@ -9,9 +10,8 @@ import {
   messagesOf,
   messagesOfNew,
 } from "../../adapters/kit/groups.ts";
-import { group } from "../../conformance/group_steps.ts";
 import { type FollowUp, MEMBER_HEADER } from "../../src/broker.ts";
-import { ackOfMember } from "../../src/groups/nesting.ts";
+import { ackOfMember } from "../../src/job/groups/nesting.ts";
 
 test("the outermost job comes once and last, and no record remains", () => {
   fc.assert(

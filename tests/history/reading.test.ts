@@ -1,10 +1,10 @@
 /** Tests how the HTTP API, the metrics and `top` show the history in the store. */
 
 import { expect, test } from "bun:test";
-import { picture } from "../../cli/top/picture.ts";
-import { readBroker } from "../../cli/top/readings.ts";
-import { RecentReadings } from "../../cli/top/recent.ts";
-import { boardOf, concernsOf } from "../../dashboard/page/board.ts";
+import { picture } from "../../runtimes/cli/top/picture.ts";
+import { readBroker } from "../../runtimes/cli/top/readings.ts";
+import { RecentReadings } from "../../runtimes/cli/top/recent.ts";
+import { boardOf, concernsOf } from "../../src/http/dashboard/page/board.ts";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { ask, openApp, post } from "../http/fixture.ts";
 import { HistoryWorld, MINUTE } from "./fixture.ts";

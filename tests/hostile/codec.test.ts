@@ -5,6 +5,7 @@
 import "../support/nats_library.ts";
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { bytes, job } from "../../adapters/conformance/steps.ts";
 import {
   asciiJson,
   decodeHeaders,
@@ -18,7 +19,6 @@ import { parseLater } from "../../adapters/nats/names.ts";
 import { harmless } from "../../adapters/redis/errors.ts";
 import { readPeeked } from "../../adapters/redis/peek.ts";
 import { newRecord, readRecord } from "../../adapters/redis/record.ts";
-import { bytes, job } from "../../conformance/steps.ts";
 import { isHeaderValue, isJobId, type JobState } from "../../src/broker.ts";
 import { type Codec, decodeBody, encodeBody } from "../../src/define/body.ts";
 import { BODY, body, expectClean, expectNoCanary, text, tried } from "./hostile.ts";

@@ -6,6 +6,7 @@
 import "../support/nats_library.ts";
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { claim, counts, job, put, settle } from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
 import {
@@ -17,7 +18,6 @@ import {
   returnedTail,
 } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
-import { claim, counts, job, put, settle } from "../../conformance/steps.ts";
 import { DurableObjectBroker } from "../../runtimes/workers/object_broker.ts";
 import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
 import { queue } from "../../src/mod.ts";

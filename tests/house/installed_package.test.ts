@@ -286,7 +286,7 @@ test("eddy demo plays with the package's own worker", async () => {
 });
 
 test("create-eddy does the same as eddy init", async () => {
-  await cp(join(ROOT, "create-eddy"), join(folder, "node_modules/create-eddy"), { recursive: true });
+  await cp(join(ROOT, "tools/create-eddy"), join(folder, "node_modules/create-eddy"), { recursive: true });
   const output = await succeeds("node node_modules/create-eddy/index.js created", folder);
   expect(output).toContain("cd created && npm install && npm run hello");
   // Without the development tools, which are large.

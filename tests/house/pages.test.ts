@@ -93,7 +93,9 @@ describe("links", () => {
 test("source files that are named exist", async () => {
   const named = pages.flatMap(({ path, text }) =>
     [
-      ...text.matchAll(/`((?:src|adapters|runtimes|examples|tests|worker|drain|enqueue|define)\/[\w/.]+)`/g),
+      ...text.matchAll(
+        /`((?:src|adapters|runtimes|examples|tests|worker|job|workflow|producer|define)\/[\w/.]+)`/g,
+      ),
     ].map(([, file = ""]) => ({ path, file })),
   );
   expect(named.length).toBeGreaterThan(10);

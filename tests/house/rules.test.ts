@@ -7,18 +7,17 @@ import { readdirSync, readFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dir, "../..");
-const ROOMS = [
-  "src",
-  "adapters",
-  "conformance",
-  "runtimes",
-  "ai",
-  "cli",
-  "tools",
-  "dashboard",
-  "examples",
-  "tests",
-] as const;
+const FOLDERS = ["src", "adapters", "runtimes", "tools", "examples", "tests"];
+/** The parts that have rules of their own. The rest of `src` is the core. */
+const PARTS = {
+  conformance: "adapters/conformance/",
+  cli: "runtimes/cli/",
+  dashboard: "src/http/dashboard/",
+  clients: "src/http/clients/",
+  ai: "src/integrations/ai/",
+  telemetry: "src/integrations/telemetry/",
+};
+const ROOMS = [...FOLDERS, ...Object.keys(PARTS)];
 
 function filesBelow(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" })
@@ -64,13 +63,15 @@ function codeOf(text: string): string {
     .replace(/\/\/.*$/gm, " ");
 }
 
-const sources: Source[] = ROOMS.flatMap(filesBelow).map((path) => {
+const sources: Source[] = FOLDERS.flatMap(filesBelow).map((path) => {
   const text = readFileSync(join(ROOT, path), "utf8");
   return { path, text, code: codeOf(text), imports: importsOf(path, text) };
 });
 
 function room(path: string): string {
-  return path.split("/")[0] as string;
+  return (
+    Object.entries(PARTS).find(([, folder]) => path.startsWith(folder))?.[0] ?? (path.split("/")[0] as string)
+  );
 }
 
 /** Returns the target of an import: a path in this project, or a package's name. */
@@ -121,7 +122,7 @@ describe("imports", () => {
 
   test("of src are src itself, hono, valibot and devalue", () => {
     const allowed = ({ path }: Source, to: string) =>
-      to.startsWith("src/") ||
+      room(to) === "src" ||
       /^(hono|valibot|devalue)(\/|$)/.test(to) ||
       (to === "croner" && path === "src/schedules/times.ts");
     expect(wrongImports(allowed, "src")).toEqual([]);
@@ -135,7 +136,7 @@ describe("imports", () => {
       for (const one of source.imports) reached(target(source, one), seen);
       return seen;
     };
-    const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/workers/mod.ts", "cli/main.ts"];
+    const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/workers/mod.ts", "runtimes/cli/main.ts"];
     for (const entry of entries)
       expect([...reached(entry, new Set())]).not.toContain("src/schedules/times.ts");
     expect([...reached("src/schedules/mod.ts", new Set())]).toContain("src/schedules/times.ts");
@@ -144,7 +145,7 @@ describe("imports", () => {
   test("of an adapter are src, its own folder, shared files of the adapters, and its own client", () => {
     const allowed = (source: Source, to: string) => {
       const own = source.path.split("/")[1] as string;
-      if (to.startsWith("src/")) return true;
+      if (room(to) === "src") return true;
       // The rest of the Redis adapter also runs on Workers.
       if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
         return source.path.startsWith("adapters/redis/tcp/");
@@ -158,19 +159,22 @@ describe("imports", () => {
   });
 
   test("of the conformance cases are src and each other, and no test runner", () => {
-    expect(wrongImports((_, to) => /^(src|conformance)\//.test(to), "conformance")).toEqual([]);
+    expect(wrongImports((_, to) => ["src", "conformance"].includes(room(to)), "conformance")).toEqual([]);
   });
 
   test("of library code are never the command line or the tools", () => {
     const isLauncher = ({ path }: Source) => /^runtimes\/\w+\/main\.ts$/.test(path);
-    const allowed = (source: Source, to: string) => isLauncher(source) || !/^(cli|tools)\//.test(to);
-    expect(["runtimes", "dashboard"].flatMap((one) => wrongImports(allowed, one))).toEqual([]);
+    const allowed = (source: Source, to: string) =>
+      isLauncher(source) || !["cli", "tools"].includes(room(to));
+    expect(
+      ["runtimes", "dashboard", "clients", "ai", "telemetry"].flatMap((one) => wrongImports(allowed, one)),
+    ).toEqual([]);
   });
 
   test("of the AI SDK are in eddy/ai only, and its client has no code of the server", () => {
     const others = ROOMS.filter((one) => one !== "ai" && one !== "tests");
-    expect(others.flatMap((one) => wrongImports((_, to) => !/^ai(\/|$)/.test(to), one))).toEqual([]);
-    const client = /^(ai|ai\/(client|transcript|protocol)\.ts|runtimes\/stream\.ts|src\/streams\/parts\.ts)$/;
+    expect(others.flatMap((one) => wrongImports((_, to) => room(to) !== "ai", one))).toEqual([]);
+    const client = /^ai$|\/(ai\/(client|transcript|protocol)|clients\/stream|streams\/parts)\.ts$/;
     expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 
@@ -199,7 +203,7 @@ describe("imports", () => {
       const folders = source.imports.map((one) => folderOf(target(source, one)));
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
-    expect(imports.get("src/drain")).toContain("src/worker");
+    expect(imports.get("src/worker")).toContain("src/job");
     expect(circlesIn(imports)).toEqual([]);
   });
 

@@ -2,8 +2,8 @@
 import { expect, test } from "bun:test";
 import { globSync, readdirSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { VERSION } from "../../cli/version.ts";
 import manifest from "../../package.json" with { type: "json" };
+import { VERSION } from "../../runtimes/cli/version.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
@@ -15,9 +15,9 @@ const [next, ...releases] = [...read("CHANGELOG.md").matchAll(/^## (\S+) \((\w+)
 test.each([
   ["the command line", VERSION],
   ["deno.json", json("deno.json").version],
-  ["create-eddy", json("create-eddy/package.json").version],
+  ["create-eddy", json("tools/create-eddy/package.json").version],
   ["the lock file", json("package-lock.json").version],
-  ["the OpenAPI document", json("dashboard/openapi.json").info.version],
+  ["the OpenAPI document", json("src/http/dashboard/openapi.json").info.version],
 ])("%s has the package's version", (_, version) => {
   expect(version).toBe(manifest.version);
 });

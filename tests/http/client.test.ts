@@ -3,8 +3,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, setSystemTime, spyOn, test } from "bun:test";
 import * as v from "valibot";
 import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { type Client, type ClientError, createClient } from "../../runtimes/client.ts";
 import type { Broker } from "../../src/broker.ts";
+import { type Client, type ClientError, createClient } from "../../src/http/clients/client.ts";
 import { createApp } from "../../src/http/mod.ts";
 import { defineWorker, queue, startWorker } from "../../src/mod.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
@@ -299,7 +299,7 @@ describe("errors", () => {
 });
 
 test("its bundle is small and has nothing of the other modules", async () => {
-  const entry = new URL("../../runtimes/client.ts", import.meta.url).pathname;
+  const entry = new URL("../../src/http/clients/client.ts", import.meta.url).pathname;
   const { outputs } = await Bun.build({ entrypoints: [entry], minify: true });
   const code = await outputs[0]!.text();
   expect(code).not.toMatch(/\bimport\b/);

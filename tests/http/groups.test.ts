@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import * as v from "valibot";
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { jobFor, Producer, queue } from "../../src/mod.ts";
 import { GROUPS } from "../../tools/openapi/responses.ts";
 import { ask, expectRefusal, memoryBroker, openApp, platform, post } from "./fixture.ts";

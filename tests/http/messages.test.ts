@@ -1,7 +1,7 @@
 /** Messages over HTTP and through the client, and how the API shows a run's inbox. */
 import { expect, test } from "bun:test";
 import * as v from "valibot";
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { defineWorker, drain, Producer, queue } from "../../src/mod.ts";
 import { ask, expectRefusal, memoryBroker, openApp, platform, post } from "./fixture.ts";
 

@@ -44,14 +44,16 @@ test("the document is valid OpenAPI 3.1", async () => {
   expect(await new Validator().validate({ ...openApi() })).toEqual({ valid: true });
 });
 
-test("dashboard/openapi.json is up to date. Otherwise run: node tools/openapi/main.ts", () => {
-  const written = JSON.parse(readFileSync(join(ROOT, "dashboard/openapi.json"), "utf8"));
+test("src/http/dashboard/openapi.json is up to date. Otherwise run: node tools/openapi/main.ts", () => {
+  const written = JSON.parse(readFileSync(join(ROOT, "src/http/dashboard/openapi.json"), "utf8"));
   expect(written).toEqual(openApi());
 });
 
 test("every error code in the source is in tools/openapi/errors.ts, with its status", () => {
-  const files = readdirSync(join(ROOT, "src/http")).map((name) => `src/http/${name}`);
-  files.push("runtimes/workers/handler.ts", "cli/commands/worker.ts");
+  const files = readdirSync(join(ROOT, "src/http"))
+    .filter((name) => name.endsWith(".ts"))
+    .map((name) => `src/http/${name}`);
+  files.push("runtimes/workers/handler.ts", "runtimes/cli/commands/worker.ts");
   const source = files.map((file) => readFileSync(join(ROOT, file), "utf8")).join("\n");
   const listed = Object.entries(ERRORS).map(([code, [status]]) => `${status} ${code}`);
   const refused = [...source.matchAll(/new Refusal\(\s*(\d{3}),\s*"([a-z-]+)"/g)].map(

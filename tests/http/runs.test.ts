@@ -1,9 +1,9 @@
 /** Controls runs over HTTP and through the client. */
 import { describe, expect, spyOn, test } from "bun:test";
-import { createClient } from "../../runtimes/client.ts";
-import { readSaved } from "../../src/define/saved.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { createApp } from "../../src/http/mod.ts";
-import { deletePages } from "../../src/journal/pages.ts";
+import { deletePages } from "../../src/job/pages.ts";
+import { readSaved } from "../../src/job/saved.ts";
 import { defineWorker, queue, type Run } from "../../src/mod.ts";
 import { app, fail, type Tools } from "../workflow/app.ts";
 import { ask, expectRefusal, memoryBroker, openApp, post } from "./fixture.ts";

@@ -1,7 +1,7 @@
 /** The routes for streams, and what their tokens allow. */
 import { expect, spyOn, test } from "bun:test";
+import { closeAfter } from "../../src/job/streams/close_after.ts";
 import { queue, streamResponse, streamToken } from "../../src/mod.ts";
-import { closeAfter } from "../../src/streams/close_after.ts";
 import { eventually } from "../support/eventually.ts";
 import { ask, expectRefusal, memoryBroker, openApp, platform, post } from "./fixture.ts";
 

@@ -1,6 +1,6 @@
 /** Follows jobs with unusual ids through the client, the HTTP API, a broker and a handler. */
 import { expect } from "bun:test";
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { type Broker, defineWorker, drain, queue, storedId } from "../../src/mod.ts";
 import { ask, openApp, platform, post } from "../http/fixture.ts";
 

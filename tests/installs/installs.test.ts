@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cp, symlink } from "node:fs/promises";
 import { $ } from "bun";
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../runtimes/cli/version.ts";
 import { scratch } from "../cli/process.ts";
 import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 

@@ -41,7 +41,7 @@ describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
       await Bun.write(folder.file("package.json"), "{}");
       await sh(`npm install ${libraries.join(" ")}`, folder.path);
       const files = "git ls-files --cached --others --exclude-standard";
-      await sh(`${files} | tar c -T - dist dashboard/assets.ts | tar xC '${folder.path}'`, ROOT);
+      await sh(`${files} | tar c -T - dist src/http/dashboard/assets.ts | tar xC '${folder.path}'`, ROOT);
       rmSync(folder.file("node_modules/.bin"), { recursive: true, force: true });
       // Behind a link, the SDK would use the checkout's API.
       const scope = "node_modules/@opentelemetry";

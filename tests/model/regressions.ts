@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { job } from "../../conformance/steps.ts";
+import { job } from "../../adapters/conformance/steps.ts";
 import type { NewJob, QueueRules } from "../../src/broker.ts";
 import type { Step } from "./steps.ts";
 

@@ -9,7 +9,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-forced-end",
     loses: "a process that the worker's code ended counts as failed",
-    file: "cli/end_guard.ts",
+    file: "runtimes/cli/end_guard.ts",
     search: "process.exitCode = FAILED;",
     replace: "",
     tests: ["tests/cli/ended.test.ts"],
@@ -17,7 +17,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-stray-faults",
     loses: "a fault outside of any job ends no other job",
-    file: "cli/stray_faults.ts",
+    file: "runtimes/cli/stray_faults.ts",
     search: "for (const event of EVENTS) process.on(event, report);",
     replace: "",
     tests: ["tests/cli/ended.test.ts"],
@@ -25,7 +25,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-unreadable-faults",
     loses: "a fault outside of any job that throws when it is read ends no job",
-    file: "cli/stack_trace.ts",
+    file: "runtimes/cli/stack_trace.ts",
     search: `  } catch {
     return [];`,
     replace: `  } catch (error) {
@@ -35,7 +35,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-half-a-line",
     loses: "a line that was not read to its end is no job",
-    file: "cli/stop_signal.ts",
+    file: "runtimes/cli/stop_signal.ts",
     search: "const item = await Promise.race([stopped, items.next()]);",
     replace:
       "const item = await Promise.race([stopped.catch(() => ({ done: true }) as const), items.next()]);",
@@ -44,7 +44,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-one-header-a-name",
     loses: "a header that is given twice is not lost",
-    file: "cli/commands/enqueue.ts",
+    file: "runtimes/cli/commands/enqueue.ts",
     search: "if (Object.hasOwn(headers, name)) throw",
     replace: "if (name === undefined) throw",
     tests: ["tests/cli/usage.test.ts"],
@@ -52,7 +52,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-no-empty-flag",
     loses: "a flag whose variable is not set is not taken for a value",
-    file: "cli/flags.ts",
+    file: "runtimes/cli/flags.ts",
     search: 'if (token.value === "") throw',
     replace: 'if (token.value === "\\0") throw',
     tests: ["tests/cli/usage.test.ts"],
@@ -60,7 +60,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-quiet-empty-queue",
     loses: "a queue that runs empty after each job has no line for each",
-    file: "cli/job_totals.ts",
+    file: "runtimes/cli/job_totals.ts",
     search: "if (isTime && isIdle(queue))",
     replace: "if (isIdle(queue))",
     tests: ["tests/cli/logging.test.ts"],
@@ -68,7 +68,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-empty-in-time",
     loses: "the end of the last job is logged with the last verdict, not a lease later",
-    file: "cli/job_totals.ts",
+    file: "runtimes/cli/job_totals.ts",
     search: `    this.#logIfIdle(name, queue);
     this.#timer ??=`,
     replace: "    this.#timer ??=",
@@ -85,7 +85,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-second-signal",
     loses: "a second signal prints how many jobs stay held",
-    file: "cli/end_guard.ts",
+    file: "runtimes/cli/end_guard.ts",
     search: "if (this.#lastWords !== undefined) printNow(this.#lastWords());",
     replace: "",
     tests: ["tests/cli/worker.test.ts"],
@@ -93,7 +93,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-stats-known-queues",
     loses: "a misspelt queue does not show as an empty one",
-    file: "cli/store/with_store.ts",
+    file: "runtimes/cli/store/with_store.ts",
     search: "const worker = known?.definition;",
     replace: "const worker = names.length > 0 ? undefined : known?.definition;",
     tests: ["tests/cli/folder_worker.test.ts"],
@@ -101,7 +101,7 @@ export const COMMANDS: readonly Mutant[] = [
   {
     name: "commands-dead-letters-exit",
     loses: "the exit code of a drain reports new dead letters",
-    file: "cli/commands/drain.ts",
+    file: "runtimes/cli/commands/drain.ts",
     search: "if (dead > 0) return NEW_DEAD_LETTERS;",
     replace: "",
     tests: ["tests/cli/enqueue.test.ts"],

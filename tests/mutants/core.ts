@@ -259,7 +259,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-signal-from-within",
     loses: "nothing starts once a drain's signal was given, by a handler or a listener too",
-    file: "src/drain/drain.ts",
+    file: "src/worker/drain/drain.ts",
     search: "loop.beginStop(graceMs());",
     replace: "",
     tests: ["tests/unit/drain.test.ts"],
@@ -299,7 +299,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "settle-though-late",
     loses: "the result of a handler that computed beyond a drain's end is settled",
-    file: "src/drain/drain.ts",
+    file: "src/worker/drain/drain.ts",
     search: "overAt: budget.overAt + lateMs,",
     replace: "overAt: budget.overAt,",
     tests: ["tests/unit/drain_end.test.ts"],
@@ -440,7 +440,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "due-only-when-empty",
     loses: "a report does not say when a job is due while others are ready",
-    file: "src/drain/report.ts",
+    file: "src/worker/drain/report.ts",
     search: "early === undefined ? Math.min",
     replace: "true ? Math.min",
     tests: ["tests/unit/drain_report.test.ts"],
@@ -449,7 +449,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "first-job-in-time",
     loses: "a drain tries its first job however slow the queue is known to be",
-    file: "src/drain/planning.ts",
+    file: "src/worker/drain/planning.ts",
     search: "return measured === undefined && heldOfQueue === 0 ? 1 : 0;",
     replace: "return 0;",
     tests: ["tests/unit/budget.test.ts", "tests/unit/drain_of_time.test.ts"],
@@ -457,7 +457,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "own-jobs-count",
     loses: "a drain plans with the times of its own jobs, not of earlier ones",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "queue.claimSize.ownAverageMs,\n      requestsPerJob",
     replace: "queue.claimSize.averageMs,\n      requestsPerJob",
     tests: ["tests/unit/drain_of_time.test.ts", "tests/unit/drain_of_requests.test.ts"],
@@ -465,7 +465,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "first-claim-counts-twice",
     loses: "a first claim counts as two requests",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "queue.claimSize.roundTripMs === undefined ? 2 : 1;",
     replace: "queue.claimSize.roundTripMs === undefined ? 1 : 1;",
     tests: ["tests/unit/drain_of_requests.test.ts"],
@@ -473,7 +473,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "hopeless-budget-refused",
     loses: "a budget of requests that is too small for a job is rejected",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "if (this.#limits.maxRequests >= least) return;",
     replace: "if (!Number.isNaN(least)) return;",
     tests: ["tests/unit/drain_of_requests.test.ts"],
@@ -481,7 +481,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-time",
     loses: "a drain keeps time back to settle",
-    file: "src/drain/planning.ts",
+    file: "src/worker/drain/planning.ts",
     search: "ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),",
     replace: "ms: 0 * Math.max(usualMs, slowMs),",
     tests: ["tests/unit/budget.test.ts", "tests/unit/drain_of_time.test.ts"],
@@ -489,7 +489,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-two-round-trips",
     loses: "a drain keeps time back for the request in flight at its end and one more",
-    file: "src/drain/planning.ts",
+    file: "src/worker/drain/planning.ts",
     search: "const RESERVE_REQUESTS = 2 * 1.5;",
     replace: "const RESERVE_REQUESTS = 1.5;",
     tests: ["tests/unit/drain_end.test.ts"],
@@ -497,7 +497,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-as-measured",
     loses: "a drain's reserve depends on the measured requests",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "return requestTime(slowestMs,",
     replace: "return requestTime(undefined,",
     tests: ["tests/unit/drain_end.test.ts"],
@@ -505,7 +505,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-claimed-without-time",
     loses: "a drain that has no time for a claim, a job and its settling claims nothing",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "roundTripMs: queue.claimSize.roundTripMs ?? this.#requestMs,",
     replace: "roundTripMs: queue.claimSize.roundTripMs ?? 0,",
     tests: ["tests/unit/drain_end.test.ts"],
@@ -513,7 +513,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-requests",
     loses: "a drain keeps requests back to settle",
-    file: "src/drain/planning.ts",
+    file: "src/worker/drain/planning.ts",
     search: "requests: isRemote ? 2 * queues : 0,",
     replace: "requests: 0,",
     tests: ["tests/unit/budget.test.ts", "tests/unit/drain_of_requests.test.ts"],
@@ -521,7 +521,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "fetches-count",
     loses: "a handler's requests are held to the budget",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: " || !this.hasRequests(1 + this.reserve.requests)",
     replace: "",
     tests: ["tests/unit/drain_of_requests.test.ts", "tests/unit/drain.test.ts"],
@@ -541,7 +541,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "claims-under-way-count",
     loses: "claims of two queues at one time do not spend one budget twice",
-    file: "src/drain/budget.ts",
+    file: "src/worker/drain/budget.ts",
     search: "jobs += taken + (unansweredClaim?.max ?? 0);",
     replace: "jobs += taken;",
     tests: [REGRESSIONS],

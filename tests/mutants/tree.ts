@@ -13,12 +13,9 @@ const ROOT = resolve(import.meta.dir, "../..");
 const PARTS = [
   "src",
   "adapters",
-  "conformance",
   "runtimes",
-  "cli",
   "tools",
   "templates",
-  "dashboard",
   "examples",
   "tests",
   "docs",

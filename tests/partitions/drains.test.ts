@@ -3,11 +3,11 @@ import { expect, test } from "bun:test";
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../runtimes/simulated.ts";
-import type { BudgetOptions } from "../../src/drain/drain.ts";
 import { type Broker, BrokerError, defineWorker, Producer, queue } from "../../src/mod.ts";
 import { admission } from "../../src/partitions/admission.ts";
 import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
 import { PartitionList } from "../../src/partitions/list.ts";
+import type { BudgetOptions } from "../../src/worker/drain/drain.ts";
 
 const mails = queue<number>("mails");
 const list = new PartitionList(["a", "b", "c", "d"]);

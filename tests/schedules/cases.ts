@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { same } from "../../conformance/assert.ts";
+import { same } from "../../adapters/conformance/assert.ts";
 import { defineWorker, drain } from "../../src/mod.ts";
 import { cron, every, type Schedule, schedules } from "../../src/schedules/mod.ts";
 import { HOUR, MINUTE, type ScheduleCase } from "./station.ts";

@@ -1,6 +1,6 @@
 /** The promises that schedules keep on every broker with records. */
-import { same } from "../../conformance/assert.ts";
-import { job } from "../../conformance/steps.ts";
+import { same } from "../../adapters/conformance/assert.ts";
+import { job } from "../../adapters/conformance/steps.ts";
 import { rescueSchedules } from "../../src/schedules/adopt.ts";
 import { cron, every, Schedules } from "../../src/schedules/mod.ts";
 import { HOUR, MINUTE, type ScheduleCase, type Station, withoutRecords } from "./station.ts";

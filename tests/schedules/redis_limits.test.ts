@@ -1,6 +1,6 @@
 /** Schedules on a Redis with a long backlog, and on one that refuses a write. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { job } from "../../conformance/steps.ts";
+import { job } from "../../adapters/conformance/steps.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../support/gateway.ts";
 import { passRedisTime } from "../support/redis_clock.ts";

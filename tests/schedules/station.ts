@@ -1,5 +1,5 @@
+import type { EngineUnderTest } from "../../adapters/conformance/case.ts";
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import type { EngineUnderTest } from "../../conformance/case.ts";
 import { setTimer } from "../../runtimes/long_timer.ts";
 import {
   type Broker,

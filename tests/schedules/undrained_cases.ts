@@ -1,9 +1,9 @@
 /** The warning that nothing drains a queue, for work with a due time. */
-import { same } from "../../conformance/assert.ts";
-import { job } from "../../conformance/steps.ts";
-import { checkBacklog } from "../../src/doctor/backlog.ts";
-import { activityOf, readQueue } from "../../src/history/activity.ts";
+import { same } from "../../adapters/conformance/assert.ts";
+import { job } from "../../adapters/conformance/steps.ts";
+import { checkBacklog } from "../../src/producer/doctor/backlog.ts";
 import { every } from "../../src/schedules/mod.ts";
+import { activityOf, readQueue } from "../../src/worker/history/activity.ts";
 import { HOUR, MINUTE, type ScheduleCase, type Station } from "./station.ts";
 
 async function undrainedMinutes(station: Station, wallNow = station.platform.wallNow()) {

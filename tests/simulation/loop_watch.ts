@@ -7,7 +7,7 @@
 
 import type { ClaimReply, ClaimRequest, Delivery, Settlement } from "../../src/broker.ts";
 import type { Job } from "../../src/define/job.ts";
-import { attemptOf } from "../../src/define/saved.ts";
+import { attemptOf } from "../../src/job/saved.ts";
 import type { EddyEvent } from "../../src/worker/events.ts";
 import { checkHeld, checkJust, checkRoom, key, type QueueWatch, type Received } from "./loop_checks.ts";
 import type { Machine } from "./machine.ts";

@@ -5,8 +5,8 @@
  */
 
 import { defineWorker, type WorkerDefinition } from "../../src/define/worker.ts";
-import { type DrainReport, drain } from "../../src/drain/drain.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
+import { type DrainReport, drain } from "../../src/worker/drain/drain.ts";
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { simulatedHandler } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";

@@ -19,7 +19,7 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { MEMBER_HEADER } from "../../src/broker.ts";
-import { fromSavedFollowUp } from "../../src/define/saved.ts";
+import { fromSavedFollowUp } from "../../src/job/saved.ts";
 import { checkLevels, checkOrder } from "./model_order.ts";
 import { RulesModel } from "./model_rules.ts";
 import { checkDelivery, checkNextDue, type JobView, type LeaseView } from "./model_views.ts";

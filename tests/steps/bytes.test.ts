@@ -1,7 +1,7 @@
 /** Bytes, and other values that JSON would lose, in steps, bodies, signals and results. */
 import { describe, expect, test } from "bun:test";
-import { createClient } from "../../runtimes/client.ts";
 import { testWorker } from "../../runtimes/testing.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { defineWorker, InvalidBodyError, Producer, queue } from "../../src/mod.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 import { flow } from "../waits/flow.ts";

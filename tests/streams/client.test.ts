@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
-import { JobStream, type JobStreamOptions } from "../../runtimes/stream.ts";
+import { JobStream, type JobStreamOptions } from "../../src/http/clients/stream.ts";
 import {
   defineWorker,
   PermanentError,

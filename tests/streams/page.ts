@@ -1,8 +1,8 @@
 /** A page that follows a stream in simulated time. It hangs up now and then, and resumes. */
 import type { SimulatedPlatform } from "../../runtimes/simulated.ts";
 import type { Broker, BrokerQueue } from "../../src/broker.ts";
-import { follow } from "../../src/streams/follow.ts";
-import { partsOf } from "../../src/streams/parts.ts";
+import { follow } from "../../src/job/streams/follow.ts";
+import { partsOf } from "../../src/job/streams/parts.ts";
 
 interface Options {
   /** True to read as Eddy's client does, and false as an EventSource. */

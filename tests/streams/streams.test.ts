@@ -1,8 +1,8 @@
 /** One job's stream, from `job.write` to the page, in simulated time. */
 import { describe, expect, test } from "bun:test";
 import { seededRandom } from "../../runtimes/simulated.ts";
+import { sendSignal } from "../../src/job/waits/signal.ts";
 import { type Job, PermanentError } from "../../src/mod.ts";
-import { sendSignal } from "../../src/waits/signal.ts";
 import { define, drained } from "../support/draining.ts";
 import { noStrayRejections, World, type WorldOptions } from "../support/world.ts";
 import { Reader } from "./reader.ts";

@@ -13,7 +13,7 @@ export async function buildPackage(folder: string): Promise<void> {
   const tsc = join(ROOT, "node_modules/.bin/tsc");
   await Bun.$`${tsc} -p tsconfig.build.json --declaration false --outDir ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/compact_scripts.ts ${folder}`.cwd(ROOT);
-  await Bun.$`${process.execPath} dashboard/write_assets.ts ${folder}`.cwd(ROOT);
+  await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   copyFileSync(join(ROOT, "package.json"), join(folder, "package.json"));
   symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
 }

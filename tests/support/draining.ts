@@ -8,7 +8,7 @@ import type { Job } from "../../src/define/job.ts";
 import type { HandlerOptions, WorkerOptions } from "../../src/define/options.ts";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
-import { type DrainDeps, type DrainReport, drain } from "../../src/drain/drain.ts";
+import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
 import type { World } from "./world.ts";
 
 export type Handle = (job: Job<unknown>) => unknown;

@@ -4,7 +4,7 @@
  * @module
  */
 import { expect, test } from "bun:test";
-import { ACK, idsOf, put, settle, take } from "../../conformance/steps.ts";
+import { ACK, idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { type Broker, defineWorker, drain, queue, startWorker } from "../../src/mod.ts";
 

@@ -1,4 +1,4 @@
-import { createClient } from "../../runtimes/client.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { createApp } from "../../src/http/mod.ts";
 import { defineWorker, Producer, queue } from "../../src/mod.ts";
 import type { World } from "./world.ts";

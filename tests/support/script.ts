@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { type Flags, type ParsedArgs, parseFlags, UsageError } from "../../cli/flags.ts";
-import { commandHelp } from "../../cli/help.ts";
+import { type Flags, type ParsedArgs, parseFlags, UsageError } from "../../runtimes/cli/flags.ts";
+import { commandHelp } from "../../runtimes/cli/help.ts";
 
 export interface Script<F extends Flags> {
   /** Its name in package.json. */

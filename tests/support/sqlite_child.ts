@@ -11,9 +11,9 @@
 
 import { randomUUID } from "node:crypto";
 import { writeSync } from "node:fs";
+import { job } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { job } from "../../conformance/steps.ts";
 import type { Delivery } from "../../src/broker.ts";
 import { SETTINGS } from "./sqlite_scratch.ts";
 

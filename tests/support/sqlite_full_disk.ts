@@ -7,9 +7,9 @@
 import { randomUUID } from "node:crypto";
 import { closeSync, openSync, statfsSync, writeSync } from "node:fs";
 import { join } from "node:path";
+import { ACK, idsOf, job, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { ACK, idsOf, job, take } from "../../conformance/steps.ts";
 import type { BrokerQueue, Delivery, Verdict } from "../../src/broker.ts";
 import { SETTINGS } from "./sqlite_scratch.ts";
 

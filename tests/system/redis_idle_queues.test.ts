@@ -1,9 +1,9 @@
 /** Tests drains that leave their idle queues unopened. */
 import { beforeEach, expect, test } from "bun:test";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
-import { hostedDrain } from "../../src/drain/drain.ts";
 import { defineWorker, type Job, Producer, queue } from "../../src/mod.ts";
 import { every, schedules } from "../../src/schedules/mod.ts";
+import { hostedDrain } from "../../src/worker/drain/drain.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { LONG, redisForFile } from "../support/redis_fixture.ts";
 import { until } from "../support/until.ts";

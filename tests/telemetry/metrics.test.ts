@@ -8,7 +8,7 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from "@opentelemetry/sdk-metrics";
-import { measureWorker } from "../../telemetry/opentelemetry.ts";
+import { measureWorker } from "../../src/integrations/telemetry/opentelemetry.ts";
 import { World } from "../support/world.ts";
 
 const exporter = new InMemoryMetricExporter(AggregationTemporality.CUMULATIVE);

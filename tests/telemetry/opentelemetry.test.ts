@@ -9,8 +9,12 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from "@opentelemetry/sdk-trace-base";
+import {
+  TracingProducer,
+  traceHandlers,
+  traceHeaders,
+} from "../../src/integrations/telemetry/opentelemetry.ts";
 import { type Around, defineWorker, queue } from "../../src/mod.ts";
-import { TracingProducer, traceHandlers, traceHeaders } from "../../telemetry/opentelemetry.ts";
 import { World } from "../support/world.ts";
 
 const exporter = new InMemorySpanExporter();

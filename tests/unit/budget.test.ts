@@ -7,7 +7,7 @@ import {
   reserveFor,
   type Spending,
   startRefused,
-} from "../../src/drain/planning.ts";
+} from "../../src/worker/drain/planning.ts";
 import { noStrayRejections } from "../support/world.ts";
 
 noStrayRejections();

@@ -1,8 +1,8 @@
 /** The wrapper that checks calls before an adapter sees them. */
 import { expect, test } from "bun:test";
+import { ACK, job, leaseId } from "../../adapters/conformance/steps.ts";
 import { checkedQueue } from "../../adapters/kit/checked_queue.ts";
 import { looseLimits } from "../../adapters/kit/offers.ts";
-import { ACK, job, leaseId } from "../../conformance/steps.ts";
 import { type BrokerQueue, type Delivery, MAX_ERROR_LENGTH, type Settlement } from "../../src/broker.ts";
 
 const SETTINGS = { leaseMs: 1000, requestTimeoutMs: 1000, dedupeWindowMs: 1000 };

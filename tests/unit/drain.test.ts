@@ -2,7 +2,7 @@ import { describe, expect, spyOn, test } from "bun:test";
 import type { HandlerOptions } from "../../src/define/options.ts";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
-import { drain } from "../../src/drain/drain.ts";
+import { drain } from "../../src/worker/drain/drain.ts";
 import { define, drained } from "../support/draining.ts";
 import { noStrayRejections, World } from "../support/world.ts";
 

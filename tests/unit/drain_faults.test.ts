@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { drain } from "../../src/drain/drain.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { drain } from "../../src/worker/drain/drain.ts";
 import { define, drained, type Handle } from "../support/draining.ts";
 import { sized } from "../support/sized.ts";
 import { noStrayRejections, World } from "../support/world.ts";

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { Job } from "../../src/define/job.ts";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
-import { drain } from "../../src/drain/drain.ts";
+import { drain } from "../../src/worker/drain/drain.ts";
 import { define, drained } from "../support/draining.ts";
 import { heeds } from "../support/handling.ts";
 import { noStrayRejections, World } from "../support/world.ts";

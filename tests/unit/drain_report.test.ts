@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { readable } from "../../cli/commands/drain.ts";
-import { job, put } from "../../conformance/steps.ts";
+import { job, put } from "../../adapters/conformance/steps.ts";
+import { readable } from "../../runtimes/cli/commands/drain.ts";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
-import type { DrainReport } from "../../src/drain/drain.ts";
+import type { DrainReport } from "../../src/worker/drain/drain.ts";
 import { define, drained } from "../support/draining.ts";
 import { heeds } from "../support/handling.ts";
 import { noStrayRejections, World } from "../support/world.ts";

@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { createClient } from "../../runtimes/client.ts";
 import { runOnce } from "../../runtimes/testing.ts";
+import { createClient } from "../../src/http/clients/client.ts";
 import { defineWorker, Producer, queue } from "../../src/mod.ts";
 import { every } from "../../src/schedules/mod.ts";
 import { durationMs } from "../../src/util/duration.ts";

@@ -1,6 +1,6 @@
 /** Oversized headers and deeply nested bodies are refused on every way in, with their limit. */
 import { expect, test } from "bun:test";
-import { job, put } from "../../conformance/steps.ts";
+import { job, put } from "../../adapters/conformance/steps.ts";
 import { localApi } from "../support/local_api.ts";
 import { World } from "../support/world.ts";
 

@@ -1,6 +1,17 @@
 import { expect, test } from "bun:test";
+import {
+  ACK,
+  claim,
+  DEAD,
+  drain,
+  ids,
+  idsOf,
+  job,
+  put,
+  settle,
+  take,
+} from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { ACK, claim, DEAD, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { Delivery } from "../../src/broker.ts";
 
 const SETTINGS = { leaseMs: 1000, requestTimeoutMs: 1000, dedupeWindowMs: 1000 };

@@ -1,7 +1,7 @@
 /** Faults with keys and unique ids that simulated worlds found in the memory broker. */
 import { expect, test } from "bun:test";
+import { ACK, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { ACK, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { QueueRules } from "../../src/broker.ts";
 
 /** A queue on a clock that the test moves. */

@@ -2,8 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { queue } from "../../src/define/queue.ts";
 import { defineWorker } from "../../src/define/worker.ts";
-import { drain } from "../../src/drain/drain.ts";
 import { PermanentError } from "../../src/errors.ts";
+import { drain } from "../../src/worker/drain/drain.ts";
 import { startWorker } from "../../src/worker/worker.ts";
 import { Machine } from "../simulation/machine.ts";
 import { noStrayRejections, World } from "../support/world.ts";

@@ -1,8 +1,8 @@
 /** Concurrent enqueues share requests, and each call keeps its own outcome. */
 import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
+import { drain, ids } from "../../adapters/conformance/steps.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
-import { drain, ids } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import type { Broker, Capability, NewJob } from "../../src/broker.ts";
 import { BrokerError, Producer, queue } from "../../src/mod.ts";

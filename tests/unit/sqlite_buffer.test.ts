@@ -1,8 +1,8 @@
 /** Tests the buffer of a Durable Object at its limits, and with rollbacks and evictions. */
 import { beforeEach, expect, test } from "bun:test";
+import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import type { AlarmStorage } from "../../runtimes/workers/types.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { queue as declare } from "../../src/mod.ts";

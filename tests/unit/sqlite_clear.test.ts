@@ -2,7 +2,7 @@
 
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { DEAD, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { DEAD, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 import { SqliteTap } from "../support/sqlite_tap.ts";

@@ -1,9 +1,20 @@
 /** Tests commits where SQLite has its own ways: rows, watchers, the outbox, and oversized jobs. */
 import { beforeEach, expect, test } from "bun:test";
+import { ref, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import {
+  ACK,
+  DEAD,
+  ids,
+  idsOf,
+  job,
+  put,
+  RELEASE,
+  settle,
+  take,
+  takeOne,
+} from "../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { ref, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, DEAD, ids, idsOf, job, put, RELEASE, settle, take, takeOne } from "../../conformance/steps.ts";
 import { DueRecords } from "../../runtimes/workers/due_records.ts";
 import { DurableObjectBroker } from "../../runtimes/workers/object_broker.ts";
 import type { ObjectCall } from "../../runtimes/workers/object_protocol.ts";

@@ -3,10 +3,10 @@
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdirSync } from "node:fs";
+import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../adapters/conformance/steps.ts";
 import { FILE_SUPPORT } from "../../adapters/sqlite/file_support.ts";
 import type { SqlDriver } from "../../adapters/sqlite/mod.ts";
 import { brokerError } from "../../adapters/sqlite/trouble.ts";
-import { drain, ids, idsOf, job, put, settle, take, takeOne } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { BrokerError, EnqueueError, Producer, queue } from "../../src/mod.ts";
 import { errorOf, Scratch } from "../support/sqlite_scratch.ts";

@@ -1,7 +1,7 @@
 /** Tests which commits notify the watcher of a job, on the same connection and on another one. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
-import { ACK, job, put, settle, take, takeOne } from "../../conformance/steps.ts";
+import { ACK, job, put, settle, take, takeOne } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
 import { eventually } from "../support/eventually.ts";
 import { Scratch, SETTINGS } from "../support/sqlite_scratch.ts";

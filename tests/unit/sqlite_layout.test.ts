@@ -6,8 +6,6 @@ import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { prepareSchema } from "../../adapters/sqlite/schema.ts";
-import { prepareStatements } from "../../adapters/sqlite/statements.ts";
 import {
   ACK,
   bytes,
@@ -21,7 +19,9 @@ import {
   put,
   settle,
   take,
-} from "../../conformance/steps.ts";
+} from "../../adapters/conformance/steps.ts";
+import { prepareSchema } from "../../adapters/sqlite/schema.ts";
+import { prepareStatements } from "../../adapters/sqlite/statements.ts";
 import type { BrokerQueue, Delivery } from "../../src/broker.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 

@@ -1,7 +1,7 @@
 /** Tests that listing jobs reads only the bodies that are shown. */
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { claim, DEAD, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
+import { claim, DEAD, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, JobState } from "../../src/broker.ts";
 import { ask, openApp, post } from "../http/fixture.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";

@@ -3,8 +3,8 @@
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { join } from "node:path";
+import { ids, put, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
-import { ids, put, take } from "../../conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { BrokerError, BrokerRefusedError, defineWorker, drain, queue } from "../../src/mod.ts";
 import { errorOf, Scratch, SETTINGS } from "../support/sqlite_scratch.ts";

@@ -3,7 +3,7 @@
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { join } from "node:path";
-import { drain, ids, idsOf, job, put, take } from "../../conformance/steps.ts";
+import { drain, ids, idsOf, job, put, take } from "../../adapters/conformance/steps.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 
 const CHILD = join(import.meta.dir, "../support/sqlite_child.ts");

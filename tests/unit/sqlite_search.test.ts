@@ -2,7 +2,7 @@
 
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { ids } from "../../conformance/steps.ts";
+import { ids } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, JobState, PeekOptions } from "../../src/broker.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 

@@ -1,9 +1,9 @@
 /** Tests signals and children where SQLite has its own ways: slices, shared ids, rows and the outbox. */
 import { afterEach, beforeEach, expect, test } from "bun:test";
+import { invoke, ref, signalsOf, stateOf, waitFor } from "../../adapters/conformance/signal_steps.ts";
+import { ACK, counts, DEAD, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
-import { invoke, ref, signalsOf, stateOf, waitFor } from "../../conformance/signal_steps.ts";
-import { ACK, counts, DEAD, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { ObjectQueues } from "../../runtimes/workers/object_queues.ts";
 import type { AlarmStorage } from "../../runtimes/workers/types.ts";
 import { type Broker, type BrokerQueue, ENDED_KNOWN_MS, GONE, type QueueRules } from "../../src/broker.ts";

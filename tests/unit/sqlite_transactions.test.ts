@@ -1,8 +1,8 @@
 /** Tests the order of transactions when there are several connections to a file. */
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { claim, ids, put, take } from "../../adapters/conformance/steps.ts";
 import { TransactionQueue } from "../../adapters/sqlite/transactions.ts";
-import { claim, ids, put, take } from "../../conformance/steps.ts";
 import { BrokerError } from "../../src/errors.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 

@@ -15,8 +15,8 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
+import { ACK, claim, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
-import { ACK, claim, ids, idsOf, job, put, settle, take } from "../../conformance/steps.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { errorOf, Scratch, SETTINGS } from "../support/sqlite_scratch.ts";
 

@@ -5,7 +5,7 @@
 
 import { Database } from "bun:sqlite";
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { ids, job, put, take } from "../../conformance/steps.ts";
+import { ids, job, put, take } from "../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Watch } from "../../src/broker.ts";
 import { Scratch } from "../support/sqlite_scratch.ts";
 

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { seededRandom } from "../../runtimes/simulated.ts";
 import type { Delivery } from "../../src/broker.ts";
 import { JobTimeoutError, PermanentError } from "../../src/errors.ts";
-import type { Outcome } from "../../src/running_job/outcome.ts";
+import type { Outcome } from "../../src/job/running/outcome.ts";
 import { brokerBackoffMs, fullJitter } from "../../src/util/async.ts";
 import { isLastChance } from "../../src/worker/records.ts";
 import { errorOf, verdictOf, verdictUnrun } from "../../src/worker/verdicts.ts";

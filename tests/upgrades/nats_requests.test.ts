@@ -1,7 +1,7 @@
 // needs: nats, history
 /** Plain jobs send the same messages as in the release whose NATS adapter had only those. */
 import { expect, test } from "bun:test";
-import { ACK, DEAD, job, leaseId, put, RELEASE, settle } from "../../conformance/steps.ts";
+import { ACK, DEAD, job, leaseId, put, RELEASE, settle } from "../../adapters/conformance/steps.ts";
 import type { Broker, Verdict } from "../../src/broker.ts";
 import { LONG, natsForFile } from "../support/nats_fixture.ts";
 import { tapped } from "../support/nats_tap.ts";

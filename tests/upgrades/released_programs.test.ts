@@ -15,9 +15,7 @@ import { Workerd } from "../support/workerd.ts";
 setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dir, "../..");
-const TODAY = "src adapters runtimes cli tools dashboard templates dist package.json tsconfig.json".split(
-  " ",
-);
+const TODAY = "src adapters runtimes tools templates dist package.json tsconfig.json".split(" ");
 const MAIL = '{"to":"ada@example.com","subject":"Hello"}';
 
 const folder = await scratch();

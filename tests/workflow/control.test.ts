@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import * as v from "valibot";
-import { readSaved } from "../../src/define/saved.ts";
+import { readSaved } from "../../src/job/saved.ts";
 import { defineWorker, type FailedJob, type Job, queue, type Run, startWorker } from "../../src/mod.ts";
 import { app, fail, HOSTS, type Tools } from "./app.ts";
 

@@ -1,8 +1,8 @@
 /** Small cases of faults that reading or generated workflows have found. */
 import { expect, test } from "bun:test";
-import { readSaved } from "../../src/define/saved.ts";
-import { Journal } from "../../src/journal/journal.ts";
+import { readSaved } from "../../src/job/saved.ts";
 import { queue, type Run } from "../../src/mod.ts";
+import { Journal } from "../../src/workflow/journal/journal.ts";
 import { app, fail } from "./app.ts";
 import type { Node } from "./generated/program.ts";
 import { type Disturbance, type Scenario, World } from "./generated/world.ts";

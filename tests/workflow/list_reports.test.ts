@@ -9,6 +9,7 @@ import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { createApp } from "../../src/http/mod.ts";
+import { groupFailures } from "../../src/job/list/types.ts";
 import {
   type Broker,
   BrokerError,
@@ -20,7 +21,6 @@ import {
   Producer,
   queue,
 } from "../../src/mod.ts";
-import { groupFailures } from "../../src/run_list/types.ts";
 import { post } from "../http/fixture.ts";
 import { wrapBroker } from "../schedules/station.ts";
 import { app, fail } from "./app.ts";

@@ -1,8 +1,8 @@
 /** `plan` as a pure function, from a journal and a situation to commands. */
 import { expect, test } from "bun:test";
-import type { CallEntry, Entry } from "../../src/define/saved_run.ts";
-import { Journal } from "../../src/journal/journal.ts";
-import { controlValue } from "../../src/journal/signals.ts";
+import type { CallEntry, Entry } from "../../src/job/saved_run.ts";
+import { Journal } from "../../src/workflow/journal/journal.ts";
+import { controlValue } from "../../src/workflow/journal/signals.ts";
 import { type FunctionState, plan, type Situation } from "../../src/workflow/plan.ts";
 
 const at = 0;

@@ -5,8 +5,8 @@
  */
 import { deepStrictEqual } from "node:assert";
 import type { Broker, BrokerQueue, QueueRecord } from "../../src/broker.ts";
-import { DUE } from "../../src/run_list/due.ts";
-import { ALL, readEntry, recordsOf } from "../../src/run_list/entries.ts";
+import { ALL, readEntry, recordsOf } from "../../src/job/list/entries.ts";
+import { DUE } from "../../src/workflow/list/due.ts";
 
 const STATES = ["ready", "delayed", "held", "dead", "done"] as const;
 

@@ -4,10 +4,10 @@ import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../runtimes/simulated.ts";
 import type { BrokerQueue } from "../../src/broker.ts";
-import { activityOf, readQueue } from "../../src/history/activity.ts";
-import { ownerName, ownerWrite } from "../../src/journal/pages.ts";
+import { ownerName, ownerWrite } from "../../src/job/pages.ts";
 import { defineWorker, drain, Producer, queue, type Run, startWorker } from "../../src/mod.ts";
 import { every, Schedules, schedules } from "../../src/schedules/mod.ts";
+import { activityOf, readQueue } from "../../src/worker/history/activity.ts";
 import { sweepGone } from "../../src/workflow/sweep.ts";
 import { wrapBroker } from "../schedules/station.ts";
 

@@ -1,8 +1,8 @@
 /** How a journal is laid out in the saved text and in pages. */
 import { expect, test } from "bun:test";
-import { readSaved } from "../../src/define/saved.ts";
-import type { Entry } from "../../src/define/saved_run.ts";
-import { readJournal } from "../../src/journal/pages.ts";
+import { readJournal } from "../../src/job/pages.ts";
+import { readSaved } from "../../src/job/saved.ts";
+import type { Entry } from "../../src/job/saved_run.ts";
 import { RunText } from "../../src/workflow/text.ts";
 
 /** A store that saves one entry in each delivery. */

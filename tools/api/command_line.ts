@@ -6,9 +6,9 @@
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ENV_FLAGS } from "../../cli/env_files.ts";
-import type { Flag } from "../../cli/flags.ts";
-import type { Commands } from "../../cli/run.ts";
+import { ENV_FLAGS } from "../../runtimes/cli/env_files.ts";
+import type { Flag } from "../../runtimes/cli/flags.ts";
+import type { Commands } from "../../runtimes/cli/run.ts";
 import type { Entry } from "./surface.ts";
 
 /** Returns the commands with their flags and exit codes. */

@@ -7,7 +7,7 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { COMMANDS } from "../../cli/main.ts";
+import { COMMANDS } from "../../runtimes/cli/main.ts";
 import { openApi } from "../openapi/document.ts";
 import { commandsOf, scriptsOf, variablesOf } from "./command_line.ts";
 import { exportsOf } from "./exports.ts";

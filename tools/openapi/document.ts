@@ -10,7 +10,7 @@ import {
   toJsonSchemaDefs,
 } from "@valibot/to-json-schema";
 import type * as v from "valibot";
-import { VERSION } from "../../cli/version.ts";
+import { VERSION } from "../../runtimes/cli/version.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";
 import {
   COMMON_ERRORS,

@@ -7,6 +7,6 @@
 import { writeFileSync } from "node:fs";
 import { openApi } from "./document.ts";
 
-const FILE = new URL("../../dashboard/openapi.json", import.meta.url);
+const FILE = new URL("../../src/http/dashboard/openapi.json", import.meta.url);
 
 writeFileSync(FILE, `${JSON.stringify(openApi(), undefined, 2)}\n`);

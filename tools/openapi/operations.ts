@@ -10,8 +10,6 @@
 import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
-import { ID } from "../../src/enqueue/new_jobs.ts";
-import { GROUP_ID } from "../../src/groups/lookup.ts";
 import { BATCH } from "../../src/http/batch.ts";
 import { DOCTOR } from "../../src/http/doctor.ts";
 import { DRAIN } from "../../src/http/drain.ts";
@@ -26,8 +24,10 @@ import { JOB_HEADERS } from "../../src/http/request.ts";
 import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
 import { MESSAGE } from "../../src/http/signals.ts";
 import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
+import { ID } from "../../src/job/enqueue/new_jobs.ts";
+import { GROUP_ID } from "../../src/job/groups/lookup.ts";
+import { ACTS_ON } from "../../src/job/list/types.ts";
 import { RESTART } from "../../src/producer/single_jobs.ts";
-import { ACTS_ON } from "../../src/run_list/types.ts";
 import type { ErrorCode } from "./errors.ts";
 import * as response from "./responses.ts";
 

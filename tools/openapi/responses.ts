@@ -15,17 +15,25 @@ import type {
   QueueSizes,
   Rate,
 } from "../../src/broker.ts";
-import type { JobNote } from "../../src/define/saved.ts";
-import { STATUSES } from "../../src/define/status.ts";
 import { FINDING_STATUSES, type Finding } from "../../src/diagnostics.ts";
-import type { DoctorReport } from "../../src/doctor/doctor.ts";
-import type { DrainReport } from "../../src/drain/drain.ts";
 import type { JobFailure, PlainError } from "../../src/errors.ts";
-import type { GroupDetails } from "../../src/groups/lookup.ts";
-import type { QueueActivity } from "../../src/history/activity.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
 import type { HistoryReport, PastDrain, QueueColumns } from "../../src/http/history.ts";
 import type { ListedJob, QueueReport } from "../../src/http/queues.ts";
+import type { GroupDetails } from "../../src/job/groups/lookup.ts";
+import type { BulkPage, BulkRefusal, ListedRun, RunPage } from "../../src/job/list/types.ts";
+import type { JobNote } from "../../src/job/saved.ts";
+import { STATUSES } from "../../src/job/status.ts";
+import type { JobWait } from "../../src/job/waits/details.ts";
+import type { Signalled } from "../../src/job/waits/signal.ts";
+import type { DoctorReport } from "../../src/producer/doctor/doctor.ts";
+import type { AcceptedLine, RejectedLine } from "../../src/producer/ndjson.ts";
+import type { JobDetails } from "../../src/producer/single_jobs.ts";
+import type { ScheduleDetails } from "../../src/schedules/details.ts";
+import type { DrainReport } from "../../src/worker/drain/drain.ts";
+import type { QueueStats } from "../../src/worker/events.ts";
+import type { QueueActivity } from "../../src/worker/history/activity.ts";
+import type { SavedJournal } from "../../src/workflow/check.ts";
 import type {
   AttemptDetails,
   CallDetails,
@@ -33,15 +41,7 @@ import type {
   RunDetails,
   RunEvent,
   UnreadMessage,
-} from "../../src/journal/details.ts";
-import type { AcceptedLine, RejectedLine } from "../../src/producer/ndjson.ts";
-import type { JobDetails } from "../../src/producer/single_jobs.ts";
-import type { BulkPage, BulkRefusal, ListedRun, RunPage } from "../../src/run_list/types.ts";
-import type { ScheduleDetails } from "../../src/schedules/details.ts";
-import type { JobWait } from "../../src/waits/details.ts";
-import type { Signalled } from "../../src/waits/signal.ts";
-import type { QueueStats } from "../../src/worker/events.ts";
-import type { SavedJournal } from "../../src/workflow/check.ts";
+} from "../../src/workflow/journal/details.ts";
 import type { Redriven, RefusedRun } from "../../src/workflow/redrive.ts";
 import type { SendResult } from "../../src/workflow/sending.ts";
 import { ERRORS, type ErrorCode } from "./errors.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
-import { fromSavedFollowUp, toSavedFollowUp } from "../../../src/define/saved.ts";
-import { NO_MEMBERS, withHeader } from "../../../src/groups/headers.ts";
+import { NO_MEMBERS, withHeader } from "../../../src/job/groups/headers.ts";
+import { fromSavedFollowUp, toSavedFollowUp } from "../../../src/job/saved.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { allEnded, batched } from "../batched.ts";

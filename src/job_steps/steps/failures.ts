@@ -7,9 +7,10 @@
  *
  * @module
  */
-import type { StepRecord } from "../../define/saved.ts";
-import { isPermanent } from "../../running_job/permanent_errors.ts";
-import type { SavedWork } from "../../running_job/saved_work.ts";
+
+import { isPermanent } from "../../job/running/permanent_errors.ts";
+import type { SavedWork } from "../../job/running/saved_work.ts";
+import type { StepRecord } from "../../job/saved.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
 import { hasLostClass } from "./error_classes.ts";
 import { saveError } from "./saved_errors.ts";

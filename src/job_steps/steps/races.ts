@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { StepRecord } from "../../define/saved.ts";
+import type { StepRecord } from "../../job/saved.ts";
 import type { Platform } from "../../platform.ts";
 
 type Overtaken = NonNullable<StepRecord["overtaken"]>;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SavedError } from "../../define/saved.ts";
+import type { SavedError } from "../../job/saved.ts";
 import { plainCopy } from "../../util/plain_error.ts";
 import { restoreClass, saveClass } from "./error_classes.ts";
 

@@ -5,9 +5,9 @@
  * @module
  */
 
-import { isFinal } from "../../define/saved.ts";
+import type { SavedWork } from "../../job/running/saved_work.ts";
+import { isFinal } from "../../job/saved.ts";
 import type { Platform } from "../../platform.ts";
-import type { SavedWork } from "../../running_job/saved_work.ts";
 import type { Enqueuer } from "../follow_ups.ts";
 import { Failures } from "./failures.ts";
 import { Races } from "./races.ts";

@@ -4,14 +4,14 @@
  * @module
  */
 
-import { isFinal, type StepRecord } from "../../define/saved.ts";
 import { decodeResult, type Encoding, encodeResult } from "../../define/step_result.ts";
 import { PermanentError, TooLargeError } from "../../errors.ts";
+import type { Outcome } from "../../job/running/outcome.ts";
+import { isPermanent } from "../../job/running/permanent_errors.ts";
+import type { SavedWork } from "../../job/running/saved_work.ts";
+import { isFinal, type StepRecord } from "../../job/saved.ts";
 import type { Log } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
-import type { Outcome } from "../../running_job/outcome.ts";
-import { isPermanent } from "../../running_job/permanent_errors.ts";
-import type { SavedWork } from "../../running_job/saved_work.ts";
 import type { FollowUps } from "../follow_ups.ts";
 import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";

@@ -5,7 +5,6 @@
  */
 import type { QueueRef } from "../../define/enqueue_options.ts";
 import { resolveStepOptions } from "../../define/options.ts";
-import type { SavedWait } from "../../define/saved_waits.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../../define/wait_options.ts";
 import {
   cutErrorText,
@@ -14,12 +13,13 @@ import {
   PermanentError,
   TooLargeError,
 } from "../../errors.ts";
+import { retryDelay } from "../../job/running/backoff.ts";
+import { isPermanent } from "../../job/running/permanent_errors.ts";
+import type { SavedWait } from "../../job/saved_waits.ts";
+import { errorOfChild } from "../../job/waits/answers.ts";
+import { storedName } from "../../job/waits/signal.ts";
 import type { Log } from "../../log.ts";
-import { retryDelay } from "../../running_job/backoff.ts";
-import { isPermanent } from "../../running_job/permanent_errors.ts";
 import type { Duration } from "../../util/duration.ts";
-import { errorOfChild } from "../../waits/answers.ts";
-import { storedName } from "../../waits/signal.ts";
 import type { StepCall, WaitEnd } from "../steps/call.ts";
 import { isCausedBy } from "../steps/causes.ts";
 import type { StepPromise } from "../steps/step_promise.ts";

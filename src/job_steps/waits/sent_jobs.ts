@@ -5,7 +5,7 @@
  * @module
  */
 import { type FollowUp, MEMBER_HEADER } from "../../broker.ts";
-import type { SentBatch, SentFollowUps } from "../../define/saved_waits.ts";
+import type { SentBatch, SentFollowUps } from "../../job/saved_waits.ts";
 import { hashOf } from "../../util/hash.ts";
 
 /** One follow-up, or all members of a group. */

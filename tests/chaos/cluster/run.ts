@@ -6,8 +6,8 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { job } from "../../../adapters/conformance/steps.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { job } from "../../../conformance/steps.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
 import { NatsCluster } from "../../support/nats_cluster.ts";
 import type { NatsVersion } from "../../support/nats_server.ts";

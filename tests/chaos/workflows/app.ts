@@ -8,7 +8,8 @@
  */
 import { UNFINISHED } from "../../../adapters/kit/groups.ts";
 import type { BrokerQueue } from "../../../src/broker.ts";
-import { OWNERS } from "../../../src/journal/pages.ts";
+import { LAST } from "../../../src/job/list/entries.ts";
+import { OWNERS } from "../../../src/job/pages.ts";
 import {
   type Broker,
   defineWorker,
@@ -18,10 +19,9 @@ import {
   queue,
   type Step,
 } from "../../../src/mod.ts";
-import { DUE } from "../../../src/run_list/due.ts";
-import { LAST } from "../../../src/run_list/entries.ts";
-import { directly } from "../../../src/run_list/outside_changes.ts";
-import { sweepList } from "../../../src/run_list/sweep.ts";
+import { DUE } from "../../../src/workflow/list/due.ts";
+import { directly } from "../../../src/workflow/list/outside_changes.ts";
+import { sweepList } from "../../../src/workflow/list/sweep.ts";
 import { LEASE_MS } from "../settings.ts";
 
 export interface Order {

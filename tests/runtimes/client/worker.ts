@@ -1,5 +1,5 @@
 /** A Worker that enqueues a job to the API whose address it gets, and responds with the job's state. */
-import { createClient } from "../../../runtimes/client.ts";
+import { createClient } from "../../../src/http/clients/client.ts";
 
 export default {
   async fetch(request: Request): Promise<Response> {

@@ -7,13 +7,7 @@
  */
 
 import postgres from "postgres";
-import { NatsBroker } from "../../../adapters/nats/mod.ts";
-import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
-import { RabbitMqBroker } from "../../../adapters/rabbitmq/mod.ts";
-import { RedisBroker } from "../../../adapters/redis/mod.ts";
-import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
-import { nodeSqlite } from "../../../adapters/sqlite/node_driver.ts";
-import { same } from "../../../conformance/assert.ts";
+import { same } from "../../../adapters/conformance/assert.ts";
 import {
   applies,
   type ConformanceCase,
@@ -21,8 +15,14 @@ import {
   type EngineUnderTest,
   type Harness,
   runCase,
-} from "../../../conformance/case.ts";
-import { cases } from "../../../conformance/cases.ts";
+} from "../../../adapters/conformance/case.ts";
+import { cases } from "../../../adapters/conformance/cases.ts";
+import { NatsBroker } from "../../../adapters/nats/mod.ts";
+import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
+import { RabbitMqBroker } from "../../../adapters/rabbitmq/mod.ts";
+import { RedisBroker } from "../../../adapters/redis/mod.ts";
+import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
+import { nodeSqlite } from "../../../adapters/sqlite/node_driver.ts";
 import type { Platform } from "../../../src/platform.ts";
 import {
   EXPECTED,

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { same } from "../../../conformance/assert.ts";
+import { same } from "../../../adapters/conformance/assert.ts";
 import {
   PLATFORM_EXPECTED,
   type PlatformHarness,

@@ -3,8 +3,8 @@ import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { SCRIPT } from "../../../dashboard/assets.ts";
 import type { JobsOptions } from "../../../runtimes/app/options.ts";
+import { SCRIPT } from "../../../src/http/dashboard/assets.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Workerd } from "../../support/workerd.ts";
 
@@ -14,7 +14,7 @@ const headers = { authorization: "Bearer test" };
 let workerd: Workerd;
 
 beforeAll(async () => {
-  await Bun.$`${process.execPath} ${resolve(import.meta.dir, "../../../dashboard/write_assets.ts")} ${built}`;
+  await Bun.$`${process.execPath} ${resolve(import.meta.dir, "../../../tools/dashboard/write_assets.ts")} ${built}`;
 });
 afterEach(() => workerd.stop());
 afterAll(async () => {

@@ -1,8 +1,8 @@
 /** A Worker on `eddy/workers`. Its variable OPTIONS has more options of `createJobs`. */
 import { env } from "cloudflare:workers";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { dashboard as files } from "../../../dashboard/mod.ts";
 import { createDashboard, createJobs, createQueueObject } from "../../../runtimes/app/workers_mod.ts";
+import { dashboard as files } from "../../../src/http/dashboard/mod.ts";
 import { queue } from "../../../src/mod.ts";
 
 const { OPTIONS, API } = env as { OPTIONS: string; API?: string };

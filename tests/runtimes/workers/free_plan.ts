@@ -79,7 +79,7 @@ export async function startTemplate({
       .replace('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
       .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
   );
-  await Bun.$`${process.execPath} dashboard/write_assets.ts ${folder}`.cwd(ROOT);
+  await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   const workerd = await Workerd.start({
     entry,
     folder,

@@ -1,8 +1,8 @@
 /** A job that outgrows its row in a Durable Object gets the error itself, and other jobs notice nothing. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { waitFor } from "../../../conformance/signal_steps.ts";
-import { job } from "../../../conformance/steps.ts";
+import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
+import { job } from "../../../adapters/conformance/steps.ts";
 import {
   type ClaimReply,
   type Delivery,

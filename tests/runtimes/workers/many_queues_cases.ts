@@ -1,6 +1,6 @@
 /** Tests the routes that need more requests than an invocation has on the free plan. */
 import { expect, test } from "bun:test";
-import { queueReports } from "../../../cli/store/api_store.ts";
+import { queueReports } from "../../../runtimes/cli/store/api_store.ts";
 import { sized } from "../../support/sized.ts";
 import { startTemplate, type TemplateOptions } from "./free_plan.ts";
 

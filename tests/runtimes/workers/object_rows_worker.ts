@@ -1,8 +1,9 @@
 /** Counts what Cloudflare bills for an object with default options: rows, and changes of the alarm. */
+
+import { waitFor } from "../../../adapters/conformance/signal_steps.ts";
+import { idsOf, put, settle, take, takeOne } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { waitFor } from "../../../conformance/signal_steps.ts";
-import { idsOf, put, settle, take, takeOne } from "../../../conformance/steps.ts";
 import {
   DurableObjectBroker,
   type ObjectContext,

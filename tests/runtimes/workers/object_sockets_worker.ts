@@ -1,7 +1,8 @@
 /** Objects of several classes, and a Worker that watches their jobs. Each route is one scenario. */
+
+import { put, takeOne } from "../../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
-import { put, takeOne } from "../../../conformance/steps.ts";
 import {
   DurableObjectBroker,
   type ObjectContext,

@@ -5,7 +5,7 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../runtimes/workers/mod.ts";
-import { ownerName, ownerWrite, toPages } from "../../../src/journal/pages.ts";
+import { ownerName, ownerWrite, toPages } from "../../../src/job/pages.ts";
 import { defineWorker, Producer, queue } from "../../../src/mod.ts";
 import { every, schedules } from "../../../src/schedules/mod.ts";
 

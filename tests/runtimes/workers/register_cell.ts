@@ -5,8 +5,8 @@
  */
 import { beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { applies } from "../../../conformance/case.ts";
-import { cases } from "../../../conformance/cases.ts";
+import { applies } from "../../../adapters/conformance/case.ts";
+import { cases } from "../../../adapters/conformance/cases.ts";
 import { EXPECTED } from "../../conformance/harnesses.ts";
 import type { Workerd } from "../../support/workerd.ts";
 import { type CaseResult, CELLS, type CellName } from "./cells.ts";

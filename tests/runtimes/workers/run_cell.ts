@@ -4,8 +4,8 @@ import {
   type EngineUnderTest,
   type Harness,
   runCase,
-} from "../../../conformance/case.ts";
-import { cases } from "../../../conformance/cases.ts";
+} from "../../../adapters/conformance/case.ts";
+import { cases } from "../../../adapters/conformance/cases.ts";
 import type { CaseResult, Cell } from "./cells.ts";
 
 /** Runs each applicable case, and checks that the broker declares its capabilities. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { that } from "../../../conformance/assert.ts";
+import { that } from "../../../adapters/conformance/assert.ts";
 import type * as Eddy from "../../../src/mod.ts";
 import type * as Schedules from "../../../src/schedules/mod.ts";
 

@@ -4,8 +4,18 @@
  *
  * @module
  */
-import { same, that } from "../../../conformance/assert.ts";
-import { ACK, bytes, counts, DEAD, job, put, RELEASE, settle, take } from "../../../conformance/steps.ts";
+import { same, that } from "../../../adapters/conformance/assert.ts";
+import {
+  ACK,
+  bytes,
+  counts,
+  DEAD,
+  job,
+  put,
+  RELEASE,
+  settle,
+  take,
+} from "../../../adapters/conformance/steps.ts";
 import type { BrokerQueue, Capability, Codec, Job, JobState, WorkerOptions } from "../../../src/mod.ts";
 import { CaseQueue, claimOne, DAY_MS } from "./case_queue.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { same, that } from "../../../conformance/assert.ts";
+import { same, that } from "../../../adapters/conformance/assert.ts";
 import type { Broker, HandlerOptions, Job, StepOptions } from "../../../src/mod.ts";
 import { CaseQueue, DAY_MS } from "./case_queue.ts";
 import type { StoredCase } from "./cases.ts";

@@ -6,7 +6,7 @@
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import type { Delivery } from "../../../src/broker.ts";
-import { readSaved } from "../../../src/define/saved.ts";
+import { readSaved } from "../../../src/job/saved.ts";
 import {
   defineWorker,
   drain,

@@ -18,10 +18,10 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { rejects, same, that } from "../../../../adapters/conformance/assert.ts";
+import { ACK, claim, ids, idsOf, job, put, settle, take } from "../../../../adapters/conformance/steps.ts";
 import { type SqlDriver, SqliteBroker, type SqlSource } from "../../../../adapters/sqlite/mod.ts";
 import { nodeSqlite } from "../../../../adapters/sqlite/node_driver.ts";
-import { rejects, same, that } from "../../../../conformance/assert.ts";
-import { ACK, claim, ids, idsOf, job, put, settle, take } from "../../../../conformance/steps.ts";
 import type { BrokerQueue, QueueSettings } from "../../../../src/broker.ts";
 
 const SETTINGS: QueueSettings = { leaseMs: 30_000, requestTimeoutMs: 5000, dedupeWindowMs: 60_000 };

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { same, that } from "../../../../conformance/assert.ts";
+import { same, that } from "../../../../adapters/conformance/assert.ts";
 import { denoPlatform } from "../../../../runtimes/deno/mod.ts";
 
 const { openWebSocket } = denoPlatform();

@@ -3,9 +3,10 @@
  *
  * @module
  */
+
+import { put } from "../../../../adapters/conformance/steps.ts";
 import { SqliteBroker } from "../../../../adapters/sqlite/mod.ts";
 import { nodeSqlite } from "../../../../adapters/sqlite/node_driver.ts";
-import { put } from "../../../../conformance/steps.ts";
 
 const broker = new SqliteBroker({ database: nodeSqlite({ file: Deno.args[0] ?? "" }) });
 const queue = broker.queue("work", { leaseMs: 30_000, requestTimeoutMs: 5000, dedupeWindowMs: 60_000 });

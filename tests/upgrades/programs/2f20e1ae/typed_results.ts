@@ -1,5 +1,5 @@
 /** Programs that name the types of results. */
-import type { Client } from "../../../../runtimes/client.ts";
+import type { Client } from "../../../../src/http/clients/client.ts";
 import {
   type HandledQueue,
   type Job,

@@ -1,6 +1,8 @@
 /** Programs that read results, or stand in for what returns them. */
-import type { Client } from "../../../../runtimes/client.ts";
+
 import type { TestWorker } from "../../../../runtimes/testing.ts";
+import type { Client } from "../../../../src/http/clients/client.ts";
+import { TracingProducer } from "../../../../src/integrations/telemetry/opentelemetry.ts";
 import {
   type Enqueued,
   Producer,
@@ -11,7 +13,6 @@ import {
   type ResultOptions,
 } from "../../../../src/mod.ts";
 import { every } from "../../../../src/schedules/mod.ts";
-import { TracingProducer } from "../../../../telemetry/opentelemetry.ts";
 
 export async function resultOf<Result>(producer: Producer, of: QueueName, id: string): Promise<Result> {
   return (await producer.result(of, id)) as Result;

@@ -1,0 +1,392 @@
+import type { BrokerQueue, Delivery, Enqueued } from "../../../src/broker.ts";
+import { same, that } from "../assert.ts";
+import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
+import { stopwatch } from "../stopwatch.ts";
+
+/** Jobs of one key: `a1`, `a2`, … with the key `a`. */
+function of(key: string, count: number, more = {}) {
+  return idsOf(key, count).map((id) => job(id, { key, ...more }));
+}
+
+/** Claims one job, acks it, and so on. Returns the ids in order. */
+async function oneByOne(queue: BrokerQueue): Promise<string[]> {
+  const came: string[] = [];
+  for (;;) {
+    const [delivery] = await take(queue, 1);
+    if (delivery === undefined) return came;
+    came.push(delivery.id);
+    await settle(queue, [delivery], ACK);
+  }
+}
+
+/** Jobs that share a key: fair turns, limits and strict order. */
+export const keyCases: readonly ConformanceCase[] = [
+  {
+    name: "keys: keys take turns, and jobs without one are not held up",
+    needs: ["keys"],
+    async run({ queue, other }) {
+      await put(queue, ...of("a", 4), ...of("b", 2), "free");
+      same(await oneByOne(other), ["a1", "b1", "free", "a2", "b2", "a3", "a4"], "one by one");
+      await put(queue, ...of("a", 4), ...of("b", 2), "free");
+      const all = await take(other);
+      same(ids(all), ["a1", "b1", "free", "a2", "b2", "a3", "a4"], "in one claim");
+      same([all[0]?.key, all[2]?.key], ["a", undefined], "their keys");
+    },
+  },
+  {
+    name: "keys: jobs that wait for their key count as ready",
+    needs: ["keys", "sizes", "peek", "clear", "find", "cancel"],
+    async run({ queue, other }) {
+      await put(queue, ...of("a", 4));
+      const { ready, waiting } = (await other.sizes?.()) ?? {};
+      same([ready, waiting], [4, 3], "sizes");
+      same(ids((await other.peek?.("ready", 10)) ?? []), ["a1", "a2", "a3", "a4"], "peek");
+      const found = await other.find?.("a3");
+      same([found?.state, found?.key], ["ready", "a"], "find");
+      same(await other.cancel?.("a2"), "ready", "cancel");
+      same(ids(await take(queue, 1)), ["a1"], "the first");
+      same(ids(await take(queue, 1)), ["a3"], "the one after the cancelled one");
+      same(await queue.clear?.(["ready"]), 1, "clear");
+      same(ids(await take(queue)), [], "what is left");
+    },
+  },
+  {
+    name: "keys: at most `running` jobs of a key are ready or held",
+    needs: ["keys"],
+    async run({ open }) {
+      const { queue, other } = await open({ rules: { perKey: { running: 2 } } });
+      await put(queue, ...of("a", 5), ...of("b", 1));
+      const first = await take(queue);
+      same(ids(first), ["a1", "b1", "a2"], "the first claim");
+      same(ids(await take(other)), [], "a claim beyond the limit");
+      await settle(queue, first.slice(0, 1), ACK);
+      same(ids(await take(other)), ["a3"], "after an ack");
+      await settle(queue, first.slice(2), DEAD);
+      same(ids(await take(other)), ["a4"], "after a dead letter");
+    },
+  },
+  {
+    name: "keys: a retry with a delay lets the next jobs of its key run",
+    needs: ["keys", "delay"],
+    async run({ open, shortMs, passShort }) {
+      const { queue } = await open({ rules: { perKey: { running: 1 } } });
+      await put(queue, ...of("a", 3));
+      await settle(queue, [await takeOne(queue)], { kind: "retry", delayMs: shortMs });
+      const second = await takeOne(queue);
+      same(second.id, "a2", "the next one");
+      await passShort();
+      same(ids(await take(queue)), [], "when the retry is due");
+      await settle(queue, [second], ACK);
+      same(await oneByOne(queue), ["a3", "a1"], "the rest");
+    },
+  },
+  {
+    name: "keys: with `ordered`, the next job waits until one has ended, also during a retry",
+    needs: ["keys", "delay"],
+    async run({ open, shortMs, passShort }) {
+      const { queue, other } = await open({ rules: { perKey: { ordered: true } } });
+      await put(queue, ...of("a", 3), ...of("b", 1));
+      const [first, elsewhere] = await take(queue);
+      same([first?.id, elsewhere?.id], ["a1", "b1"], "the first claim");
+      const isLate = stopwatch(shortMs);
+      await settle(queue, [first as Delivery], { kind: "retry", delayMs: shortMs });
+      const early = await take(other);
+      if (isLate() && early.length > 0) return;
+      same(ids(early), [], "during the delay");
+      await passShort();
+      await settle(other, [await takeOne(other)], RETRY);
+      const again = await takeOne(other);
+      same([again.id, again.attempt], ["a1", 3], "the third attempt");
+      await settle(other, [again], RELEASE);
+      await settle(queue, [await takeOne(queue)], DEAD);
+      same(await oneByOne(queue), ["a2", "a3"], "after the dead letter");
+    },
+  },
+  {
+    name: "keys: a retry with `keepsTurn` holds up its key until the job is claimed or cancelled",
+    needs: ["keys", "commit", "cancel", "runNow"],
+    async run({ open }) {
+      const { queue, other } = await open();
+      const keepsTurn = { kind: "retry", delayMs: LONG_MS, isFree: true, keepsTurn: true } as const;
+      await put(queue, ...of("a", 4));
+      await settle(queue, [await takeOne(queue)], keepsTurn);
+      await settle(queue, [await takeOne(queue)], keepsTurn);
+      await put(other, job("a5", { key: "a" }), ...of("b", 1));
+      same(await oneByOne(other), ["b1"], "while two jobs keep their turns");
+      await other.cancel!("a2");
+      same(await oneByOne(other), [], "while one does");
+      await other.runNow!("a1");
+      same(await oneByOne(other), ["a1", "a3", "a4", "a5"], "afterwards");
+    },
+  },
+  {
+    name: "keys: with `ordered`, a lease that expires does not change the order",
+    needs: ["keys", "fenced"],
+    async run({ open, shortMs, passShort }) {
+      const { queue, other } = await open({ rules: { perKey: { ordered: true } }, leaseMs: shortMs });
+      await put(queue, ...of("a", 2));
+      same((await takeOne(queue)).id, "a1", "the first claim");
+      await passShort();
+      same(await oneByOne(other), ["a1", "a2"], "after the lease");
+    },
+  },
+  {
+    name: "keys: a held job that is cancelled ends its turn",
+    needs: ["keys", "cancel"],
+    async run({ open }) {
+      const { queue } = await open({ rules: { perKey: { ordered: true } } });
+      await put(queue, ...of("a", 3));
+      const first = await takeOne(queue);
+      same(await queue.cancel?.("a1"), "held", "cancel");
+      await settle(queue, [first], RELEASE);
+      same(await oneByOne(queue), ["a2", "a3"], "the others");
+    },
+  },
+  {
+    name: "keys: a delayed job joins the line of its key when it is due",
+    needs: ["keys", "delay"],
+    async run({ open, shortMs, passShort }) {
+      const { queue } = await open({ rules: { perKey: { ordered: true } } });
+      await put(queue, job("late", { key: "a", delayMs: shortMs }), ...of("a", 2));
+      const first = await takeOne(queue);
+      same(first.id, "a1", "the first");
+      await passShort();
+      same(ids(await take(queue)), [], "while the first runs");
+      await settle(queue, [first], ACK);
+      same(await oneByOne(queue), ["a2", "late"], "the rest");
+    },
+  },
+  {
+    name: "keys: `rate` spreads the jobs of a key evenly",
+    needs: ["keys", "delay"],
+    async run({ open, shortMs, passMs }) {
+      const { queue } = await open({ rules: { perKey: { rate: { jobs: 2, perMs: shortMs * 2 } } } });
+      await put(queue, ...of("a", 3), ...of("b", 1));
+      const first = await claim(queue, 100);
+      same(ids(first.deliveries), ["a1", "b1"], "the first claim");
+      const { nextDueMs = 0 } = first;
+      that(nextDueMs > 0 && nextDueMs <= shortMs, `nextDueMs is ${nextDueMs}`);
+      await passMs(shortMs * 1.05);
+      same(ids(await take(queue)), ["a2"], "after half of the period");
+    },
+  },
+  {
+    name: "keys: with `rate`, a job that was ready for long does not bring the next one along",
+    needs: ["keys", "delay"],
+    async run({ open, shortMs, passShort }) {
+      const { queue } = await open({ rules: { perKey: { rate: { jobs: 1, perMs: shortMs } } } });
+      await put(queue, ...of("a", 3));
+      await passShort();
+      same(ids(await take(queue)), ["a1"], "the first claim");
+      await passShort();
+      same(ids(await take(queue)), ["a2"], "the next period");
+    },
+  },
+  {
+    name: "keys: dead letters that are redriven join the line of their key",
+    needs: ["keys", "redrive"],
+    async run({ open }) {
+      const { queue } = await open({ rules: { perKey: { ordered: true } } });
+      await put(queue, ...of("a", 3));
+      await settle(queue, [await takeOne(queue)], DEAD);
+      same(await queue.redrive?.({ limit: 10 }), 1, "redriven");
+      same(await oneByOne(queue), ["a2", "a3", "a1"], "the order");
+    },
+  },
+  {
+    name: "keys: no job of a key with very many jobs is lost, and others do not wait for it",
+    needs: ["keys"],
+    async run({ queue }) {
+      for (let n = 0; n < 10; n += 1)
+        await put(queue, ...idsOf(`hog-${n}-`, 100).map((id) => job(id, { key: "hog" })));
+      await put(queue, job("small", { key: "small" }));
+      const first = await take(queue, 3);
+      same(first[1]?.id, "small", "the second job");
+      await settle(queue, first, ACK);
+      let rest = 0;
+      for (;;) {
+        const some = await take(queue, 100);
+        if (some.length === 0) break;
+        rest += some.length;
+        await settle(queue, some, ACK);
+      }
+      same(rest, 998, "the others");
+    },
+  },
+];
+
+/** How long an id that is unique while its job waits keeps out others. */
+export const uniqueCases: readonly ConformanceCase[] = [
+  {
+    name: 'unique: "untilStarted" keeps out other jobs only while one waits',
+    needs: ["unique", "delay"],
+    async run({ queue, other }) {
+      const one = job("a", { dedupe: true, unique: "untilStarted" });
+      const isTaken = async () => (await put(other, one))[0]?.duplicate;
+      same(await isTaken(), false, "at first");
+      same(await isTaken(), true, "while it waits");
+      const first = await takeOne(queue);
+      same(await isTaken(), false, "while it runs");
+      const second = await takeOne(queue);
+      await settle(queue, [second], { kind: "retry", delayMs: LONG_MS });
+      same(await isTaken(), true, "while the second one waits for its retry");
+      same(await settle(queue, [first], ACK), ["done"], "the ack of the first one");
+      same(await isTaken(), true, "after that");
+    },
+  },
+  {
+    name: 'unique: "untilStarted" leaves no window after the end',
+    needs: ["unique"],
+    async run({ queue }) {
+      const one = job("a", { dedupe: true, unique: "untilStarted" });
+      for (let n = 0; n < 3; n += 1) {
+        same((await put(queue, one))[0]?.duplicate, false, "the enqueue");
+        same(await settle(queue, await take(queue), ACK), ["done"], "the ack");
+      }
+    },
+  },
+  {
+    name: 'unique: "latest" replaces the job that waits, with its delay and body',
+    needs: ["unique", "delay", "sizes"],
+    async run({ queue, other, shortMs, passMs, passShort }) {
+      const version = (body: string, delayMs: number) =>
+        job("a", { body, delayMs, dedupe: true, unique: "latest" });
+      await put(queue, version("one", shortMs));
+      await passMs(shortMs / 2);
+      const isLate = stopwatch(shortMs);
+      same((await put(other, version("two", shortMs)))[0]?.duplicate, false, "the second enqueue");
+      const { delayed } = (await queue.sizes?.()) ?? {};
+      if (!isLate()) same(delayed, 1, "the delayed jobs");
+      await passMs(shortMs * 0.6);
+      const early = await take(queue);
+      if (isLate() && early.length > 0) return;
+      same(ids(early), [], "when the first one would have been due");
+      await passShort();
+      await put(other, version("three", 0));
+      const [delivery] = await take(queue);
+      same(delivery?.body, "three", "the body");
+      await put(other, version("four", 0));
+      same((await take(queue))[0]?.body, "four", "while the other one runs");
+    },
+  },
+  {
+    name: 'unique: "latest" also replaces a job of the same enqueue',
+    needs: ["unique", "sizes"],
+    async run({ queue }) {
+      const version = (body: string) => job("a", { body, dedupe: true, unique: "latest" });
+      for (const bodies of [
+        ["1", "2", "3"],
+        ["4", "5"],
+      ]) {
+        const added = await put(queue, ...bodies.map(version));
+        same(
+          added.map(({ duplicate }) => duplicate),
+          bodies.map(() => false),
+          "duplicates",
+        );
+      }
+      same((await queue.sizes!()).ready, 1, "how many wait");
+      same(
+        (await take(queue)).map(({ body }) => body),
+        ["5"],
+        "what runs",
+      );
+    },
+  },
+  {
+    name: "jobs with one id have the same outcome in one enqueue as in one each",
+    needs: ["unique", "sharing"],
+    async run({ queue }) {
+      const kinds = [{}, { unique: "untilStarted" }, { unique: "latest" }] as const;
+      const orders = kinds.flatMap((a) => kinds.flatMap((b) => kinds.map((c) => [a, b, c])));
+      for (const [n, order] of orders.entries()) {
+        const jobs = (id: string) =>
+          order.map((kind, at) => job(id, { body: `${at}`, dedupe: true, ...kind }));
+        const outcome = async (added: readonly Enqueued[]) => ({
+          duplicates: added.map(({ duplicate }) => duplicate),
+          bodies: (await take(queue)).map(({ body }) => body),
+        });
+        const each: Enqueued[] = [];
+        for (const one of jobs(`each${n}`)) each.push(...(await put(queue, one)));
+        const expected = await outcome(each);
+        same(await outcome(await put(queue, ...jobs(`all${n}`))), expected, JSON.stringify(order));
+      }
+    },
+  },
+  {
+    name: "unique: an ack adds a job with the acked one's id, unless another one waits",
+    needs: ["unique", "followUps", "delay", "sizes"],
+    async run({ queue, shortMs, passShort }) {
+      const next = (body: string, unique: "untilStarted" | "latest") => {
+        const successor = job("a", { body, delayMs: shortMs, dedupe: true, unique });
+        return {
+          kind: "ack",
+          enqueue: [{ queue: queue.name, job: successor, dedupeWindowMs: LONG_MS }],
+        } as const;
+      };
+      let isLate = stopwatch(shortMs);
+      const waiting = async () => {
+        const { delayed, ready } = await queue.sizes!();
+        return isLate() ? delayed + ready : delayed;
+      };
+      await put(queue, job("a", { dedupe: true, unique: "untilStarted" }));
+      await settle(queue, [await takeOne(queue)], next("one", "untilStarted"));
+      await passShort();
+      const held = await takeOne(queue);
+      same(held.body, "one", "the successor");
+      isLate = stopwatch(shortMs);
+      await put(queue, job("a", { body: "two", delayMs: shortMs, dedupe: true, unique: "untilStarted" }));
+      await settle(queue, [held], next("three", "untilStarted"));
+      same(await waiting(), 1, "the delayed jobs");
+      await passShort();
+      const second = await takeOne(queue);
+      same(second.body, "two", "the one that waited");
+      await put(queue, job("a", { body: "four", delayMs: shortMs, dedupe: true, unique: "untilStarted" }));
+      isLate = stopwatch(shortMs);
+      await settle(queue, [second], next("five", "latest"));
+      same(await waiting(), 1, "the delayed jobs after `latest`");
+      await passShort();
+      same((await takeOne(queue)).body, "five", "the one that replaced it");
+    },
+  },
+  {
+    name: 'unique: "latest" leaves a job that holds its id until it has ended',
+    needs: ["unique"],
+    async run({ queue }) {
+      await put(queue, job("a", { body: "one", dedupe: true }));
+      const newer = job("a", { body: "two", dedupe: true, unique: "latest" });
+      same((await put(queue, newer))[0]?.duplicate, true, "the second enqueue");
+      same((await takeOne(queue)).body, "one", "the body");
+    },
+  },
+  {
+    name: "unique: runNow runs the delayed job while the one before it is held",
+    needs: ["unique", "delay", "runNow"],
+    async run({ queue, other }) {
+      await put(queue, job("a", { body: "one", dedupe: true, unique: "latest" }));
+      await takeOne(queue);
+      await put(queue, job("a", { body: "two", delayMs: LONG_MS, dedupe: true, unique: "latest" }));
+      same(await other.runNow?.("a"), "delayed", "the state that it was in");
+      same((await takeOne(queue)).body, "two", "the body");
+      same(await other.runNow?.("a"), "held", "when both are held");
+    },
+  },
+  {
+    name: 'unique: "latest" also replaces a job that returned to the queue',
+    needs: ["unique", "delay"],
+    async run({ queue, other }) {
+      const version = (body: string) => job("a", { body, dedupe: true, unique: "latest" });
+      await put(queue, version("one"));
+      const first = await takeOne(queue);
+      await put(queue, version("two"));
+      await settle(queue, [first], RETRY);
+      same((await put(other, version("three")))[0]?.duplicate, false, "the third enqueue");
+      same(
+        (await take(queue)).map(({ body }) => body),
+        ["three"],
+        "the bodies",
+      );
+    },
+  },
+];

@@ -1,0 +1,104 @@
+/**
+ * Replays the runs of queues against a worker, and groups those that do not fit by their reason.
+ *
+ * @module
+ */
+import type { JobState } from "../../../src/broker.ts";
+import type { QueueHandler } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { JournalLostError } from "../../../src/job/pages.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { type Misfit, misfitOf } from "../../../src/workflow/check.ts";
+import { Journal } from "../../../src/workflow/journal/journal.ts";
+import type { ListedRun, StoredQueue } from "./stored_runs.ts";
+
+/** Listed twice, because a run may move to a state whose list was just read. */
+const UNFINISHED: readonly JobState[] = ["held", "delayed", "ready", "held", "delayed", "ready"];
+/** The number of runs that are read at the same time. */
+const AT_ONCE = 8;
+
+const FITS = "fits";
+const NO_HANDLER: Misfit = { effect: "blocked", reason: "The worker has no handler for this queue" };
+const OLD_STEPS: Misfit = {
+  effect: "blocked",
+  reason:
+    "The job has begun with job.step, so a workflow cannot finish it. Keep its handler, and give the workflow a new queue",
+};
+
+/** The runs of one queue that have the same reason. */
+export interface Finding extends Misfit {
+  readonly queue: string;
+  readonly ids: string[];
+}
+
+export interface CheckReport {
+  /** The number of unfinished runs that were replayed. */
+  checked: number;
+  readonly problems: Finding[];
+  /** Failed runs that can be resumed now, and would be blocked with this code. */
+  readonly notes: Finding[];
+  /** The numbers of unfinished jobs that could not be listed. */
+  readonly unchecked: { readonly queue: string; readonly jobs: number }[];
+}
+
+export async function checkQueues(
+  queues: readonly StoredQueue[],
+  worker: WorkerDefinition,
+  platform: Platform,
+): Promise<CheckReport> {
+  const report: CheckReport = { checked: 0, problems: [], notes: [], unchecked: [] };
+  for (const stored of queues) {
+    const queue = stored.name;
+    const handler = worker.queues.find((one) => one.handler.queue.name === queue)?.handler;
+    const unfinished = new Map<string, ListedRun>();
+    const unlisted = new Map<JobState, number>();
+    for (const state of UNFINISHED) {
+      const list = await stored.list(state, handler?.workflow !== undefined);
+      for (const run of list.runs) unfinished.set(run.id, run);
+      unlisted.set(state, list.unlisted);
+    }
+    const jobs = [...unlisted.values()].reduce((sum, count) => sum + count);
+    if (jobs > 0) report.unchecked.push({ queue, jobs });
+
+    /** Adds the findings, and returns how many runs were replayed. */
+    const check = async (runs: readonly ListedRun[], findings: Finding[]): Promise<number> => {
+      const byReason = new Map<string, Finding>();
+      let count = 0;
+      for (let first = 0; first < runs.length; first += AT_ONCE) {
+        const some = runs.slice(first, first + AT_ONCE);
+        const verdicts = await Promise.all(some.map((run) => judge(run, handler, platform)));
+        for (const [index, verdict] of verdicts.entries()) {
+          if (verdict !== undefined) count += 1;
+          if (verdict === undefined || verdict === FITS) continue;
+          const finding = byReason.get(verdict.reason) ?? { queue, ...verdict, ids: [] };
+          if (finding.ids.push((some[index] as ListedRun).id) === 1) findings.push(finding);
+          byReason.set(verdict.reason, finding);
+        }
+      }
+      return count;
+    };
+    report.checked += await check([...unfinished.values()], report.problems);
+    await check((await stored.list("dead", false)).runs, report.notes);
+  }
+  return report;
+}
+
+/** Returns undefined for a job with nothing to replay, and for a failed run that cannot be resumed anyway. */
+async function judge(
+  run: ListedRun,
+  handler: QueueHandler | undefined,
+  platform: Platform,
+): Promise<Misfit | typeof FITS | undefined> {
+  try {
+    const saved = await run.read();
+    if (saved === undefined) return undefined;
+    if (saved === "job.step") return OLD_STEPS;
+    const journal = new Journal(saved.entries);
+    if (journal.isFinished && journal.whyNotResumable() !== undefined) return undefined;
+    if (handler === undefined) return NO_HANDLER;
+    return (await misfitOf(handler, saved, platform, platform.wallNow())) ?? FITS;
+  } catch (error) {
+    if (error instanceof JournalLostError) return { effect: "blocked", reason: error.message };
+    throw error;
+  }
+}

@@ -1,0 +1,127 @@
+/**
+ * `job`: shows everything that is known of one job.
+ *
+ * @module
+ */
+
+import type { JobFailure } from "../../../src/errors.ts";
+import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
+import { statusOf } from "../../../src/job/status.ts";
+import type { JobDetails } from "../../../src/producer/single_jobs.ts";
+import { shownDuration } from "../duration.ts";
+import { CommandError } from "../flags.ts";
+import { journalLines } from "../journal.ts";
+import { noSuchJob, ONE_ID } from "../one_job.ts";
+import { PEEK_FLAGS } from "../peeking.ts";
+import { printable, printableJson, shortened, shownMoment } from "../printable.ts";
+import { defineQueueCommand } from "../queue_command.ts";
+import { foldedStack } from "../stack_trace.ts";
+import { shownAttempts, shownReason } from "../states.ts";
+import { dueAtOf, shownJobRef, shownWaits } from "../waits.ts";
+
+export default defineQueueCommand({
+  ...ONE_ID,
+  name: "job",
+  summary: "Show what became of a job",
+  about: `Shows the job's state and attempts, why its last attempt failed, and what its handler reported. A job that is done
+is only there if its handler has the option keepDone.
+
+For the run of a workflow it also shows the journal: each call with its start, duration, and value or error. In the bars, █ is
+work, ─ is a wait, and ┄ is a wait that is drawn shorter than it was. Values and errors are cut after 100 characters,
+except with --json.`,
+  flags: {
+    bodies: PEEK_FLAGS.bodies,
+    journal: { kind: "switch", help: "print only the run's journal as JSON, with its body and all values" },
+  },
+  async run({ queue, io, platform, maxAttempts }, { flags, rest }) {
+    const [id = ""] = rest;
+    if (flags.journal) {
+      const journal = await queue.journal(id);
+      if (journal === undefined)
+        throw new CommandError(`Queue ${queue.name} has no run "${id}" that has begun`);
+      io.out(printableJson(journal));
+      return 0;
+    }
+    const job = await queue.job(id, flags.bodies);
+    if (job === undefined) throw noSuchJob(queue.name, id);
+    if (flags.json) {
+      io.out(printableJson(job));
+      return 0;
+    }
+    const body = job.body ?? job.bodyBase64;
+    const rows = [
+      ...rowsOf(job, maxAttempts, platform.wallNow()),
+      ["body", ...(body === undefined ? [] : [String(body)])],
+    ];
+    for (const [name = "", ...lines] of rows) {
+      for (const [i, line] of lines.entries()) {
+        io.out(printable(`${(i === 0 ? name : "").padEnd(10)}${line}`));
+      }
+    }
+    return 0;
+  },
+});
+
+/** Returns the name and the lines of each fact. A fact without lines is unknown. */
+export function rowsOf(
+  job: Omit<JobDetails, "body">,
+  maxAttempts: number | undefined,
+  now: number,
+): string[][] {
+  // The HTTP API shows no notes to a read token.
+  const { failure, failures = [], notes = [], signals = {}, parent, progress, result, run } = job;
+  // Headers' values may be secret, so only their names are shown.
+  const { [EXPIRES_HEADER]: expiresMs, ...headers } = job.headers;
+  const when = (at: number | undefined) =>
+    at === undefined ? [] : [`${fromNow(at, now)}, ${shownMoment(at)}`];
+  const group = (ref: JobDetails["memberOf"]) =>
+    ref === undefined ? [] : [`group ${ref.id} of ${ref.queue}`];
+  const json = (value: unknown) => (value === undefined ? [] : [JSON.stringify(value)]);
+  const byName = (values: object) =>
+    Object.entries(values).map(([name, value]) => `${name}: ${JSON.stringify(value)}`);
+  const attempts = shownAttempts(job, maxAttempts);
+  const failedStep = job.state === "dead" && failure?.step !== undefined ? ` in step "${failure.step}"` : "";
+  return [
+    ["id", job.id],
+    ["state", statusOf(job) + failedStep, ...(run?.reason ? [shownReason(run)] : [])],
+    ["attempts", ...(attempts === undefined ? [] : [attempts])],
+    ["priority", job.priority],
+    ["key", ...(job.key === undefined ? [] : [job.key])],
+    ["tags", ...(job.tags ?? [])],
+    ["member of", ...group(job.memberOf)],
+    ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
+    ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
+    ["signals", ...byName(signals)],
+    [
+      "inbox",
+      ...(run?.inbox ?? []).map(
+        ({ name, value = null, sentAt }) =>
+          `${name}, ${fromNow(sentAt, now)}: ${shortened(JSON.stringify(value))}`,
+      ),
+    ],
+    ["group", ...json(job.group)],
+    ["headers", ...Object.keys(headers)],
+    ["enqueued", ...when(job.enqueuedAt)],
+    ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],
+    ["due", ...when(run?.status === "paused" ? undefined : dueAtOf(job))],
+    ["died", ...when(job.diedAt)],
+    [run ? "ended" : "done", ...when(job.doneAt)],
+    ["progress", ...json(progress)],
+    run ? ["journal", ...journalLines(run, now, failure?.stack)] : ["steps", ...byName(job.steps)],
+    ["notes", ...notes.map(({ at, text }) => `${fromNow(at, now)}: ${text}`)],
+    ["result", ...(job.resultLost === undefined ? json(result) : [job.resultLost])],
+    ["failed", ...failures.map((one) => `attempt ${one.attempt}, ${fromNow(one.at, now)}: ${one.message}`)],
+    ["failure", ...(failure === undefined ? [] : failureLines(failure, now))],
+  ];
+}
+
+function failureLines({ attempt, at, message, stack, step }: JobFailure, now: number): string[] {
+  // The stack begins with the message.
+  const place = step === undefined ? "" : `step "${step}", `;
+  return [`${place}attempt ${attempt}, ${fromNow(at, now)}`, ...foldedStack(stack ?? message)];
+}
+
+/** Returns a time as a reader thinks of it: `5m ago`, `in 2h`. */
+function fromNow(at: number, now: number): string {
+  return at > now ? `in ${shownDuration(at - now)}` : `${shownDuration(now - at)} ago`;
+}

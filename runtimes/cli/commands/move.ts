@@ -1,0 +1,220 @@
+/**
+ * `move`: moves jobs to another broker.
+ *
+ * @module
+ */
+
+import { isDeepStrictEqual } from "node:util";
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
+import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../../src/errors.ts";
+import { GroupMove, type MovingQueue } from "../../../src/job/groups/moving.ts";
+import { isSameStore } from "../../../src/schedules/move.ts";
+import { ScheduleStore } from "../../../src/schedules/store.ts";
+import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
+import { UsageError } from "../flags.ts";
+import { withoutWorker } from "../load_worker.ts";
+import { FamilyMove } from "../move/families.ts";
+import { intoObject } from "../move/into_objects.ts";
+import { assertSamePartition, retireOldStore } from "../move/partitions.ts";
+import { type Move, moveQueue, type Result } from "../move/queue.ts";
+import { assertRunsCanMove } from "../move/runs.ts";
+import { sameBroker } from "../move/same_broker.ts";
+import { atSide, workerAt } from "../move/sides.ts";
+import { WorkerBroker } from "../move/worker_broker.ts";
+import { PARTITION_FLAGS } from "../partitions/choice.ts";
+import { counted, printable } from "../printable.ts";
+import { QUEUE_FLAGS } from "../queue_command.ts";
+import {
+  allQueues,
+  assertThere,
+  defineQueue,
+  knownWorker,
+  listQueues,
+  openQueue,
+  refuseAbsent,
+} from "../queues.ts";
+
+/** The exit code if workers still hold jobs. */
+const WORK_LEFT = 3;
+
+const { worker, json, "any-queue": anyQueue } = QUEUE_FLAGS;
+
+export default defineCommand({
+  name: "move",
+  args: "[QUEUE…] --to BROKER",
+  summary: "Move jobs to another broker",
+  about: `Moves the jobs of each QUEUE, or of all queues: ready and delayed ones, and dead letters. Schedules move too, and
+stop at the old broker. Workers may run at both brokers. With schedules, run this command once before you
+start the new workers: until then, each broker runs them.
+The old queues pause while it runs. So do the new ones that get parents or children.
+If the command is interrupted, run it again: no job is lost, and none runs twice.
+
+The credentials for --from are in the usual variables. Those for --to are in the same variables with TO_ in front, such as
+TO_EDDY_BROKER_TOKEN. For Postgres, put the whole URL into TO_EDDY_BROKER and leave out --to.
+For Durable Objects, give the address of their Worker's HTTP API as worker:https://HOST/PATH, and its token in EDDY_TOKEN or
+TO_EDDY_TOKEN.`,
+  exits: {
+    0: "all jobs were moved",
+    1: FAILED_HELP,
+    [WORK_LEFT]: "workers still hold jobs at the old broker; run it again when these have ended",
+  },
+  flags: {
+    from: { ...BROKER_FLAG, help: BROKER_FLAG.help.replace("the broker", "the old broker") },
+    to: { kind: "text", value: "BROKER", help: "the new broker (default: $TO_EDDY_BROKER)" },
+    worker,
+    "any-queue": anyQueue,
+    json,
+    partition: PARTITION_FLAGS.partition,
+  },
+  async run(context, { flags, positionals }) {
+    const { env, io } = context;
+    if (!(flags.to || env.TO_EDDY_BROKER || env.TO_UPSTASH_REDIS_REST_URL))
+      throw new UsageError("Missing --to BROKER");
+    // A Worker reports its queues itself, and its code may only run at Cloudflare.
+    const isFromWorker = workerAt("from", context, flags.from) !== undefined;
+    if (isFromWorker && flags.worker !== undefined)
+      throw new UsageError("Use either --worker or --from worker:URL, not both");
+    const known = isFromWorker ? undefined : await knownWorker(flags, context);
+    const definition = known?.definition;
+    const named = [...new Set(positionals)].map((name) =>
+      defineQueue(name, definition, { found: known?.found }),
+    );
+    return await atSide("from", context, flags.from, async (from, fromSpec) => {
+      if (fromSpec !== undefined) assertThere(fromSpec);
+      const sources: Source[] = [];
+      for (const given of named.length > 0 ? named : await allQueues(from, definition, io)) {
+        const queue = from instanceof WorkerBroker ? from.define(given.name) : given;
+        try {
+          sources.push({ definition: queue, queue: await openQueue(from, queue, definition, false) });
+        } catch (error) {
+          // A queue of the worker may be unused so far.
+          if (!(error instanceof QueueAbsentError) || named.length > 0) {
+            await refuseAbsent(error, from, queue.name, known !== undefined);
+          }
+        }
+      }
+      return await atSide("to", withoutWorker(context), flags.to, async (to, toSpec) => {
+        if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
+        await assertSamePartition(from, to);
+        for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
+        const pairs: MovingQueue[] = [];
+        for (const source of sources) {
+          const target = await openQueue(to, source.definition, definition, true);
+          pairs.push({
+            source: source.queue,
+            target: to instanceof WorkerBroker ? intoObject(target) : target,
+          });
+        }
+        if (isFromWorker && to instanceof WorkerBroker) await assertOtherObjects(context, pairs);
+        const groups = new GroupMove(pairs);
+        const families = new FamilyMove(from, to, pairs, context.platform);
+        const openAll = async (): Promise<BrokerQueue[]> =>
+          named.length > 0 ? await visibleQueues(from, sources) : pairs.map(({ source }) => source);
+        const report = (result: Result): void => {
+          if (!flags.json) io.out(printable(readable(result)));
+        };
+        if (named.length > 0) await groups.assertWhole(openAll);
+        let results: Result[];
+        let areFamiliesWhole = false;
+        try {
+          if (await families.begin(openAll)) {
+            await groups.copy();
+            const moves = pairs.map((pair) => ({ from, to, groups, families, ...pair }));
+            results = await moveAll(context, moves, families, report);
+            areFamiliesWhole = await families.finish();
+          } else {
+            results = await Promise.all(pairs.map(nothingMoved));
+            results.forEach(report);
+          }
+        } finally {
+          if (!areFamiliesWhole) await giveUp(context, families);
+        }
+        if (flags.json) io.out(JSON.stringify(results));
+        else if (results.length === 0) io.out("There are no queues");
+        const waiting = areFamiliesWhole ? await groups.finish() : 0;
+        if (waiting > 0)
+          io.err(
+            `${counted(waiting, "group")} cannot complete until the old queues are empty. Run this command again`,
+          );
+        if (!areFamiliesWhole || waiting > 0 || results.some(({ held }) => held > 0)) return WORK_LEFT;
+        if (named.length === 0) await retireOldStore(from, to);
+        return 0;
+      });
+    });
+  },
+});
+
+interface Source {
+  readonly definition: QueueDefinition;
+  readonly queue: BrokerQueue;
+}
+
+/** Addresses do not show this. A Worker may have several, and two Workers may share their objects. */
+async function assertOtherObjects({ platform }: Context, pairs: readonly MovingQueue[]): Promise<void> {
+  for (const { source, target } of pairs)
+    if (await isSameStore(new ScheduleStore(target, platform), new ScheduleStore(source, platform)))
+      throw sameBroker();
+}
+
+/** Opens all queues of a broker. Returns only the named ones if the credentials reach no further. */
+async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<BrokerQueue[]> {
+  try {
+    const names = await listQueues(broker);
+    return await Promise.all(names.map((name) => openQueue(broker, queueNamed(name), undefined, false)));
+  } catch (error) {
+    if (!(error instanceof NotSupportedError || error instanceof BrokerRefusedError)) throw error;
+    return named.map(({ queue }) => queue);
+  }
+}
+
+/** Moves the jobs of all queues. Passes over them again until no member of a family was left behind. */
+async function moveAll(
+  context: Context,
+  moves: readonly Move[],
+  families: FamilyMove,
+  report: (result: Result) => void,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (let before = -1; before < families.batches; ) {
+    before = families.batches;
+    for (const [n, move] of moves.entries()) {
+      const result = await moveQueue(context, move);
+      const { moved = 0, duplicates = 0 } = results[n] ?? {};
+      if (results[n] === undefined || result.moved + result.duplicates > 0) report(result);
+      results[n] = {
+        ...results[n],
+        ...result,
+        moved: moved + result.moved,
+        duplicates: duplicates + result.duplicates,
+      };
+    }
+  }
+  return results;
+}
+
+async function nothingMoved({ source }: MovingQueue): Promise<Result> {
+  return { queue: source.name, moved: 0, duplicates: 0, held: (await source.sizes?.())?.held ?? 0 };
+}
+
+/** Resumes the queues that can go on after an unfinished move, and names the others. */
+async function giveUp({ io }: Context, families: FamilyMove): Promise<void> {
+  // If the old broker has failed, these pauses end by themselves.
+  await families.giveUp().catch(() => {});
+  if (families.paused.length === 0) return;
+  io.err(
+    `Paused until all parents and children have moved: ${families.paused.join(", ")}. Run this command again`,
+  );
+}
+
+function readable({ queue, moved, duplicates, held, schedules, messages }: Result): string {
+  const also = schedules === undefined ? "" : ` and ${counted(schedules, "schedule")}`;
+  return [
+    `Moved ${counted(moved, "job")}${also} of ${queue}`,
+    ...(messages === undefined ? [] : [`${counted(messages, "kept message")} moved too`]),
+    ...(duplicates > 0
+      ? [`${duplicates.toLocaleString("en")} dropped, because the new broker has jobs with their ids`]
+      : []),
+    ...(held > 0 ? [`${counted(held, "job")} still running at the old broker`] : []),
+  ].join(". ");
+}

@@ -1,0 +1,55 @@
+/**
+ * `redrive`: requeues dead letters.
+ *
+ * @module
+ */
+import { MOST_REDRIVEN, type RefusedRun } from "../../../src/workflow/redrive.ts";
+import { FAILED_HELP } from "../command.ts";
+import { UsageError } from "../flags.ts";
+import { counted, printable } from "../printable.ts";
+import { defineQueueCommand } from "../queue_command.ts";
+
+export default defineQueueCommand({
+  name: "redrive",
+  rest: "[ID…]",
+  summary: "Requeue dead letters",
+  about: `Requeues the dead letters with these IDs, or the oldest ones. Their attempts start again from 0. A run that started
+anything after its failure, such as an undo, stays a dead letter and is named on standard error. Use \`restart\` for it.`,
+  exits: { 1: `an ID is not a dead letter or is refused, or the command ${FAILED_HELP}` },
+  isForWholeQueue: true,
+  flags: {
+    limit: {
+      kind: "count",
+      unit: "jobs",
+      least: 1,
+      help: `maximum number of dead letters if no ID is given (default ${MOST_REDRIVEN})`,
+    },
+  },
+  check({ flags, rest }) {
+    if (rest.includes("")) throw new UsageError("Invalid ID: it is empty");
+    if (rest.length === 0 || flags.limit === undefined) return;
+    throw new UsageError("Use either --limit or IDs, not both");
+  },
+  async run({ queue, io, showingProgress, print }, { flags, rest }) {
+    const report = (refused: readonly RefusedRun[] = []): void => {
+      for (const { id, reason } of refused)
+        io.err(printable(`Cannot resume run ${id}: ${reason}. Use restart`));
+    };
+    if (rest.length === 0) {
+      const limit = flags.limit ?? MOST_REDRIVEN;
+      const { redriven, refused } = await showingProgress(
+        () => queue.redriveOldest(limit),
+        (sizes) => sizes.dead,
+        limit,
+      );
+      report(refused);
+      print(`Requeued ${counted(redriven, "job")}`, { redriven, refused });
+      return 0;
+    }
+    const { redriven, absent, refused } = await queue.redrive(rest);
+    for (const id of absent) io.err(`"${printable(id)}" is not a dead letter`);
+    report(refused);
+    print(`Requeued ${counted(redriven, "job")}`, { redriven, absent, refused });
+    return absent.length > 0 || refused ? 1 : 0;
+  },
+});

@@ -1,0 +1,86 @@
+/**
+ * `stats`: shows how many jobs each queue has.
+ *
+ * @module
+ */
+import type { KeyRules, QueueSizes } from "../../../src/broker.ts";
+import { defineCommand, FAILED_HELP } from "../command.ts";
+import { exactDuration, shownDuration } from "../duration.ts";
+import type { Io } from "../io.ts";
+import { printable } from "../printable.ts";
+import { QUEUE_FLAGS } from "../queue_command.ts";
+import type { CountedQueue } from "../store/store.ts";
+import { withStore } from "../store/with_store.ts";
+import { table } from "../table.ts";
+
+export default defineCommand({
+  name: "stats",
+  args: "[QUEUE…]",
+  summary: "Show how many jobs are in each queue",
+  about: `Without a QUEUE, shows all queues of the broker, and those of the worker that are not created yet. The last column
+says if a queue is paused, which limits it has, and how many of its ready jobs wait for another one of their key.`,
+  exits: { 0: "success", 1: FAILED_HELP },
+  flags: QUEUE_FLAGS,
+  inEveryPartition: () => true,
+  async run(context, { flags, positionals }) {
+    return await withStore(context, flags, positionals, async (store) => {
+      const rows = await store.sizes();
+      context.addToSum?.(rows);
+      if (flags.json) context.io.out(JSON.stringify(rows));
+      else printRows(context.io, rows);
+      return 0;
+    });
+  },
+  printSum(io, parts) {
+    const queues = Map.groupBy([...parts.values()].flat() as CountedQueue[], (row) => row.queue);
+    const sums = [...queues].map(([queue, rows]) => {
+      const sum = (state: "ready" | "delayed" | "held" | "dead"): number =>
+        rows.reduce((total, row) => total + row[state], 0);
+      return {
+        queue,
+        ready: sum("ready"),
+        delayed: sum("delayed"),
+        held: sum("held"),
+        dead: sum("dead"),
+        paused: false,
+      };
+    });
+    io.out(io.style("bold", printable(`Sum of ${[...parts.keys()].join(", ")}`)));
+    printRows(io, sums);
+  },
+});
+
+function printRows(io: Io, rows: readonly CountedQueue[]): void {
+  const cells = rows.map((row) => [
+    printable(row.queue),
+    row.ready,
+    row.delayed,
+    row.held,
+    row.dead,
+    row.absent ? "not created yet" : notesOf(row).join("; "),
+  ]);
+  if (rows.length === 0) io.out("There are no queues yet");
+  else for (const line of table(["queue", "ready", "delayed", "running", "failed", ""], cells)) io.out(line);
+}
+
+/** Returns what can keep a queue's ready jobs waiting: a pause, other jobs of their key, and limits. */
+export function notesOf({ paused, pauseEndsInMs, waiting, rules = {} }: QueueSizes): string[] {
+  const { perKey, ...all } = rules;
+  const [ofQueue, ofKey] = [limitsOf(all), perKey === undefined ? "" : limitsOf(perKey)];
+  return [
+    ...(paused
+      ? [pauseEndsInMs === undefined ? "paused" : `paused, ends in ${shownDuration(pauseEndsInMs)}`]
+      : []),
+    ...(waiting === undefined ? [] : [`${waiting.toLocaleString("en")} waiting for their key`]),
+    ...(ofQueue === "" ? [] : [`at most ${ofQueue}`]),
+    ...(ofKey === "" ? [] : [`per key ${ofKey}`]),
+  ];
+}
+
+function limitsOf({ running, rate, ordered }: KeyRules): string {
+  return [
+    ...(running === undefined ? [] : [`${running.toLocaleString("en")} at a time`]),
+    ...(rate === undefined ? [] : [`${rate.jobs.toLocaleString("en")} per ${exactDuration(rate.perMs)}`]),
+    ...(ordered ? ["one by one, in order"] : []),
+  ].join(", ");
+}

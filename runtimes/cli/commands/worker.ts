@@ -1,0 +1,308 @@
+/**
+ * `worker`: runs a long-lived worker.
+ *
+ * @module
+ */
+
+import type { Broker } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../../src/errors.ts";
+import { createApp } from "../../../src/http/app.ts";
+import { assertReadToken, assertToken } from "../../../src/http/auth.ts";
+import type { LogSink } from "../../../src/log.ts";
+import { brokerBackoffMs } from "../../../src/util/async.ts";
+import { type RunningWorker, startWorker } from "../../../src/worker/worker.ts";
+import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
+import { describeBroker } from "../../broker_spec.ts";
+import {
+  BROKER_FLAG,
+  type Context,
+  defineCommand,
+  FAILED,
+  FAILED_HELP,
+  HANDLER_OPTIONS,
+  SIGNAL_EXITS,
+} from "../command.ts";
+import { EventLog } from "../event_log.ts";
+import { UsageError } from "../flags.ts";
+import { loadWorker } from "../load_worker.ts";
+import { printingLog } from "../log.ts";
+import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
+import { type AppOf, type Served, type Started, startInPartitions } from "../partitions/worker.ts";
+import { checkSources, withBroker } from "../queues.ts";
+import { logStrayFaults } from "../stray_faults.ts";
+
+/** The default of --max-body-bytes. */
+const MAX_BODY_BYTES = 1_048_576;
+
+/** How long HTTP requests may continue after the worker has stopped, in milliseconds. */
+const HTTP_WAIT_MS = 1_000;
+
+export default defineCommand({
+  name: "worker",
+  args: "[FILE]",
+  summary: "Run a worker until a stop signal comes",
+  about: `Runs the worker in FILE (default: ./worker.ts, .mts, .js or .mjs). It exports the object from createJobs. Or its default
+export is defineWorker(…), or a function that returns one for an environment.
+
+After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's graceMs (default 10000).
+
+With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN as
+\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.
+Port 0 chooses a free port.
+
+--watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
+node_modules and hidden folders. On Deno it needs -A.`,
+  exits: { 0: "stopped by a signal", 1: FAILED_HELP, ...SIGNAL_EXITS },
+  flags: {
+    broker: BROKER_FLAG,
+    http: {
+      kind: "text",
+      value: "[HOST:]PORT",
+      help: "serve HTTP on this address (default host 127.0.0.1)",
+    },
+    "max-body-bytes": {
+      kind: "count",
+      unit: "bytes",
+      least: 1,
+      help: `largest body in bytes of a job that comes by HTTP (default ${MAX_BODY_BYTES})`,
+    },
+    wait: {
+      kind: "switch",
+      help: "retry if the broker cannot be reached at the start",
+    },
+    watch: { kind: "switch", help: "restart gracefully when a source file or a .env file changes" },
+    json: { kind: "switch", help: "log JSON lines" },
+    verbose: { kind: "switch", help: "also log each job and claim" },
+  },
+  fileOptions: HANDLER_OPTIONS,
+  async run(context, { flags, positionals }) {
+    if (positionals.length > 1) throw new UsageError("Too many arguments: expected one FILE");
+    const log = printingLog({
+      json: flags.json,
+      least: flags.verbose ? "debug" : "info",
+      print: (line) => context.io.out(line),
+      wallNow: () => context.platform.wallNow(),
+    });
+    if (flags.watch) {
+      const { runWatching } = await import("../watch.ts");
+      return await runWatching(context, positionals[0], log);
+    }
+    const { definition, file, isExample } = await loadWorker(positionals[0], context);
+    const http = httpOptions(flags.http, context, flags["max-body-bytes"]);
+    const task: Work = { context, definition, log, http, wait: flags.wait };
+    const queues = definition.queues.map((one) => one.handler.queue.name).join(",");
+    const partitions = chosenPartitions(context, flags.broker);
+    if (partitions !== undefined) {
+      log("info", "Starting", { worker: file, partitions: partitions.names.join(","), queues });
+      const deps = { definition, platform: context.platform, log, waits: flags.wait };
+      return await withPartitions(
+        context,
+        partitions,
+        (opened) =>
+          work(task, (events, signal, appOf) =>
+            startInPartitions(opened, { ...deps, signal }, events, appOf),
+          ),
+        (text, partition) => log("warn", text, { partition }),
+      );
+    }
+    return await withBroker(
+      context,
+      flags.broker,
+      async (broker, spec) => {
+        checkSources(spec, definition);
+        log("info", isExample ? "There is no ./worker.ts, so the example starts" : "Starting", {
+          worker: file,
+          broker: describeBroker(spec),
+          queues,
+        });
+        return await work(task, async (events, stopping, appOf) => {
+          const running = await start(task, broker, events, stopping);
+          return { running, app: running && appOf && (() => appOf({ broker, definition, log }, running)) };
+        });
+      },
+      (text) => log("warn", text, {}),
+    );
+  },
+});
+
+interface HttpChoice {
+  readonly address: Address;
+  readonly token: string | undefined;
+  readonly readToken: string | undefined;
+  readonly maxBodyBytes: number;
+}
+
+function httpOptions(
+  flag: string | undefined,
+  context: Context,
+  maxBodyBytes: number | undefined,
+): HttpChoice | undefined {
+  if (flag === undefined) {
+    if (maxBodyBytes === undefined) return undefined;
+    throw new UsageError("--max-body-bytes needs --http");
+  }
+  const address = addressOf(flag);
+  // On loopback, EDDY_TOKEN may be meant for `--url`, and must not close an API that needs no token.
+  const token =
+    context.env.EDDY_HTTP_TOKEN || (isLoopback(address) ? undefined : optional(context, "EDDY_TOKEN"));
+  if (token === undefined && !isLoopback(address)) {
+    throw new UsageError(
+      "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
+    );
+  }
+  if (token !== undefined) assertToken(token);
+  const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
+  if (readToken !== undefined) assertReadToken(readToken, token);
+  return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
+}
+
+/** Returns a variable that Deno need not permit. */
+function optional({ env }: Context, name: string): string | undefined {
+  try {
+    return env[name] || undefined;
+  } catch (error) {
+    if ((error as Error).name === "NotCapable") return undefined;
+    throw error;
+  }
+}
+
+function addressOf(flag: string): Address {
+  try {
+    return parseAddress(flag);
+  } catch (error) {
+    throw error instanceof InvalidOptionError ? new UsageError(error.message) : error;
+  }
+}
+
+interface Work {
+  readonly context: Context;
+  readonly definition: WorkerDefinition;
+  readonly log: LogSink;
+  readonly http: HttpChoice | undefined;
+  readonly wait: boolean;
+}
+
+/** Starts the worker, or those of all partitions. */
+type Begin = (events: EventLog, stopping: AbortSignal, appOf: AppOf | undefined) => Promise<Started>;
+
+async function work(task: Work, begin: Begin): Promise<number> {
+  const { context, log, http } = task;
+  const forgetStrays = logStrayFaults(log);
+  const stopping = new AbortController();
+  let running: RunningWorker | undefined;
+  const forget = context.platform.onStop((reason) => {
+    stopping.abort(reason);
+    // `done` rejects with the same error, and is awaited below.
+    running?.stop(reason).catch(() => {});
+  });
+  const events = new EventLog(context.platform, log);
+  const forgetWords = context.atSecondSignal(() => events.heldBehind());
+  let server: HttpServer | undefined;
+  let answer: FetchHandler = () => Response.json(STARTING, { status: 503 });
+  try {
+    // Listen first. If the address is taken, no job may lose an attempt.
+    if (task.http !== undefined)
+      server = await context.shell.serve(task.http.address, (request) => answer(request));
+    const started = await begin(
+      events,
+      stopping.signal,
+      http && ((served, worker) => appOf(context, served, http, worker, stopping.signal)),
+    );
+    running = started.running;
+    if (running === undefined) return 0;
+    if (stopping.signal.aborted) await running.stop(String(stopping.signal.reason));
+    if (server !== undefined && started.app !== undefined) {
+      answer = await started.app();
+      log("info", "Serving HTTP", { url: server.url, dashboard: `${server.url}/dashboard/` });
+    }
+    await running.done;
+    return 0;
+  } catch (error) {
+    await running?.stop("its command failed");
+    if (!(error instanceof BrokerRefusedError) || !events.loggedRefusal) throw error;
+    context.io.err("Stopped: the broker refused the worker. See the log");
+    return FAILED;
+  } finally {
+    await server?.stop(HTTP_WAIT_MS);
+    forget();
+    forgetWords();
+    forgetStrays();
+  }
+}
+
+/**
+ * Starts the worker. With `wait` it retries until the broker can be reached. Returns undefined after a stop
+ * signal.
+ */
+async function start(
+  task: Work,
+  broker: Broker,
+  events: EventLog,
+  stopping: AbortSignal,
+): Promise<RunningWorker | undefined> {
+  const { platform } = task.context;
+  for (let failures = 1; ; failures += 1) {
+    try {
+      const running = await startWorker(task.definition, {
+        broker,
+        platform,
+        log: task.log,
+        on: events.listener,
+      });
+      task.log("info", "Ready", {});
+      return running;
+    } catch (error) {
+      if (!task.wait || !(error instanceof BrokerError) || error instanceof BrokerRefusedError) throw error;
+      const retryInMs = brokerBackoffMs(failures, platform.random());
+      task.log("warn", "The broker cannot be reached; retrying", {
+        error: error.message,
+        retryInMs: Math.round(retryInMs),
+      });
+      await pause(platform, retryInMs, stopping);
+      if (stopping.aborted) return undefined;
+    }
+  }
+}
+
+function pause(platform: Context["platform"], ms: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const done = () => {
+      cancel();
+      signal.removeEventListener("abort", done);
+      resolve();
+    };
+    const cancel = platform.setTimer(ms, done);
+    if (signal.aborted) done();
+    else signal.addEventListener("abort", done);
+  });
+}
+
+/** The response until the worker has started. */
+const STARTING = { error: "The worker is starting. Try again in a moment", code: "starting" };
+
+async function appOf(
+  { platform }: Context,
+  { broker, definition, log }: Served,
+  http: HttpChoice,
+  worker: RunningWorker | undefined,
+  stopping: AbortSignal,
+): Promise<FetchHandler> {
+  // Its page is large, and workers without HTTP do not need it.
+  const { dashboard } = await import("../../../src/http/dashboard/mod.ts");
+  const app = createApp({
+    definition,
+    broker,
+    platform,
+    ...(worker && { worker }),
+    requireToken: http.token !== undefined,
+    ...(http.token === undefined ? {} : { token: http.token }),
+    ...(http.readToken === undefined ? {} : { readToken: http.readToken }),
+    maxBodyBytes: http.maxBodyBytes,
+    maxRequestBytes: Math.max(16 * 1_048_576, http.maxBodyBytes),
+    stopping,
+    log,
+    dashboard,
+  });
+  return (request) => app.fetch(request);
+}

@@ -1,0 +1,201 @@
+/**
+ * Loading the module that defines a worker.
+ *
+ * @module
+ */
+
+import { existsSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import type { WorkerDefinition } from "../../src/define/worker.ts";
+import { describeThrown } from "../../src/errors.ts";
+import { asError } from "../../src/util/async.ts";
+import type { Jobs } from "../app/app_jobs.ts";
+import type { JobsOptions } from "../app/options.ts";
+import type { Partitions } from "../app/partition_options.ts";
+import { inCheckout } from "./checkout.ts";
+import type { Context } from "./command.ts";
+import { CommandError, UsageError } from "./flags.ts";
+import { importFault, loaderText, placeBefore } from "./load_faults.ts";
+import { printable } from "./printable.ts";
+import { StoppedError } from "./stop_signal.ts";
+
+/** The files in the current folder that may define the worker, in order of precedence. */
+export const WORKER_FILES = ["worker.ts", "worker.mts", "worker.js", "worker.mjs"] as const;
+
+/**
+ * Eddy's example. Used in its checkout only, because elsewhere it would ack real jobs of a queue called
+ * `emails`.
+ */
+const EXAMPLE = fileURLToPath(new URL("../../examples/worker.ts", import.meta.url));
+
+/** Matches URLs and brokers. */
+const BROKER_LIKE = /:\/\/|^(?:https?|wss?|rediss?|amqps?|nats|sqlite|memory):/i;
+
+export interface LoadedWorker {
+  readonly definition: WorkerDefinition;
+  readonly file: string;
+  /** True if there was no file, so that the example is used. */
+  readonly isExample: boolean;
+}
+
+/** The argument or flag for the worker's file. */
+export type NamedBy = "FILE" | "--worker";
+
+/** The time until a note says that a worker's module is still loading, in milliseconds. */
+const SLOW_MS = 5_000;
+
+/**
+ * Loads a worker from the given file, else from the first of {@linkcode WORKER_FILES}, else, in Eddy's own
+ * checkout, from its example. The default export is a worker's definition, or a function that returns one for
+ * an environment. Otherwise any export can be the object from `createJobs`.
+ *
+ * @param namedBy the argument or flag that messages name.
+ * @throws {UsageError} when there is no such file.
+ * @throws {CommandError} when the file cannot be loaded or exports no worker.
+ * @throws {StoppedError} when a stop signal ends a slow load.
+ */
+export async function loadWorker(
+  named: string | undefined,
+  context: Context,
+  namedBy: NamedBy = "FILE",
+): Promise<LoadedWorker> {
+  const found = named ?? WORKER_FILES.find((file) => existsSync(file));
+  if (found === undefined && !inCheckout()) {
+    throw new UsageError(`No worker found: create ./worker.ts, or pass ${namedBy}`);
+  }
+  const file = found === undefined ? EXAMPLE : resolve(found);
+  const shown = found ?? "examples/worker.ts";
+  // A URL may contain credentials, so it is not printed.
+  if (!existsSync(file) && BROKER_LIKE.test(shown)) {
+    throw new UsageError(
+      `Invalid ${namedBy}: expected a worker's file, but this is a URL. Pass a broker with --broker`,
+    );
+  }
+  const fault = whyNoFile(file, shown);
+  if (fault !== undefined) throw new UsageError(`Invalid ${namedBy}: ${fault}`);
+  let definition: WorkerDefinition | undefined;
+  try {
+    const exported = await loadedUnlessStopped(exportOf(file, context), shown, context);
+    if (isDefinition(exported)) definition = exported;
+  } catch (thrown) {
+    if (asError(thrown) instanceof StoppedError) throw thrown;
+    const fault = importFault(thrown);
+    // The stack of a file that was never run has only the runtime's loader.
+    if (fault !== undefined) throw new CommandError(`Could not load ${shown}: ${fault}`);
+    throw new CommandError(`Could not load ${shown}: ${describe(thrown)}`, { cause: thrown });
+  }
+  if (definition === undefined) {
+    throw new CommandError(
+      `Could not load ${shown}: its default export is not a worker. Write \`export default defineWorker({ … })\``,
+    );
+  }
+  return { definition, file: shown, isExample: found === undefined };
+}
+
+/** Returns why this is not a worker's file, or undefined if it could be one. */
+function whyNoFile(file: string, shown: string): string | undefined {
+  if (shown === "") return "it is empty";
+  if (!existsSync(file)) return `${shown} does not exist`;
+  const found = statSync(file);
+  if (found.isFile()) return undefined;
+  if (!found.isDirectory()) return `${shown} is not a regular file`;
+  const inside = WORKER_FILES.map((name) => join(shown, name)).find((path) => existsSync(path));
+  return `${shown} is a folder${inside === undefined ? "" : `. Did you mean ${inside}?`}`;
+}
+
+/** The option `broker` of the `createJobs` that a command has loaded. */
+const brokerOptions = new WeakMap<Context["shell"], JobsOptions["broker"]>();
+
+/** Returns the URL of the broker that the worker's file names, if any. */
+export function brokerOfWorker({ shell }: Context): string | undefined {
+  const broker = brokerOptions.get(shell);
+  if (typeof broker !== "function") return broker;
+  throw new UsageError("The worker's file creates its broker in a function. Pass its URL with --broker");
+}
+
+/** The option `partitions` of the `createJobs` that a command has loaded. */
+const partitionOptions = new WeakMap<Context["shell"], Partitions | undefined>();
+
+export function partitionsOfWorker({ shell }: Context): Partitions | undefined {
+  return partitionOptions.get(shell);
+}
+
+/** Returns a context in which the worker's file chooses no broker. Its options are kept by the shell. */
+export function withoutWorker(context: Context): Context {
+  return { ...context, shell: { ...context.shell }, partition: undefined };
+}
+
+function isJobs(value: unknown): value is Jobs {
+  return (value as Partial<Jobs> | null)?.kind === "eddy-jobs";
+}
+
+async function exportOf(file: string, { env, shell }: Context): Promise<unknown> {
+  const importNatively = () => import(pathToFileURL(file).href);
+  const loading = shell.importFile?.(file, importNatively) ?? importNatively();
+  const module = (await loading) as { default?: unknown };
+  const jobs = [module.default, ...Object.values(module)].find(isJobs);
+  partitionOptions.set(shell, jobs?.partitionsOption());
+  if (jobs !== undefined && !isDefinition(module.default) && typeof module.default !== "function") {
+    brokerOptions.set(shell, jobs.brokerOption());
+    return jobs.worker();
+  }
+  return typeof module.default === "function" ? await module.default(env) : module.default;
+}
+
+/** Waits for a module. After {@linkcode SLOW_MS} it prints a note, and a stop signal ends the wait. */
+async function loadedUnlessStopped<T>(
+  loading: Promise<T>,
+  shown: string,
+  { platform, io }: Pick<Context, "platform" | "io">,
+): Promise<T> {
+  let forget = () => {};
+  // A module that waits forever would not keep the process alive by itself.
+  platform.keepAlive(loading);
+  const { promise: stopped, reject } = Promise.withResolvers<never>();
+  // Handling the signal earlier would make it useless while the module blocks the event loop.
+  const cancel = platform.setTimer(SLOW_MS, () => {
+    forget = platform.onStop((reason) =>
+      reject(new StoppedError(reason, `while ${shown} was still being loaded`)),
+    );
+    io.err(
+      printable(`Still loading ${shown} after ${SLOW_MS / 1_000} s: an \`await\` in it has not finished`),
+    );
+  });
+  try {
+    return await Promise.race([loading, stopped]);
+  } finally {
+    cancel();
+    forget();
+  }
+}
+
+function isDefinition(value: unknown): value is WorkerDefinition {
+  return typeof value === "object" && value !== null && (value as { kind?: unknown }).kind === "eddy-worker";
+}
+
+/** Describes what a module threw. Never throws, whatever it was. */
+function describe(thrown: unknown): string {
+  try {
+    // Bun reports several errors of one build together.
+    if (thrown instanceof AggregateError && thrown.errors.length > 0) {
+      const more = thrown.errors.length - 1;
+      const first = describe(thrown.errors[0]);
+      return more === 0 ? first : `${first} (and ${more} more ${more === 1 ? "error" : "errors"})`;
+    }
+    if (/^(ERR_)?MODULE_NOT_FOUND$/.test(String((thrown as { code?: unknown } | null)?.code)))
+      return loaderText(thrown as Error);
+    return `${describeThrown(thrown)}${positionOf(thrown)}`;
+  } catch {
+    return "it threw a value that cannot be read";
+  }
+}
+
+/** Returns where a syntax error is. Bun keeps that in a property. */
+function positionOf(thrown: unknown): string {
+  const { position } = (thrown ?? {}) as { position?: { file?: unknown; line?: unknown; column?: unknown } };
+  if (typeof position?.file !== "string" || typeof position.line !== "number") {
+    return thrown instanceof SyntaxError ? placeBefore(thrown.stack) : "";
+  }
+  return ` at ${position.file}:${position.line}:${Number(position.column)}`;
+}

@@ -1,0 +1,99 @@
+/**
+ * Moves the messages that are kept for runs. A run looks for them only once, so they must arrive before it
+ * does, and must stay while it is at the old broker.
+ *
+ * @module
+ */
+import {
+  type Broker,
+  type BrokerQueue,
+  MOST_SIGNALS_LENGTH,
+  offers,
+  type QueueRecord,
+  supports,
+} from "../../../src/broker.ts";
+import type { MovingQueue } from "../../../src/job/groups/moving.ts";
+import { shownId } from "../../../src/names.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { ScheduleStore } from "../../../src/schedules/store.ts";
+import { lengthOf, MOST_INBOX_LENGTH } from "../../../src/workflow/journal/inbox.ts";
+import {
+  changeKept,
+  KEPT_PREFIX,
+  type KeptMessage,
+  keptIn,
+} from "../../../src/workflow/journal/kept_messages.ts";
+import { CommandError } from "../flags.ts";
+import { sameBroker } from "./same_broker.ts";
+
+type Sides = MovingQueue & { readonly from: Broker; readonly to: Broker };
+
+/**
+ * Moves the messages of the ids that `leaves` accepts, and returns their number. May be repeated after a
+ * crash at any point, because a run receives no message twice.
+ */
+export async function moveKept(
+  sides: Sides,
+  platform: Platform,
+  leaves: (id: string) => boolean | Promise<boolean>,
+): Promise<number> {
+  if (!supports(sides.from, "commit") || !offers(sides.source, "records")) return 0;
+  const from = new ScheduleStore(sides.source, platform);
+  let moved = 0;
+  for (let after = KEPT_PREFIX, hasMore = true; hasMore; ) {
+    const page = await from.read({ kind: "range", after, before: KEPT_PREFIX.replace(":", ";") });
+    hasMore = page.hasMore;
+    for (const record of page.records) {
+      const { id, messages } = keptIn(record);
+      if (await leaves(id)) {
+        const live = messages.filter(({ until }) => until > platform.wallNow());
+        if (live.length > 0) await copy(sides, platform, record, live);
+        if (!(await from.write([from.change(record.name, record.version, undefined)]))) {
+          // A sender has added a message. The next page begins with this record.
+          hasMore = true;
+          break;
+        }
+        moved += live.length;
+      }
+      after = record.name;
+    }
+  }
+  return moved;
+}
+
+async function copy(
+  { to, target }: Sides,
+  platform: Platform,
+  record: QueueRecord,
+  messages: readonly KeptMessage[],
+): Promise<void> {
+  const { id } = keptIn(record);
+  const what = `Cannot move the messages that are kept for run ${shownId(id)} of queue ${target.name}`;
+  if (!supports(to, "commit"))
+    throw new CommandError(`${what}: the ${to.name} broker does not support workflows. Use another broker`);
+  const queue = target as Required<BrokerQueue>;
+  const [own] = (await queue.readRecords({ kind: "named", names: [record.name] })).records;
+  if (own?.version === record.version) throw sameBroker();
+  const full = new CommandError(`${what}: its inbox at the new broker is full. Wait until it has room`);
+  const change = async (changed: Parameters<typeof changeKept>[3]): Promise<void> => {
+    for (let isWritten = false; !isWritten; ) {
+      const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };
+      isWritten = await changeKept(queue, id, write, changed);
+    }
+  };
+  const names = new Set(messages.map(({ signal }) => signal[0]));
+  const others = (all: readonly KeptMessage[]): KeptMessage[] =>
+    all.filter(({ signal }) => !names.has(signal[0]));
+  await change((all) => {
+    const merged = [...messages, ...others(all)];
+    if (lengthOf(merged.map(({ signal }) => signal)) > MOST_INBOX_LENGTH) throw full;
+    return merged;
+  });
+  // A run that is at the new broker may have looked for its messages already.
+  for (const { signal } of messages) {
+    const result = await queue.signal(id, ...signal, MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH);
+    if (result === "unknown") return;
+    if (result === "full") throw full;
+  }
+  await change(others);
+}

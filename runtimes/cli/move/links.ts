@@ -1,0 +1,62 @@
+/**
+ * Links between parents and their children. `move` keeps them in records at the new broker until both ends
+ * have arrived.
+ *
+ * @module
+ */
+import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../../../src/broker.ts";
+import { hasWaited, readSaved } from "../../../src/job/saved.ts";
+import { parentOf } from "../../../src/job/waits/answers.ts";
+import { addRecord, type FullQueue } from "./pauses.ts";
+import { childrenOfRun } from "./runs.ts";
+
+export interface Link {
+  readonly parent: JobRef;
+  readonly child: JobRef;
+}
+
+export type LinkedJob = Pick<MovedJob, "id" | "headers" | "saved" | "wait">;
+
+const NAMES = { after: "move-links:", before: "move-links;" } as const;
+const LINKS_PER_RECORD = 250;
+
+/** Returns the link to a job's parent, if it has one. That parent may have ended. */
+export function linksUp(queue: string, job: LinkedJob): Link[] {
+  const parent = parentOf(job);
+  return parent === undefined ? [] : [{ parent, child: { queue, id: job.id } }];
+}
+
+/** Returns the links to a job's children. A peeked job has no `wait`, but has saved them too. */
+export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
+  const links: Link[] = [];
+  for (const job of jobs) {
+    const waits = hasWaited(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
+    const children =
+      (await childrenOfRun(queue, job)) ?? job.wait?.children ?? waits.flatMap(({ child }) => child ?? []);
+    const parent = { queue: queue.name, id: job.id };
+    for (const child of children) links.push({ parent, child: { queue: child.queue, id: child.id } });
+  }
+  return links;
+}
+
+export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
+  return [...jobs.flatMap((job) => linksUp(queue.name, job)), ...(await linksDown(queue, jobs))];
+}
+
+export async function storeLinks(queue: FullQueue, links: readonly Link[]): Promise<void> {
+  for (let at = 0; at < links.length; at += LINKS_PER_RECORD) {
+    const value = JSON.stringify(links.slice(at, at + LINKS_PER_RECORD));
+    await addRecord(queue, NAMES.after + crypto.randomUUID(), value);
+  }
+}
+
+export async function* storedLinks(queue: FullQueue): AsyncGenerator<[Link[], QueueRecord]> {
+  for (let after: string = NAMES.after, hasMore = true; hasMore; ) {
+    const page = await queue.readRecords({ kind: "range", ...NAMES, after });
+    for (const record of page.records) {
+      yield [JSON.parse(record.value), record];
+      after = record.name;
+    }
+    hasMore = page.hasMore;
+  }
+}

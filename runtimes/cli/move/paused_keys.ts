@@ -1,0 +1,85 @@
+/**
+ * Moves the pauses of keys. Their blockers arrive as ready jobs, and the new workers put them back.
+ *
+ * @module
+ */
+import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../../../src/broker.ts";
+import type { MovingQueue } from "../../../src/job/groups/moving.ts";
+import { isBlocker, wake } from "../../../src/job/paused_keys/blockers.ts";
+import {
+  type Blocker,
+  PAUSES,
+  type PauseStore,
+  readPauses,
+  writePauses,
+} from "../../../src/job/paused_keys/store.ts";
+import type { Platform } from "../../../src/platform.ts";
+
+type Ends = ReadonlyMap<string, number>;
+
+/** Call before the first job moves. Returns the pauses. */
+export async function copyPauses({ source, target }: MovingQueue, platform: Platform): Promise<Ends> {
+  if (!offers(source, "records") || !offers(target, "records")) return new Map();
+  const { ends } = await readPauses(storeOf(source, platform));
+  await change(storeOf(target, platform), ends, (all, key, end) =>
+    all.set(key, Math.max(end, all.get(key) ?? 0)),
+  );
+  return ends;
+}
+
+/** Call once the queue is paused. Delayed jobs move last, so the others of their keys would overtake them. */
+export async function wakeBlockers(source: BrokerQueue, platform: Platform): Promise<void> {
+  if (!offers(source, "records")) return;
+  for (const blocker of await blockersOf(source, platform))
+    await wake(storeOf(source, platform), blocker, platform.wallNow());
+}
+
+/** Call after the last job has moved. Otherwise a later move would pause these keys again. */
+export function dropPauses(source: BrokerQueue, platform: Platform, ends: Ends): Promise<void> {
+  return change(storeOf(source, platform), ends, (all, key) => all.delete(key));
+}
+
+/**
+ * Returns the jobs without the delays that a pause has given them. No resume at the new broker would end
+ * those.
+ */
+export async function unblocked(
+  source: BrokerQueue,
+  platform: Platform,
+  jobs: readonly MovedJob[],
+): Promise<readonly MovedJob[]> {
+  if (!offers(source, "records") || !jobs.some(({ key, dueAt }) => key && dueAt)) return jobs;
+  const blockers = await blockersOf(source, platform);
+  const now = platform.wallNow();
+  return jobs.map((job) => {
+    const { dueAt: _, ...ready } = job;
+    return blockers.some((blocker) => isBlocker(job, blocker, now)) ? ready : job;
+  });
+}
+
+async function blockersOf(source: RecordQueue, platform: Platform): Promise<Blocker[]> {
+  // A blocker goes from its report into the record of the pauses, so the reports are read first.
+  const reported: Blocker[] = [];
+  for (let after: string | undefined = PAUSES; after !== undefined; ) {
+    const page = await source.readRecords({ kind: "range", after, before: `${PAUSES}~` });
+    reported.push(...page.records.map(({ value }) => JSON.parse(value)));
+    after = page.hasMore ? page.records.at(-1)?.name : undefined;
+  }
+  return [...reported, ...(await readPauses(storeOf(source, platform))).blockers];
+}
+
+async function change(
+  store: PauseStore,
+  ends: Ends,
+  edit: (all: Map<string, number>, key: string, end: number) => unknown,
+): Promise<void> {
+  while (ends.size > 0) {
+    const pauses = await readPauses(store);
+    for (const [key, end] of ends) edit(pauses.ends, key, end);
+    if ((await writePauses(store, pauses)) !== undefined) return;
+  }
+}
+
+function storeOf(queue: BrokerQueue, platform: Platform): PauseStore {
+  return { queue: queue as RecordQueue, platform, send: (_, call) => call() };
+}

@@ -1,0 +1,138 @@
+/**
+ * What a run needs besides its job: a broker that can keep it, its pages, and its children.
+ *
+ * @module
+ */
+import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../../../src/broker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { notSupported } from "../../../src/errors.ts";
+import type { MovingQueue } from "../../../src/job/groups/moving.ts";
+import {
+  deletePages,
+  FIRST_SWEEP_MS,
+  JournalLostError,
+  type Owner,
+  ownerName,
+  ownerWrite,
+  pageName,
+  pagesOf,
+  pagesOfRun,
+} from "../../../src/job/pages.ts";
+import { isRun, readSaved } from "../../../src/job/saved.ts";
+import { shownId } from "../../../src/names.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { supports } from "../../../src/port/capabilities.ts";
+import { ScheduleStore } from "../../../src/schedules/store.ts";
+import { entriesOf } from "../../../src/workflow/journal/details.ts";
+import { Journal } from "../../../src/workflow/journal/journal.ts";
+
+type SavedJob = Pick<MovedJob, "id" | "saved">;
+
+/** How many jobs of each state are searched for runs in advance. Others are found in their batch. */
+const MOST_SEARCHED = 1_000;
+/** Copied pages wait for their job as long as an interrupted move can be repeated, in milliseconds. */
+const ARRIVING_MS = 31 * 86_400_000;
+
+/** The children of runs with pages, by the run's version. So the command reads a large journal only once. */
+const knownChildren = new Map<string, JobRef[]>();
+
+/** @throws {NotSupportedError} if the queue has a workflow or runs, and the new broker cannot keep runs. */
+export async function assertRunsCanMove(
+  from: Broker,
+  to: Broker,
+  source: BrokerQueue,
+  worker: WorkerDefinition | undefined,
+): Promise<void> {
+  if (supports(to, "commit") || !supports(from, "commit")) return;
+  if (worker?.queues.some(({ handler }) => handler.queue.name === source.name && handler.workflow))
+    throw notSupported(to, `workflows, and queue ${source.name} has one`);
+  for (const state of ["held", "ready", "delayed", "dead"] as const)
+    assertTakesRuns(
+      to,
+      source.name,
+      (await source.peek?.(state, MOST_SEARCHED, { withBodies: false })) ?? [],
+    );
+}
+
+export function assertTakesRuns(to: Broker, queue: string, jobs: readonly SavedJob[]): void {
+  if (supports(to, "commit")) return;
+  const run = jobs.find((job) => isRun(job) || readSaved(job.saved).early);
+  if (run !== undefined)
+    throw notSupported(to, `workflows, and job ${shownId(run.id)} of queue ${queue} is a run`);
+}
+
+/** Returns a run's open children. Returns undefined for other jobs, and for a run whose pages have left. */
+export async function childrenOfRun(queue: BrokerQueue, job: SavedJob): Promise<JobRef[] | undefined> {
+  if (!isRun(job)) return undefined;
+  const saved = readSaved(job.saved);
+  const key = `${saved.run} ${saved.version}`;
+  try {
+    const children =
+      knownChildren.get(key) ??
+      [...new Journal(await entriesOf(queue, saved)).open].flatMap(({ queue = "", id }) =>
+        id === undefined ? [] : { queue, id },
+      );
+    if (saved.pages) knownChildren.set(key, children);
+    return children;
+  } catch (error) {
+    if (error instanceof JournalLostError) return undefined;
+    throw error;
+  }
+}
+
+/** Joins the lines of a run's saved text, which may be too long for a broker that cannot append. */
+export function compact(job: MovedJob): MovedJob {
+  return isRun(job) ? { ...job, saved: JSON.stringify(readSaved(job.saved)) } : job;
+}
+
+/**
+ * Copies the pages of a batch's runs, calls `arrive`, and deletes them at the old broker. May be repeated after
+ * a crash at any point. The old broker's workers delete no pages while it has a batch.
+ */
+export async function withPages<T>(
+  { source, target }: MovingQueue,
+  platform: Platform,
+  jobs: readonly MovedJob[],
+  arrive: () => Promise<T>,
+): Promise<T> {
+  const [from, to] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
+  const runs = jobs.filter(isRun).flatMap(({ id, saved }) => {
+    const owner = { job: id, at: Math.floor(platform.wallNow()) };
+    return [...pagesOfRun(readSaved(saved))].flatMap(([run, pages]) =>
+      pages > 0 ? { run, pages, owner } : [],
+    );
+  });
+  for (const { run, pages, owner } of runs) {
+    await putOwner(to, run, { ...owner, isArriving: true }, ARRIVING_MS);
+    await copyPages(from, to, run, pages);
+  }
+  const result = await arrive();
+  for (const { run, pages, owner } of runs) {
+    await putOwner(to, run, { ...owner, pages }, FIRST_SWEEP_MS);
+    await deletePages(source, run, pages);
+  }
+  return result;
+}
+
+async function putOwner(store: ScheduleStore, run: string, owner: Owner, dueInMs: number): Promise<void> {
+  const name = ownerName(run);
+  for (let isWritten = false; !isWritten; ) {
+    const record = (await store.named([name])).get(name) ?? { name };
+    isWritten = await store.write([{ write: ownerWrite(record, owner, dueInMs) }]);
+  }
+}
+
+/** Leaves out the pages that a lost commit has left behind the first `count`. */
+async function copyPages(from: ScheduleStore, to: ScheduleStore, run: string, count: number): Promise<void> {
+  const wanted = new Set(Array.from({ length: count }, (_, page) => pageName(run, page)));
+  const range = pagesOf(run);
+  for (let after: string | undefined = range.after; after !== undefined; ) {
+    const page: RecordPage = await from.read({ kind: "range", ...range, after });
+    const records = page.records.filter(({ name }) => wanted.has(name));
+    const copied = await to.named(records.map(({ name }) => name));
+    const changes = records.map((record) => ({
+      write: { ...record, ifVersion: copied.get(record.name)?.version, isBulk: true },
+    }));
+    if (await to.writeAll(changes)) after = page.hasMore ? page.records.at(-1)?.name : undefined;
+  }
+}

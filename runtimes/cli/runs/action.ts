@@ -1,0 +1,89 @@
+/**
+ * Counts the runs that an action would change, and carries it out.
+ *
+ * @module
+ */
+import {
+  ACTS_ON,
+  type BulkAction,
+  type BulkPage,
+  type BulkRefusal,
+  type RunFilter,
+} from "../../../src/job/list/types.ts";
+import { FAILED } from "../command.ts";
+import { counted, printable, printableJson } from "../printable.ts";
+import { progressBar } from "../progress.ts";
+import { pagesOf, type RunsContext } from "./list.ts";
+
+export interface Counted {
+  readonly count: number;
+  /** The queues of the counted runs. */
+  readonly queues: ReadonlySet<string>;
+  /** The filter without runs that are newer than the counted ones. */
+  readonly filter: RunFilter;
+}
+
+export async function countRuns(
+  { store, io }: RunsContext,
+  action: BulkAction,
+  filter: RunFilter,
+): Promise<Counted> {
+  let [count, newest] = [0, 0];
+  const queues = new Set<string>();
+  for await (const { runs } of pagesOf(store, filter)) {
+    for (const { queue, state, enqueuedAt } of runs) {
+      if (!ACTS_ON[action].includes(state)) continue;
+      count += 1;
+      queues.add(queue);
+      newest = Math.max(newest, enqueuedAt);
+    }
+    io.progress(`Counted ${counted(count, "run")}`);
+  }
+  return { count, queues, filter: { ...filter, until: Math.floor(newest) + 1 } };
+}
+
+/** @param command the command line that carries the action out. */
+export function printPlan({ io, json }: RunsContext, action: BulkAction, count: number, command: string) {
+  if (json) io.out(printableJson({ action, count, command: count === 0 ? undefined : command }));
+  else if (count === 0) io.out(`No runs to ${action}`);
+  else io.out(`${counted(count, "run")} to ${action}. Nothing has changed yet. To go on:\n${command}`);
+}
+
+/** A worker carries out the first three. */
+const DONE: Readonly<Record<BulkAction, string>> = {
+  cancel: "Asked to cancel",
+  pause: "Asked to pause",
+  resume: "Asked to resume",
+  redrive: "Requeued",
+  restart: "Restarted",
+};
+
+/** Returns the exit code. Prints the result so far also if a request fails. */
+export async function act(
+  { store, io, json }: RunsContext,
+  action: BulkAction,
+  { count, queues, filter }: Counted,
+): Promise<number> {
+  if (!json) io.out(`${counted(count, "run")} to ${action}`);
+  let changed = 0;
+  const refused: BulkRefusal[] = [];
+  try {
+    for (const queue of queues) {
+      let page: BulkPage | undefined;
+      do {
+        page = await store.act(action, { ...filter, queue }, page?.cursor);
+        changed += page.changed;
+        refused.push(...page.refused);
+        io.progress(progressBar(changed + refused.length, count, "runs"));
+      } while (page.cursor !== undefined);
+    }
+  } catch (error) {
+    io.err("The action has stopped before its end. It is safe to repeat the command");
+    throw error;
+  } finally {
+    const text = `${DONE[action]} ${counted(changed, "run")}, ${refused.length} refused`;
+    io.out(json ? printableJson({ action, count, changed, refused }) : text);
+    for (const { queue, id, reason } of refused) io.err(printable(`${queue} ${id}: ${reason}`));
+  }
+  return refused.length > 0 ? FAILED : 0;
+}

@@ -1,0 +1,37 @@
+/**
+ * The features of Bun that Eddy's commands need.
+ *
+ * @module
+ */
+import process from "node:process";
+import { serveHttp } from "../../bun/http_server.ts";
+import { bunPlatform } from "../../bun/platform.ts";
+import { openSqlite } from "../../bun/sqlite.ts";
+import { inCheckout } from "../checkout.ts";
+import { moduleBeside } from "../module_path.ts";
+import type { Shell } from "../shell.ts";
+
+/** Returns the Shell of a Bun process. */
+export function bunShell(): Shell {
+  const mode = ["production", "test"].find((one) => one === process.env.NODE_ENV) ?? "development";
+  const local = mode === "test" ? [] : [".env.local"];
+  return {
+    start: inCheckout()
+      ? { any: "npm run eddy --", script: (name) => `npm run ${name} --` }
+      : { any: "bunx --bun eddy" },
+    program: [process.execPath, moduleBeside(import.meta.url, "../../bun/main")],
+    platform: bunPlatform(),
+    preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],
+    importFile(_, importNatively) {
+      // Next.js apps import this package, which throws outside their bundler.
+      Bun.plugin({
+        name: "server-only",
+        setup: (build) => void build.module("server-only", () => ({ exports: {}, loader: "object" })),
+      });
+      return importNatively();
+    },
+    stdin: () => Bun.stdin.stream() as unknown as AsyncIterable<Uint8Array>,
+    sqlite: openSqlite,
+    serve: serveHttp,
+  };
+}

@@ -1,0 +1,26 @@
+/**
+ * The features of Node that Eddy's commands need.
+ *
+ * @module
+ */
+import process from "node:process";
+import { serveHttp } from "../../node/http_server.ts";
+import { nodePlatform } from "../../node/platform.ts";
+import { openSqlite } from "../../node/sqlite.ts";
+import { inCheckout } from "../checkout.ts";
+import { moduleBeside } from "../module_path.ts";
+import type { Shell } from "../shell.ts";
+import { importOnNode } from "./node_import.ts";
+
+/** Creates the Shell of a Node process. */
+export function nodeShell(): Shell {
+  return {
+    start: { any: inCheckout() ? "node runtimes/node/main.ts" : "npx eddy" },
+    program: [process.execPath, moduleBeside(import.meta.url, "../../node/main")],
+    platform: nodePlatform(),
+    importFile: importOnNode,
+    stdin: () => process.stdin,
+    sqlite: openSqlite,
+    serve: serveHttp,
+  };
+}

@@ -1,0 +1,195 @@
+/**
+ * Manages queues through a broker.
+ *
+ * @module
+ */
+
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import type { QueueDefinition } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { QueueAbsentError } from "../../../src/errors.ts";
+import { cancelOrRefuse } from "../../../src/http/jobs.ts";
+import { shown, shownWithBody } from "../../../src/http/queues.ts";
+import { asJson, shownJob } from "../../../src/http/shown_job.ts";
+import { assertTakesMessages } from "../../../src/http/signals.ts";
+import type { ControlTarget } from "../../../src/job/control_target.ts";
+import { mustSupport } from "../../../src/job/enqueue/new_jobs.ts";
+import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../../src/job/groups/lookup.ts";
+import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
+import { storedId } from "../../../src/names.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { peekJobs } from "../../../src/producer/peek.ts";
+import { Producer } from "../../../src/producer/producer.ts";
+import { SingleJobs } from "../../../src/producer/single_jobs.ts";
+import { rescueSchedules } from "../../../src/schedules/adopt.ts";
+import { scheduleEditor } from "../../../src/schedules/editor.ts";
+import {
+  deleteJob,
+  pauseRun,
+  restartRun,
+  resumeRun,
+  runJobNow,
+  signalJob,
+} from "../../../src/workflow/control.ts";
+import { actOnRuns } from "../../../src/workflow/list/bulk_actions.ts";
+import { listRuns } from "../../../src/workflow/list/list.ts";
+import { redriveByIds, redriveOldest } from "../../../src/workflow/redrive.ts";
+import { afterClear } from "../../../src/workflow/sweep.ts";
+import type { BrokerSpec } from "../../broker_spec.ts";
+import type { Context } from "../command.ts";
+import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
+import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
+
+interface AtBroker {
+  readonly broker: Broker;
+  readonly spec: BrokerSpec;
+  readonly worker: WorkerDefinition | undefined;
+  readonly named: readonly QueueDefinition[];
+}
+
+/** An action reports its progress after this many runs. */
+const RUNS_PER_ACTION = 100;
+
+export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, platform }: Context): Store {
+  async function readEach<T>(
+    read: (queue: BrokerQueue) => Promise<T>,
+    ifAbsent: (name: string, error: QueueAbsentError) => T | Promise<T>,
+  ): Promise<T[]> {
+    assertThere(spec);
+    const all: T[] = [];
+    for (const definition of named.length > 0 ? named : await allQueues(broker, worker, io)) {
+      try {
+        all.push(await read(await openQueue(broker, definition, worker, false)));
+      } catch (error) {
+        if (!(error instanceof QueueAbsentError)) throw error;
+        all.push(await ifAbsent(definition.name, error));
+      }
+    }
+    return all;
+  }
+
+  /** Returns undefined if the queue's handler is not known. */
+  function isWorkflow(name: string): boolean | undefined {
+    const known = worker?.queues.find(({ handler }) => handler.queue.name === name);
+    return known && known.handler.workflow !== undefined;
+  }
+
+  return {
+    async runs() {
+      const opened = await readEach<ControlTarget[]>(
+        async (queue) => [{ broker, queue, platform, isWorkflow: isWorkflow(queue.name) }],
+        // A queue of the worker may be unused so far.
+        (queue, error) => (worker === undefined ? refuseAbsent(error, broker, queue, false) : []),
+      );
+      const targets = opened.flat();
+      return {
+        list: (filter, page) => listRuns(targets, filter, page),
+        act: (action, filter, cursor) =>
+          actOnRuns(targets, action, filter, { limit: RUNS_PER_ACTION, cursor }),
+      };
+    },
+    sizes: () =>
+      readEach<CountedQueue>(
+        async (queue) => ({
+          queue: queue.name,
+          ...(await offered(broker, queue, "counting jobs", queue.sizes)()),
+        }),
+        (queue) => ({ queue, ready: 0, delayed: 0, held: 0, dead: 0, paused: false, absent: true }),
+      ),
+    schedules: () =>
+      readEach<QueueSchedules>(
+        async (queue) => {
+          const editor = scheduleEditor(broker, queue, platform, worker?.schedules?.namesOf(queue.name));
+          return { queue: queue.name, schedules: await editor.list() };
+        },
+        // A queue of the worker may be unused so far.
+        (queue, error) =>
+          worker === undefined
+            ? refuseAbsent(error, broker, queue, false)
+            : { queue, schedules: [], absent: true },
+      ),
+    async open(name, create) {
+      if (!create) assertThere(spec);
+      const definition = defineQueue(name, worker);
+      const queue = await openQueue(broker, definition, worker, create).catch((error) =>
+        refuseAbsent(error, broker, name, worker !== undefined),
+      );
+      return managedQueue(broker, queue, platform, isWorkflow(name), definition);
+    },
+  };
+}
+
+/** The longest time that a request of `result` may take, in milliseconds. */
+const REQUEST_TIMEOUT_MS = 10_000;
+
+/**
+ * The methods throw a `NotSupportedError` if the broker lacks what they need.
+ *
+ * @param isWorkflow undefined if the queue's handler is not known.
+ */
+export function managedQueue(
+  broker: Broker,
+  queue: BrokerQueue,
+  platform: Platform,
+  isWorkflow?: boolean,
+  definition: QueueDefinition = defineQueue(queue.name, undefined),
+): ManagedQueue {
+  const able = <Args extends unknown[], Result>(what: string, method?: (...args: Args) => Promise<Result>) =>
+    offered(broker, queue, what, method);
+  const target: ControlTarget = { broker, queue, platform, isWorkflow };
+  /** Returns the target if the broker has this method. */
+  const having = (what: string, method?: (...args: never) => Promise<unknown>): ControlTarget => {
+    able(what, method);
+    return target;
+  };
+  const single = new SingleJobs(broker, platform, REQUEST_TIMEOUT_MS, async () => queue);
+  return {
+    name: queue.name,
+    sizes: queue.sizes?.bind(queue),
+    async peek(state, limit, options) {
+      const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
+      return jobs.map((job) => shown(job, options.withBodies === true) as ListEntry);
+    },
+    async job(id, withBody) {
+      const found = await able("looking up single jobs", queue.find)(storedId(id));
+      return found && (shownWithBody(await shownJob(target, found, true), withBody) as ShownJob);
+    },
+    journal: (id) => single.journal(definition, id),
+    result: async (id, timeoutMs) => asJson(await single.result(definition, id, { timeoutMs })),
+    cancel: (id) => cancelOrRefuse(having("cancel", queue.cancel), id),
+    runNow: (id) => runJobNow(having("run-now", queue.runNow), id),
+    control(id, action, from) {
+      const control = { pause: pauseRun, resume: resumeRun, restart: restartRun }[action];
+      return control(having("workflows", queue.signal), id, { from });
+    },
+    delete: (id) => deleteJob(target, id),
+    signal: (id, name, value) => signalJob(target, id, name, value),
+    send(id, ...message) {
+      assertTakesMessages(target, id);
+      return new Producer({ broker, platform }).send(definition, id, ...message);
+    },
+    redriveOldest: (limit) => redriveOldest(target, able("redrive", queue.redrive), limit),
+    redrive: (ids) => redriveByIds(target, able("redrive", queue.redrive), ids),
+    async clear(states) {
+      const clear = able("clear", queue.clear);
+      await rescueSchedules(queue, platform, states);
+      const cleared = await clear(states);
+      if (cleared > 0) await afterClear(target, states);
+      return cleared;
+    },
+    pause(forMs) {
+      const pause = able("pause", queue.pause);
+      if (forMs !== undefined) mustSupport(broker, "rate", "--for", "for a pause");
+      return pause(forMs);
+    },
+    resume: () => able("resume", queue.resume)(),
+    pauseKey: (key, forMs) => pauseKey({ broker, queue, platform }, key, { forMs }),
+    resumeKey: (key) => resumeKey({ broker, queue, platform }, key),
+    pausedKeys: () => pausedKeys({ broker, queue, platform }),
+    groups: async () => (await allGroups(queue)).map((group) => groupDetailsOf(queue.name, group)),
+    group: (id) => findGroup(queue, id),
+    cancelGroup: (id) => cancelGroup(queue, id),
+    schedules: () => scheduleEditor(broker, queue, platform).list(),
+    changeSchedule: (action, name) => scheduleEditor(broker, queue, platform)[action](name),
+  };
+}

@@ -1,0 +1,28 @@
+/**
+ * Logs errors that a worker's code throws outside of any job: in a timer, or in a promise that nobody awaits.
+ *
+ * @module
+ */
+import process from "node:process";
+import { cutErrorText, describeThrown } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
+import { placesOf } from "./stack_trace.ts";
+
+const EVENTS = ["uncaughtException", "unhandledRejection"] as const;
+
+/**
+ * Logs such errors and keeps the process alive, because other jobs are running in it. Returns a function that
+ * removes the handlers.
+ */
+export function logStrayFaults(log: LogSink): () => void {
+  // Must not throw, even if the error's getters do.
+  const report = (thrown: unknown) =>
+    log("error", "The worker's code failed outside of any job. Await every promise in a handler", {
+      error: cutErrorText(describeThrown(thrown)),
+      at: placesOf(thrown as Error)[0],
+    });
+  for (const event of EVENTS) process.on(event, report);
+  return () => {
+    for (const event of EVENTS) process.off(event, report);
+  };
+}

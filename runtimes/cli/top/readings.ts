@@ -1,0 +1,73 @@
+/**
+ * Reads the sizes and the history of queues from a broker, for `top`.
+ *
+ * @module
+ */
+
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import type { QueueDefinition } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
+import { QueueAbsentError } from "../../../src/errors.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
+import type { Platform } from "../../../src/platform.ts";
+import { activityOf, type QueueReading, readQueue } from "../../../src/worker/history/activity.ts";
+import type { Io } from "../io.ts";
+import { allQueues, offered, openQueue } from "../queues.ts";
+
+/** Returns the present state of all queues that are shown. */
+export type Read = () => Promise<readonly QueueReport[]>;
+
+/**
+ * How often the broker's queues are listed, in milliseconds. Some brokers search all of their keys for that.
+ */
+const LIST_EVERY_MS = 30_000;
+
+export interface AtBroker {
+  readonly broker: Broker;
+  readonly worker: WorkerDefinition | undefined;
+  /** The queues to show. If there are none, all are shown. */
+  readonly named: readonly QueueDefinition[];
+  readonly io: Pick<Io, "err">;
+  readonly platform: Pick<Platform, "now" | "wallNow">;
+}
+
+/** Returns a function that asks the broker. */
+export function readBroker({ broker, worker, named, io, platform }: AtBroker): Read {
+  const opened = new Map<string, BrokerQueue>();
+  let queues = named;
+  let listedAt: number | undefined;
+
+  const read = async (definition: QueueDefinition): Promise<QueueReading> => {
+    try {
+      const known = opened.get(definition.name);
+      const queue = known ?? (await openQueue(broker, definition, worker, false));
+      opened.set(definition.name, queue);
+      const count = offered(broker, queue, "counting jobs", queue.sizes);
+      return worker?.history === false ? { sizes: await count() } : await readQueue(broker, queue);
+    } catch (error) {
+      // A queue of the worker may be unused so far.
+      if (error instanceof QueueAbsentError) return { sizes: null };
+      throw error;
+    }
+  };
+
+  return async () => {
+    const now = platform.now();
+    if (named.length === 0 && (listedAt === undefined || now - listedAt >= LIST_EVERY_MS)) {
+      // A broker that cannot list its queues is reported once.
+      queues = await allQueues(broker, worker, listedAt === undefined ? io : { err: () => {} });
+      listedAt = now;
+    }
+    return await Promise.all(
+      queues.map(async (one) => {
+        const reading = await read(one);
+        return {
+          queue: one.name,
+          sizes: reading.sizes,
+          stats: null,
+          ...activityOf(reading, platform.wallNow()),
+        };
+      }),
+    );
+  };
+}

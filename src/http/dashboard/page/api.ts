@@ -1,0 +1,260 @@
+/**
+ * Calls the HTTP API, and polls it.
+ *
+ * @module
+ */
+
+import { useEffect, useReducer, useState } from "preact/hooks";
+import type { QueueRules, QueueSizes } from "../../../broker.ts";
+import type { JobDetails } from "../../../producer/single_jobs.ts";
+import { idToSegment } from "../../../util/id_paths.ts";
+import type { DrainReport } from "../../../worker/drain/drain.ts";
+import { joinDrains, type PastDrain } from "../../../worker/drain/past_drains.ts";
+import type { QueueStats } from "../../../worker/events.ts";
+import type { QueueActivity } from "../../../worker/history/activity.ts";
+import { afterPause } from "./attention.ts";
+
+/** One queue of `GET /v1/queues`. */
+export interface Queue {
+  readonly queue: string;
+  readonly sizes: (QueueSizes & { readonly oldestAt?: number }) | null;
+  readonly stats: QueueStats | null;
+  readonly activity?: QueueActivity;
+}
+
+/** The minutes of one queue in {@linkcode History}. */
+export interface QueueHistory {
+  readonly queue: string;
+  readonly done: readonly number[];
+  readonly retried: readonly number[];
+  readonly dead: readonly number[];
+  readonly lost: readonly number[];
+  readonly waitMs: readonly (number | null)[];
+  readonly runMs: readonly (number | null)[];
+  readonly claims: readonly number[];
+  readonly claimed: readonly number[];
+  readonly renewals: readonly number[];
+  readonly running: readonly (number | null)[];
+  readonly held: readonly (number | null)[];
+  readonly ready: readonly (number | null)[];
+  readonly delayed: readonly (number | null)[];
+  readonly deadLetters: readonly (number | null)[];
+}
+
+/** `GET /v1/history`: the last minutes, in columns. */
+export interface History {
+  readonly from: number;
+  readonly stepMs: number;
+  readonly requests: readonly number[];
+  readonly queues: readonly QueueHistory[];
+  readonly drains: readonly PastDrain[];
+}
+
+/** One job or run. Callers who may only read get no notes. */
+export type Job = Omit<JobDetails, "body" | "notes"> & Partial<Pick<JobDetails, "notes">>;
+
+/** `GET /v1/partitions`. Below a partition's path, it has only that name. */
+export interface PartitionNames {
+  readonly partitions: readonly [string, ...string[]];
+}
+
+export type { DrainReport, QueueRules };
+
+/** A request that was refused or got no response. */
+export class ApiError extends Error {
+  /** The HTTP status. 0 if there was no response. */
+  readonly status: number;
+  readonly code: string;
+  /** True if the request had a token. */
+  readonly hadToken: boolean;
+  /** The fields of the response. */
+  readonly reply: object;
+
+  constructor(status: number, code: string, message: string, hadToken = false, reply: object = {}) {
+    super(message);
+    this.reply = reply;
+    this.hadToken = hadToken;
+    this.status = status;
+    this.code = code;
+  }
+}
+
+/** Returns the app's partitions if it refused a request that named none. */
+export function partitionsOf(error: ApiError | undefined): readonly string[] | undefined {
+  return error?.code === "partition-required" ? (error.reply as PartitionNames).partitions : undefined;
+}
+
+const TOKEN = "eddy-token";
+
+export function setToken(token: string | undefined): void {
+  if (token === undefined) sessionStorage.removeItem(TOKEN);
+  else sessionStorage.setItem(TOKEN, token);
+  refresh();
+}
+
+export function hasToken(): boolean {
+  return sessionStorage.getItem(TOKEN) !== null;
+}
+
+/** Returns the URL of a path of the app. The script is one level below the app, wherever the page is. */
+export function urlOf(path: string): string {
+  return new URL(`../${path}`, import.meta.url).href;
+}
+
+const TIMEOUT_MS = 30_000;
+
+/**
+ * Sends a request. Its path is relative to the app, such as `v1/queues`. A text is sent as it is.
+ *
+ * @throws {ApiError} if it is refused or gets no response.
+ */
+export async function call<T>(
+  method: "GET" | "POST",
+  path: string,
+  options?: object | string,
+  signal?: AbortSignal,
+): Promise<T> {
+  const token = sessionStorage.getItem(TOKEN);
+  const timeout = AbortSignal.timeout(TIMEOUT_MS);
+  let response: Response;
+  let text: string;
+  try {
+    response = await fetch(urlOf(path), {
+      method,
+      headers: token === null ? {} : { authorization: `Bearer ${token}` },
+      signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),
+      ...(options === undefined
+        ? {}
+        : { body: typeof options === "string" ? options : JSON.stringify(options) }),
+    });
+    text = await response.text();
+  } catch {
+    throw new ApiError(0, "offline", "The server does not respond. Is the worker running?");
+  }
+  const reply = parse(text);
+  if (response.ok) return reply as T;
+  const { error = `The server responded with status ${response.status}`, code = "" } = (reply ?? {}) as {
+    error?: string;
+    code?: string;
+  };
+  throw new ApiError(response.status, code, error, token !== null, Object(reply));
+}
+
+function parse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Reads the data at a path. */
+type Read<T> = (path: string, signal: AbortSignal) => Promise<T>;
+
+interface QueuePage {
+  readonly queues: readonly Queue[];
+  readonly history?: History | undefined;
+  readonly cursor?: number;
+}
+
+function get<T>(path: string, signal: AbortSignal): Promise<T> {
+  return call<T>("GET", path, undefined, signal);
+}
+
+/** Returns the queues of all pages of `v1/queues`, with their history if `minutes` is given. */
+export async function allQueues(path: string, signal: AbortSignal, minutes?: number): Promise<QueuePage> {
+  const pages: QueuePage[] = [];
+  for (let cursor: number | undefined = 0; cursor !== undefined; cursor = pages.at(-1)?.cursor)
+    pages.push(await get(`${path}?cursor=${cursor}${minutes ? `&minutes=${minutes}` : ""}`, signal));
+  const histories = pages.flatMap(({ history }) => history ?? []);
+  return {
+    queues: pages.flatMap(({ queues }) => queues),
+    history: histories[0] && {
+      ...histories[0],
+      queues: histories.flatMap(({ queues }) => queues),
+      drains: joinDrains(histories.flatMap(({ drains }) => drains)),
+    },
+  };
+}
+
+/** The history makes a response large, so only one poll in this time asks for it. In milliseconds. */
+const HISTORY_EVERY_MS = 15_000;
+
+/** Returns a function that reads all queues, with these last minutes of their history. */
+export function queuesWithHistory(minutes: number): Read<QueuePage> {
+  let history: History | undefined;
+  let dueAt = 0;
+  return async (path, signal) => {
+    const isDue = performance.now() >= dueAt;
+    const page = await allQueues(path, signal, isDue ? minutes : undefined);
+    if (isDue) dueAt = performance.now() + HISTORY_EVERY_MS;
+    history = page.history ?? history;
+    return { queues: page.queues, history };
+  };
+}
+
+/** Returns the path of a queue, or of something in it. */
+export function queuePath(queue: string, ...rest: readonly string[]): string {
+  return ["v1/queues", queue, ...rest].map((part, i) => (i === 0 ? part : idToSegment(part))).join("/");
+}
+
+const changes = new EventTarget();
+
+/** Polls everything on the page now, because something was changed. */
+export function refresh(): void {
+  changes.dispatchEvent(new Event("change"));
+}
+
+let isLive = true;
+
+/** Stops polling, or goes on. People who read a list may not want it to move. */
+export function setLive(live: boolean): void {
+  isLive = live;
+  if (live) refresh();
+}
+
+document.addEventListener("visibilitychange", () => {
+  if (isLive && !document.hidden) refresh();
+});
+
+export interface Polled<T> {
+  /** The last reply. Stays if a later request fails. */
+  readonly data?: T;
+  readonly error?: ApiError | undefined;
+}
+
+/**
+ * Polls a path while somebody uses the page, and returns the last reply. Without a path it does nothing.
+ *
+ * @param everyMs the shortest pause between two requests. `Infinity` for a single one.
+ */
+export function usePolled<T>(path: string | undefined, everyMs = 2_000, read: Read<T> = get): Polled<T> {
+  const [state, setState] = useState<Polled<T> & { readonly path?: string }>({});
+  const [turn, poll] = useReducer((n: number, _: undefined) => n + 1, 0);
+
+  // A new turn sends a new request.
+  useEffect(() => {
+    if (path === undefined) return;
+    const ending = new AbortController();
+    const { signal } = ending;
+    const next = () => poll(undefined);
+    const load = async () => {
+      try {
+        const data = await read(path, signal);
+        if (!signal.aborted) setState({ path, data });
+      } catch (error) {
+        if (signal.aborted) return;
+        setState((last) => ({ ...(last.path === path ? last : { path }), error: error as ApiError }));
+        // Another token or another path is needed first.
+        if ((error as ApiError).status === 401 || partitionsOf(error as ApiError)) return;
+      }
+      if (signal.aborted || everyMs === Infinity) return;
+      afterPause(everyMs, () => isLive && next(), signal);
+    };
+    void load();
+    changes.addEventListener("change", next, { signal });
+    return () => ending.abort();
+  }, [path, everyMs, read, turn]);
+
+  return state;
+}

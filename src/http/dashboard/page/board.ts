@@ -1,0 +1,188 @@
+/**
+ * Turns replies of the API into the figures that the pages show.
+ *
+ * @module
+ */
+import type { QueueStats } from "../../../worker/events.ts";
+import type { History, Queue, QueueHistory } from "./api.ts";
+import { count, counted, duration, waiting } from "./format.ts";
+
+/** The counters of all queues at one time. */
+export interface Sample {
+  /** Milliseconds of the page's clock. */
+  readonly at: number;
+  readonly stats: ReadonlyMap<string, QueueStats>;
+}
+
+/** Rates are counted over so long. */
+const WINDOW_MS = 30_000;
+/** Over less, a single job would look like many per minute. */
+const LEAST_WINDOW_MS = 5_000;
+
+/** Adds the counters of a reply to the samples, and forgets those that are too old. */
+export function addSample(samples: readonly Sample[], queues: readonly Queue[], at: number): Sample[] {
+  const stats = new Map(queues.flatMap((one) => (one.stats === null ? [] : [[one.queue, one.stats]])));
+  // If the clock was set back, older samples seem to be newer.
+  return [...samples.filter((sample) => sample.at < at && at - sample.at <= WINDOW_MS), { at, stats }];
+}
+
+/** A queue's work per minute. */
+export interface Rates {
+  readonly done: number;
+  /** Attempts that failed: retries and dead letters. */
+  readonly failed: number;
+}
+
+/** Returns a queue's rates. Undefined until the samples of one worker cover some seconds. */
+export function ratesOf(samples: readonly Sample[], queue: string): Rates | undefined {
+  const last = samples.at(-1);
+  const to = last?.stats.get(queue);
+  if (last === undefined || to === undefined) return undefined;
+  // After a restart the counters begin at 0.
+  const first = samples.find(({ stats }) => (stats.get(queue)?.claims ?? Infinity) <= to.claims);
+  const from = first?.stats.get(queue);
+  if (first === undefined || from === undefined || last.at - first.at < LEAST_WINDOW_MS) return undefined;
+  const perMinute = (name: "acked" | "retried" | "dead") =>
+    Math.max(0, to[name] - from[name]) / ((last.at - first.at) / 60_000);
+  return { done: perMinute("acked"), failed: perMinute("retried") + perMinute("dead") };
+}
+
+/** Returns the rates of the last whole minute. They are known when the page opens. */
+function lastMinuteOf(own: QueueHistory | undefined): Rates | undefined {
+  const [done, retried, dead] = [own?.done.at(-2), own?.retried.at(-2), own?.dead.at(-2)];
+  return done === undefined ? undefined : { done, failed: (retried ?? 0) + (dead ?? 0) };
+}
+
+/** Returns the rates of all workers. The worker beside the app shows a rise sooner than the store does. */
+function withAllWorkers(own: Rates | undefined, { activity }: Queue): Rates | undefined {
+  if (activity === undefined) return own;
+  return {
+    done: Math.max(own?.done ?? 0, activity.donePerMinute),
+    failed: Math.max(own?.failed ?? 0, activity.failedPerMinute),
+  };
+}
+
+/** A queue with its figures. */
+export interface BoardQueue extends Queue {
+  readonly rates: Rates | undefined;
+  readonly history: QueueHistory | undefined;
+  /** How long the jobs of the last minute waited, on average, in milliseconds. */
+  readonly waitedMs: number | undefined;
+  /** The average time of a job, in milliseconds. */
+  readonly jobMs: number | undefined;
+  /** For how long the job that runs next has waited, in milliseconds. */
+  readonly oldestMs: number | undefined;
+}
+
+export interface Board {
+  readonly queues: readonly BoardQueue[];
+  /** Undefined if the store keeps none, and no worker runs beside the app. */
+  readonly history: History | undefined;
+  readonly drains: History["drains"];
+}
+
+/** Joins what is known of the queues. */
+export function boardOf(
+  queues: readonly Queue[],
+  samples: readonly Sample[],
+  history: History | undefined,
+  now: number,
+): Board {
+  return {
+    history: history?.queues.length === 0 ? undefined : history,
+    drains: history?.drains ?? [],
+    queues: queues.map((one) => {
+      const own = history?.queues.find(({ queue }) => queue === one.queue);
+      const oldestAt = one.sizes?.oldestAt;
+      return {
+        ...one,
+        rates: withAllWorkers(ratesOf(samples, one.queue) ?? lastMinuteOf(own), one),
+        jobMs: one.activity?.runMs ?? one.stats?.averageMs,
+        history: own,
+        waitedMs: own?.waitMs.at(-1) ?? own?.waitMs.at(-2) ?? undefined,
+        oldestMs: oldestAt === undefined ? undefined : Math.max(0, now - oldestAt),
+      };
+    }),
+  };
+}
+
+type Column = keyof Omit<QueueHistory, "queue">;
+
+/** Adds up columns over queues, minute by minute. Null where no queue has a value. */
+export function summed(queues: readonly QueueHistory[], ...columns: readonly Column[]): (number | null)[] {
+  const all = queues.flatMap((queue) => columns.map((column) => queue[column]));
+  return Array.from({ length: all[0]?.length ?? 0 }, (_, minute) =>
+    all.reduce<number | null>((sum, values) => {
+      const value = values[minute] ?? null;
+      return value === null ? sum : (sum ?? 0) + value;
+    }, null),
+  );
+}
+
+/** Returns where the values without neighbours are. A line would not show them. */
+export function isolated(values: ArrayLike<number | null | undefined>): number[] {
+  const has = (i: number) => (values[i] ?? null) !== null;
+  return Array.from(values, (_, i) => i).filter((i) => has(i) && !has(i - 1) && !has(i + 1));
+}
+
+/** Divides two columns, minute by minute. Null where there is nothing to divide by. */
+export function quotient(a: readonly (number | null)[], b: readonly (number | null)[]): (number | null)[] {
+  return a.map((value, minute) => (value === null || !b[minute] ? null : value / b[minute]));
+}
+
+/** Adds up a column, or the end of one. */
+export function total(values: readonly (number | null)[]): number {
+  return values.reduce<number>((sum, value) => sum + (value ?? 0), 0);
+}
+
+/** Returns the requests for each job over the whole history. Undefined if no job was done. */
+export function requestsPerJob(queues: readonly QueueHistory[]): number | undefined {
+  const done = total(summed(queues, "done"));
+  return done === 0 ? undefined : total(summed(queues, "claims", "renewals")) / done;
+}
+
+/** A queue that a person should look at, and why. */
+export interface Concern {
+  readonly queue: string;
+  readonly reasons: readonly string[];
+  /** Where to look. */
+  readonly state: "dead" | undefined;
+}
+
+/** A job that waits for longer than this is worth a word. */
+const LATE_MS = 5 * 60_000;
+/** So is a queue where at least this share of the attempts of some minutes failed, if they were not few. */
+const FAILING_SHARE = 0.2;
+const FAILING_MINUTES = 10;
+const LEAST_ATTEMPTS = 10;
+
+/** Returns how many attempts failed lately, in the words of the chart. Undefined if they are not too many. */
+function failingOf(own: QueueHistory | undefined): string | undefined {
+  if (own === undefined) return undefined;
+  const done = total(own.done.slice(-FAILING_MINUTES));
+  const failed = total(summed([own], "retried", "dead").slice(-FAILING_MINUTES));
+  if (done + failed < LEAST_ATTEMPTS || failed / (done + failed) < FAILING_SHARE) return undefined;
+  return `${counted(failed, "failed attempt")} and ${count(done)} done in ${FAILING_MINUTES} min`;
+}
+
+/** Returns the queues that a person should look at, the most urgent first. */
+export function concernsOf(queues: readonly BoardQueue[]): readonly Concern[] {
+  const concerns = queues.flatMap(({ queue, sizes, activity, history, oldestMs = 0 }) => {
+    const { dead = 0, ready = 0, paused = false } = sizes ?? {};
+    const behindMs = activity?.overdueMs ?? oldestMs;
+    const work = ready === 0 ? "a schedule is due" : waiting(ready, "job");
+    const reasons: string[] = [];
+    if (paused) reasons.push(ready === 0 ? "paused" : `paused, ${waiting(ready, "job")}`);
+    else if (activity?.undrainedMs !== undefined)
+      reasons.push(`not drained for ${duration(activity.undrainedMs)}, ${work}`);
+    else if (behindMs > LATE_MS) reasons.push(`${duration(behindMs)} behind`);
+    const failing = failingOf(history);
+    if (failing !== undefined) reasons.push(failing);
+    const urgency = reasons.length * 1e9 + dead;
+    if (dead > 0) reasons.push(counted(dead, "failed job"));
+    return reasons.length === 0
+      ? []
+      : [{ queue, reasons, urgency, state: dead > 0 ? ("dead" as const) : undefined }];
+  });
+  return concerns.sort((a, b) => b.urgency - a.urgency);
+}

@@ -1,0 +1,126 @@
+/**
+ * Finds runs by tag and key, and the jobs of all queues and states by id, key or error.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import type { JobState } from "../../../../broker.ts";
+import type { ListedJob } from "../../../queues.ts";
+import { call, type Queue, queuePath, usePolled } from "../api.ts";
+import { count, counted, visible } from "../format.ts";
+import { linkTo, queryOf } from "../route.ts";
+import { linkToRuns, readRuns, runsPath } from "../run_list.ts";
+import { JobLine, STATE_NAMES } from "./jobs.tsx";
+import { RunList } from "./runs.tsx";
+
+/** So many of each group are shown. A link leads to the others. */
+const SHOWN = 5;
+/** So many of each group are counted. */
+const MOST = 50;
+
+interface Found {
+  readonly queue: string;
+  readonly state: JobState;
+  readonly jobs: readonly ListedJob[];
+}
+
+/** Returns the jobs of a queue that fit, by state. A broker that cannot search a state has none there. */
+async function findIn({ queue, sizes }: Queue, search: string, signal: AbortSignal): Promise<Found[]> {
+  const get = <T,>(path: string) => call<T>("GET", path, undefined, signal).catch(() => undefined);
+  const byId = get<ListedJob>(queuePath(queue, "jobs", search));
+  const inState = async (state: JobState): Promise<Found> => {
+    const query = queryOf({ search, limit: MOST + 1, newest: state === "dead" ? "true" : undefined });
+    const isEmpty = state !== "done" && sizes?.[state] === 0;
+    const page = isEmpty ? undefined : await get<Pick<Found, "jobs">>(queuePath(queue, state) + query);
+    const jobs = page?.jobs ?? [];
+    const job = await byId;
+    const isMissing = job?.state === state && jobs.every(({ id }) => id !== job.id);
+    return { queue, state, jobs: isMissing ? [job, ...jobs] : jobs };
+  };
+  return await Promise.all((Object.keys(STATE_NAMES) as JobState[]).map(inState));
+}
+
+/** Counts the members of some groups: `7 jobs`, `more than 50 runs`. */
+function howMany(groups: readonly (readonly unknown[])[], noun: string): string[] {
+  const many = groups.reduce((sum, { length }) => sum + Math.min(MOST, length), 0);
+  const hasMore = groups.some(({ length }) => length > MOST);
+  return many === 0 ? [] : [`${hasMore ? "more than " : ""}${counted(many, noun)}`];
+}
+
+export interface FindPageProps {
+  readonly queues: readonly Queue[];
+  readonly text: string;
+}
+
+export function FindPage({ queues, text }: FindPageProps): JSX.Element {
+  const tag = usePolled(runsPath({ tag: text }, MOST + 1), Infinity, readRuns);
+  const key = usePolled(runsPath({ key: text }, MOST + 1), Infinity, readRuns);
+  const runs = { tag: tag.data?.runs ?? [], key: key.data?.runs ?? [] };
+  const [all, setAll] = useState<readonly Found[]>();
+  // A new size of a queue starts no new search.
+  useEffect(() => {
+    const ending = new AbortController();
+    const search = async () => {
+      const found = await Promise.all(queues.map((queue) => findIn(queue, text, ending.signal)));
+      if (!ending.signal.aborted) setAll(found.flat());
+    };
+    void search();
+    return () => ending.abort();
+  }, []);
+  const isRun = (queue: string, job: ListedJob) =>
+    job.key === text && runs.key.some((run) => run.queue === queue);
+  const found = (all ?? [])
+    .map((one) => ({ ...one, jobs: one.jobs.filter((job) => !isRun(one.queue, job)) }))
+    .filter(({ jobs }) => jobs.length > 0);
+  const counts = [
+    ...howMany([runs.tag, runs.key], "run"),
+    ...howMany(
+      found.map(({ jobs }) => jobs),
+      "job",
+    ),
+  ];
+  const isSearching = all === undefined || [tag, key].some(({ data, error }) => !data && !error);
+  return (
+    <>
+      <h1 tabIndex={-1}>
+        {isSearching ? "Searching…" : counts.length === 0 ? "Nothing found" : `Found ${counts.join(" and ")}`}
+      </h1>
+      <p class="intro">
+        Runs with the tag or key “{visible(text)}”, and jobs with this text in their id, key or error.
+      </p>
+      {(["tag", "key"] as const).map(
+        (field) =>
+          runs[field].length > 0 && (
+            <section key={field} class="found">
+              <h2>Runs with this {field}</h2>
+              <RunList runs={runs[field].slice(0, SHOWN)} />
+              <a class="rest" href={linkToRuns({ [field]: text })}>
+                Show all runs with this {field}
+              </a>
+            </section>
+          ),
+      )}
+      {found.map(({ queue, state, jobs }) => (
+        <section key={`${queue} ${state}`} class="found">
+          <h2>
+            <a href={linkTo(["queues", queue])}>{queue}</a>{" "}
+            <span class="none">{STATE_NAMES[state].toLowerCase()}</span>
+          </h2>
+          <ul class="jobs">
+            {jobs.slice(0, SHOWN).map((job, i) => (
+              <li key={`${job.id} ${i}`}>
+                <JobLine queue={queue} job={job} />
+              </li>
+            ))}
+          </ul>
+          {jobs.length > SHOWN && (
+            <a class="rest" href={linkTo(["queues", queue, state], text)}>
+              Show {jobs.length > MOST ? `more than ${count(MOST)}` : `all ${count(jobs.length)}`} in {queue}
+            </a>
+          )}
+        </section>
+      ))}
+    </>
+  );
+}

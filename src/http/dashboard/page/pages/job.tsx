@@ -1,0 +1,229 @@
+/**
+ * One job: its life as a timeline, and what is known of it. A run has its journal instead.
+ *
+ * @module
+ */
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { statusOf } from "../../../../job/status.ts";
+import { useCanChange } from "../access.ts";
+import { cancel, redrive, runAgain, runNow } from "../actions.tsx";
+import { type Job, queuePath, usePolled } from "../api.ts";
+import { capital, clock, counted, duration, fromNow, visible } from "../format.ts";
+import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { RunActions } from "../parts/run_actions.tsx";
+import { StatusChip } from "../parts/status.tsx";
+import { Hidden, Stack } from "../parts/text.tsx";
+import { canSkip, JobLink, ShortList, skipWait, Waits } from "../parts/waits.tsx";
+import { linkTo } from "../route.ts";
+import { linkToRuns } from "../run_list.ts";
+import { Run } from "./run.tsx";
+
+/** Why the queue has the job no longer, as far as this page knows. */
+type End = "cancelled" | "gone";
+
+const END_TEXTS: Record<End, string> = {
+  cancelled: "Cancelled and deleted",
+  gone: "Left the queue: it is done, or was deleted",
+};
+
+export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }): JSX.Element {
+  const { data: job, error } = usePolled<Job>(queuePath(queue, "jobs", id));
+  const [isCancelled, setCancelled] = useState(false);
+  const end = error?.code !== "unknown-job" ? undefined : isCancelled ? "cancelled" : "gone";
+  return (
+    <>
+      <header class="head">
+        <p class="path">
+          {job?.run ? <a href={linkToRuns({})}>Runs</a> : <a href={linkTo([])}>Queues</a>}
+          <Icon name="right" />
+          <a href={job?.run ? linkToRuns({ queue }) : linkTo(["queues", queue])}>{queue}</a>{" "}
+          <Icon name="right" />
+        </p>
+        <h1 tabIndex={-1} class="id">
+          {visible(id)}
+        </h1>
+        {job !== undefined && <StatusChip status={end ?? statusOf(job)} />}
+        {job !== undefined && end === undefined && <Actions {...job} onCancel={() => setCancelled(true)} />}
+      </header>
+      {error !== undefined && (
+        <p class="empty" role="alert">
+          {end !== undefined && job !== undefined
+            ? "The queue has this job no longer. This is what was known last."
+            : error.message}
+        </p>
+      )}
+      {job?.run && <Run job={job} run={job.run} />}
+      {job && !job.run && (
+        <div class="life">
+          <Timeline job={job} end={end} />
+          <Aside {...job} />
+        </div>
+      )}
+    </>
+  );
+}
+
+function Actions({ queue, id, state, waitingFor, run, onCancel }: Job & { onCancel(): void }) {
+  if (!useCanChange()) return null;
+  if (run !== undefined) return <RunActions {...{ queue, id, state, run }} waitingFor={waitingFor ?? []} />;
+  if (state === "done")
+    return (
+      <div class="actions">
+        <button type="button" onClick={() => runAgain(queue, id)}>
+          <Icon name="again" /> Run again
+        </button>
+      </div>
+    );
+  return (
+    <div class="actions">
+      <button type="button" onClick={() => cancel(queue, id, state, onCancel)}>
+        <Icon name="cross" /> {state === "held" ? "Stop" : "Delete"}
+      </button>
+      {waitingFor !== undefined && canSkip(waitingFor) && (
+        <button type="button" onClick={() => skipWait({ queue, id }, waitingFor)}>
+          <Icon name="play" /> Skip wait
+        </button>
+      )}
+      {state === "delayed" && waitingFor === undefined && (
+        <button type="button" class="primary" onClick={() => runNow(queue, id)}>
+          <Icon name="play" /> Run now
+        </button>
+      )}
+      {state === "dead" && (
+        <button type="button" class="primary" onClick={() => redrive(queue, [id])}>
+          <Icon name="again" /> Retry
+        </button>
+      )}
+    </div>
+  );
+}
+
+interface Moment {
+  /** Unix milliseconds. Unset for what happens now, or if the time is unknown. */
+  readonly at?: number | undefined;
+  readonly kind: "past" | "note" | "dead" | "done" | "held" | "next";
+  readonly title: string;
+  readonly more?: ComponentChildren;
+}
+
+/** Returns what is known of a job's life, in order. */
+function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
+  const { state, attempts, enqueuedAt, failure, failures = [], notes = [], dueAt, diedAt, doneAt } = job;
+  const past: Moment[] = [
+    { at: enqueuedAt, kind: "past", title: "Enqueued" },
+    ...notes.map(({ at, text }): Moment => ({ at, kind: "note", title: visible(text) })),
+    ...failures.map(
+      ({ at, attempt, message }): Moment => ({
+        at,
+        kind: "dead",
+        title: `Attempt ${attempt} failed`,
+        more: <Stack message={message} />,
+      }),
+    ),
+  ];
+  if (failure !== undefined) {
+    const { at, attempt } = failure;
+    past.push({
+      at: at || undefined,
+      kind: "dead",
+      title: `Attempt ${attempt} failed`,
+      more: <Stack {...failure} />,
+    });
+  }
+  if (state === "dead")
+    past.push({
+      at: diedAt,
+      kind: "dead",
+      title: attempts > 0 ? `Failed after ${counted(attempts, "attempt")}` : "Failed",
+    });
+  if (state === "done") {
+    const more = job.result === undefined ? job.resultLost : <Hidden label="Result" value={job.result} />;
+    past.push({
+      at: doneAt,
+      kind: "done",
+      title: attempts > 1 ? `Done on attempt ${attempts}` : "Done",
+      more,
+    });
+  }
+  past.sort((a, b) => (a.at ?? Infinity) - (b.at ?? Infinity));
+  if (end !== undefined) return [...past, { kind: "past", title: END_TEXTS[end] }];
+  if (state === "held")
+    past.push({
+      kind: "held",
+      title: `Running, attempt ${attempts}`,
+      more: <Progress value={job.progress} />,
+    });
+  if (state === "ready") past.push({ kind: "next", title: "Waits for a free worker" });
+  if (job.waitingFor !== undefined)
+    past.push({
+      kind: "next",
+      title: capital(statusOf(job)),
+      more: <Waits job={job} waits={job.waitingFor} />,
+    });
+  else if (state === "delayed" && dueAt !== undefined)
+    past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });
+  return past;
+}
+
+function Timeline({ job, end }: { readonly job: Job; readonly end: End | undefined }) {
+  const moments = momentsOf(job, end);
+  return (
+    <ol class="timeline" aria-label="The life of the job">
+      {moments.map(({ at, kind, title, more }, i) => {
+        const before = moments[i - 1]?.at;
+        const isNow = at === undefined && (kind === "held" || kind === "next");
+        const reached = isNow ? Date.now() : at;
+        return (
+          // Nothing else tells two equal notes apart.
+          <li key={i} class={kind}>
+            <time>
+              {isNow ? "now" : at !== undefined && clock(at)}
+              <small>
+                {reached !== undefined &&
+                  (reached > Date.now()
+                    ? fromNow(reached)
+                    : before !== undefined && `+${duration(reached - before)}`)}
+              </small>
+            </time>
+            <div>
+              <h2>{title}</h2>
+              {more}
+            </div>
+          </li>
+        );
+      })}
+    </ol>
+  );
+}
+
+function Aside(job: Job) {
+  const { steps, progress, state } = job;
+  return (
+    <aside>
+      <Facts {...job} />
+      {state !== "held" && progress !== undefined && (
+        <section>
+          <h2>Progress</h2>
+          <Progress value={progress} />
+        </section>
+      )}
+      <Values title="Finished steps" values={steps} />
+      <Values title="Signals" values={job.signals ?? {}} />
+      {job.children !== undefined && (
+        <section>
+          <h2>Children</h2>
+          <ShortList>
+            {job.children.map((child) => (
+              <li key={child.id}>
+                <JobLink {...child} />
+              </li>
+            ))}
+          </ShortList>
+        </section>
+      )}
+      <Body {...job} />
+    </aside>
+  );
+}

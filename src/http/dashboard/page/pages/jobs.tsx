@@ -1,0 +1,282 @@
+/**
+ * The jobs of a queue in one state, with a search.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { JobState } from "../../../../broker.ts";
+import { statusOf } from "../../../../job/status.ts";
+import type { ListedJob } from "../../../queues.ts";
+import { useCanChange } from "../access.ts";
+import { redrive, removeSome } from "../actions.tsx";
+import { queuePath, usePolled } from "../api.ts";
+import {
+  causeOf,
+  clock,
+  count,
+  counted,
+  firstLine,
+  fromNow,
+  isoTime,
+  visible,
+  withoutName,
+} from "../format.ts";
+import { Icon } from "../parts/icon.tsx";
+import { SearchField } from "../parts/search_field.tsx";
+import { waitText } from "../parts/waits.tsx";
+import { linkTo, replaceSearch } from "../route.ts";
+
+/** The broker's states, with the names of `statusOf`. Its `delayed` has all jobs that are not due. */
+export const STATE_NAMES: Readonly<Record<JobState, string>> = {
+  ready: "Ready",
+  held: "Running",
+  delayed: "Waiting or delayed",
+  dead: "Failed",
+  done: "Done",
+};
+
+/** How many jobs are shown at first, and after each "Show more". */
+const STEPS = [50, 200, 1_000] as const;
+
+export interface JobListProps {
+  readonly queue: string;
+  readonly state: JobState;
+  readonly search: string;
+  /** How many jobs are in this state, if that is known. */
+  readonly total: number | undefined;
+}
+
+export function JobList({ queue, state, search, total }: JobListProps): JSX.Element {
+  const [step, setStep] = useState(0);
+  const limit = STEPS[step] ?? 1_000;
+  const parameters = new URLSearchParams({ limit: String(limit) });
+  if (search !== "") parameters.set("search", search);
+  if (state === "dead") parameters.set("newest", "true");
+  const { data, error } = usePolled<{ jobs: readonly ListedJob[] }>(
+    `${queuePath(queue, state)}?${parameters}`,
+  );
+  const jobs = data?.jobs;
+  return (
+    <section>
+      <SearchField
+        label="Search jobs"
+        placeholder={state === "dead" ? "Search ids, keys and errors" : "Search ids and keys"}
+        value={search}
+        onChange={(text) => replaceSearch(["queues", queue, state], text)}
+      />
+      {state === "dead" && search === "" && <Causes queue={queue} total={total} />}
+      {error !== undefined && (
+        <p class="error" role="alert">
+          {error.message}
+        </p>
+      )}
+      {jobs?.length === 0 && <p class="empty">{search === "" ? EMPTY[state] : "No job fits the search."}</p>}
+      {jobs !== undefined && jobs.length > 0 && <JobTable queue={queue} state={state} jobs={jobs} />}
+      {jobs !== undefined && jobs.length === limit && step < STEPS.length - 1 && (
+        <button type="button" class="quiet" onClick={() => setStep(step + 1)}>
+          Show more{search === "" && total !== undefined && ` of ${count(total)}`}
+        </button>
+      )}
+    </section>
+  );
+}
+
+const EMPTY: Record<JobState, string> = {
+  ready: "No job waits for a worker.",
+  held: "No job is running.",
+  delayed: "No job waits for its time, a signal, a message or a child.",
+  dead: "No job has failed on its last attempt.",
+  done: "No done job is kept. Handlers with the option keepDone keep them for a while.",
+};
+
+/** So many causes are shown at first. */
+const MOST_CAUSES = 5;
+/** The API lists so many jobs at a time. */
+const MOST_JOBS = 1_000;
+const FAILURES_POLL_MS = 10_000;
+
+interface CausesProps {
+  readonly queue: string;
+  readonly total: number | undefined;
+}
+
+/** Offers a search for each of the most frequent errors, counted over more jobs than the list shows. */
+function Causes({ queue, total = 0 }: CausesProps) {
+  const [isWhole, setWhole] = useState(false);
+  const { data } = usePolled<{ jobs: readonly ListedJob[] }>(
+    `${queuePath(queue, "dead")}?limit=${MOST_JOBS}&newest=true`,
+    FAILURES_POLL_MS,
+  );
+  const jobs = data?.jobs ?? [];
+  const causes = new Map<string, { readonly search: string; many: number }>();
+  for (const { error = "" } of jobs) {
+    const { name, search } = causeOf(error);
+    const known = causes.get(name) ?? { search, many: 0 };
+    known.many += 1;
+    if (search !== "") causes.set(name, known);
+  }
+  if (causes.size < 2) return null;
+  const sorted = [...causes].sort(([, a], [, b]) => b.many - a.many);
+  return (
+    <>
+      <ul class="causes" aria-label="Most frequent errors">
+        {sorted.slice(0, isWhole ? undefined : MOST_CAUSES).map(([name, { search, many }]) => (
+          <li key={name}>
+            <a href={linkTo(["queues", queue, "dead"], search)}>
+              <strong>{many}</strong> {visible(name)}
+            </a>
+          </li>
+        ))}
+        {sorted.length > MOST_CAUSES && (
+          <li>
+            <button type="button" class="quiet" aria-expanded={isWhole} onClick={() => setWhole(!isWhole)}>
+              {isWhole ? "Show fewer" : `${count(sorted.length - MOST_CAUSES)} more`}
+            </button>
+          </li>
+        )}
+      </ul>
+      {jobs.length === MOST_JOBS && total > MOST_JOBS && (
+        <p class="intro">
+          Counted over the newest {count(MOST_JOBS)} of {count(total)} failed jobs.
+        </p>
+      )}
+    </>
+  );
+}
+
+/** So many are shown on a queue's first page. */
+const LAST_FAILURES = 3;
+
+/** The newest dead letters of a queue. */
+export function LastFailures({
+  queue,
+  total,
+}: {
+  readonly queue: string;
+  readonly total: number;
+}): JSX.Element {
+  const { data } = usePolled<{ jobs: readonly ListedJob[] }>(
+    `${queuePath(queue, "dead")}?limit=${LAST_FAILURES}&newest=true`,
+    FAILURES_POLL_MS,
+  );
+  return (
+    <section>
+      <header class="bar">
+        <h2>Last failures</h2>
+        <a href={linkTo(["queues", queue, "dead"])}>All {counted(total, "failed job")}</a>
+      </header>
+      <ul class="jobs">
+        {data?.jobs.map((job, i) => (
+          <li key={`${job.id} ${i}`}>
+            <JobLine queue={queue} job={job} />
+          </li>
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+interface JobTableProps {
+  readonly queue: string;
+  readonly state: JobState;
+  readonly jobs: readonly ListedJob[];
+}
+
+export function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
+  const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
+  const canChoose = useCanChange() && state === "dead";
+  const ids = jobs.map(({ id }) => id).filter((id) => chosen.has(id));
+  const choose = (id: string) => {
+    const next = new Set(chosen);
+    if (!next.delete(id)) next.add(id);
+    setChosen(next);
+  };
+  return (
+    <>
+      {canChoose && (
+        <div class="choice">
+          <label class="check">
+            <input
+              type="checkbox"
+              checked={ids.length === jobs.length}
+              onChange={() => setChosen(new Set(ids.length === jobs.length ? [] : jobs.map(({ id }) => id)))}
+            />
+            {ids.length === 0 ? `Choose all ${jobs.length}` : `${ids.length} chosen`}
+          </label>
+          {ids.length > 0 && (
+            <>
+              <button
+                type="button"
+                class="primary"
+                onClick={() => redrive(queue, ids).then(() => setChosen(new Set()))}
+              >
+                <Icon name="again" /> Retry {counted(ids.length, "job")}
+              </button>
+              <button type="button" onClick={() => removeSome({ queue, state: "dead", ids })}>
+                <Icon name="remove" /> Delete {counted(ids.length, "job")}
+              </button>
+            </>
+          )}
+        </div>
+      )}
+      <ul class="jobs">
+        {jobs.map((job, i) => (
+          // Several dead letters can have the same id.
+          <li key={`${job.id} ${i}`}>
+            {canChoose && (
+              <input
+                type="checkbox"
+                aria-label={`Choose ${job.id}`}
+                checked={chosen.has(job.id)}
+                onChange={() => choose(job.id)}
+              />
+            )}
+            <JobLine queue={queue} job={job} />
+          </li>
+        ))}
+      </ul>
+    </>
+  );
+}
+
+/** A job in a list, as a link to its page. */
+export function JobLine({ queue, job }: { readonly queue: string; readonly job: ListedJob }): JSX.Element {
+  const { id, error, attempts, key, priority, waitCount = 0 } = job;
+  const wait = job.waitingFor?.[0];
+  return (
+    <a class="job" href={linkTo(["queues", queue, "jobs", id])}>
+      <span class="what">
+        {error !== undefined && <strong>{firstLine(withoutName(error))}</strong>}
+        {wait !== undefined && (
+          <strong>
+            {waitText(wait)}
+            {waitCount > 1 && ` and ${count(waitCount - 1)} more`}
+          </strong>
+        )}
+        <code>{id}</code>
+      </span>
+      <span class="more">
+        {(job.run || job.state === "delayed") && <span>{statusOf(job)}</span>}
+        {key !== undefined && <span>key {key}</span>}
+        {priority !== "normal" && <span>{priority} priority</span>}
+        {attempts > 0 && !job.run && !wait && <span>{counted(attempts, "attempt")}</span>}
+      </span>
+      <Moment {...job} />
+    </a>
+  );
+}
+
+function Moment({ state, enqueuedAt, dueAt, diedAt, doneAt, waitingFor }: ListedJob) {
+  const wakesAt = waitingFor && Math.min(...waitingFor.map(({ until = Infinity }) => until));
+  if (wakesAt === Infinity) return <span class="more">no timeout</span>;
+  const at =
+    wakesAt ??
+    (state === "delayed" ? dueAt : state === "dead" ? diedAt : state === "done" ? doneAt : undefined) ??
+    enqueuedAt;
+  return (
+    <time dateTime={isoTime(at)} title={clock(at)}>
+      {fromNow(at)}
+    </time>
+  );
+}

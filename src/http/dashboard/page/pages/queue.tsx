@@ -1,0 +1,281 @@
+/**
+ * One queue: how it works, and its jobs by state.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import type { JobState } from "../../../../broker.ts";
+import { useCanChange } from "../access.ts";
+import {
+  changeFound,
+  changeLimits,
+  clear,
+  pause,
+  redriveAll,
+  redriveSome,
+  removeSome,
+  resume,
+} from "../actions.tsx";
+import type { QueueRules } from "../api.ts";
+import { type Board, type BoardQueue, quotient, summed } from "../board.ts";
+import { average, count, counted, duration, waiting } from "../format.ts";
+import { Chart, Range, type RangeProps } from "../parts/chart.tsx";
+import { ClaimPicture } from "../parts/claim.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { Totals } from "../parts/totals.tsx";
+import { linkTo } from "../route.ts";
+import { JobList, LastFailures, STATE_NAMES } from "./jobs.tsx";
+import { ScheduleTable } from "./schedules.tsx";
+
+const STATES = Object.entries(STATE_NAMES) as [JobState, string][];
+
+export interface QueuePageProps {
+  readonly board: Board;
+  readonly queue: BoardQueue;
+  readonly range: RangeProps;
+  readonly tab: string;
+  readonly search: string;
+}
+
+export function QueuePage({ board, queue, range, tab, search }: QueuePageProps): JSX.Element {
+  const { queue: name, sizes } = queue;
+  const state = STATES.find(([one]) => one === tab)?.[0];
+  const tabs: readonly (readonly [path: string, label: string, many?: number | undefined])[] = [
+    ["", "Overview"],
+    ...STATES.map(([one, label]) => [one, label, one === "done" ? undefined : sizes?.[one]] as const),
+    ["schedules", "Schedules"],
+  ];
+  return (
+    <>
+      <header class="head">
+        <p class="path">
+          <a href={linkTo([])}>Queues</a> <Icon name="right" />
+        </p>
+        <h1 tabIndex={-1}>{name}</h1>
+        {sizes?.paused === true && (
+          <span class="chip">
+            paused{sizes.pauseEndsInMs !== undefined && `, for ${duration(sizes.pauseEndsInMs)}`}
+          </span>
+        )}
+        <Actions queue={queue} state={state} search={search} />
+      </header>
+      <nav class="tabs" aria-label="Jobs by state">
+        {tabs.map(([one, label, many]) => (
+          <a
+            key={one}
+            href={linkTo(["queues", name, one].filter(Boolean))}
+            aria-current={one === tab ? "page" : undefined}
+          >
+            {label}
+            {many !== undefined && <span class={many > 0 ? one : "none"}>{count(many)}</span>}
+          </a>
+        ))}
+      </nav>
+      {state !== undefined ? (
+        <JobList
+          key={state}
+          queue={name}
+          state={state}
+          search={search}
+          total={state === "done" ? undefined : sizes?.[state]}
+        />
+      ) : tab === "schedules" ? (
+        <ScheduleTable queues={[name]} />
+      ) : (
+        <Overview board={board} queue={queue} range={range} />
+      )}
+    </>
+  );
+}
+
+interface ActionsProps {
+  readonly queue: BoardQueue;
+  readonly state: JobState | undefined;
+  readonly search: string;
+}
+
+function Actions({ queue, state, search }: ActionsProps) {
+  const { queue: name, sizes } = queue;
+  if (!useCanChange()) return null;
+  // With a search, people mean the jobs that they see.
+  if (search !== "" && state !== undefined)
+    return <FoundActions queue={name} state={state} search={search} />;
+  const many = state === undefined || state === "done" ? undefined : sizes?.[state];
+  return (
+    <div class="actions">
+      {state !== undefined && state !== "held" && many !== 0 && (
+        <button type="button" onClick={() => clear(queue, state)}>
+          <Icon name="remove" /> Delete all
+        </button>
+      )}
+      {state === "dead" && many !== 0 && (
+        <button type="button" class="primary" onClick={() => redriveAll(queue)}>
+          <Icon name="again" /> Retry all
+        </button>
+      )}
+      {state === undefined && (
+        <>
+          <button type="button" onClick={() => changeLimits(queue)}>
+            <Icon name="limit" /> Limits
+          </button>
+          {sizes?.paused === true ? (
+            <button type="button" class="primary" onClick={() => resume(name)}>
+              <Icon name="play" /> Resume
+            </button>
+          ) : (
+            <button type="button" onClick={() => pause(queue)}>
+              <Icon name="pause" /> Pause
+            </button>
+          )}
+        </>
+      )}
+    </div>
+  );
+}
+
+interface FoundActionsProps {
+  readonly queue: string;
+  readonly state: JobState;
+  readonly search: string;
+}
+
+/** Changes the jobs that fit the search, and no others. */
+function FoundActions({ queue, state, search }: FoundActionsProps) {
+  if (state === "held" || state === "done") return null;
+  return (
+    <div class="actions">
+      <button type="button" onClick={() => changeFound({ queue, state }, search, removeSome)}>
+        <Icon name="remove" /> Delete all found
+      </button>
+      {state === "dead" && (
+        <button
+          type="button"
+          class="primary"
+          onClick={() => changeFound({ queue, state }, search, redriveSome)}
+        >
+          <Icon name="again" /> Retry all found
+        </button>
+      )}
+    </div>
+  );
+}
+
+type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
+
+function Overview({ board: { history }, queue, range }: OverviewProps) {
+  const { queue: name, stats, rates, sizes, activity, oldestMs, waitedMs, jobMs, history: own } = queue;
+  const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000, steps: range.minutes };
+  return (
+    <>
+      {activity?.undrainedMs !== undefined && (
+        <p class="problem">
+          Nothing has drained this queue for {duration(activity.undrainedMs)}. Check that its worker or its
+          cron trigger runs.
+        </p>
+      )}
+      {stats === null && own === undefined ? (
+        <p class="empty">No worker runs beside this page, so there are no times and rates.</p>
+      ) : (
+        <Totals
+          figures={[
+            ["Done per minute", rates && average(rates.done)],
+            ["Failed per minute", rates && average(rates.failed)],
+            ["Running", count(sizes?.held ?? stats?.running ?? 0)],
+            ["Waited", waitedMs === undefined ? undefined : duration(waitedMs)],
+            ["Job time", jobMs === undefined ? undefined : duration(jobMs)],
+          ]}
+        />
+      )}
+      <p class="facts">
+        {oldestMs !== undefined && `The next job has waited for ${duration(oldestMs)}. `}
+        {sizes?.waiting !== undefined &&
+          `${waiting(sizes.waiting, "ready job")} for another job of the same key. `}
+        {sizes?.rules !== undefined && `Limits: ${rulesText(sizes.rules)}.`}
+      </p>
+      {(sizes?.dead ?? 0) > 0 && <LastFailures queue={name} total={sizes?.dead ?? 0} />}
+      {own !== undefined && (
+        <section class="charts">
+          <header class="bar">
+            <h2>Over time</h2>
+            <Range {...range} />
+          </header>
+          <Chart
+            {...time}
+            title="Jobs per minute"
+            format={average}
+            series={[
+              { label: "done", color: "--done", kind: "bars", values: own.done },
+              { label: "failed", color: "--dead", kind: "down", values: summed([own], "retried", "dead") },
+            ]}
+          />
+          <Chart
+            {...time}
+            title="Time of a job"
+            format={duration}
+            series={[
+              { label: "waited", color: "--ready", kind: "area", values: own.waitMs },
+              { label: "ran", color: "--held", kind: "line", values: own.runMs },
+            ]}
+          />
+          <Chart
+            {...time}
+            title="Jobs per claim"
+            format={average}
+            series={[
+              { label: "jobs", color: "--ready", kind: "area", values: quotient(own.claimed, own.claims) },
+            ]}
+          />
+          <Chart
+            {...time}
+            title="Requests per job"
+            format={average}
+            series={[
+              {
+                label: "requests",
+                color: "--ready",
+                kind: "area",
+                values: quotient(summed([own], "claims", "renewals"), own.done),
+              },
+            ]}
+          />
+          {stats !== null && (
+            <>
+              <Chart
+                {...time}
+                title="In this worker"
+                format={average}
+                series={[
+                  { label: "claimed", color: "--ready", kind: "area", values: own.held },
+                  { label: "running", color: "--held", kind: "line", values: own.running },
+                ]}
+              />
+              <Chart
+                {...time}
+                title="In the queue"
+                format={average}
+                series={[
+                  { label: "ready", color: "--ready", kind: "area", values: own.ready },
+                  { label: "waiting or delayed", color: "--delayed", kind: "line", values: own.delayed },
+                ]}
+              />
+            </>
+          )}
+        </section>
+      )}
+      {stats !== null && <ClaimPicture {...stats} />}
+    </>
+  );
+}
+
+/** Returns a queue's limits as a sentence without its end. */
+export function rulesText({ running, rate, perKey }: QueueRules): string {
+  const parts: string[] = [];
+  if (running !== undefined) parts.push(`${counted(running, "job")} at the same time`);
+  if (rate !== undefined) parts.push(`${counted(rate.jobs, "job")} in ${duration(rate.perMs)}`);
+  if (perKey !== undefined) {
+    const { ordered = false, ...rest } = perKey;
+    const own = rulesText(rest);
+    parts.push(`for each key ${[own, ordered ? "one by one in order" : ""].filter(Boolean).join(", ")}`);
+  }
+  return parts.join(", ");
+}

@@ -1,0 +1,93 @@
+/**
+ * One run of a workflow: why it stands still, and its journal.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useCallback } from "preact/hooks";
+import type { RunDetails } from "../../../../workflow/journal/details.ts";
+import { call, type Job, queuePath, usePolled } from "../api.ts";
+import { firstLine, visible, withoutName } from "../format.ts";
+import { failingCall, rowsOf } from "../journal_rows.ts";
+import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
+import { Journal } from "../parts/journal.tsx";
+import { Hidden, Stack } from "../parts/text.tsx";
+import { Waits } from "../parts/waits.tsx";
+
+const LARGE_POLL_MS = 15_000;
+
+/** Returns a run with its calls. A large journal is read apart: after a change, and rarely while it runs. */
+function useWhole({ queue, id, waitingFor }: Job, run: RunDetails): RunDetails {
+  const read = useCallback(
+    (path: string, signal: AbortSignal) => call<Job>("GET", path, undefined, signal),
+    [run.status, JSON.stringify(waitingFor)],
+  );
+  const path = run.calls ? undefined : `${queuePath(queue, "jobs", id)}?calls=true`;
+  const { data, error } = usePolled(path, run.status === "running" ? LARGE_POLL_MS : Infinity, read);
+  return run.calls
+    ? run
+    : { ...data?.run, ...run, reason: run.reason ?? data?.run?.reason ?? error?.message };
+}
+
+export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunDetails }): JSX.Element {
+  const run = useWhole(job, brief);
+  const { status, reason } = run;
+  const { failure, result, resultLost, progress } = job;
+  const failing = failingCall(run, failure?.step);
+  const step = failing?.name ?? failure?.step;
+  const message = failing?.error?.message ?? failure?.message;
+  const rows = rowsOf(run, job.doneAt ?? job.diedAt ?? Date.now());
+  // The other waits have no button, and the journal shows them.
+  const signals = job.waitingFor?.filter(({ kind }) => kind === "signal") ?? [];
+  const isRead = (name: string) =>
+    run.calls?.some((call) => call.kind === "signal" && call.name === name && call.state === "done");
+  const unread = Object.entries(job.signals ?? {}).filter(([name]) => !isRead(name));
+  return (
+    <div class="run">
+      <Facts {...job} />
+      {(message ?? reason) !== undefined && (
+        <section class={`cause ${status}`}>
+          {message !== undefined && (
+            <h2>
+              {status === "retrying" ? "Retrying" : step === undefined ? "Failed" : "Failed in"}
+              {step !== undefined && ` “${firstLine(step)}”`}: <span>{firstLine(withoutName(message))}</span>
+            </h2>
+          )}
+          {reason !== undefined && (
+            <p>
+              {status === "failed" && "It cannot be resumed: "}
+              {visible(reason)}
+            </p>
+          )}
+          {failure && !failing && <Stack {...failure} />}
+        </section>
+      )}
+      {signals.length > 0 && <Waits job={job} waits={signals} />}
+      {rows.length > 0 ? (
+        <Journal rows={rows} failing={failing?.name} />
+      ) : (
+        <p class="empty">No calls to show.</p>
+      )}
+      <aside>
+        <Body {...job} />
+        {(result ?? resultLost) !== undefined && (
+          <section>
+            <h2>Result</h2>
+            {resultLost ?? <Hidden label="Result" value={result} />}
+          </section>
+        )}
+        {progress !== undefined && (
+          <section>
+            <h2>Progress</h2>
+            <Progress value={progress} />
+          </section>
+        )}
+        <Values title="Unread signals" values={unread} />
+        <Values
+          title="Unread messages"
+          values={run.inbox?.map(({ name, value = null }) => [name, value]) ?? []}
+        />
+      </aside>
+    </div>
+  );
+}

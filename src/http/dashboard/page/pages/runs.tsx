@@ -1,0 +1,150 @@
+/**
+ * The runs of all workflows, newest first, with their failures grouped by step and error.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { groupFailures, type ListedRun, type RunFilter } from "../../../../job/list/types.ts";
+import { useCanChange } from "../access.ts";
+import { usePolled } from "../api.ts";
+import { clock, count, firstLine, fromNow, isoTime, visible, withoutName } from "../format.ts";
+import { BulkActions } from "../parts/bulk.tsx";
+import { RunFilterFields } from "../parts/run_filter.tsx";
+import { StatusChip, Tags } from "../parts/status.tsx";
+import { linkTo } from "../route.ts";
+import { filterOf, linkToRuns, MOST_RUNS, readRuns, runsPath } from "../run_list.ts";
+
+const PAGE_RUNS = 50;
+/** A page costs about two requests to the broker for each workflow. */
+const LIST_POLL_MS = 10_000;
+const FAILURES_POLL_MS = 30_000;
+
+export interface RunsPageProps {
+  readonly query: URLSearchParams;
+  readonly queues: readonly string[];
+}
+
+export function RunsPage({ query, queues }: RunsPageProps): JSX.Element {
+  const filter = filterOf(query);
+  const cursor = query.get("cursor") ?? undefined;
+  const isFiltered = Object.keys(filter).length > 0;
+  const { data, error } = usePolled(runsPath(filter, PAGE_RUNS, cursor), LIST_POLL_MS, readRuns);
+  const canChange = useCanChange();
+  if (error?.status === 501)
+    return (
+      <>
+        <h1 tabIndex={-1}>Runs</h1>
+        <p class="empty">This broker has no workflows.</p>
+      </>
+    );
+  return (
+    <>
+      <header class="head">
+        <h1 tabIndex={-1}>Runs</h1>
+        {isFiltered && <a href={linkToRuns({})}>Clear the filter</a>}
+        {isFiltered && canChange && <BulkActions filter={filter} />}
+      </header>
+      <RunFilterFields filter={filter} queues={queues} />
+      {error === undefined ? (
+        <Failures filter={filter} />
+      ) : (
+        <p class="empty error" role="alert">
+          {error.message}
+        </p>
+      )}
+      {data?.runs.length === 0 && (
+        <p class="empty">
+          {cursor
+            ? "There are no older runs."
+            : isFiltered
+              ? "No run matches the filter."
+              : "No workflow has a run yet."}
+        </p>
+      )}
+      <RunList runs={data?.runs ?? []} />
+      <p class="pages">
+        {cursor && <a href={linkToRuns(filter)}>Newest runs</a>}
+        {data?.cursor && (
+          <a href={linkToRuns(filter, data.cursor)} onClick={() => scrollTo(0, 0)}>
+            Older runs
+          </a>
+        )}
+      </p>
+    </>
+  );
+}
+
+/** So many groups are shown at first. */
+const FIRST_GROUPS = 5;
+
+function useStuck(filter: RunFilter, state: "failed" | "blocked") {
+  const isWanted = (filter.state ?? state) === state;
+  const path = runsPath({ ...filter, state }, MOST_RUNS);
+  const { data } = usePolled(isWanted ? path : undefined, FAILURES_POLL_MS, readRuns);
+  return isWanted ? data : undefined;
+}
+
+function Failures({ filter }: { readonly filter: RunFilter }) {
+  const [isWhole, setWhole] = useState(false);
+  const pages = [useStuck(filter, "failed"), useStuck(filter, "blocked")];
+  const groups = groupFailures(pages.flatMap((page) => page?.runs ?? []));
+  if (groups.length === 0) return null;
+  return (
+    <section class="failures" aria-label="Failures by step and error">
+      <ul>
+        {groups.slice(0, isWhole ? undefined : FIRST_GROUPS).map(({ count: many, ...group }) => (
+          <li key={JSON.stringify(group)}>
+            <a href={linkToRuns({ ...filter, ...group })}>
+              <strong>
+                {count(many)} {group.state}
+              </strong>
+              <span>
+                {group.queue}
+                {group.step !== undefined && <b> › {firstLine(group.step)}</b>}
+              </span>
+              <span>{firstLine(withoutName(group.error))}</span>
+            </a>
+          </li>
+        ))}
+      </ul>
+      {groups.length > FIRST_GROUPS && (
+        <button type="button" class="quiet" aria-expanded={isWhole} onClick={() => setWhole(!isWhole)}>
+          {isWhole ? "Show fewer" : `${count(groups.length - FIRST_GROUPS)} more`}
+        </button>
+      )}
+      {pages.some((page) => page?.cursor) && (
+        <p class="intro">Counted over the newest {count(MOST_RUNS)} runs of each state.</p>
+      )}
+    </section>
+  );
+}
+
+export function RunList({ runs }: { readonly runs: readonly ListedRun[] }): JSX.Element {
+  return (
+    <ul class="runs">
+      {runs.map(({ queue, id, state, enqueuedAt, tags, key, step, error }) => (
+        <li key={`${queue} ${id}`}>
+          <StatusChip status={state} />
+          <div>
+            <a class="row" href={linkTo(["runs", queue, id])}>
+              <b>{queue}</b> <code>{visible(id)}</code>
+            </a>
+            {(step ?? error) !== undefined && (
+              <p>
+                {step !== undefined && <b>{firstLine(step)} </b>}
+                {firstLine(withoutName(error ?? ""))}
+              </p>
+            )}
+          </div>
+          <p>
+            {key !== undefined && <span>key {visible(key)}</span>} <Tags tags={tags} />
+          </p>
+          <time dateTime={isoTime(enqueuedAt)} title={clock(enqueuedAt)}>
+            {fromNow(enqueuedAt)}
+          </time>
+        </li>
+      ))}
+    </ul>
+  );
+}

@@ -1,0 +1,116 @@
+/**
+ * Schedules: those of one queue, or of all.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import type { ScheduleDetails } from "../../../../schedules/details.ts";
+import { useCanChange } from "../access.ts";
+import { changeSchedule, removeSchedule } from "../actions.tsx";
+import { queuePath, usePolled } from "../api.ts";
+import { clock, fromNow, isoTime } from "../format.ts";
+import { Icon } from "../parts/icon.tsx";
+import { linkTo } from "../route.ts";
+
+export function SchedulesPage({ queues }: { readonly queues: readonly string[] }): JSX.Element {
+  return (
+    <>
+      <h1 tabIndex={-1}>Schedules</h1>
+      <ScheduleTable queues={queues} />
+    </>
+  );
+}
+
+/** Schedules change rarely, and each queue is a request. */
+const POLL_MS = 10_000;
+
+export function ScheduleTable({ queues }: { readonly queues: readonly string[] }): JSX.Element {
+  return (
+    <div class="schedules">
+      {queues.map((queue) => (
+        <QueueSchedules key={queue} queue={queue} isOnly={queues.length === 1} />
+      ))}
+      <p class="empty">{queues.length === 1 ? "The queue has" : "There are"} no schedules.</p>
+    </div>
+  );
+}
+
+function QueueSchedules({ queue, isOnly }: { readonly queue: string; readonly isOnly: boolean }) {
+  const { data, error } = usePolled<{ schedules: readonly ScheduleDetails[] }>(
+    queuePath(queue, "schedules"),
+    POLL_MS,
+  );
+  if (isOnly && data === undefined && error !== undefined)
+    return (
+      <p class="error" role="alert">
+        {error.message}
+      </p>
+    );
+  if (data === undefined || data.schedules.length === 0) return null;
+  return (
+    <ul>
+      {data.schedules.map((schedule) => (
+        <Schedule key={schedule.name} queue={queue} isOnly={isOnly} {...schedule} />
+      ))}
+    </ul>
+  );
+}
+
+interface ScheduleProps extends ScheduleDetails {
+  readonly queue: string;
+  /** True if all schedules on the page are of this queue. */
+  readonly isOnly: boolean;
+}
+
+function Schedule({ queue, isOnly, ...schedule }: ScheduleProps) {
+  const { name, paused, declared, removed, nextAt, lastAt } = schedule;
+  const canChange = useCanChange();
+  return (
+    <li>
+      <div>
+        <strong>{name}</strong> <span class="rhythm">{rhythmOf(schedule)}</span>
+        {paused && <span class="chip">paused</span>}
+        {removed === true && <span class="chip">ends soon</span>}
+      </div>
+      <div>{!isOnly && <a href={linkTo(["queues", queue])}>{queue}</a>}</div>
+      <p>
+        {nextAt !== undefined && !paused && (
+          <time dateTime={isoTime(nextAt)} title={clock(nextAt)}>
+            next {fromNow(nextAt)}
+          </time>
+        )}
+        {lastAt !== undefined && <span title={clock(lastAt)}>last {fromNow(lastAt)}</span>}
+      </p>
+      {canChange && (
+        <div class="actions">
+          <button
+            type="button"
+            onClick={() => changeSchedule(queue, name, "trigger")}
+            aria-label={`Run now: ${name}`}
+          >
+            <Icon name="bolt" /> Run now
+          </button>
+          <button
+            type="button"
+            onClick={() => changeSchedule(queue, name, paused ? "resume" : "pause")}
+            aria-label={`${paused ? "Resume" : "Pause"}: ${name}`}
+          >
+            <Icon name={paused ? "play" : "pause"} /> {paused ? "Resume" : "Pause"}
+          </button>
+          <button
+            type="button"
+            onClick={() => removeSchedule(queue, name, declared)}
+            aria-label={`Remove ${name}`}
+          >
+            <Icon name="remove" />
+          </button>
+        </div>
+      )}
+    </li>
+  );
+}
+
+function rhythmOf({ every, cron, timeZone }: ScheduleDetails): string {
+  if (cron !== undefined) return `${cron}${timeZone === undefined ? "" : ` (${timeZone})`}`;
+  return every === undefined ? "" : `every ${every}`;
+}

@@ -1,0 +1,159 @@
+/**
+ * Shows what a job waits for, and sends its signals and messages.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { JobRef } from "../../../../broker.ts";
+import type { JobWait } from "../../../../job/waits/details.ts";
+import type { Signalled } from "../../../../job/waits/signal.ts";
+import { useCanChange } from "../access.ts";
+import { call, queuePath } from "../api.ts";
+import { clock, count, firstLine, fromNow, visible } from "../format.ts";
+import { linkTo } from "../route.ts";
+import { ask } from "./dialog.tsx";
+import { Icon } from "./icon.tsx";
+
+const WORDS: Record<JobWait["kind"], { readonly what: string; readonly end: string }> = {
+  sleep: { what: "Sleeps at", end: "wakes" },
+  signal: { what: "Waits for signal", end: "times out" },
+  child: { what: "Waits for child", end: "times out" },
+  retry: { what: "Waits to retry step", end: "runs again" },
+};
+
+/** Returns a line such as `Waits for signal “approved”`. */
+export function waitText({ kind, name, isMessage }: JobWait): string {
+  return `${isMessage ? "Waits for message" : WORDS[kind].what} “${firstLine(name)}”`;
+}
+
+export function JobLink({ queue, id }: JobRef): JSX.Element {
+  return (
+    <a href={linkTo(["queues", queue, "jobs", id])}>
+      {queue} <code>{visible(id)}</code>
+    </a>
+  );
+}
+
+/** A job can have a thousand children. A list shows this many at first. */
+const FIRST_ITEMS = 10;
+
+/** A list of waits or children. */
+export function ShortList({ children }: { readonly children: readonly JSX.Element[] }): JSX.Element {
+  const [isWhole, setWhole] = useState(false);
+  return (
+    <>
+      <ul class="waits">{isWhole ? children : children.slice(0, FIRST_ITEMS)}</ul>
+      {children.length > FIRST_ITEMS && (
+        <button type="button" class="quiet" aria-expanded={isWhole} onClick={() => setWhole(!isWhole)}>
+          {isWhole ? "Show fewer" : `${count(children.length - FIRST_ITEMS)} more`}
+        </button>
+      )}
+    </>
+  );
+}
+
+export function Waits({
+  job,
+  waits,
+}: {
+  readonly job: JobRef;
+  readonly waits: readonly JobWait[];
+}): JSX.Element {
+  const canChange = useCanChange();
+  return (
+    <ShortList>
+      {waits.map((wait, i) => (
+        // Names may repeat.
+        <li key={i}>
+          <span>
+            {waitText(wait)}
+            {wait.until !== undefined && (
+              <small title={clock(wait.until)}>
+                {WORDS[wait.kind].end} {fromNow(wait.until)}
+              </small>
+            )}
+          </span>
+          {wait.child !== undefined && <JobLink {...wait.child} />}
+          {wait.kind === "signal" && canChange && (
+            <button type="button" class="primary" onClick={() => askToSend(job, wait)}>
+              <Icon name="bolt" /> Send {nounOf(wait)}
+            </button>
+          )}
+        </li>
+      ))}
+    </ShortList>
+  );
+}
+
+function nounOf({ isMessage }: JobWait): string {
+  return isMessage ? "message" : "signal";
+}
+
+/** Returns the body of the request for a message. */
+function messageOf(json: string, id: string): string {
+  try {
+    return JSON.stringify({ id, value: JSON.parse(json) });
+  } catch {
+    throw new Error("The message's value is not valid JSON. Put a text in double quotes");
+  }
+}
+
+function askToSend({ queue, id }: JobRef, wait: JobWait): void {
+  const { name, isMessage } = wait;
+  const noun = nounOf(wait);
+  // With it, a second click after a lost response adds no second message.
+  const messageId = `${Date.now()}-${Math.random()}`;
+  ask(() => ({
+    title: `Send the ${noun} “${visible(name)}”?`,
+    text: (
+      <>
+        <p>
+          <code>{visible(id)}</code> goes on with this value. This cannot be undone.
+        </p>
+        <label class="field wide">
+          Value, as JSON
+          <input name="value" defaultValue="true" required autocomplete="off" spellcheck={false} />
+        </label>
+      </>
+    ),
+    verb: "Send",
+    async run(fields) {
+      const path = queuePath(queue, "jobs", id, `${noun}s`, name);
+      const json = String(fields.get("value"));
+      const { outcome } = await call<{ outcome: Signalled }>(
+        "POST",
+        path,
+        isMessage ? messageOf(json, messageId) : json,
+      );
+      return {
+        delivered: `The ${noun} was delivered`,
+        repeated: "The job had this signal already, and keeps its first value",
+        ended: `The job has ended, so the ${noun} had no effect`,
+      }[outcome];
+    },
+  }));
+}
+
+/** True if "run now" ends a wait. A parent may only check on its children instead. */
+export function canSkip(waits: readonly JobWait[]): boolean {
+  return waits.some(({ until }) => until !== undefined) && waits.every(({ kind }) => kind !== "child");
+}
+
+/** Asks, then ends the wait that is due first. */
+export function skipWait({ queue, id }: JobRef, waits: readonly JobWait[]): void {
+  const first = waits.reduce((a, b) => ((b.until ?? Infinity) < (a.until ?? Infinity) ? b : a));
+  ask(() => ({
+    title: `Skip the wait “${visible(first.name)}”?`,
+    text: (
+      <p>
+        It {WORDS[first.kind].end} now, and <code>{visible(id)}</code> goes on. This cannot be undone.
+      </p>
+    ),
+    verb: "Skip",
+    async run() {
+      await call("POST", queuePath(queue, "jobs", id, "run-now"));
+      return `${id} is ready to run`;
+    },
+  }));
+}

@@ -1,0 +1,114 @@
+/**
+ * The route between a chat's page and its run.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import type { BaseJobs } from "../../../runtimes/app/jobs.ts";
+import { notConfigured } from "../../../runtimes/app/routes.ts";
+import { readBody } from "../../define/body.ts";
+import type { QueueRef } from "../../define/enqueue_options.ts";
+import { InvalidOptionError, isEddyError } from "../../errors.ts";
+import { Refusal, readLimited } from "../../http/request.ts";
+import { MOST_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
+import { isJobId, storedId } from "../../names.ts";
+import type { SendOptions } from "../../workflow/sending.ts";
+import type { Post } from "./protocol.ts";
+
+const ID = v.pipe(v.string(), v.nonEmpty(), v.maxLength(200));
+const TEXT = v.object({ type: v.literal("text"), text: v.pipe(v.string(), v.regex(/\S/)) });
+const POST: v.GenericSchema<unknown, Post> = v.variant("name", [
+  v.strictObject({
+    name: v.literal("message"),
+    value: v.object({
+      id: ID,
+      role: v.literal("user"),
+      parts: v.pipe(v.array(TEXT), v.nonEmpty()),
+      metadata: v.optional(v.unknown()),
+    }),
+  }),
+  v.strictObject({
+    name: v.literal("approval"),
+    value: v.object({ id: ID, approved: v.boolean(), reason: v.optional(v.string()) }),
+  }),
+  v.strictObject({ name: v.literal("stop"), value: v.object({ id: ID }) }),
+]);
+
+interface Starting<Input> {
+  readonly start: NonNullable<SendOptions<Input>["start"]>;
+}
+
+/**
+ * Serves one chat to `eddy/ai/client`. GET streams it, and POST sends it a message, an approval or a stop. It
+ * checks no permission, so call it only for a user who may read and write this chat.
+ *
+ * The option `start` has the body and options with which the first message starts the run. Default: the body
+ * `{}`.
+ */
+export async function chatResponse<Input>(
+  jobs: Pick<BaseJobs, "send" | "stream" | "streamToken">,
+  chats: QueueRef<Input>,
+  id: string,
+  request: Request,
+  ...[options]: Record<never, never> extends Input ? [Partial<Starting<Input>>?] : [Starting<NoInfer<Input>>]
+): Promise<Response> {
+  const { start = { body: {} as Input } } = options ?? {};
+  const { method, headers, signal } = request;
+  if (!isJobId(storedId(id))) return refusal(400, "invalid-id", "The chat's id is empty or too long");
+  let token: string;
+  try {
+    // A POST needs no token, but nobody could read its answer without one.
+    token = await jobs.streamToken(chats, id);
+  } catch (error) {
+    return notConfigured(error);
+  }
+  if (method === "GET") {
+    const url = new URL(`?edits=1&token=${token}`, request.url);
+    const { body, status, headers: own } = await jobs.stream(new Request(url, { headers, signal }));
+    // Here the app's cookies may be the credential, so the app decides which origins may read.
+    return new Response(body, {
+      status,
+      headers: [...own].filter(([name]) => !name.startsWith("access-control")),
+    });
+  }
+  if (method !== "POST") return refusal(405, "wrong-method", "Use GET or POST", { Allow: "GET, POST" });
+  // A form on another site cannot send this type.
+  if (!headers.get("content-type")?.startsWith("application/json"))
+    return refusal(415, "wrong-type", "Send the content type application/json");
+  try {
+    const text = new TextDecoder().decode(await readLimited(request, MOST_SIGNAL_LENGTH));
+    const post = v.safeParse(v.pipe(v.string(), v.parseJson(), POST), text);
+    if (!post.success) {
+      const place = v.getDotPath(post.issues[0]) ?? "the body";
+      return refusal(400, "invalid-message", `Invalid ${place}. Send a user's text, an approval or a stop`);
+    }
+    const { name, value } = post.output;
+    await assertKeepsHistory(chats, start.body);
+    const sent = { id: value.id, ...(name === "message" && { start }) };
+    if ((await jobs.send(chats, id, name, value, sent)) === "ended")
+      return refusal(409, "chat-ended", "The chat has ended. Begin a new one");
+    return new Response(null, { status: 204 });
+  } catch (error) {
+    if (error instanceof Refusal) return refusal(error.status, error.code, error.message);
+    if (isEddyError(error) && error.code === "too-large") return refusal(413, error.code, error.message);
+    if (isEddyError(error) && error.code === "inbox-full") return refusal(429, error.code, error.message);
+    if (isEddyError(error) && error.code === "unknown-job")
+      return refusal(404, error.code, "The chat has not begun");
+    throw error;
+  }
+}
+
+/** A schema that strips the field would make the model forget the chat at each `run.continue`. */
+async function assertKeepsHistory<Input>(chats: QueueRef<Input>, body: Input): Promise<void> {
+  const history = [[{ role: "user", content: [] }]];
+  const read = await readBody(chats, JSON.stringify({ ...Object(body), history }));
+  if (read.fault === undefined && JSON.stringify(Object(read.value).history) === JSON.stringify(history))
+    return;
+  throw new InvalidOptionError(
+    `The schema of queue ${chats.name} must accept the body of start, and keep a field history as it is. Use a loose object`,
+  );
+}
+
+function refusal(status: number, code: string, error: string, headers: HeadersInit = {}): Response {
+  return Response.json({ error, code }, { status, headers });
+}

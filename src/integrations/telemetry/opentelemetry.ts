@@ -1,0 +1,156 @@
+/**
+ * Traces and metrics for OpenTelemetry, with the names of its messaging conventions. Needs the package
+ * `@opentelemetry/api`.
+ *
+ * @example
+ * ```ts
+ * const producer = new TracingProducer({ broker, platform });
+ * export default defineWorker({ queues, around: traceHandlers });
+ * ```
+ *
+ * @module
+ */
+import {
+  type Attributes,
+  type Context,
+  context,
+  type Link,
+  propagation,
+  type Span,
+  SpanKind,
+  type SpanOptions,
+  SpanStatusCode,
+  trace,
+} from "@opentelemetry/api";
+import { isHeaderName, isHeaderValue } from "../../broker.ts";
+import {
+  type Around,
+  type Enqueued,
+  type GroupOptions,
+  type Job,
+  type JobToEnqueue,
+  Producer,
+  type QueueRef,
+  type RawBody,
+} from "../../mod.ts";
+import { type StepWrapper, wrapSteps } from "../../workflow/step_wrappers.ts";
+
+export { measureWorker } from "./metrics.ts";
+
+/** A producer that makes a span for each enqueue. Its jobs carry the trace on to their handlers. */
+export class TracingProducer extends Producer {
+  override enqueueMany<Input>(
+    queue: QueueRef<Input>,
+    jobs: readonly JobToEnqueue<NoInfer<Input>>[],
+    group?: GroupOptions,
+  ): Promise<readonly Enqueued[]> {
+    return sending(queue.name, jobs, (all) => super.enqueueMany(queue, all, group));
+  }
+
+  override enqueueRaw(queue: QueueRef, jobs: readonly JobToEnqueue<RawBody>[]): Promise<readonly Enqueued[]> {
+    return sending(queue.name, jobs, (all) => super.enqueueRaw(queue, all));
+  }
+}
+
+/**
+ * Makes a span for each call of a handler, as the worker's option `around`. It continues the trace of the
+ * enqueue. The span of a batch has links to the traces of its jobs instead. In a workflow, each attempt of a
+ * step is a span too.
+ */
+export const traceHandlers: Around = (run, jobs) => {
+  const [job] = jobs;
+  const isSingle = jobs.length === 1;
+  const attributes: Attributes = isSingle
+    ? { "messaging.message.id": job.id, "eddy.job.attempt": job.attempt }
+    : { "messaging.batch.message_count": jobs.length };
+  const parent = isSingle ? sentBy(job) : context.active();
+  const links = isSingle ? [] : jobs.flatMap(linkTo);
+  return inSpan("process", job.queue, { kind: SpanKind.CONSUMER, attributes, links }, parent, () => {
+    wrapSteps(job, stepSpans(job, context.active()));
+    return run();
+  });
+};
+
+function stepSpans({ queue, id }: Job, parent: Context): StepWrapper {
+  return (run, { name, isUndo, attempt }) => {
+    const attributes = {
+      "messaging.destination.name": queue,
+      "messaging.message.id": id,
+      "eddy.step.name": name,
+      "eddy.step.attempt": attempt,
+    };
+    return traced(`${isUndo ? "undo" : "step"} ${name}`, { attributes }, parent, run);
+  };
+}
+
+/**
+ * Returns headers that carry the current trace on. A handler gives them to the jobs that it enqueues:
+ * `job.enqueue(queue, body, { headers: traceHeaders() })`.
+ */
+export function traceHeaders(): Record<string, string> {
+  const headers: Record<string, string> = {};
+  propagation.inject(context.active(), headers);
+  // Baggage may be longer than a header of a job. Then the job goes without it.
+  return Object.fromEntries(
+    Object.entries(headers).filter(([name, value]) => isHeaderName(name) && isHeaderValue(value)),
+  );
+}
+
+function sending<J extends JobToEnqueue<unknown>, T>(
+  queue: string,
+  jobs: readonly J[],
+  send: (all: readonly J[]) => Promise<T>,
+): Promise<T> {
+  const attributes = jobs.length === 1 ? {} : { "messaging.batch.message_count": jobs.length };
+  return inSpan("send", queue, { kind: SpanKind.PRODUCER, attributes }, context.active(), () => {
+    const headers = traceHeaders();
+    return send(jobs.map((job) => ({ ...job, headers: { ...headers, ...job.headers } })));
+  });
+}
+
+function inSpan<T>(
+  operation: "send" | "process",
+  queue: string,
+  options: { readonly kind: SpanKind; readonly attributes: Attributes; readonly links?: Link[] },
+  parent: Context,
+  run: () => Promise<T>,
+): Promise<T> {
+  const attributes: Attributes = {
+    "messaging.system": "eddy",
+    "messaging.operation.name": operation,
+    "messaging.operation.type": operation,
+    "messaging.destination.name": queue,
+    ...options.attributes,
+  };
+  return traced(`${operation} ${queue}`, { ...options, attributes }, parent, run);
+}
+
+function traced<T>(name: string, options: SpanOptions, parent: Context, run: () => T): Promise<Awaited<T>> {
+  return trace.getTracer("eddy").startActiveSpan(name, options, parent, async (span): Promise<Awaited<T>> => {
+    try {
+      return await run();
+    } catch (error) {
+      failed(span, error);
+      throw error;
+    } finally {
+      span.end();
+    }
+  });
+}
+
+function failed(span: Span, error: unknown): void {
+  const known = error instanceof Error ? error : new Error("Something else than an Error was thrown");
+  span.recordException(known);
+  span.setAttribute("error.type", known.name);
+  span.setStatus({ code: SpanStatusCode.ERROR, message: known.message });
+}
+
+/** Returns the context in which a job was enqueued. */
+function sentBy({ headers }: Job): Context {
+  return propagation.extract(context.active(), headers);
+}
+
+function linkTo(job: Job): Link[] {
+  const sender = trace.getSpanContext(sentBy(job));
+  return sender === undefined ? [] : [{ context: sender }];
+}

@@ -1,0 +1,125 @@
+/**
+ * Turns the arguments of `enqueueMany` into jobs, which form a group if there is a `whenDone` job.
+ *
+ * @module
+ */
+
+import * as v from "valibot";
+import {
+  AFTER_HEADER,
+  type FollowUp,
+  MEMBER_HEADER,
+  type NewGroup,
+  type NewJob,
+  type PendingJob,
+  supports,
+} from "../../broker.ts";
+import type { GroupOptions, QueueRef } from "../../define/enqueue_options.ts";
+import { TooLargeError } from "../../errors.ts";
+import { shownId } from "../../names.ts";
+import { invalid, oneOf, options, validate } from "../../util/validate.ts";
+import { NO_MEMBERS, withHeader, writeCounts, writeMembership } from "../groups/headers.ts";
+import { changeSaved, toSavedFollowUp } from "../saved.ts";
+import { assertQueue, checkAndEncode, mustSupport, type Target } from "./new_jobs.ts";
+
+/** The most characters of a job that follows a group. */
+const MOST_PENDING_LENGTH = 100_000;
+
+const POLICY = options({
+  onDead: v.optional(oneOf(["wait", "continue", "cancel"]), "wait"),
+  onCancelled: v.optional(oneOf(["continue", "cancel"]), "cancel"),
+});
+
+/** Jobs to enqueue. For an empty group, which is done at once, that is its `whenDone` job. */
+export interface PlannedEnqueue {
+  readonly queue: QueueRef;
+  readonly jobs: readonly NewJob[];
+}
+
+/** Checks the arguments of `enqueueMany`. Throws as {@linkcode checkAndEncode} does. */
+export async function planEnqueue(
+  target: Target,
+  queue: QueueRef,
+  jobs: readonly unknown[],
+  { whenDone, onDead, onCancelled }: GroupOptions,
+): Promise<PlannedEnqueue> {
+  if (whenDone === undefined && onDead === undefined && onCancelled === undefined)
+    return { queue, jobs: await checkAndEncode(target, queue, jobs) };
+  assertQueue(queue);
+  const { broker, platform } = target;
+  const purpose = `for queue ${queue.name}`;
+  const policy = validate(POLICY, { onDead, onCancelled }, purpose);
+  if (whenDone?.queue === undefined)
+    throw invalid("whenDone", whenDone, purpose, "a group needs what jobFor(QUEUE, BODY) returns");
+  if (policy.onDead !== "wait") mustSupport(broker, "groups", "onDead", purpose);
+  if (policy.onCancelled !== "cancel") mustSupport(broker, "groups", "onCancelled", purpose);
+
+  const [members, encoded] = await Promise.all([
+    checkAndEncode(target, queue, jobs),
+    checkAndEncode({ ...target, findsJobs: false }, whenDone.queue, [whenDone.job]),
+  ]);
+  const id = platform.randomId();
+  const size = members.length;
+  const storesGroups = supports(broker, "groups");
+  const after = `${size === 0 ? writeCounts(NO_MEMBERS) : ""}|${queue.name}|${id}`;
+  const [last] = encoded as [NewJob];
+  const job = storesGroups ? withHeader(last, AFTER_HEADER, after) : last;
+  if (size === 0) return { queue: whenDone.queue, jobs: [job] };
+
+  const { name, dedupeWindowMs } = whenDone.queue;
+  const pending = toSavedFollowUp({ queue: name, job: { ...job, records: undefined }, dedupeWindowMs });
+  assertCanGroup(target, queue.name, members, pending);
+  const group = { id, ...policy, counts: { ...NO_MEMBERS, size }, whenDone: pending };
+  return { queue, jobs: storesGroups ? storing(queue.name, members, group) : carrying(members, group) };
+}
+
+/** Returns the follow-ups for a handler's `enqueueMany`, and the ids that the call returns. */
+export async function planFollowUps(
+  target: Target,
+  queue: QueueRef,
+  jobs: readonly unknown[],
+  group: GroupOptions,
+): Promise<{ readonly followUps: readonly FollowUp[]; readonly ids: readonly string[] }> {
+  const isEmpty = jobs?.length === 0;
+  const planned = await planEnqueue(target, queue, jobs, group);
+  const { name, dedupeWindowMs } = planned.queue;
+  return {
+    followUps: planned.jobs.map((job) => ({ queue: name, job, dedupeWindowMs })),
+    ids: isEmpty ? [] : planned.jobs.map(({ id }) => shownId(id)),
+  };
+}
+
+function assertCanGroup(
+  { broker }: Target,
+  queue: string,
+  members: readonly NewJob[],
+  pending: PendingJob,
+): void {
+  const purpose = `for queue ${queue}`;
+  mustSupport(broker, "save", "whenDone", purpose);
+  mustSupport(broker, pending.queue === queue ? "followUps" : "otherQueues", "whenDone", purpose);
+  const own = members.find(({ dedupe }) => dedupe);
+  if (own !== undefined) {
+    const why = "a duplicate would never be done. Leave out the ids, or leave out whenDone";
+    throw invalid("id", shownId(own.id), `${purpose}, with whenDone`, why);
+  }
+  const { length } = JSON.stringify(pending);
+  if (length <= MOST_PENDING_LENGTH) return;
+  throw new TooLargeError(
+    `The job in whenDone ${purpose} has ${length} characters, and ${MOST_PENDING_LENGTH} are allowed. Store the data elsewhere and enqueue a reference to it`,
+  );
+}
+
+/** Returns members that name their group. The first one brings it to the broker. */
+function storing(queue: string, jobs: readonly NewJob[], group: NewGroup): NewJob[] {
+  const header = writeMembership({ queue, id: group.id, generation: 0, target: group.whenDone.queue });
+  return jobs.map((job, index) =>
+    withHeader(index === 0 ? { ...job, opens: group } : job, MEMBER_HEADER, header),
+  );
+}
+
+/** Returns members that each carry the pending job, for a broker that only counts their acks. */
+function carrying(jobs: readonly NewJob[], { id, whenDone }: NewGroup): NewJob[] {
+  const saved = JSON.stringify(changeSaved({}, { group: { ...whenDone, group: { id, size: jobs.length } } }));
+  return jobs.map((job) => ({ ...job, saved }));
+}

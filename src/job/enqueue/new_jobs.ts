@@ -1,0 +1,358 @@
+/**
+ * Checks jobs and turns them into what the broker stores. Producers use this, and handlers that enqueue.
+ *
+ * @module
+ */
+
+import * as v from "valibot";
+import {
+  type Broker,
+  type Capability,
+  type Delivery,
+  isHeaderName,
+  isHeaderValue,
+  isJobId,
+  isQueueName,
+  type NewJob,
+  type RawBody,
+  supports,
+} from "../../broker.ts";
+import { type BodyFault, byteLength, encodeBody, faultOf, malformed, readBody } from "../../define/body.ts";
+import {
+  CHECKED_HEADER,
+  DEADLINE_HEADER,
+  LISTED_HEADER,
+  NO_UNIQUE_RUNS,
+  RUN_HEADER,
+  TAGS_HEADER,
+  UNIQUE_HEADER,
+} from "../../define/checked.ts";
+import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueue_options.ts";
+import { hasPlainHandler, isWorkflow } from "../../define/handler_kinds.ts";
+import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../../errors.ts";
+import type { LogSink } from "../../log.ts";
+import { storedId } from "../../names.ts";
+import type { Platform } from "../../platform.ts";
+import { ignoreRejection, isPromise } from "../../util/async.ts";
+import { type DurationNames, inMilliseconds } from "../../util/duration.ts";
+import { invalid, isRecord, oneOf, options, validate, whole } from "../../util/validate.ts";
+import { listedJob } from "../list/entries.ts";
+
+const HEADER_NAME_HELP = "a name of lower-case letters, digits, _ and -, which does not begin with eddy-";
+const HEADER_VALUE_HELP = "printable ASCII text of at most 4,000 characters";
+/** Headers within these limits fit into one AMQP frame. */
+const MOST_HEADERS = 1_000;
+const MOST_HEADERS_LENGTH = 64_000;
+const HEADERS = v.pipe(
+  v.custom<Record<string, string>>(isRecord, "an object of names and texts"),
+  v.check(
+    areHeadersSmall,
+    `at most ${MOST_HEADERS} headers, with at most ${MOST_HEADERS_LENGTH} characters in all names and values`,
+  ),
+  v.record(
+    v.pipe(
+      v.string(HEADER_NAME_HELP),
+      v.check((name) => isHeaderName(name) && !name.startsWith("eddy-"), HEADER_NAME_HELP),
+      v.check(
+        (name) => name !== TAGS_HEADER && name !== LISTED_HEADER && name !== DEADLINE_HEADER,
+        "a name that Eddy does not use itself",
+      ),
+    ),
+    v.pipe(v.string(HEADER_VALUE_HELP), v.check(isHeaderValue, HEADER_VALUE_HELP)),
+  ),
+);
+
+function areHeadersSmall(headers: Record<string, string>): boolean {
+  const names = Object.keys(headers);
+  if (names.length > MOST_HEADERS) return false;
+  return (
+    names.reduce((sum, name) => sum + name.length + (headers[name]?.length ?? 0), 0) <= MOST_HEADERS_LENGTH
+  );
+}
+
+const ID_HELP = "a text of 1 to 200 characters, without control characters";
+
+/** Returns what stands after "expected" in the error for an id or a key. */
+export function expectedId(given: unknown): string {
+  const stored = storedId(given as string);
+  return typeof given !== "string" || stored === given
+    ? ID_HELP
+    : `at most 200 characters when encoded, but it has ${stored.length}. A space or | takes 3, and a letter outside ASCII 4. Shorten or hash it`;
+}
+
+/** The schema of an id, and of a key, as users give them. */
+export const ID = v.pipe(
+  v.string(ID_HELP),
+  v.minLength(1, ID_HELP),
+  v.maxLength(200, ID_HELP),
+  v.check(
+    (id) => isJobId(storedId(id)),
+    ({ input }) => expectedId(input),
+  ),
+);
+
+const TAGS_HELP = "a list of at most 10 texts";
+
+/** Schemas of the options that every job can have. */
+export const JOB_OPTIONS = {
+  id: v.optional(ID),
+  unique: v.optional(oneOf(["untilDone", "untilStarted", "latest"])),
+  key: v.optional(ID),
+  tags: v.optional(v.pipe(v.array(ID, TAGS_HELP), v.maxLength(10, TAGS_HELP))),
+  delayMs: v.optional(whole(0, undefined, "whole milliseconds")),
+  maxDelayMs: v.optional(whole(1, undefined, "whole milliseconds")),
+  expiresMs: v.optional(whole(1, undefined, "whole milliseconds")),
+  priority: v.optional(oneOf(["high", "normal", "low"])),
+  headers: v.optional(HEADERS),
+};
+export const JOB_DURATIONS: DurationNames = {
+  delay: "delayMs",
+  maxDelay: "maxDelayMs",
+  expires: "expiresMs",
+};
+const JOB = options({ body: v.unknown(), ...JOB_OPTIONS });
+
+/** The header of a job that expires: how long it is of use, in milliseconds after it was enqueued. */
+export const EXPIRES_HEADER = "eddy-expires-ms";
+
+/** @param now Unix milliseconds. */
+export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): boolean {
+  return now - enqueuedAt > Number(headers[EXPIRES_HEADER] ?? Infinity);
+}
+
+/** The broker that the jobs are for, and the source of their ids. */
+export interface Target {
+  readonly broker: Pick<Broker, "name" | "capabilities">;
+  readonly platform: Pick<Platform, "randomId" | "wallNow" | "log">;
+  /** True if the caller looks up the job that each one replaces, as `maxDelay` needs. */
+  readonly findsJobs?: boolean | undefined;
+  /** Default: the platform's. */
+  readonly log?: LogSink | undefined;
+}
+
+/** The queues whose bodies have had a warning. */
+const warned = new WeakSet<object>();
+
+/** A body that was encoded at its call, because the producer gets it only later. */
+export class EncodedBody {
+  readonly raw: RawBody;
+  warning: string | undefined;
+
+  /** @throws {TypeError} when the codec cannot hold the value. */
+  constructor({ codec }: QueueRef, value: unknown) {
+    const raw = encodeBody(codec, value, (text) => (this.warning = text));
+    this.raw = typeof raw === "string" ? raw : new Uint8Array(raw);
+  }
+}
+
+/** Returns the function that encodes bodies for a queue. */
+export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => RawBody {
+  const warn = (text: string): void => {
+    if (!warned.has(queue))
+      ignoreRejection((target.log ?? target.platform.log)?.("warn", text, { queue: queue.name }));
+    warned.add(queue);
+  };
+  return (body) => {
+    if (!(body instanceof EncodedBody)) return encodeBody(queue.codec, body, warn);
+    if (body.warning !== undefined) warn(body.warning);
+    return body.raw;
+  };
+}
+
+/**
+ * Checks the jobs' options, encodes their bodies, and returns them as the broker takes them.
+ *
+ * @throws {InvalidOptionError} when an option cannot be used.
+ * @throws {InvalidBodyError} when the queue's codec cannot hold a body.
+ * @throws {NotSupportedError} when the broker cannot do what an option asks for.
+ */
+export function toNewJobs(
+  { broker, platform, findsJobs }: Target,
+  queue: Pick<QueueRef, "name" | "schema">,
+  jobs: readonly unknown[],
+  encode: (body: unknown, purpose: string) => RawBody,
+): NewJob[] {
+  assertQueue(queue);
+  const { name } = queue;
+  const hasWorkflow = isWorkflow(queue);
+  if (!Array.isArray(jobs)) throw invalid("jobs", jobs, `for queue ${name}`, "expected a list of { body }");
+  return jobs.map((job, index) => {
+    const purpose = `for job ${index} of queue ${name}`;
+    const {
+      id,
+      unique = "untilDone",
+      key,
+      tags = [],
+      body,
+      headers = {},
+      priority = "normal",
+      delayMs = 0,
+      maxDelayMs,
+      expiresMs,
+    } = validate(JOB, inMilliseconds(job, JOB_DURATIONS, purpose), purpose);
+    const isRun = hasWorkflow || tags.length > 0;
+    if (tags.length > 0) {
+      if (hasPlainHandler(queue))
+        throw invalid("tags", tags, purpose, "only runs of workflows have tags. Use a key");
+      mustSupport(broker, "commit", "tags", purpose);
+    }
+    if (id !== undefined) mustSupport(broker, "dedupe", "id", purpose);
+    if (unique !== "untilDone") {
+      mustSupport(broker, "unique", "unique", purpose);
+      if (id === undefined) throw invalid("unique", unique, purpose, "it needs an id. Add an id");
+      if (isRun) throw invalid("unique", unique, purpose, NO_UNIQUE_RUNS);
+    }
+    if (maxDelayMs !== undefined) {
+      if (unique !== "latest" || delayMs === 0 || delayMs > maxDelayMs)
+        throw invalid(
+          "maxDelayMs",
+          maxDelayMs,
+          purpose,
+          'it needs unique: "latest", and a delay that is no longer',
+        );
+      if (!findsJobs)
+        throw invalid(
+          "maxDelayMs",
+          maxDelayMs,
+          purpose,
+          "only a producer can find the job that waits. Use its enqueue",
+        );
+      headers[DEADLINE_HEADER] = String(Math.floor(platform.wallNow()) + maxDelayMs);
+    }
+    if (key !== undefined) mustSupport(broker, "keys", "key", purpose);
+    if (delayMs > 0) mustSupport(broker, "delay", "delayMs", purpose);
+    if (priority !== "normal") mustSupport(broker, "priority", "priority", purpose);
+    let raw: RawBody;
+    try {
+      raw = encode(body, purpose);
+    } catch (error) {
+      throw error instanceof InvalidOptionError ? error : invalidBody(name, index, malformed(error));
+    }
+    // Every caller checks the body before it sends the job.
+    const checked = queue.schema === undefined ? headers : { ...headers, [CHECKED_HEADER]: "1" };
+    const mark = isRun ? RUN_HEADER : unique === "untilDone" ? undefined : UNIQUE_HEADER;
+    const all = mark === undefined ? checked : { ...checked, [mark]: "1" };
+    const made: NewJob = {
+      id: id === undefined ? platform.randomId() : storedId(id),
+      body: typeof raw === "string" ? raw : copied(raw, purpose),
+      headers: expiresMs === undefined ? all : { ...all, [EXPIRES_HEADER]: String(expiresMs) },
+      priority,
+      delayMs,
+      dedupe: id !== undefined,
+      ...(unique !== "untilDone" && { unique }),
+      ...(key !== undefined && { key: storedId(key) }),
+    };
+    return isRun && supports(broker, "commit") ? listedJob(name, made, tags, platform.wallNow()) : made;
+  });
+}
+
+/**
+ * Does what {@linkcode toNewJobs} does, and checks the bodies against the queue's schema. It checks them as
+ * the worker will see them: a Date, for example, is a text by then.
+ */
+export async function checkAndEncode(
+  target: Target,
+  queue: QueueRef,
+  jobs: readonly unknown[],
+): Promise<NewJob[]> {
+  // Comes before the first await, so that later changes to the caller's objects have no effect.
+  const newJobs = toNewJobs(target, queue, jobs, encoderFor(target, queue));
+  if (queue.schema !== undefined) await assertAllFit(queue, newJobs);
+  return newJobs;
+}
+
+/**
+ * Does what {@linkcode checkAndEncode} does, for one job and without waiting.
+ *
+ * @throws {InvalidOptionError} also when the queue's schema is asynchronous.
+ */
+export function checkAndEncodeSync<Input>(
+  target: Target,
+  queue: QueueRef<Input>,
+  body: Input,
+  options: EnqueueOptions,
+): NewJob {
+  const jobs = [withBody(queue, body, options)];
+  const [job] = toNewJobs(target, queue, jobs, encoderFor(target, queue)) as [NewJob];
+  if (queue.schema === undefined) return job;
+  const read = readBody(queue, job.body);
+  if (isPromise(read)) {
+    throw new InvalidOptionError(
+      `Cannot enqueue to queue ${queue.name} within a transaction: its schema is asynchronous. Use a schema without asynchronous checks`,
+    );
+  }
+  if (read.fault !== undefined) throw invalidBody(queue.name, 0, read.fault);
+  return job;
+}
+
+/** Returns a body with its options. */
+export function withBody<Input>(
+  queue: QueueRef<Input>,
+  body: Input,
+  options: EnqueueOptions,
+): JobToEnqueue<Input> {
+  assertQueue(queue);
+  if (!isRecord(options)) throw invalid("options", options, `for queue ${queue.name}`, "expected an object");
+  return { ...options, body };
+}
+
+/** @throws {NotSupportedError} when the broker would ignore the option: a delayed job would run at once. */
+export function mustSupport(to: Target["broker"], needed: Capability, option: string, purpose: string): void {
+  if (!supports(to, needed))
+    throw notSupported(to, `${option}, which is set ${purpose}`, "Leave it out, or use another broker");
+}
+
+/** Returns how much a job adds to a request, in characters: its body, its group and its records. */
+export function jobSize({ body, saved, opens, records }: NewJob): number {
+  const carried = (opens ?? records) ? JSON.stringify([opens, records]).length : 0;
+  return body.length + (saved?.length ?? 0) + carried;
+}
+
+/** @throws {InvalidOptionError} unless this is a queue's definition. */
+export function assertQueue(queue: unknown): void {
+  const { name, codec } = (queue ?? {}) as Partial<QueueRef>;
+  if (typeof name === "string" && isQueueName(name) && typeof codec === "string") return;
+  throw invalid("queue", queue, "to enqueue to", 'expected what queue("NAME") returns');
+}
+
+/** @throws {InvalidBodyError} when a body does not fit the queue's schema or codec. */
+export async function assertAllFit(queue: QueueRef, jobs: readonly NewJob[]): Promise<void> {
+  for (const [index, { body }] of jobs.entries()) {
+    const checked = faultOf(queue, body);
+    // With an await for each job, a later and smaller call would overtake this one.
+    const fault = isPromise(checked) ? await checked : checked;
+    if (fault !== undefined) throw invalidBody(queue.name, index, fault);
+  }
+}
+
+/**
+ * Returns the sizes of the jobs' bodies, in bytes.
+ *
+ * @throws {TooLargeError} when a body is larger than the broker takes.
+ */
+export function sizesWithin(
+  maxBodyBytes: number,
+  { name }: Pick<Broker, "name">,
+  queue: Pick<QueueRef, "name">,
+  jobs: readonly NewJob[],
+): number[] {
+  const sizes = jobs.map(({ body }) => byteLength(body));
+  const large = sizes.findIndex((bytes) => bytes > maxBodyBytes);
+  if (large < 0) return sizes;
+  throw new TooLargeError(
+    `The body of job ${large} for queue ${queue.name} has ${sizes[large]} bytes, and the ${name} broker takes at most ${maxBodyBytes}. Store the data elsewhere and enqueue a reference to it`,
+  );
+}
+
+function invalidBody(queue: string, index: number, { reason, issues }: BodyFault): InvalidBodyError {
+  return new InvalidBodyError(queue, index, reason, issues);
+}
+
+function copied(bytes: Uint8Array, purpose: string): Uint8Array {
+  try {
+    return new Uint8Array(bytes);
+  } catch {
+    const why = "its memory was transferred. Enqueue it before that, or enqueue a copy";
+    throw invalid("body", bytes, purpose, why);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Looks up groups and cancels them, for the producer, the HTTP API and the command line.
+ *
+ * @module
+ */
+
+import * as v from "valibot";
+import {
+  type BrokerQueue,
+  type GroupCounts,
+  type GroupMethods,
+  type GroupPolicy,
+  type GroupRef,
+  JOB_ID,
+  offers,
+  type StoredGroup,
+} from "../../broker.ts";
+import { NotSupportedError } from "../../errors.ts";
+import { shownId } from "../../names.ts";
+import { options, validate, whole } from "../../util/validate.ts";
+import { readMembership } from "./headers.ts";
+
+/** A group whose `whenDone` job is pending. */
+export interface GroupDetails extends GroupRef, GroupCounts, GroupPolicy {
+  /** Unix milliseconds. */
+  readonly createdAt: number;
+  /** The number of members that wait or run. */
+  readonly unfinished: number;
+  /** The pending job. */
+  readonly whenDone: { readonly queue: string; readonly id: string };
+  /** The group that waits for this one. */
+  readonly outer?: GroupRef;
+  /** Set during a move to another broker. Each broker has only a part of the counts then. */
+  readonly moving?: "out" | "in";
+}
+
+export interface ListGroupsOptions {
+  /** The last id of the page before. */
+  readonly after?: string | undefined;
+  /** From 1 to 100. Default 20. */
+  readonly limit?: number | undefined;
+}
+
+export const GROUPS_PER_PAGE = { usual: 20, most: 100 } as const;
+
+const ID_HELP = "the id of a group";
+export const GROUP_ID = v.pipe(v.string(ID_HELP), v.regex(JOB_ID, ID_HELP));
+const PAGE = options({
+  after: v.optional(GROUP_ID),
+  limit: v.optional(whole(1, GROUPS_PER_PAGE.most), GROUPS_PER_PAGE.usual),
+});
+
+export async function listGroups(queue: BrokerQueue, page: ListGroupsOptions): Promise<GroupDetails[]> {
+  const { after = "", limit } = validate(PAGE, page, `for the groups of queue ${queue.name}`);
+  assertStoresGroups(queue);
+  return (await queue.groups({ after, limit })).map((group) => groupDetailsOf(queue.name, group));
+}
+
+/** Reads all pages. */
+export async function allGroups(queue: BrokerQueue): Promise<StoredGroup[]> {
+  assertStoresGroups(queue);
+  const all: StoredGroup[] = [];
+  for (;;) {
+    const page = await queue.groups({ after: all.at(-1)?.id ?? "", limit: GROUPS_PER_PAGE.most });
+    all.push(...page);
+    if (page.length < GROUPS_PER_PAGE.most) return all;
+  }
+}
+
+export async function findGroup(queue: BrokerQueue, id: string): Promise<GroupDetails | undefined> {
+  assertStoresGroups(queue);
+  const [group] = await queue.groups({ id });
+  return group && groupDetailsOf(queue.name, group);
+}
+
+export async function cancelGroup(queue: BrokerQueue, id: string): Promise<boolean> {
+  assertStoresGroups(queue);
+  return await queue.changeGroup({ kind: "cancel", id });
+}
+
+/** @throws {NotSupportedError} unless the queue has the methods for groups. */
+export function assertStoresGroups(
+  queue: BrokerQueue,
+): asserts queue is BrokerQueue & Required<GroupMethods> {
+  if (offers(queue, "groups") && offers(queue, "changeGroup")) return;
+  throw new NotSupportedError(`The broker of queue ${queue.name} does not store groups. Use another broker`);
+}
+
+export function groupDetailsOf(queue: string, group: StoredGroup): GroupDetails {
+  const { id, createdAt, counts, onDead, onCancelled, whenDone, moving } = group;
+  const outer = group.outer === undefined ? undefined : readMembership(group.outer);
+  return {
+    queue,
+    id,
+    createdAt,
+    ...counts,
+    unfinished: Math.max(0, counts.size - counts.done - counts.dead - counts.cancelled - counts.expired),
+    onDead,
+    onCancelled,
+    whenDone: { queue: whenDone.queue, id: shownId(whenDone.job.id) },
+    ...(outer !== undefined && { outer: { queue: outer.queue, id: outer.id } }),
+    ...(moving !== undefined && { moving }),
+  };
+}

@@ -1,0 +1,105 @@
+/**
+ * The list of runs as callers see it. The dashboard imports this file too. Times are Unix milliseconds.
+ *
+ * @module
+ */
+import type { Status } from "../status.ts";
+
+/** A run must match all fields. Texts must be equal. */
+export interface RunFilter {
+  /** The name of one workflow's queue. Default: all. */
+  readonly queue?: string | undefined;
+  readonly state?: Status | undefined;
+  readonly tag?: string | undefined;
+  readonly key?: string | undefined;
+  /** The call that the run has failed in, is blocked at, or retries. */
+  readonly step?: string | undefined;
+  /** A run's `error`, or that of a group, which has `…` for each word with a digit. */
+  readonly error?: string | undefined;
+  /** Only runs that were enqueued or restarted at this time or later. */
+  readonly since?: number | undefined;
+  /** Only runs that were enqueued or restarted before this time. */
+  readonly until?: number | undefined;
+}
+
+export interface ListedRun {
+  readonly queue: string;
+  readonly id: string;
+  readonly state: Status;
+  /** When it was enqueued, or last restarted. */
+  readonly enqueuedAt: number;
+  /** When it got this state. */
+  readonly changedAt: number;
+  readonly tags: readonly string[];
+  readonly key?: string | undefined;
+  /** The call that it has failed in, is blocked at, or retries. */
+  readonly step?: string | undefined;
+  /** The beginning of that call's error, or of the reason why the run is blocked. */
+  readonly error?: string | undefined;
+}
+
+export interface RunPage {
+  /** Newest first. */
+  readonly runs: readonly ListedRun[];
+  /** Set if more runs may match. Pass it on with the same filter. */
+  readonly cursor?: string | undefined;
+}
+
+const UNFINISHED: readonly Status[] = ["ready", "delayed", "running", "sleeping", "waiting", "retrying"];
+
+/** The states of the runs that each action changes. It leaves other runs out. */
+export const ACTS_ON: Readonly<Record<BulkAction, readonly Status[]>> = {
+  cancel: [...UNFINISHED, "paused", "blocked"],
+  pause: UNFINISHED,
+  resume: ["paused", "blocked", "failed"],
+  redrive: ["failed"],
+  restart: ["blocked", "done", "failed", "cancelled"],
+};
+
+export type BulkAction = "cancel" | "pause" | "resume" | "redrive" | "restart";
+
+export interface BulkRefusal {
+  readonly queue: string;
+  readonly id: string;
+  readonly reason: string;
+}
+
+export interface BulkResult {
+  /** The number of runs that were changed, or were asked to change. */
+  readonly changed: number;
+  readonly refused: readonly BulkRefusal[];
+}
+
+export interface BulkPage extends BulkResult {
+  /** Set if more runs may match. Pass it on with the same filter. */
+  readonly cursor?: string | undefined;
+}
+
+/** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */
+export interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
+  /** The first line of the error, with `…` for each word that has a digit. */
+  readonly error: string;
+  readonly count: number;
+}
+
+/** Returns the part of an error that the list keeps. */
+export function errorLine(error: string): string {
+  return (error.trimStart().split("\n", 1)[0] as string).slice(0, 200).toWellFormed();
+}
+
+/** Returns an error's line with `…` for each word that has a digit. */
+export function withoutNumbers(error: string): string {
+  return errorLine(error).replace(/[\w-]+/g, (word) => (/\d/.test(word) ? "…" : word));
+}
+
+/** Groups the runs that have an error. The largest group comes first. */
+export function groupFailures(runs: readonly ListedRun[]): FailureGroup[] {
+  const groups = new Map<string, FailureGroup>();
+  for (const { queue, state, step, error } of runs) {
+    if (error === undefined) continue;
+    const group = { queue, state, step, error: withoutNumbers(error) };
+    const name = JSON.stringify(group);
+    groups.set(name, { ...group, count: (groups.get(name)?.count ?? 0) + 1 });
+  }
+  return [...groups.values()].sort((a, b) => b.count - a.count);
+}

@@ -1,0 +1,118 @@
+/**
+ * Stores the paused keys of a queue in one record. While there are any, the version of the main record ends
+ * with a mark that names this record's version. Claims report the mark, so workers know when to read again.
+ *
+ * @module
+ */
+import {
+  type Delivery,
+  MAIN_RECORD,
+  type QueueRecord,
+  type RecordQueue,
+  type RecordWrite,
+} from "../../broker.ts";
+import type { Platform } from "../../platform.ts";
+import type { Send } from "../../util/async.ts";
+import { hashOf } from "../../util/hash.ts";
+
+/** The name of the record. It also begins the name of each record that reports a new blocker. */
+export const PAUSES = "paused-keys:";
+
+/** The end of a pause that lasts until a resume: the year 2100, in Unix milliseconds. */
+export const ENDLESS = 4_102_444_800_000;
+
+/** A job that is delayed until the end of a pause. It keeps its key's turn, so the others stay in line. */
+export interface Blocker {
+  readonly id: string;
+  readonly key: string;
+  readonly until: number;
+  /** See `stampOf`. */
+  readonly stamp: string;
+  /** It cannot be found before this time, because another delayed job has its id. */
+  hiddenUntil?: number | undefined;
+}
+
+/** Keys and ids are in their stored form. Times are Unix milliseconds. */
+export interface Pauses {
+  /** The end of each key's pause. */
+  readonly ends: Map<string, number>;
+  blockers: Blocker[];
+}
+
+export interface PauseStore {
+  readonly queue: RecordQueue;
+  readonly platform: Pick<Platform, "wallNow" | "randomId">;
+  readonly send: Send;
+}
+
+interface StoredPauses extends Pauses {
+  readonly main: QueueRecord | undefined;
+  readonly version: string | undefined;
+}
+
+/** Returns the mark in a version of the main record, or "" if no key is paused. */
+export function markOf(version: string = ""): string {
+  return /@.*/.exec(version)?.[0] ?? "";
+}
+
+/** True unless the main record is absent, or exists only for its mark. */
+export function isManifest(main: QueueRecord | undefined): main is QueueRecord {
+  return main !== undefined && main.version !== markOf(main.version);
+}
+
+/** Returns a text that changes when a job is replaced, uses an attempt or saves something. */
+export function stampOf(
+  { enqueuedAt, saved = "" }: Pick<Delivery, "enqueuedAt" | "saved">,
+  attempts: number,
+): string {
+  return hashOf(`${enqueuedAt} ${attempts} ${saved}`);
+}
+
+/** Returns when to wake a blocker: never, unless its pause was cut short. */
+export function wakeAt({ ends }: Pauses, { key, until, hiddenUntil = 0 }: Blocker): number {
+  return (ends.get(key) ?? 0) < until ? hiddenUntil : Infinity;
+}
+
+/** Returns the pauses that have not ended. */
+export async function readPauses({ queue, platform, send }: PauseStore): Promise<StoredPauses> {
+  const query = { kind: "named", names: [MAIN_RECORD, PAUSES] } as const;
+  const { records } = await send("readRecords", () => queue.readRecords(query));
+  const [main, own] = query.names.map((name) => records.find((record) => record.name === name));
+  const [ends, blockers]: [[string, number][], Blocker[]] = JSON.parse(own?.value ?? "[[],[]]");
+  const now = platform.wallNow();
+  return { main, version: own?.version, blockers, ends: new Map(ends.filter(([, end]) => end > now)) };
+}
+
+/**
+ * Stores changed pauses. Returns their mark, or undefined if someone else has written since they were read.
+ * The record is due when a blocker has to be woken, so a resume is this one write.
+ */
+export async function writePauses(
+  { queue, platform, send }: PauseStore,
+  pauses: StoredPauses,
+  others: readonly RecordWrite[] = [],
+): Promise<string | undefined> {
+  const { main, ends } = pauses;
+  const now = platform.wallNow();
+  const blockers = pauses.blockers.filter(({ until }) => until > now);
+  // After the last timed pause, the record is due to be tidied up.
+  const lastEnd = Math.max(0, ...[...ends.values()].filter((end) => end < ENDLESS)) || Infinity;
+  const dueAt = blockers.reduce((at, blocker) => Math.min(at, wakeAt(pauses, blocker)), lastEnd);
+  const version = platform.randomId();
+  const value = ends.size + blockers.length > 0 ? JSON.stringify([[...ends], blockers]) : undefined;
+  const dueInMs = dueAt < Infinity ? Math.max(0, Math.ceil(dueAt - now)) : undefined;
+  const mark = ends.size > 0 ? `@${version}` : "";
+  const marked = (main?.version.replace(markOf(main.version), "") ?? "") + mark;
+  const writes: RecordWrite[] = [
+    ...others,
+    { name: PAUSES, ifVersion: pauses.version, version, value, dueInMs },
+    {
+      name: MAIN_RECORD,
+      ifVersion: main?.version,
+      version: marked || version,
+      value: marked ? (main?.value ?? '{"history":[]}') : undefined,
+    },
+  ];
+  const isWritten = await send("writeRecords", () => queue.writeRecords(writes, []));
+  return isWritten ? mark : undefined;
+}

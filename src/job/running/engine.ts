@@ -1,0 +1,65 @@
+/**
+ * The interface between the worker and the code that replays a handler. `workflow/` implements it for
+ * workflows, and `job_steps/` for `job.step`. A plain job has no engine.
+ *
+ * @module
+ */
+import type { Save, Verdict } from "../../broker.ts";
+import type { UnsavedText } from "../streams/live.ts";
+import type { Outcome } from "./outcome.ts";
+
+export interface PendingSave {
+  readonly verdict: Save;
+  readonly version: number;
+}
+
+/** The data that a running job stores with the broker. */
+export interface Work {
+  /** True if a step has finished in this delivery. */
+  readonly hasNewStep: boolean;
+  /** True if the job cannot go on until the broker has its next save. */
+  readonly hasWaitingStep: boolean;
+  /** True if the job has used much of a drain's budget in vain, since its last finished step. */
+  readonly hadLongRun: boolean;
+  /** See `streams/live.ts`. Only brokers that can publish have drafts. */
+  readonly hasUnsavedDraft: boolean;
+  readonly unsavedText: UnsavedText | undefined;
+  /** Returns a save with all changes that the broker has not confirmed. */
+  nextSave(canAppend: boolean): PendingSave;
+  confirm(save: PendingSave): void;
+  /** Counts a delivery that used half a drain's budget or more in vain. Returns how many there were. */
+  addLongRun(): number;
+  /** Notes that the drain's time ended after the handler had run for this long, and the handler went on. */
+  setOverran(ms: number): void;
+}
+
+export interface Ending {
+  readonly verdict: Verdict;
+  /** The outcome to report. */
+  readonly outcome: Outcome;
+  /** True if the verdict has all of the job's saved work, follow-ups and messages. */
+  readonly isWhole?: true;
+}
+
+export interface Engine {
+  readonly work: Work;
+  abort?(reason: Error): void;
+  /** Called in the context of a request that the abort has made fail. */
+  callFailed(): void;
+  /** Called when the job may have a new signal. */
+  notify?(): void;
+  /** Called when a handler that the worker has left goes on. */
+  wentOn?(): void;
+  /**
+   * Returns the outcome that replaces the handler's own, if there is one.
+   *
+   * @param afterAbort returns the outcome that an abort imposes on a plain job.
+   */
+  outcome?(ended: Outcome, afterAbort: () => Outcome | undefined): Outcome | undefined;
+  /**
+   * Returns how the delivery ends, given how it would for a plain job.
+   *
+   * @param doesNotFit the job's failure, if a drain's whole budget was too small for it.
+   */
+  complete(verdict: Verdict, outcome: Outcome, doesNotFit?: string): Ending;
+}

@@ -1,0 +1,32 @@
+/**
+ * The job that the option `onFailure` enqueues. The verdict that ends the failed job carries it.
+ *
+ * @module
+ */
+import type { Delivery, Verdict } from "../../broker.ts";
+import { encodeBody } from "../../define/body.ts";
+import type { FailedJob } from "../../define/failed_job.ts";
+import { shownId } from "../../names.ts";
+import type { JobContext } from "./job_context.ts";
+
+export function withFailureJob<V extends Verdict>(
+  verdict: V,
+  { options: { onFailure }, queue, platform }: JobContext,
+  { id, key }: Delivery,
+  failure: Pick<FailedJob, "reason" | "error" | "step" | "failedUndos">,
+): V {
+  if (onFailure === undefined) return verdict;
+  const at = Math.floor(platform.wallNow());
+  const failed: FailedJob = { queue: queue.name, id: shownId(id), key: key && shownId(key), at, ...failure };
+  const body = encodeBody("json", failed);
+  const job = {
+    id: platform.randomId(),
+    body,
+    headers: {},
+    priority: "normal",
+    delayMs: 0,
+    dedupe: false,
+  } as const;
+  const followUp = { queue: onFailure.name, job, dedupeWindowMs: onFailure.dedupeWindowMs };
+  return { ...verdict, enqueue: [...(verdict.enqueue ?? []), followUp] };
+}

@@ -1,0 +1,155 @@
+/**
+ * A drain's budget as a running job sees it.
+ *
+ * @module
+ */
+import { WorkerStoppedError } from "../../errors.ts";
+import type { FetchInterceptor, Platform } from "../../platform.ts";
+import type { Semaphore } from "../../util/semaphore.ts";
+
+/** A part of the budget that can run out while a job runs. */
+export type Resource = "time" | "requests";
+
+/** The reason of an aborted signal if the drain's budget is used up. */
+export class OutOfBudgetError extends WorkerStoppedError {
+  readonly resource: Resource;
+
+  constructor(resource: Resource) {
+    super(`the drain's ${resource === "time" ? "time" : "budget of requests"} is used up`);
+    this.resource = resource;
+  }
+}
+
+export interface StepCost {
+  readonly ms: number;
+  readonly requests: number;
+}
+
+export interface JobBudget {
+  readonly connections: Semaphore;
+  /** The share of the requests that is used. 0 if requests to the broker are free. */
+  readonly usedShare: number;
+  /** Counts a request of a handler, unless the broker does. Returns false if there is none left for it. */
+  takeFetch(isToBroker: boolean): boolean;
+  /** Counts a request that the runtime made to follow a redirect. */
+  countRedirect(): void;
+  /** Call when the platform has refused a handler's request. */
+  hitRequestLimit(): void;
+  countStep(): void;
+  /** Returns what would run out during a step. */
+  refusesStep(cost: StepCost): Resource | undefined;
+}
+
+/** Calls `run` so that its requests are charged to no job, even if a handler led to the call. */
+export function outsideHandlers<T>({ requestMeter }: Platform, run: () => T): T {
+  return requestMeter === undefined ? run() : requestMeter.intercept(undefined, run);
+}
+
+interface SpendingJob {
+  abort(reason: Error): void;
+  /** Call in the async context of a request that has failed. */
+  callFailed(): void;
+}
+
+/** Charges the requests and steps of one job to the budget, and aborts the job when the budget is used up. */
+export class JobSpending {
+  requests = 0;
+  /** The number of its requests that have no response yet. */
+  inFlight = 0;
+  /** Set if a request or a step was refused. The handler may have caught the error. */
+  refusal: OutOfBudgetError | undefined;
+  readonly #budget: JobBudget;
+  readonly #platform: Platform;
+  readonly #job: SpendingJob;
+  #hadResponse = false;
+  #runningSteps = 0;
+  /** The most that a step of this run has cost. */
+  #largestStep: StepCost | undefined;
+
+  constructor(budget: JobBudget, platform: Platform, job: SpendingJob) {
+    this.#budget = budget;
+    this.#platform = platform;
+    this.#job = job;
+  }
+
+  /** @throws {OutOfBudgetError} if no request is left. */
+  countRequest(isToBroker: boolean): void {
+    if (!this.#budget.takeFetch(isToBroker)) throw this.#refuse("requests");
+    this.requests += 1;
+  }
+
+  /** Sends a request as soon as a connection is free. */
+  readonly request: FetchInterceptor = async (send, input, init) => {
+    const { connections } = this.#budget;
+    const signal = init?.signal ?? (input instanceof Request ? input.signal : undefined);
+    // The handler may change its URL, headers or body while the request waits.
+    const request: Parameters<typeof send> = connections.isFull ? [new Request(input, init)] : [input, init];
+    // Parallel steps that have begun go first. Otherwise the budget could end before any has finished.
+    const isUrgent = this.#runningSteps > 1 && this.#hadResponse;
+    this.inFlight += 1;
+    try {
+      return await connections.run(() => this.#send(() => send(...request)), signal, isUrgent);
+    } catch (error) {
+      this.#job.callFailed();
+      throw error;
+    } finally {
+      this.inFlight -= 1;
+    }
+  };
+
+  async #send(send: () => Promise<Response>): Promise<Response> {
+    this.countRequest(false);
+    try {
+      const response = await outsideHandlers(this.#platform, send);
+      this.#hadResponse = true;
+      if (response.redirected) {
+        this.#budget.countRedirect();
+        this.requests += 1;
+      }
+      return response;
+    } catch (error) {
+      throw this.noticeLimit(error) ?? error;
+    }
+  }
+
+  /** If an error is the platform's refusal of a request, aborts the job and returns the reason. */
+  noticeLimit(error: unknown): OutOfBudgetError | undefined {
+    if (!this.#platform.requestMeter?.isLimitError(error)) return undefined;
+    this.#budget.hitRequestLimit();
+    return this.#refuse("requests");
+  }
+
+  /** Runs a step, unless the earlier steps of this run suggest that it cannot finish. */
+  async step<T>(run: () => T | Promise<T>): Promise<T> {
+    // An abort would waste the work of other steps that are running.
+    const lacking =
+      this.#runningSteps === 0 && this.#largestStep && this.#budget.refusesStep(this.#largestStep);
+    if (lacking) throw this.#refuse(lacking);
+    this.#budget.countStep();
+    const startedAt = this.#platform.now();
+    const requestsBefore = this.requests;
+    this.#runningSteps += 1;
+    try {
+      const result = await run();
+      this.#largestStep = {
+        ms: Math.max(this.#largestStep?.ms ?? 0, this.#platform.now() - startedAt),
+        requests: Math.max(this.#largestStep?.requests ?? 0, this.requests - requestsBefore),
+      };
+      return result;
+    } finally {
+      this.#runningSteps -= 1;
+    }
+  }
+
+  #refuse(resource: Resource): OutOfBudgetError {
+    this.refusal ??= new OutOfBudgetError(resource);
+    this.#job.abort(this.refusal);
+    return this.refusal;
+  }
+}
+
+/** The part of a drain's budget that is used up. */
+export type BudgetEnd = Resource | "jobs";
+
+/** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
+export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";

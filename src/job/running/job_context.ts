@@ -1,0 +1,51 @@
+/**
+ * The access that a running job has to its worker.
+ *
+ * @module
+ */
+import type { Broker, BrokerQueue, RecordPage, RecordQuery, Signal } from "../../broker.ts";
+import type { PauseKeyOptions } from "../../define/job.ts";
+import type { ResolvedOptions } from "../../define/options.ts";
+import type { QueueDefinition } from "../../define/queue.ts";
+import type { LogSink } from "../../log.ts";
+import type { Platform } from "../../platform.ts";
+import type { JobBudget } from "./job_budget.ts";
+
+/** Shared by all jobs of a queue. */
+export interface JobContext<Job = never> {
+  readonly broker: Pick<Broker, "name" | "capabilities">;
+  readonly platform: Platform;
+  readonly queue: QueueDefinition;
+  readonly options: ResolvedOptions;
+  readonly isBatch: boolean;
+  readonly isWorkflow: boolean;
+  readonly maxJobBytes?: number | undefined;
+  readonly log: LogSink | undefined;
+  /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
+  deadline(): number;
+  /** Undefined in a long-lived worker. */
+  readonly budget: JobBudget | undefined;
+  /** Pauses the queue for a time, for all workers. */
+  pause(forMs: number): Promise<void>;
+  /** Pauses a key for all workers. Calls `countRequest` before each request. */
+  pauseKey(key: string, options: PauseKeyOptions, countRequest: () => void): Promise<void>;
+  /** Has the broker store what a job saved, within this time. */
+  save(job: Job, withinMs: number): void;
+  /** Undefined if the broker cannot publish. */
+  readonly publish?: ((id: string, text: string) => Promise<boolean>) | undefined;
+  /** True if another worker may have the job, for example because the event loop was blocked. */
+  mayBeLost(job: Job): boolean;
+  /** Ends a job's run as if its handler had returned, or thrown this error. */
+  leave(job: Job, error?: Error): void;
+  /** Asks the broker for the signals that a running job of this queue has by now. */
+  signalsOf(id: string): Promise<readonly Signal[]>;
+  /** Returns how often a running job has to ask for its signals, in milliseconds. */
+  signalPollMs(): number;
+  readRecords(query: RecordQuery): Promise<RecordPage>;
+  /** Opens any queue, to read from it. Throws if a drain has no request left for that. */
+  openToRead(name: string): Promise<BrokerQueue>;
+  /** True if the worker has a handler for this queue, and that is no workflow. */
+  isPlainQueue(name: string): boolean;
+  /** Sends a signal to a job of this queue. */
+  signal(id: string, name: string, value: string): Promise<void>;
+}

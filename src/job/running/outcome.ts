@@ -1,0 +1,41 @@
+/**
+ * The ways in which a handler can end.
+ *
+ * @module
+ */
+import type { JobTimeoutError } from "../../errors.ts";
+
+export type Outcome =
+  | { readonly kind: "returned"; readonly value?: unknown }
+  /** With `isFinal`, no further attempt follows. */
+  | { readonly kind: "threw"; readonly error: unknown; readonly isFinal?: boolean }
+  /**
+   * The handler sleeps, or waits for a signal, a child or the next attempt of a step. With `isFinal`, nothing
+   * that the handler does from now on counts.
+   */
+  | { readonly kind: "waiting"; readonly mayBeBusy: boolean; readonly isFinal?: boolean }
+  /** The handler called `job.retry`. */
+  | {
+      readonly kind: "retry";
+      readonly delayMs: number | undefined;
+      readonly reason: string | undefined;
+      readonly isFree?: boolean;
+      /** True if Eddy has decided this after a failure, and not the handler. */
+      readonly isFailure?: boolean;
+    }
+  /** The handler called `job.deadLetter`, or the body is invalid. */
+  | { readonly kind: "dead"; readonly reason: string }
+  /** The worker stopped, and the handler threw because of it or was never called. */
+  | { readonly kind: "interrupted" }
+  /**
+   * The handler ignored its aborted signal, and the worker no longer waits for it. `timeout` is set if
+   * `timeoutMs` was the reason, `delayMs` if the handler had asked for a retry.
+   */
+  | {
+      readonly kind: "ignored";
+      readonly delayMs: number | undefined;
+      readonly timeout: JobTimeoutError | undefined;
+      /** Replaces the usual text of the failure. */
+      readonly reason?: string;
+      readonly isFree?: boolean;
+    };

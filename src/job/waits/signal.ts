@@ -1,0 +1,87 @@
+/**
+ * Sends users' signals, and tells them apart from the answers of children.
+ *
+ * @module
+ */
+import { type BrokerQueue, MOST_SIGNALS_LENGTH, offers, type Signal } from "../../broker.ts";
+import { plainJson } from "../../define/result.ts";
+import { decodeValue, encodeValue } from "../../define/values.ts";
+import { NotSupportedError, TooLargeError, UnknownJobError } from "../../errors.ts";
+import { isJobId, shownId, storedId } from "../../names.ts";
+import { invalid } from "../../util/validate.ts";
+
+/** The longest value of a signal, in characters of JSON. */
+export const MOST_SIGNAL_LENGTH = 64_000;
+
+/** Stands before the JSON of a user's value. */
+const VALUE = "=";
+/** Stands before the time of a run's signal, which {@linkcode VALUE} follows. */
+const SENT_AT = "@";
+
+/**
+ * - `delivered`: the job has the signal now.
+ * - `repeated`: it had a signal of this name already, and keeps that value.
+ * - `ended`: the job is done, so the signal has no effect.
+ */
+export type Signalled = "delivered" | "repeated" | "ended";
+
+/** Returns a signal's name or a job's id as brokers store it. */
+export function storedName(what: "name" | "id", text: string, purpose = "for a signal"): string {
+  const stored = storedId(text);
+  if (isJobId(stored)) return stored;
+  throw invalid(what, text, purpose, "expected a short text without control characters");
+}
+
+/**
+ * Sends a signal to a job of an open queue. See `Producer.signal`.
+ *
+ * @param sentAt is set if the job is known to be a run, which also takes the values that JSON would change.
+ */
+export async function sendSignal(
+  queue: BrokerQueue,
+  id: string,
+  name: string,
+  value: unknown = true,
+  sentAt?: number,
+): Promise<Signalled> {
+  const stored = [storedName("id", id), storedName("name", name)] as const;
+  const what = `Cannot send signal "${name}" to job ${id}`;
+  if (!offers(queue, "signal"))
+    throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
+  const isRun = sentAt !== undefined;
+  const json = isRun ? encodeValue(value, `${what}: its value`) : plainJson(value, what);
+  const advice = "Store the data elsewhere and send a reference to it";
+  if (json.length > MOST_SIGNAL_LENGTH)
+    throw new TooLargeError(
+      `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. ${advice}`,
+    );
+  const result = await queue.signal(...stored, (isRun ? SENT_AT + sentAt : "") + VALUE + json);
+  if (result === "unknown") throw unknownReceiver(queue.name, id);
+  if (result !== "full") return result;
+  throw new TooLargeError(
+    `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}. If the signals are many, let the job go on in a new one`,
+  );
+}
+
+export function unknownReceiver(queue: string, id: string): UnknownJobError {
+  return new UnknownJobError(queue, id, "It has ended or was not enqueued yet, so the signal was not kept");
+}
+
+export function signalValue(signal: Signal): unknown {
+  return decodeValue(readSignal(signal).json);
+}
+
+/** Returns the parts of a user's signal. `sentAt` is in Unix milliseconds, and 0 if it is unknown. */
+export function readSignal([, text]: Signal): { readonly json: string; readonly sentAt: number } {
+  const end = text.indexOf(VALUE);
+  return { json: text.slice(end + VALUE.length), sentAt: Number(text.slice(SENT_AT.length, end)) };
+}
+
+export function isUsersSignal([, text]: Signal): boolean {
+  return text.startsWith(VALUE) || text.startsWith(SENT_AT);
+}
+
+/** Returns the names and values of the signals that users have sent. */
+export function usersSignals(signals: readonly Signal[]): [string, unknown][] {
+  return signals.filter(isUsersSignal).map((one) => [shownId(one[0]), signalValue(one)]);
+}

@@ -1,0 +1,108 @@
+/**
+ * Waits until a job has ended. The broker reports that where it can, and polling covers the rest.
+ *
+ * @module
+ */
+import type { Broker, JobState, PeekedJob } from "../../broker.ts";
+import { BrokerError, BrokerRefusedError, ResultTimeoutError } from "../../errors.ts";
+import type { Platform } from "../../platform.ts";
+import { withDeadline } from "../../util/async.ts";
+import { JobChanges, type JobChangesOptions } from "./job_changes.ts";
+
+/** The first and the longest pause between two polls, in milliseconds. */
+const PAUSE_MS = { first: 20, longest: 1_000 } as const;
+/** The same while the broker reports the job's end. */
+const SAFETY_PAUSE_MS = { first: 1_000, longest: 5_000 } as const;
+/** How long a job may take to appear, in milliseconds. Its enqueue may still be in flight. */
+const APPEARS_WITHIN_MS = 2_000;
+/** The share of an invocation's requests that one wait may use. */
+const SHARE_OF_REQUESTS = 0.8;
+
+type Find = (states?: readonly JobState[]) => Promise<PeekedJob | undefined>;
+
+interface Wait {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  readonly id: string;
+  /** True to begin with the watch instead of a poll, because the job has hardly ended yet. */
+  readonly watchesFirst: boolean;
+  readonly timeoutMs: number;
+  readonly watch: JobChangesOptions["watch"];
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Returns the job when it is done or a dead letter. Returns undefined if it is gone.
+ *
+ * @throws {ResultTimeoutError} if it does not end in time.
+ */
+export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | undefined> {
+  const { platform, watch, timeoutMs, signal } = wait;
+  const changes = new JobChanges({
+    platform,
+    watch,
+    signal,
+    endsOnly: true,
+    until: platform.now() + timeoutMs,
+  });
+  try {
+    if (wait.watchesFirst) await changes.wait(Math.min(PAUSE_MS.first, timeoutMs));
+    return await poll(wait, find, changes);
+  } finally {
+    changes.close();
+  }
+}
+
+async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<PeekedJob | undefined> {
+  const { broker, platform, id, timeoutMs, signal } = wait;
+  const startedAt = platform.now();
+  const leftMs = () => startedAt + timeoutMs - platform.now();
+  const requestsBefore = broker.requests;
+  let seen: PeekedJob | undefined;
+  let wasMissing = false;
+  let pauseMs = 0;
+  for (let polls = 1; ; polls += 1) {
+    signal?.throwIfAborted();
+    let cause: BrokerError | undefined;
+    try {
+      const job = await withDeadline(
+        platform,
+        Math.max(1, leftMs()),
+        broker.name,
+        "find",
+        newest(find, seen),
+      );
+      if (job?.state === "done" || job?.state === "dead") return job;
+      seen = job ?? seen;
+      const isMissing = !job && (seen !== undefined || platform.now() - startedAt >= APPEARS_WITHIN_MS);
+      // One poll can miss a job that a worker moves meanwhile.
+      if (isMissing && wasMissing) return undefined;
+      wasMissing = isMissing;
+      if (isMissing) continue;
+    } catch (error) {
+      if (!(error instanceof BrokerError) || error instanceof BrokerRefusedError || broker.isClosed)
+        throw error;
+      cause = error;
+    }
+    if (leftMs() <= 0) throw new ResultTimeoutError(id, timeoutMs, { cause });
+    const isSafetyNet = changes.areReported && seen !== undefined && cause === undefined;
+    const { first, longest } = isSafetyNet ? SAFETY_PAUSE_MS : PAUSE_MS;
+    // Where the platform limits requests, the remaining polls are spread over the remaining time.
+    const usesRequests = broker.requests > requestsBefore;
+    const pollsLeft = usesRequests ? platform.limits.requests * SHARE_OF_REQUESTS - polls : Infinity;
+    pauseMs = Math.min(Math.max(first, pauseMs * 1.5), Math.max(longest, leftMs() / Math.max(1, pollsLeft)));
+    await changes.wait(Math.min(pauseMs, leftMs()));
+  }
+}
+
+/** Returns the newest job with the id. Leaves out one that had ended before `seen` was enqueued. */
+export async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
+  let job = await find();
+  // `find` prefers a job that has not ended, then a dead letter.
+  if (job?.state === "dead") {
+    const done = await find(["done"]);
+    if ((done?.doneAt ?? 0) > (job.diedAt ?? 0)) job = done;
+  }
+  if (job === undefined || seen === undefined || job.enqueuedAt >= seen.enqueuedAt) return job;
+  return (job.doneAt ?? job.diedAt ?? Infinity) <= seen.enqueuedAt ? undefined : job;
+}

@@ -1,0 +1,502 @@
+/**
+ * Decides what a drain can still afford.
+ *
+ * A drain plans with the times of its own jobs. Before a queue's first job has ended, it plans with the
+ * figures of an earlier drain. They may be out of date, so a queue may always try its first job, as long as
+ * time and requests are left for it.
+ *
+ * @module
+ */
+
+import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
+import type { WorkerQueue } from "../../define/worker.ts";
+import type { BudgetEnd, Resource, StepCost } from "../../job/running/job_budget.ts";
+import { readSaved } from "../../job/saved.ts";
+import type { Platform } from "../../platform.ts";
+import { Semaphore } from "../../util/semaphore.ts";
+import type { Measured } from "../claim_size.ts";
+import type { HeldJob, Run } from "../records.ts";
+import { type Budget, NEVER, type QueueState } from "../state.ts";
+import {
+  type BudgetLimits,
+  type BudgetReserve,
+  jobsThatFit,
+  leastRequests,
+  requestTime,
+  reserveFor,
+  type Spending,
+  startRefused,
+} from "./planning.ts";
+import { RequestCosts } from "./request_costs.ts";
+import { awaitedAt, freePollAt, isNear, pollGapMs } from "./waiting.ts";
+import { WholeBudget } from "./whole_budget.ts";
+
+export interface DrainLimits extends BudgetLimits {
+  /** The drain waits only for jobs that are due within this time of its start, in milliseconds. */
+  readonly maxWaitMs: number;
+  /** True if it waits for retries and delayed jobs, and not only for rate limits. */
+  readonly waitsForDelayed: boolean;
+  /** The processor time for jobs and their steps together, and that of one job, in milliseconds. */
+  readonly maxCpuMs: number;
+  readonly cpuMsPerJob: number;
+  /** The hidden requests of one job, if they are declared. See request_costs.ts. */
+  readonly requestsPerJob?: number | undefined;
+}
+
+/** The part of a budget that the drains of other partitions have used. */
+export interface Spent {
+  readonly ms: number;
+  readonly requests: number;
+  readonly jobs: number;
+}
+
+export const NOTHING_SPENT: Spent = { ms: 0, requests: 0, jobs: 0 };
+
+/** A job that starts within this share of the drain's time has the whole time. */
+const EARLY_SHARE = 0.05;
+/** The share of the remaining time that batches leave unplanned. */
+const BATCH_MARGIN = 0.2;
+/** The requests to expect of a job of which little is known. */
+const UNKNOWN_REQUESTS = 3;
+/** The share of the requests that schedules may use, so that their jobs get to run. */
+const SCHEDULES_SHARE = 0.5;
+/** The share of the requests that polls of empty queues may use. */
+const POLLING_SHARE = 0.1;
+/** The processor time that is planned for one step or wait, in milliseconds. */
+const CPU_MS_PER_STEP = 3;
+
+/** The budget of one running drain. `decide` asks it before each claim, start and request. */
+export class DrainBudget implements Budget {
+  readonly #platform: Platform;
+  readonly #broker: Broker;
+  readonly #limits: DrainLimits;
+  readonly #startedAt: number;
+  readonly #startedAtWall: number;
+  readonly #requestsBefore: number;
+  /** False if another drain has used a part of the budget. */
+  readonly #isFirst: boolean;
+  readonly #costs = new Map<string, RequestCosts>();
+  #queues: readonly QueueState[] = [];
+  #surveyedInMs = 0;
+  #openedInMs = 0;
+  /** True if the broker is reached by requests, so that they cost something. */
+  isRemote = true;
+  /** Requests of handlers, without those to the broker. */
+  #fetches = 0;
+  /** The hidden requests that the started jobs are assumed to make. See request_costs.ts. */
+  #hidden = 0;
+  /** Requests that the drain needs besides those of the loop. See turns.ts. */
+  setAside = 0;
+  /** The number of jobs that have started, and of claims that have returned. */
+  #started = 0;
+  #claims = 0;
+  #steps = 0;
+  #scheduleCalls = 0;
+  /** Claims that brought no job, and surveys after the first. */
+  #polls = 0;
+  /** The number of handler calls that have ended. */
+  ended = 0;
+  #firstReplyMs = 0;
+  readonly whole: WholeBudget;
+  /** True once the platform has refused a request. */
+  #isAtLimit = false;
+  #isBrokerCutOff = false;
+  #wasRedirected = false;
+  #isClosed = false;
+  readonly connections: Semaphore;
+
+  constructor(platform: Platform, broker: Broker, limits: DrainLimits, spent: Spent = NOTHING_SPENT) {
+    // One connection stays free, so that leases can be renewed.
+    this.connections = new Semaphore(Math.max(1, platform.limits.connections - 1));
+    this.#platform = platform;
+    this.#broker = broker;
+    this.#limits = limits;
+    this.whole = new WholeBudget(this, limits);
+    this.#startedAt = platform.now() - spent.ms;
+    this.#startedAtWall = platform.wallNow() - spent.ms;
+    this.#requestsBefore = broker.requests - spent.requests;
+    this.#isFirst = spent.ms + spent.requests === 0;
+  }
+
+  /** Call after the first survey, so that its time is not taken for the time of opening. */
+  beginOpening(): void {
+    this.#surveyedInMs = this.elapsedMs;
+  }
+
+  /**
+   * Call when the first queues are open. The list grows with later ones.
+   *
+   * @param moreRequests How many more requests opening can take in other drains.
+   * @throws {RangeError} if the budget has no room for a single job.
+   */
+  opened(queues: readonly QueueState[], moreRequests: number): void {
+    this.#queues = queues;
+    this.#openedInMs = this.elapsedMs - this.#surveyedInMs;
+    this.isRemote = this.#broker.requests > 0;
+    const forJob = leastRequests(this.isRemote) + this.#declared;
+    const least = this.requests + moreRequests + this.setAside + forJob;
+    if (this.#limits.maxRequests >= least) return;
+    const what = queues.length === 1 ? "a queue" : `${queues.length} queues`;
+    throw new RangeError(
+      `Cannot drain: maxRequests is ${this.#limits.maxRequests}; give ${least} or more, to open ${what} and to claim, run and settle a job`,
+    );
+  }
+
+  /** Call when the drain is over. Code that a handler left running is no longer limited. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  costsOf({ name }: QueueState): RequestCosts {
+    return this.#costs.get(name) as RequestCosts;
+  }
+
+  /** True if the drain can leave notes for the next one. They travel with `exchange`. */
+  get hasMemo(): boolean {
+    return supports(this.#broker, "memo") && supports(this.#broker, "exchange");
+  }
+
+  get openWithinMs(): number {
+    return this.#limits.maxMs - this.elapsedMs;
+  }
+
+  /** Requests made so far, by the broker and by handlers. */
+  get requests(): number {
+    return this.#broker.requests - this.#requestsBefore + this.#fetches;
+  }
+
+  get elapsedMs(): number {
+    return this.#platform.now() - this.#startedAt;
+  }
+
+  /** The reserve for the last verdicts. It depends on how long requests take. */
+  get reserve(): BudgetReserve {
+    return this.#reserveWith(undefined);
+  }
+
+  #reserveWith(claiming: QueueState | undefined): BudgetReserve {
+    let holding = 0;
+    for (const queue of this.#queues) if (queue === claiming || !queue.holdsNoLease) holding += 1;
+    const { ms, requests } = reserveFor(this.#limits, holding, this.isRemote, this.#requestMs);
+    return { ms, requests: requests + this.#redirectMargin };
+  }
+
+  /**
+   * The requests to keep back for redirects, which only show in the response. Without them, the platform
+   * could refuse the last verdicts. The usual reserve covers one.
+   */
+  get #redirectMargin(): number {
+    const { requestMeter, limits } = this.#platform;
+    if (requestMeter === undefined || !this.isRemote) return 0;
+    const slots = this.#queues.reduce((most, { options }) => Math.max(most, options.concurrency), 1);
+    const inFlight = Math.min(this.#wasRedirected ? NEVER : slots, limits.connections - 1);
+    return Math.min(Math.max(0, inFlight - 1), Math.floor(this.#limits.maxRequests / 10));
+  }
+
+  get #requestMs(): number {
+    let slowestMs: number | undefined;
+    for (const { claimSize } of this.#queues) {
+      const { slowestTripMs } = claimSize;
+      if (slowestTripMs !== undefined) slowestMs = Math.max(slowestMs ?? 0, slowestTripMs);
+    }
+    return requestTime(slowestMs, this.#openedInMs, this.isRemote);
+  }
+
+  /** When handlers have to be done, on the platform's clock. */
+  get workEndsAt(): number {
+    return this.#startedAt + this.#limits.maxMs - this.reserve.ms;
+  }
+
+  /** The same in Unix milliseconds. */
+  workEndsAtWall(): number {
+    return this.#startedAtWall + this.#limits.maxMs - this.reserve.ms;
+  }
+
+  /** When the drain has to be over, on the platform's clock. */
+  get overAt(): number {
+    return this.#startedAt + this.#limits.maxMs;
+  }
+
+  // --- what decide asks ---
+
+  roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd {
+    if (this.#isAtLimit) return "requests";
+    if (this.#isOutOfCpu) return "jobs";
+    const alone = this.whole.holder;
+    if (alone !== undefined && (alone !== queue || queue.unfinished > 0)) return 0;
+    const spent = this.#spending(queue, now);
+    // A job that ran out of requests before would do so again. It waits for a drain of its own.
+    const isLarge = alone === undefined && this.costsOf(queue).needsWholeBudget;
+    if (isLarge && this.#spareRequests < 2 * (spent.earlier?.requestsPerJob ?? 0)) return "requests";
+    const fair = alone === undefined ? Math.min(wanted, this.#fairShare(queue, spent)) : 1;
+    const { ms, requests } = this.#reserveWith(queue);
+    // A batch that is cut short is repeated as a whole, so it must not be planned up to the last moment.
+    const hasMargin = queue.options.batchSize > 1 && this.#limits.maxMs !== NEVER;
+    const marginMs = hasMargin ? Math.max(0, this.workEndsAt - now) * BATCH_MARGIN : 0;
+    return jobsThatFit(fair, this.#limits, { ms: ms + marginMs, requests }, spent);
+  }
+
+  /** Returns how many jobs a queue may claim, so that some budget is left for those that have not claimed. */
+  #fairShare(queue: QueueState, { jobs, requests, requestsPerJob, earlier }: Spending): number {
+    const isNew = (other: QueueState) =>
+      other.takesJobs && other.claimSize.roundTripMs === undefined && other.unansweredClaim === undefined;
+    const sharers = this.#queues.filter((other) => other === queue || isNew(other)).length;
+    if (sharers === 1) return NEVER;
+    const { maxJobs, maxRequests } = this.#limits;
+    const spare = maxRequests - requests - sharers * (leastRequests(this.isRemote) - 1);
+    const byRequests = spare / Math.max(1, requestsPerJob ?? earlier?.requestsPerJob ?? 1);
+    return Math.max(1, Math.floor(Math.min(maxJobs - jobs, byRequests) / sharers));
+  }
+
+  refusesStart(queue: QueueState, { delivery }: HeldJob, now: number): BudgetEnd | "later" | undefined {
+    if (this.#isAtLimit) return "requests";
+    if (this.#isOutOfCpu) return "jobs";
+    // This job was too long for the rest of an earlier drain. Released, it is the first of the next one.
+    const { overranAfterMs = 0 } = readSaved(delivery.saved);
+    if (overranAfterMs > 0 && this.workEndsAt - now < 2 * overranAfterMs && !this.#isEarly(now))
+      return "time";
+    if (this.#declared > 0 && this.#started > 0 && this.#spareRequests < this.#declared) return "requests";
+    const costs = this.costsOf(queue);
+    const { earlier } = costs;
+    const peak = costs.peak && Math.max(costs.peak, this.#leastPeak);
+    const end = startRefused(this.#limits, this.reserve, {
+      elapsedMs: now - this.#startedAt,
+      averageMs: queue.claimSize.ownAverageMs,
+      requests: this.#assumedRequests,
+      requestsPerJob: peak,
+      earlier,
+    });
+    if (end !== undefined || this.#limits.maxRequests === NEVER) return end;
+    // Running jobs get their requests first.
+    const outstanding = this.#outstanding;
+    const needed = peak ?? earlier?.requestsPerJob ?? 0;
+    return needed > 0 && outstanding > 0 && this.#spareRequests - outstanding < needed ? "later" : undefined;
+  }
+
+  affords(request: "claim" | "renewal" | "verdicts", queue: QueueState): boolean {
+    const costs = request === "claim" ? this.#claimCosts(queue) : this.isRemote ? 1 : 0;
+    return this.hasRequests(costs + (request === "verdicts" ? 0 : this.reserve.requests));
+  }
+
+  hasRequests(count: number): boolean {
+    if (count === 0) return true;
+    return !this.#isBrokerCutOff && this.requests + this.setAside + count <= this.#limits.maxRequests;
+  }
+
+  /** Keeps this many requests from the loop until `work` has ended. */
+  async withSetAside<T>(requests: number, work: () => Promise<T>): Promise<T> {
+    this.setAside += requests;
+    try {
+      return await work();
+    } finally {
+      this.setAside -= requests;
+    }
+  }
+
+  reserveForSchedules(requests: number, canWait: boolean): (() => void) | undefined {
+    if (!this.isRemote) return () => {};
+    if (canWait && this.#scheduleCalls >= this.#limits.maxRequests * SCHEDULES_SHARE) return undefined;
+    if (this.#isAtLimit || !this.hasRequests(requests + this.reserve.requests)) return undefined;
+    this.#scheduleCalls += 1;
+    this.setAside += requests;
+    return () => {
+      this.setAside = Math.max(0, this.setAside - requests);
+    };
+  }
+
+  /** True if there is room to open another queue with this many requests, and to run one of its jobs. */
+  hasRoomForQueue(openRequests: number): boolean {
+    if (this.#isAtLimit || this.whole.holder !== undefined) return false;
+    let jobs = 0;
+    let needed = openRequests + leastRequests(this.isRemote) + (this.#fetches > 0 ? UNKNOWN_REQUESTS : 0);
+    for (const queue of this.#queues) {
+      const asked = queue.unansweredClaim?.max ?? 0;
+      const { peak, earlier } = this.costsOf(queue);
+      jobs += queue.taken + asked;
+      needed += (queue.unfinished + asked) * (peak ?? earlier?.requestsPerJob ?? UNKNOWN_REQUESTS);
+    }
+    return jobs < this.#limits.maxJobs && this.#spareRequests >= needed;
+  }
+
+  nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {
+    if (!this.isRemote) return now + pollGapMs(queue, emptyPolls, false);
+    const mayPay = queue.dueInMs === 0 || this.mayPoll;
+    return Math.min(freePollAt(queue, now), mayPay ? now + pollGapMs(queue, emptyPolls, true) : NEVER);
+  }
+
+  /** True until polls of empty queues have used their share of the requests. */
+  get mayPoll(): boolean {
+    return this.#polls - this.#queues.length < this.#limits.maxRequests * POLLING_SHARE;
+  }
+
+  countPoll(): void {
+    this.#polls += 1;
+  }
+
+  /** True if the drain would wait for a delayed job of a queue that is not open. */
+  waitsForDelay({ options }: WorkerQueue, dueInMs: number): boolean {
+    const { maxWaitMs, waitsForDelayed } = this.#limits;
+    return (
+      waitsForDelayed && isNear(dueInMs, options.settings.leaseMs) && this.elapsedMs + dueInMs < maxWaitMs
+    );
+  }
+
+  waitsFor(queue: QueueState): boolean {
+    const { maxWaitMs, waitsForDelayed } = this.#limits;
+    const at = awaitedAt(queue, waitsForDelayed);
+    if (at >= this.#startedAt + maxWaitMs) return false;
+    // Claims in flight take up room until their replies come.
+    return (
+      this.#queues.some(({ isClaiming }) => isClaiming) || typeof this.roomFor(queue, 1, at) === "number"
+    );
+  }
+
+  #spending(queue: QueueState, now: number): Spending {
+    let jobs = 0;
+    let held = 0;
+    // Jobs of claims in flight count too, so that two queues do not spend the same budget.
+    for (const { taken, unfinished, unansweredClaim } of this.#queues) {
+      jobs += taken + (unansweredClaim?.max ?? 0);
+      held += unfinished + (unansweredClaim?.max ?? 0);
+    }
+    const { usual, earlier, hiddenPerJob } = this.costsOf(queue);
+    return {
+      elapsedMs: now - this.#startedAt,
+      requests: this.#assumedRequests,
+      jobs,
+      held,
+      heldOfQueue: queue.unfinished + (queue.unansweredClaim?.max ?? 0),
+      slots: queue.options.concurrency,
+      averageMs: queue.claimSize.ownAverageMs,
+      requestsPerJob: usual,
+      earlier: earlier && { ...earlier, requestsPerJob: earlier.requestsPerJob + hiddenPerJob },
+      roundTripMs: queue.claimSize.roundTripMs ?? this.#requestMs,
+      claimCosts: this.#claimCosts(queue),
+    };
+  }
+
+  /** A first claim may cost two requests: the broker may not know its script yet. */
+  #claimCosts(queue: QueueState): number {
+    return !this.isRemote ? 0 : queue.claimSize.roundTripMs === undefined ? 2 : 1;
+  }
+
+  get #declared(): number {
+    return this.#limits.requestsPerJob ?? 0;
+  }
+
+  /** The requests that plans treat as spent. */
+  get #assumedRequests(): number {
+    return this.requests + this.#hidden + this.setAside;
+  }
+
+  get #spareRequests(): number {
+    return this.#limits.maxRequests - this.reserve.requests - this.#assumedRequests;
+  }
+
+  /** With several queues, each runs too few jobs to show how large the next one may be. */
+  get #leastPeak(): number {
+    return this.#queues.length > 1 ? UNKNOWN_REQUESTS : 0;
+  }
+
+  /** The requests that running handlers are still expected to make. */
+  get #outstanding(): number {
+    let sum = 0;
+    for (const queue of this.#queues)
+      for (const run of queue.runs.all()) sum += this.costsOf(queue).outstanding(run, this.#leastPeak);
+    return sum;
+  }
+
+  /** True if another step would not fit into the processor time. Without steps, `maxJobs` keeps to that. */
+  get #isOutOfCpu(): boolean {
+    const { maxCpuMs, cpuMsPerJob } = this.#limits;
+    return this.#steps > 0 && (this.#steps + 1) * CPU_MS_PER_STEP + this.#started * cpuMsPerJob > maxCpuMs;
+  }
+
+  #isEarly(at: number): boolean {
+    return at - this.#startedAt <= this.#firstReplyMs + this.#requestMs + this.#limits.maxMs * EARLY_SHARE;
+  }
+
+  // --- what running jobs ask ---
+
+  get usedShare(): number {
+    return this.isRemote ? this.#assumedRequests / this.#limits.maxRequests : 0;
+  }
+
+  takeFetch(isToBroker: boolean): boolean {
+    if (this.#isClosed) return true;
+    if (this.#isAtLimit || !this.hasRequests(1 + this.reserve.requests)) return false;
+    if (!isToBroker) this.#fetches += 1;
+    return true;
+  }
+
+  countRedirect(): void {
+    this.#wasRedirected = true;
+    this.#fetches += 1;
+  }
+
+  countStep(): void {
+    this.#steps += 1;
+  }
+
+  refusesStep({ ms, requests }: StepCost): Resource | undefined {
+    if (this.#isOutOfCpu || this.workEndsAt - this.#platform.now() < ms) return "time";
+    return requests > 0 && this.#spareRequests < requests ? "requests" : undefined;
+  }
+
+  /** @param isToBroker True if the refused request was the broker's. No more are sent then. */
+  hitRequestLimit(isToBroker = false): void {
+    this.#isBrokerCutOff ||= isToBroker;
+    if (this.#isAtLimit) return;
+    this.#isAtLimit = true;
+    // A single job that used everything says nothing about the others.
+    if (this.#started < 2) return;
+    const perJob = (this.#limits.maxRequests - this.requests) / (this.#started - 1);
+    for (const costs of this.#costs.values()) if (costs.started > 0) costs.assumeHidden(1.5 * perJob);
+  }
+
+  // --- what the drain learns ---
+
+  claimed(queue: QueueState, deliveries: readonly Delivery[]): void {
+    this.#claims += 1;
+    if (deliveries.length === 0) this.countPoll();
+    if (this.#claims === 1 && this.#isFirst) this.#firstReplyMs = this.elapsedMs;
+    const costs = this.costsOf(queue);
+    if (deliveries.length === 0) this.whole.release(queue);
+    if (!this.isRemote || this.#platform.requestMeter === undefined) return;
+    // A drain that the platform cut off could store nothing. Its jobs are the only sign of that.
+    for (const { suspect, attempt } of deliveries)
+      if (suspect) costs.assumeHidden(Math.max(attempt, 2 * (costs.earlier?.hiddenPerJob ?? 0)));
+  }
+
+  started(queue: QueueState, { jobs }: Run): void {
+    const costs = this.costsOf(queue);
+    costs.started += jobs.length;
+    this.#started += jobs.length;
+    this.#hidden += costs.hiddenPerJob * jobs.length;
+  }
+
+  ran(queue: QueueState, run: Run, lacked: Resource | undefined): string | undefined {
+    const wasChosen = this.whole.release(queue);
+    // Other queues use requests even if their claims have not returned yet.
+    const isOnlyClaim = this.#claims === 1 && this.#queues.length === 1;
+    const wasAlone = this.#isFirst && this.#started === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
+    this.costsOf(queue).record(run);
+    this.ended += 1;
+    if (lacked === undefined) return undefined;
+    return this.whole.judge(queue, { run, lacked, wasEarly: this.#isEarly(run.startedAt), wasAlone });
+  }
+
+  readMemo({ name, memo }: BrokerQueue): Measured | undefined {
+    const costs = new RequestCosts(memo, this.#limits.requestsPerJob);
+    this.#costs.set(name, costs);
+    return costs.earlier;
+  }
+
+  memo(queue: QueueState): string | undefined {
+    const { averageMs, prefetch } = queue.claimSize;
+    const costs = this.costsOf(queue);
+    // The time of a job that was cut short may be unknown. The next drain has to learn of it all the same.
+    if (!this.hasMemo || (averageMs === undefined && !costs.needsWholeBudget)) return undefined;
+    return costs.memo({ averageMs: averageMs ?? 0, prefetch });
+  }
+}

@@ -1,0 +1,144 @@
+/**
+ * Tracks the queues that a drain leaves unopened, because a survey found no work in them.
+ *
+ * They are surveyed again while jobs of other queues run, and after the last of those, because handlers may
+ * enqueue jobs. The same requests tell the broker which queues now have the worker's rules and schedules.
+ *
+ * @module
+ */
+import type { QueueOutlook } from "../../broker.ts";
+import type { WorkerQueue } from "../../define/worker.ts";
+import type { WorkerLoop } from "../loop.ts";
+import { DUE_MARGIN_MS } from "../polling.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+import { AT_ONCE, NEVER } from "../state.ts";
+import type { DrainBudget } from "./budget.ts";
+import { survey } from "./survey.ts";
+import { pollGapMs } from "./waiting.ts";
+
+/** A smaller budget needs all of its requests for jobs. */
+const LEAST_REQUESTS = 20;
+/** A survey during the work needs its own request, and one to open a queue. */
+const POLL_REQUESTS = 2;
+
+type IdleQueuesDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
+
+export class IdleQueues {
+  readonly #deps: IdleQueuesDeps;
+  readonly #loop: WorkerLoop;
+  readonly #idle = new Map<WorkerQueue, { readonly delayed: number; readonly dueAt: number }>();
+  /** The queues that the broker does not know to be set up. */
+  readonly #unknown = new Set<WorkerQueue>();
+  /** Queues that have work, and wait to be opened in this order. */
+  readonly wanted: WorkerQueue[] = [];
+  #surveys = 0;
+  #pollAt = NEVER;
+  /** The number of jobs that had ended when the last survey was sent. */
+  #endedBefore = 0;
+  #isSurveying = false;
+
+  constructor(deps: IdleQueuesDeps, loop: WorkerLoop) {
+    this.#deps = deps;
+    this.#loop = loop;
+    loop.state.onUnopened = (name) => {
+      for (const queue of this.#idle.keys()) if (queue.handler.queue.name === name) this.#want(queue);
+    };
+  }
+
+  /** Sorts the drain's queues into idle and wanted ones. Without a survey, all are wanted. */
+  async start(): Promise<void> {
+    const { broker, queues, budget } = this.#deps;
+    const canSurvey = broker.survey !== undefined && budget.hasRequests(LEAST_REQUESTS);
+    const outlooks = canSurvey
+      ? await survey(this.#deps, queues, { withinMs: budget.openWithinMs })
+      : undefined;
+    for (const [index, queue] of queues.entries()) this.#record(queue, outlooks?.[index]);
+    budget.beginOpening();
+    this.#planPoll();
+  }
+
+  get count(): number {
+    return this.#idle.size;
+  }
+
+  /** The number of delayed jobs in the idle queues. */
+  get delayed(): number {
+    return [...this.#idle.values()].reduce((sum, { delayed }) => sum + delayed, 0);
+  }
+
+  /** When the first idle queue has work, on the platform's clock. */
+  get dueAt(): number {
+    return Math.min(...[...this.#idle.values()].map(({ dueAt }) => dueAt));
+  }
+
+  /** When to call `poll`, on the platform's clock. */
+  get pollAt(): number {
+    const { budget } = this.#deps;
+    if (this.#isSurveying || this.#idle.size + this.#unknown.size === 0) return NEVER;
+    const opened = this.#loop.state.queues;
+    if (opened.some((queue) => queue.stoppedTaking === undefined || !queue.isIdle))
+      return this.#idle.size > 0 && budget.hasRoomForQueue(POLL_REQUESTS) ? this.#pollAt : NEVER;
+    const isOutdated = this.#idle.size > 0 && budget.ended > this.#endedBefore;
+    return (isOutdated || this.#newlySetUp().length > 0) && budget.hasRequests(1) ? AT_ONCE : NEVER;
+  }
+
+  /** True if no survey is in flight or planned. */
+  get isSettled(): boolean {
+    return !this.#isSurveying && this.pollAt === NEVER;
+  }
+
+  /** Call when a queue may have new jobs. */
+  pollSoon(): void {
+    this.#pollAt = AT_ONCE;
+  }
+
+  /** Surveys the idle queues again. Never rejects. */
+  async poll(): Promise<void> {
+    const { budget } = this.#deps;
+    const setUp = this.#newlySetUp();
+    const queues = [...this.#idle.keys(), ...setUp];
+    for (const queue of setUp) this.#unknown.delete(queue);
+    this.#endedBefore = budget.ended;
+    this.#pollAt = NEVER;
+    this.#isSurveying = true;
+    budget.countPoll();
+    const outlooks = await budget.withSetAside(1, () =>
+      survey(this.#deps, queues, { setUp, withinMs: budget.openWithinMs }),
+    );
+    for (const [index, queue] of queues.entries())
+      if (this.#idle.has(queue)) this.#record(queue, outlooks?.[index]);
+    this.#isSurveying = false;
+    this.#planPoll();
+    this.#loop.poll([]);
+  }
+
+  #planPoll(): void {
+    const { budget, platform } = this.#deps;
+    this.#surveys += 1;
+    const gapsMs = [...this.#idle.keys()].map((queue) => pollGapMs(queue, this.#surveys, true));
+    const regularAt = budget.mayPoll ? platform.now() + Math.min(...gapsMs) : NEVER;
+    this.#pollAt = Math.min(this.#pollAt, regularAt, this.dueAt + DUE_MARGIN_MS);
+  }
+
+  #record(queue: WorkerQueue, outlook: QueueOutlook | undefined): void {
+    const { budget, platform } = this.#deps;
+    if (outlook?.kind === "unknown") this.#unknown.add(queue);
+    if (outlook?.kind !== "idle") return this.#want(queue);
+    const { delayed, nextDueMs = NEVER } = outlook;
+    if (nextDueMs <= 0 || budget.waitsForDelay(queue, nextDueMs)) this.#want(queue);
+    else this.#idle.set(queue, { delayed, dueAt: platform.now() + nextDueMs });
+  }
+
+  #want(queue: WorkerQueue): void {
+    this.#idle.delete(queue);
+    this.wanted.push(queue);
+  }
+
+  #newlySetUp(): WorkerQueue[] {
+    const done = this.#loop.state.queues.filter(
+      (queue) => queue.wasEmpty && queue.schedules?.isDone !== false,
+    );
+    const names = new Set(done.map(({ name }) => name));
+    return [...this.#unknown].filter(({ handler }) => names.has(handler.queue.name));
+  }
+}

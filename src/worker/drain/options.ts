@@ -1,0 +1,166 @@
+/**
+ * The options of a drain, with their checks and defaults.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import type { Broker } from "../../broker.ts";
+import type { WorkerDefinition, WorkerQueue } from "../../define/worker.ts";
+import type { LogSink } from "../../log.ts";
+import type { Platform } from "../../platform.ts";
+import {
+  callable,
+  DEFINITION,
+  invalid,
+  options,
+  PORTS,
+  SIGNAL,
+  validate,
+  validateValue,
+  whole,
+} from "../../util/validate.ts";
+import type { EventListener } from "../events.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+import type { DrainLimits, Spent } from "./budget.ts";
+
+/** The limits of a drain. Default: those of one invocation on this platform. */
+export interface BudgetOptions {
+  /** Wall time, in milliseconds. */
+  readonly maxMs?: number | undefined;
+  /** Requests of the broker and of `job.fetch` together. On Cloudflare Workers, every `fetch` counts. */
+  readonly maxRequests?: number | undefined;
+  readonly maxJobs?: number | undefined;
+  /**
+   * The drain waits for rate-limited jobs and near retries that are due within this time of its start, in
+   * milliseconds. With 0 it never waits. Default: `maxMs` if you set it, otherwise 50 seconds.
+   */
+  readonly maxWaitMs?: number | undefined;
+  /**
+   * The processor time of one handler call, in milliseconds. The drain adds its own, and takes no more jobs
+   * than fit into `platform.limits.cpuMs`. No runtime lets a program measure this.
+   */
+  readonly cpuMsPerJob?: number | undefined;
+  /**
+   * The requests of one job that the drain cannot count, such as calls of bindings. The drain adds those that
+   * it counts. By default it learns this number from the requests that the platform refuses.
+   */
+  readonly requestsPerJob?: number | undefined;
+}
+
+export interface DrainDeps {
+  readonly broker: Broker;
+  readonly platform: Platform;
+  /**
+   * Receives log lines, unless the definition has a `log` of its own. By default they are printed as JSON.
+   * Pass `() => {}` for silence.
+   */
+  readonly log?: LogSink | undefined;
+  readonly on?: EventListener | undefined;
+  /** The names of the queues to drain. By default all of the definition. */
+  readonly queues?: readonly string[] | undefined;
+  /** Ends the drain early and gracefully. */
+  readonly signal?: AbortSignal | undefined;
+  readonly budget?: BudgetOptions | undefined;
+}
+
+/** The budget options that the HTTP API also accepts. */
+export const BUDGET_LIMITS = {
+  maxMs: v.optional(whole(1)),
+  maxRequests: v.optional(whole(1)),
+  maxJobs: v.optional(whole(1)),
+  maxWaitMs: v.optional(whole(0)),
+};
+
+export const JOB_COSTS = {
+  cpuMsPerJob: v.optional(v.custom<number>((ms) => typeof ms === "number" && ms > 0, "milliseconds above 0")),
+  requestsPerJob: v.optional(whole(0)),
+};
+
+export const BUDGET = options({ ...BUDGET_LIMITS, ...JOB_COSTS });
+
+const DEPS = options({
+  ...PORTS,
+  log: v.optional(callable<LogSink>()),
+  on: v.optional(callable<EventListener>()),
+  queues: v.optional(v.array(v.string("a queue's name"), "a list of queue names")),
+  signal: v.optional(SIGNAL),
+  budget: v.optional(BUDGET, {}),
+});
+
+/** The default `maxWaitMs`. It ends before a cron that runs every minute starts the next drain. */
+const DEFAULT_WAIT_MS = 50_000;
+/** The processor time that Eddy plans for its own work on one job, in milliseconds. */
+const OWN_CPU_MS_PER_JOB = 0.2;
+
+/** The options that only Eddy's own hosts set, such as Durable Objects. */
+export interface HostOptions {
+  /** For a host whose broker cannot read other queues. */
+  readonly readerFor?: WorkerLoopDeps["readerFor"];
+  /** Begins the ids of the drain's leases, so that the host can tell them from others. */
+  readonly leasePrefix?: string;
+  /** Pass `WorkWatch` to have the broker report new jobs. */
+  readonly watch?: WorkerLoopDeps["watch"];
+  /** False to never give one job the whole budget. Default true. */
+  readonly mayRunAlone?: boolean;
+  /** False if nobody reads the report's `left`. A drain that ran jobs then skips counting. Default true. */
+  readonly countsLeft?: boolean;
+  /** Receives a function that makes the drain poll its queues. It does nothing after the drain's end. */
+  readonly onStart?: (wake: () => void) => void;
+  /** The longest time to stay for a job that has begun to wait. See `lingering.ts`. Default `maxWaitMs`. */
+  readonly lingerMs?: number;
+  /** Counts against the budget. The report's `ms` and `requests` include it. */
+  readonly spent?: Spent;
+}
+
+/** Checks the arguments of a drain. Returns its queues and its limits. */
+export function resolveOptions(
+  definition: WorkerDefinition,
+  deps: DrainDeps,
+  spent: Spent,
+): { readonly queues: readonly WorkerQueue[]; readonly limits: DrainLimits } {
+  validateValue("worker", DEFINITION, definition, "to drain");
+  const { budget } = validate(DEPS, deps, "to drain");
+  const queues = chosenQueues(definition, deps.queues);
+  const limits = resolveBudget(budget, deps.platform);
+  return { queues, limits: { ...limits, maxJobs: limits.maxJobs - spent.jobs } };
+}
+
+function chosenQueues(
+  definition: WorkerDefinition,
+  names: readonly string[] | undefined,
+): readonly WorkerQueue[] {
+  if (names === undefined) return definition.queues;
+  const known = new Map(definition.queues.map((one) => [one.handler.queue.name, one]));
+  return [...new Set(names)].map((name) => {
+    const one = known.get(name);
+    if (one === undefined) {
+      throw new RangeError(
+        `Cannot drain queue ${name.slice(0, 100)}: the worker has no such queue; it has ${[...known.keys()].join(", ")}`,
+      );
+    }
+    return one;
+  });
+}
+
+function resolveBudget(options: BudgetOptions, { limits }: Platform): DrainLimits {
+  const { maxMs = limits.wallMs, maxRequests = limits.requests, maxJobs, maxWaitMs, cpuMsPerJob } = options;
+  const byCpu = jobsByCpu(cpuMsPerJob ?? 0, limits.cpuMs);
+  return {
+    maxMs,
+    maxRequests,
+    // Unless the caller states a job's processor time, `maxJobs` overrides Eddy's estimate.
+    maxJobs: cpuMsPerJob === undefined ? (maxJobs ?? byCpu) : Math.min(maxJobs ?? byCpu, byCpu),
+    // Each step costs a request. If the platform limits requests, steps need no limit on processor time.
+    maxCpuMs: Number.isFinite(limits.requests) ? Number.POSITIVE_INFINITY : limits.cpuMs,
+    cpuMsPerJob: (cpuMsPerJob ?? 0) + OWN_CPU_MS_PER_JOB,
+    requestsPerJob: options.requestsPerJob,
+    maxWaitMs: maxWaitMs ?? options.maxMs ?? DEFAULT_WAIT_MS,
+    waitsForDelayed: maxWaitMs !== undefined || Number.isFinite(maxMs),
+  };
+}
+
+function jobsByCpu(cpuMsPerJob: number, cpuMs: number): number {
+  if (cpuMsPerJob <= cpuMs) return Math.max(1, Math.floor(cpuMs / (cpuMsPerJob + OWN_CPU_MS_PER_JOB)));
+  const expected = `expected at most the ${cpuMs} ms that an invocation has`;
+  throw invalid("budget.cpuMsPerJob", cpuMsPerJob, "to drain", expected);
+}

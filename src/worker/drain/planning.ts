@@ -1,0 +1,161 @@
+/**
+ * The arithmetic of a drain's budget: what to keep back, and how many jobs fit into the rest. Pure.
+ *
+ * @module
+ */
+import type { BudgetEnd } from "../../job/running/job_budget.ts";
+
+/** The limits of a drain. `Infinity` for no limit. */
+export interface BudgetLimits {
+  /** Wall time, in milliseconds. */
+  readonly maxMs: number;
+  /** Requests of the broker and of handlers together. */
+  readonly maxRequests: number;
+  readonly maxJobs: number;
+}
+
+/** The reserve that is needed to settle or release everything that was claimed. */
+export interface BudgetReserve {
+  readonly ms: number;
+  readonly requests: number;
+}
+
+/** The budget that was spent so far, as one queue sees it. */
+export interface Spending {
+  /** Time since the drain began, in milliseconds. */
+  readonly elapsedMs: number;
+  readonly requests: number;
+  /** Jobs claimed or asked for. */
+  readonly jobs: number;
+  /** Of these, the jobs whose handlers have not ended. */
+  readonly held: number;
+  /** Of these, the queue's own. */
+  readonly heldOfQueue: number;
+  /** How many handlers of the queue run at a time. */
+  readonly slots: number;
+  /**
+   * The time of one of the queue's jobs in this drain, in milliseconds. Undefined before the first has ended.
+   */
+  readonly averageMs: number | undefined;
+  /** How many requests its handler made. Undefined before the first has ended. */
+  readonly requestsPerJob: number | undefined;
+  /** The same two from an earlier drain. */
+  readonly earlier: { readonly averageMs: number; readonly requestsPerJob: number } | undefined;
+  /** How long a claim is expected to take, in milliseconds. */
+  readonly roundTripMs: number;
+  /** How many requests a claim costs. */
+  readonly claimCosts: number;
+}
+
+/**
+ * The share of a drain's time that is usually kept back, and the most that this comes to, in milliseconds.
+ */
+const RESERVE_SHARE = 0.1;
+const MOST_RESERVE_MS = 2_000;
+/**
+ * On a slow link, this keeps back the time of two requests, because one may be in flight at the end. Each is
+ * planned with 1.5 times the slowest so far. Together they get at most half of the drain.
+ */
+const RESERVE_REQUESTS = 2 * 1.5;
+const MOST_RESERVE_SHARE = 0.5;
+
+/**
+ * The least time that a request is planned with, in milliseconds. Timers are late, and the first calls are
+ * slow.
+ */
+const LEAST_REQUEST_MS = 5;
+
+/** Opening a queue inside this process takes at least four times as long as a request. */
+const OPENING_SHARE = 1 / 4;
+
+/**
+ * Returns how long to expect a request to take, in milliseconds.
+ *
+ * @param slowestMs The slowest recent request. Undefined before the first.
+ * @param openedInMs How long it took to open the queues. The estimate until there is a better one.
+ * @param isRemote True if the broker is reached by requests. Then a first claim can take as long as opening
+ * did.
+ */
+export function requestTime(slowestMs: number | undefined, openedInMs: number, isRemote: boolean): number {
+  return Math.max(LEAST_REQUEST_MS, slowestMs ?? (isRemote ? openedInMs : openedInMs * OPENING_SHARE));
+}
+
+/**
+ * Returns what to keep back: time for the last verdicts, and two requests for each queue with jobs in hand,
+ * since the broker may have forgotten its script.
+ */
+export function reserveFor(
+  { maxMs }: BudgetLimits,
+  queues: number,
+  isRemote: boolean,
+  requestMs: number,
+): BudgetReserve {
+  const usualMs = Math.min(MOST_RESERVE_MS, maxMs * RESERVE_SHARE);
+  const slowMs = Math.min(RESERVE_REQUESTS * requestMs, maxMs * MOST_RESERVE_SHARE);
+  return {
+    ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),
+    requests: isRemote ? 2 * queues : 0,
+  };
+}
+
+/** Returns the requests for one job: two for a first claim, one of its own, and two for its verdict. */
+export function leastRequests(isRemote: boolean): number {
+  return isRemote ? 5 : 1;
+}
+
+/** Returns how many of the `wanted` jobs a claim may ask for, or what is used up if it is none. */
+export function jobsThatFit(
+  wanted: number,
+  limits: BudgetLimits,
+  reserve: BudgetReserve,
+  spent: Spending,
+): number | BudgetEnd {
+  const byJobs = limits.maxJobs - spent.jobs;
+  if (byJobs < 1) return "jobs";
+  const byTime = jobsByTime(limits, reserve, spent);
+  if (byTime < 1) return "time";
+  const byRequests = jobsByRequests(limits, reserve, spent);
+  if (byRequests < 1) return "requests";
+  return Math.min(wanted, byJobs, byTime, byRequests);
+}
+
+/** Returns what is used up if a job in hand may not start any more. */
+export function startRefused(
+  limits: BudgetLimits,
+  reserve: BudgetReserve,
+  spent: Pick<Spending, "elapsedMs" | "averageMs" | "requests" | "requestsPerJob" | "earlier">,
+): BudgetEnd | undefined {
+  const leftMs = limits.maxMs - reserve.ms - spent.elapsedMs;
+  if (leftMs <= 0 || leftMs < (spent.averageMs ?? 0)) return "time";
+  const expected = spent.requestsPerJob ?? Math.min(spent.earlier?.requestsPerJob ?? 0, 1);
+  return limits.maxRequests - reserve.requests - spent.requests < expected ? "requests" : undefined;
+}
+
+function jobsByTime({ maxMs }: BudgetLimits, reserve: BudgetReserve, spent: Spending): number {
+  const { slots, averageMs, earlier, held, heldOfQueue } = spent;
+  const leftMs = maxMs - reserve.ms - spent.elapsedMs - spent.roundTripMs;
+  if (leftMs <= 0) return 0;
+  if (leftMs === Number.POSITIVE_INFINITY) return leftMs;
+  const expectedMs = averageMs ?? earlier?.averageMs;
+  // Nothing is known of the queue. Take one job for each slot, whatever other queues hold, to measure it.
+  if (expectedMs === undefined) return slots - heldOfQueue;
+  return Math.max(
+    firstJob(averageMs, heldOfQueue),
+    Math.floor((leftMs / Math.max(expectedMs, 0.01)) * slots) - held,
+  );
+}
+
+function jobsByRequests({ maxRequests }: BudgetLimits, reserve: BudgetReserve, spent: Spending): number {
+  const { slots, requestsPerJob, earlier, held, heldOfQueue } = spent;
+  const left = maxRequests - reserve.requests - spent.requests - spent.claimCosts;
+  if (left < 0) return 0;
+  const expected = requestsPerJob ?? earlier?.requestsPerJob;
+  if (expected === 0 || left === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
+  if (expected === undefined) return Math.min(Math.floor(left) - held, slots - heldOfQueue);
+  return Math.max(left >= 1 ? firstJob(requestsPerJob, heldOfQueue) : 0, Math.floor(left / expected) - held);
+}
+
+/** Returns 1 for a queue that has not been measured in this drain and has no job in hand. */
+function firstJob(measured: number | undefined, heldOfQueue: number): number {
+  return measured === undefined && heldOfQueue === 0 ? 1 : 0;
+}

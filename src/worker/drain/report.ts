@@ -1,0 +1,175 @@
+/**
+ * The report of a drain: what it did, why it ended, and what is left.
+ *
+ * @module
+ */
+
+import { type Broker, offers, type QueueSizes, supports } from "../../broker.ts";
+import type { DrainEnd } from "../../job/running/job_budget.ts";
+import type { Platform } from "../../platform.ts";
+import { withDeadline } from "../../util/async.ts";
+import type { QueueEvents } from "../events.ts";
+import { DRAIN_COUNTS, named } from "../history/entries.ts";
+import type { WorkerLoop } from "../loop.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+import type { QueueState } from "../state.ts";
+import type { DrainBudget } from "./budget.ts";
+import type { IdleQueues } from "./idle_queues.ts";
+import { isRateLimited } from "./waiting.ts";
+
+/**
+ * The results of a drain. `acked`, `retried`, `dead`, `released`, `cancelled` and `lost` add up to its
+ * deliveries. A job that was delivered twice counts twice. A schedule is no job, so only the jobs that it
+ * enqueues count.
+ */
+export interface DrainReport {
+  /** Jobs that a handler was called with. */
+  readonly jobs: number;
+  readonly acked: number;
+  readonly retried: number;
+  readonly dead: number;
+  /** Given back unstarted, or interrupted by the end of the drain. */
+  readonly released: number;
+  /** Cancelled while the drain had them. */
+  readonly cancelled: number;
+  /** Deliveries whose verdict the broker never confirmed. They usually run again. */
+  readonly lost: number;
+  /** Jobs whose handler ignored its aborted signal. Each is also counted by its verdict. */
+  readonly abandoned: number;
+  /** Requests of the broker and of handlers. */
+  readonly requests: number;
+  /** How long the drain took, in whole milliseconds. */
+  readonly ms: number;
+  /**
+   * Why it ended: the queues were `"empty"` or `"paused"`, their `"limits"` keep back ready jobs,
+   * its `"signal"` was aborted, or the part of the budget that was used up. Delayed jobs, and jobs that other
+   * workers hold, may be left in empty queues.
+   */
+  readonly stopped: DrainEnd;
+  /**
+   * The average time of a job and the time that was left, in milliseconds, if the drain ended because no
+   * other job fitted.
+   *
+   * @deprecated Read `stopped`, which is `"time"` then.
+   */
+  readonly noRoomFor?: { readonly jobMs: number; readonly leftMs: number };
+  /**
+   * Jobs left in the queues. Null if the broker cannot tell or no request was left to ask. So are the next
+   * three.
+   */
+  readonly left: number | null;
+  readonly leftReady: number | null;
+  readonly leftDelayed: number | null;
+  readonly leftHeld: number | null;
+  /**
+   * In how many milliseconds the next job can run: when a delayed job is due, another worker's lease expires,
+   * a pause ends, or the queue's limits allow it. Null if there is none, if the broker cannot tell, or if the
+   * budget was used up.
+   */
+  readonly nextDueMs: number | null;
+}
+
+interface ReportDeps extends WorkerLoopDeps {
+  readonly budget: DrainBudget;
+  readonly countsLeft: boolean;
+  readonly idle: IdleQueues;
+}
+
+/**
+ * Returns the report of a drain whose loop has stopped.
+ *
+ * @param cause Why it ended, if not every queue stopped on its own.
+ */
+export async function buildReport(
+  loop: WorkerLoop,
+  { broker, platform, budget, queues, countsLeft, idle }: ReportDeps,
+  cause: DrainEnd | undefined,
+): Promise<DrainReport> {
+  const opened = loop.state.queues;
+  const leftMs = budget.workEndsAt - platform.now();
+  const jobMs = opened.find((queue) => queue.stoppedTaking === "time")?.claimSize.ownAverageMs ?? 0;
+  const couldNotWait = opened.some(
+    (queue) => isRateLimited(queue) && budget.roomFor(queue, 1, queue.dueAt) === "requests",
+  );
+  // If no job came, only the sizes can tell why.
+  const needsSizes = countsLeft || loop.queueEvents.every(({ counters }) => counters.received === 0);
+  const sizes =
+    needsSizes && opened.length + idle.count === queues.length
+      ? await sizesOf(loop, broker, platform, budget)
+      : undefined;
+  const usedUp = opened
+    .map(({ stoppedTaking }) => stoppedTaking)
+    .find((why) => why !== undefined && why !== "empty");
+  const early = cause === "time" ? cause : (usedUp ?? cause ?? (couldNotWait ? "requests" : undefined));
+  const dueAt = early === undefined ? Math.min(idle.dueAt, ...opened.map(dueAtOf)) : Number.POSITIVE_INFINITY;
+  return {
+    ...totals(loop.queueEvents),
+    requests: budget.requests,
+    ms: Math.floor(budget.elapsedMs),
+    stopped: early ?? whyNothingCame(opened, sizes),
+    ...(early === "time" && leftMs > 0 && jobMs > leftMs && { noRoomFor: { jobMs, leftMs } }),
+    ...leftIn(sizes && [...sizes, { ready: 0, delayed: idle.delayed, held: 0 }]),
+    nextDueMs: Number.isFinite(dueAt) ? Math.max(0, Math.ceil(dueAt - platform.now())) : null,
+  };
+}
+
+/**
+ * Asks how many jobs are left. Returns undefined if the broker cannot tell or the budget has no room to ask.
+ */
+async function sizesOf(
+  { brokerQueues, state: { queues } }: WorkerLoop,
+  broker: Broker,
+  platform: Platform,
+  budget: DrainBudget,
+): Promise<QueueSizes[] | undefined> {
+  // Each queue may need two requests, because the broker may have forgotten its script.
+  if (!supports(broker, "sizes") || !budget.hasRequests(budget.isRemote ? 2 * queues.length : 0))
+    return undefined;
+  const sizes: QueueSizes[] = [];
+  try {
+    for (const [index, queue] of brokerQueues.entries()) {
+      const leftMs = budget.overAt - platform.now();
+      if (leftMs <= 0 || !offers(queue, "sizes")) return undefined;
+      const timeoutMs = queues[index]?.options.settings.requestTimeoutMs ?? leftMs;
+      const asked = queue.sizes();
+      sizes.push(await withDeadline(platform, Math.min(timeoutMs, leftMs), broker.name, "sizes", asked));
+    }
+    return sizes;
+  } catch {
+    // The drain has not failed. Only the number of jobs left is unknown.
+    return undefined;
+  }
+}
+
+type Counted = "acked" | "retried" | "dead" | "released" | "cancelled" | "lost" | "abandoned";
+
+/** Adds up the counters of the queues. */
+function totals(queues: readonly QueueEvents[]): Pick<DrainReport, "jobs" | Counted> {
+  const sums = DRAIN_COUNTS.map((name) =>
+    queues.reduce((total, { counters }) => total + counters[name === "jobs" ? "started" : name], 0),
+  );
+  return named(DRAIN_COUNTS, sums);
+}
+
+/** Adds up what is left in the queues. */
+function leftIn(
+  queues: readonly Pick<QueueSizes, "ready" | "delayed" | "held">[] | undefined,
+): Pick<DrainReport, "left" | "leftReady" | "leftDelayed" | "leftHeld"> {
+  if (queues === undefined) return { left: null, leftReady: null, leftDelayed: null, leftHeld: null };
+  const sum = (name: "ready" | "delayed" | "held") => queues.reduce((total, queue) => total + queue[name], 0);
+  const [leftReady, leftDelayed, leftHeld] = [sum("ready"), sum("delayed"), sum("held")];
+  return { left: leftReady + leftDelayed + leftHeld, leftReady, leftDelayed, leftHeld };
+}
+
+/** Returns why the last claims brought no job. */
+function whyNothingCame(queues: readonly QueueState[], sizes: readonly QueueSizes[] | undefined): DrainEnd {
+  if (sizes === undefined) return queues.some(isRateLimited) ? "limits" : "empty";
+  const ready = sizes.filter((queue) => queue.ready > 0);
+  if (ready.length > 0 && ready.every(({ paused }) => paused)) return "paused";
+  return ready.some(({ paused, rules }) => !paused && rules !== undefined) ? "limits" : "empty";
+}
+
+/** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
+function dueAtOf({ can, dueAt, retryAt }: QueueState): number {
+  return can.waits ? Math.min(dueAt, retryAt) : dueAt;
+}

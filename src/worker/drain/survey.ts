@@ -1,0 +1,40 @@
+/**
+ * Asks the broker which of a worker's queues have work.
+ *
+ * @module
+ */
+import type { QueueOutlook } from "../../broker.ts";
+import type { WorkerQueue } from "../../define/worker.ts";
+import { withDeadline } from "../../util/async.ts";
+import type { WorkerLoopDeps } from "../queue_setup.ts";
+
+export interface SurveyOptions {
+  /** The queues whose rules and schedules the caller has just stored. Default none. */
+  readonly setUp?: readonly WorkerQueue[];
+  /** The longest wait in milliseconds, if it is shorter than the request timeout. */
+  readonly withinMs?: number;
+}
+
+/** Returns an outlook for each queue, or undefined if the broker cannot tell. Never rejects. */
+export async function survey(
+  deps: Pick<WorkerLoopDeps, "broker" | "platform" | "log" | "schedules">,
+  queues: readonly WorkerQueue[],
+  { setUp = [], withinMs = Number.POSITIVE_INFINITY }: SurveyOptions = {},
+): Promise<readonly QueueOutlook[] | undefined> {
+  const { broker, platform, schedules } = deps;
+  if (broker.survey === undefined || queues.length === 0) return undefined;
+  const timeoutMs = Math.min(withinMs, ...queues.map(({ options }) => options.settings.requestTimeoutMs));
+  try {
+    const asked = await Promise.all(
+      queues.map(async (queue) => {
+        const { name } = queue.handler.queue;
+        const digest = (await schedules?.digestOf(name, deps)) ?? "";
+        return { name, rules: queue.options.settings.rules ?? {}, digest, isSetUp: setUp.includes(queue) };
+      }),
+    );
+    return await withDeadline(platform, timeoutMs, broker.name, "survey", broker.survey(asked, timeoutMs));
+  } catch {
+    // A survey only saves requests. Opening the queues reports what is wrong.
+    return undefined;
+  }
+}

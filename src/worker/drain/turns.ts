@@ -1,0 +1,148 @@
+/**
+ * Lets queues take turns if one budget is too small for all of them.
+ *
+ * A drain then begins with a few queues, and opens one more whenever its budget has room. At its end it notes
+ * in the memo of the worker's first queue which queues the next drain begins with. The others follow the last
+ * of these, in the worker's order.
+ *
+ * @module
+ */
+import type { BrokerQueue } from "../../broker.ts";
+import type { WorkerQueue } from "../../define/worker.ts";
+import { withDeadline } from "../../util/async.ts";
+import type { WorkerLoop } from "../loop.ts";
+import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
+import type { QueueState } from "../state.ts";
+import type { DrainBudget } from "./budget.ts";
+import { turnIn, withTurn } from "./memo.ts";
+import type { BudgetLimits } from "./planning.ts";
+
+/** A drain begins with one queue for each ten requests of its budget. */
+const REQUESTS_PER_QUEUE = 10;
+/** The requests to expect for storing a queue's changed schedules, or for enqueuing their jobs. */
+const SCHEDULE_REQUESTS = 4;
+/** The most queues that a memo names. */
+const MOST_NOTED = 10;
+
+type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
+
+export class Turns {
+  readonly #deps: TurnsDeps;
+  readonly #loop: WorkerLoop;
+  readonly #unopened: WorkerQueue[];
+  /** The queue whose memo has the turn. */
+  #keeper: BrokerQueue | undefined;
+  isOpening = false;
+  /** The first error of `openNext`. The other queues go on. */
+  failure: unknown;
+
+  /** @param unopened The queues to open. They are removed from this list, and the caller may add more. */
+  constructor(deps: TurnsDeps, loop: WorkerLoop, unopened: WorkerQueue[]) {
+    this.#unopened = unopened;
+    this.#deps = deps;
+    this.#loop = loop;
+  }
+
+  /**
+   * Opens all queues or, if the budget is too small for that, those whose turn it is. Returns how many more
+   * requests that can take in another turn.
+   *
+   * @param spent the requests that were used before this drain.
+   */
+  async openFirst({ maxRequests, maxJobs }: BudgetLimits, spent: number): Promise<number> {
+    const { queues, broker, platform, budget } = this.#deps;
+    const count = Math.max(1, Math.min(maxJobs, Math.floor((maxRequests - spent) / REQUESTS_PER_QUEUE)));
+    if (count >= this.#unopened.length) {
+      await this.#loop.open(this.#unopened.splice(0));
+      return 0;
+    }
+    let turn: number[];
+    if (budget.hasMemo) {
+      this.#keeper = await openQueue(this.#deps, queues[0] as WorkerQueue);
+      turn = turnIn(this.#keeper.memo) ?? [0];
+      budget.setAside = broker.requests > 0 ? 1 : 0;
+    } else turn = [Math.floor(platform.random() * queues.length)];
+    const noted = turn.map((index) => queues[index % queues.length]);
+    const order = [...noted, ...queues.slice(queues.indexOf(noted.at(-1) as WorkerQueue)), ...queues];
+    this.#unopened.sort((a, b) => order.indexOf(a) - order.indexOf(b));
+    const first = this.#unopened.splice(0, count);
+    await this.#loop.open(first, this.#keeper);
+    // In other turns the keeper is opened besides these queues. A budget has to be enough for every turn.
+    return first.includes(queues[0] as WorkerQueue) ? budget.setAside : 0;
+  }
+
+  /** True if another queue can be opened now. */
+  get hasRoom(): boolean {
+    const [next] = this.#unopened;
+    return (
+      next !== undefined && !this.isOpening && this.#deps.budget.hasRoomForQueue(this.#requestsToOpen(next))
+    );
+  }
+
+  /** Opens the next queue, and lets the loop claim from it. Never rejects. */
+  async openNext(): Promise<void> {
+    const { budget } = this.#deps;
+    const next = this.#unopened.shift() as WorkerQueue;
+    const requests = this.#requestsToOpen(next);
+    this.isOpening = true;
+    try {
+      await budget.withSetAside(requests, () => this.#loop.open([next], this.#keeper));
+    } catch (error) {
+      if (this.#loop.state.phase === "running") this.failure ??= error;
+    }
+    this.isOpening = false;
+    this.#loop.poll([next.handler.queue.name]);
+  }
+
+  #requestsToOpen({ handler }: WorkerQueue): number {
+    const { budget, schedules } = this.#deps;
+    if (!budget.isRemote) return 0;
+    return 1 + (schedules?.queues.includes(handler.queue.name) ? SCHEDULE_REQUESTS : 0);
+  }
+
+  /** Notes where the next drain begins. Call when the loop has stopped. Never rejects. */
+  async passOn(): Promise<void> {
+    const { queues, broker, platform, budget } = this.#deps;
+    const keeper = this.#keeper;
+    const opened = this.#loop.state.queues;
+    budget.setAside = 0;
+    const isAllEmpty = this.#unopened.length === 0 && opened.every((one) => one.stoppedTaking === "empty");
+    if (keeper?.exchange === undefined || isAllEmpty || !budget.hasRequests(budget.isRemote ? 1 : 0)) return;
+    const state = opened.find(({ name }) => name === keeper.name);
+    const memo = (state && budget.memo(state)) ?? keeper.memo ?? "";
+    const remember = withTurn(memo, this.#nextTurn());
+    const { requestTimeoutMs } = (queues[0] as WorkerQueue).options.settings;
+    const withinMs = Math.min(requestTimeoutMs, budget.overAt - platform.now());
+    if (withinMs <= 0) return;
+    try {
+      await withDeadline(
+        platform,
+        withinMs,
+        broker.name,
+        "exchange",
+        keeper.exchange({ settle: [], renew: [], remember }),
+      );
+    } catch {
+      // The same queues go first once more.
+    }
+  }
+
+  /**
+   * Returns the indexes of the queues that missed their turn, then of those that were not opened. No queue
+   * goes first twice in a row.
+   */
+  #nextTurn(): number[] {
+    const names = this.#deps.queues.map(({ handler }) => handler.queue.name);
+    const [first, ...others] = this.#loop.state.queues as [QueueState, ...QueueState[]];
+    const missed = others.filter((queue) => !this.#wasServed(queue));
+    const line = [...missed, ...this.#unopened.map(({ handler }) => handler.queue)];
+    if (line.length === 0) return [(names.indexOf(first.name) + 1) % names.length];
+    return line.slice(0, MOST_NOTED).map(({ name }) => names.indexOf(name));
+  }
+
+  #wasServed(queue: QueueState): boolean {
+    if (queue.schedules?.isCutShort) return false;
+    const { started, needsWholeBudget } = this.#deps.budget.costsOf(queue);
+    return started === 0 ? queue.wasEmpty : !needsWholeBudget;
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Reads a queue's sizes and history, and sums up what all of its workers are doing.
+ *
+ * @module
+ */
+import {
+  type Broker,
+  type BrokerQueue,
+  type Overdue,
+  offers,
+  type QueueSizes,
+  supports,
+} from "../../broker.ts";
+import { isOfRuns } from "../../workflow/sweep.ts";
+import { COUNTS, MINUTE_MS, minuteAt, named, readEntries, type StoredHistory } from "./entries.ts";
+
+/** A queue is undrained if its jobs wait for this long without a worker, in milliseconds. */
+const UNDRAINED_MS = 5 * MINUTE_MS;
+
+export interface QueueReading extends Overdue {
+  /** `null` if the broker cannot count jobs. */
+  readonly sizes: QueueSizes | null;
+  /** Undefined if the broker keeps no history. */
+  readonly stored?: StoredHistory | undefined;
+}
+
+/** The work of all workers and drains of a queue. */
+export interface QueueActivity {
+  /** When one of them last had a job, in Unix milliseconds. `null` if none has. */
+  readonly lastAt: number | null;
+  /** The count of the last whole minute, or of the current one if that is higher already. */
+  readonly donePerMinute: number;
+  /** The same for retries and dead letters. */
+  readonly failedPerMinute: number;
+  /** The average time of a job in these two minutes. `null` if none ended. */
+  readonly runMs: number | null;
+  /** For how long jobs or schedules have waited without a worker or a drain. Left out below five minutes. */
+  readonly undrainedMs?: number;
+  /** For how long the next job has been due, if it was delayed. */
+  readonly overdueMs?: number;
+}
+
+/** True if the queue keeps a history. A broker's wrapper may list the capability but lack `overview`. */
+export function hasHistory(broker: Broker, queue: BrokerQueue): boolean {
+  return supports(broker, "history") && supports(broker, "exchange") && offers(queue, "overview");
+}
+
+/** Reads a queue with one request, and with a second one if a record is long overdue. */
+export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
+  const overview = hasHistory(broker, queue) ? await queue.overview?.() : undefined;
+  if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
+  const { history, ...reading } = overview;
+  if ((reading.recordOverdueMs ?? 0) >= UNDRAINED_MS) {
+    // Nobody waits for a sweep of the records of runs.
+    const due = await queue.readRecords?.({ kind: "due" });
+    if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
+  }
+  return { ...reading, stored: readEntries(history) };
+}
+
+/** Returns the field `activity` of a queue's report. It is left out while there is nothing to report. */
+export function activityOf(reading: QueueReading, wallNow: number): { activity?: QueueActivity } {
+  const { sizes, stored, jobOverdueMs } = reading;
+  if (sizes === null || stored === undefined) return {};
+  const undrainedMs = undrainedFor(sizes, reading, stored.lastAt, wallNow);
+  if (stored.writers.size === 0 && undrainedMs === undefined && jobOverdueMs === undefined) return {};
+  const current = named(COUNTS, stored.minutes.get(minuteAt(wallNow)));
+  const last = named(COUNTS, stored.minutes.get(minuteAt(wallNow) - 1));
+  return {
+    activity: {
+      lastAt: stored.lastAt || null,
+      donePerMinute: Math.max(last.done, current.done),
+      failedPerMinute: Math.max(last.retried + last.dead, current.retried + current.dead),
+      runMs: averageOf(last.runMs + current.runMs, last.runs + current.runs),
+      ...(undrainedMs !== undefined && { undrainedMs }),
+      ...(jobOverdueMs !== undefined && { overdueMs: Math.round(jobOverdueMs) }),
+    },
+  };
+}
+
+/** Returns an average with two decimals, or null if there is nothing to divide by. */
+export function averageOf(sum: number, count: number): number | null {
+  return count === 0 ? null : Math.round((sum / count) * 100) / 100;
+}
+
+function undrainedFor(
+  sizes: QueueSizes,
+  overdue: Overdue,
+  lastAt: number,
+  wallNow: number,
+): number | undefined {
+  const { ready, held, waiting = 0, paused, oldestAt, rules } = sizes;
+  // Held jobs prove nothing, because their worker may have crashed. Without any, keys wait for a due time.
+  const hasJob = oldestAt !== undefined && (ready !== waiting || held > 0);
+  const jobMs = hasJob ? (overdue.jobOverdueMs ?? wallNow - oldestAt) : 0;
+  const ms = Math.round(Math.min(Math.max(jobMs, overdue.recordOverdueMs ?? 0), wallNow - lastAt));
+  return !paused && ms >= UNDRAINED_MS + (rules?.rate?.perMs ?? 0) ? ms : undefined;
+}

@@ -1,0 +1,71 @@
+/**
+ * Keeps the messages for a run that does not exist yet, in one record per id. The run takes them with its
+ * first `receive`. The record comes due when its last message expires.
+ *
+ * @module
+ */
+import type { Delivery, QueueRecord, RecordPage, RecordQuery, RecordQueue, Signal } from "../../broker.ts";
+import type { Write } from "../../job/pages.ts";
+import { hashOf } from "../../util/hash.ts";
+
+export const KEPT_PREFIX = "inbox:";
+
+export interface KeptMessage {
+  readonly signal: Signal;
+  /** When it expires, in Unix milliseconds. */
+  readonly until: number;
+}
+
+export interface Kept {
+  /** The stored id of the run. */
+  readonly id: string;
+  readonly messages: readonly KeptMessage[];
+}
+
+export function keptIn({ value }: QueueRecord): Kept {
+  return JSON.parse(value);
+}
+
+async function readKept(
+  read: (query: RecordQuery) => Promise<RecordPage>,
+  id: string,
+  now: number,
+): Promise<{
+  readonly name: string;
+  readonly version?: string | undefined;
+  readonly messages: KeptMessage[];
+}> {
+  // A record's name may have only 200 characters.
+  const name = `${KEPT_PREFIX}${id.slice(0, 180)}:${hashOf(id)}`;
+  const [record] = (await read({ kind: "named", names: [name] })).records;
+  const messages = record ? keptIn(record).messages.filter(({ until }) => until > now) : [];
+  return { name, version: record?.version, messages };
+}
+
+/** Returns the messages that had not expired at the run's enqueue, and a write that empties their record. */
+export async function takeKept(
+  read: (query: RecordQuery) => Promise<RecordPage>,
+  { id, enqueuedAt }: Pick<Delivery, "id" | "enqueuedAt">,
+): Promise<{ readonly signals: Signal[]; readonly write?: Write }> {
+  const { name, version, messages } = await readKept(read, id, enqueuedAt);
+  const signals = messages.map(({ signal }) => signal);
+  const value = JSON.stringify({ id, messages: [] } satisfies Kept);
+  return version === undefined
+    ? { signals }
+    : { signals, write: { name, version: "taken", value, dueInMs: 0 } };
+}
+
+/** Replaces a run's messages by those that `change` returns. Returns false if another writer came first. */
+export async function changeKept(
+  queue: RecordQueue,
+  id: string,
+  { now, version }: { readonly now: number; readonly version: string },
+  change: (messages: readonly KeptMessage[]) => readonly KeptMessage[],
+): Promise<boolean> {
+  const { name, version: ifVersion, ...old } = await readKept((query) => queue.readRecords(query), id, now);
+  const messages = change(old.messages);
+  if (messages.length === old.messages.length) return true;
+  const dueInMs = Math.max(now, ...messages.map(({ until }) => until)) - now;
+  const value = JSON.stringify({ id, messages } satisfies Kept);
+  return queue.writeRecords([{ name, ifVersion, version, value, dueInMs }], []);
+}

@@ -1,0 +1,100 @@
+/**
+ * Cancels, pauses, resumes or restarts the runs that match a filter, a page at a time.
+ *
+ * @module
+ */
+
+import type { PeekedJob } from "../../broker.ts";
+import { InvalidOptionError, RunRefusedError, TooLargeError, UnknownJobError } from "../../errors.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import {
+  ACTS_ON,
+  type BulkAction,
+  type BulkPage,
+  type BulkRefusal,
+  type RunFilter,
+} from "../../job/list/types.ts";
+import { readSaved } from "../../job/saved.ts";
+import { cancelJob, pauseRun, restartRun, resumeRun } from "../control.ts";
+import { type Found, findRuns, matches, type PageRequest } from "./list.ts";
+import { placeOf, unlist } from "./outside_changes.ts";
+
+/** How far the clocks of a caller and of the producers may differ, in milliseconds. */
+const CLOCK_SLACK_MS = 60_000;
+/** The number of runs that are changed at the same time. */
+const AT_ONCE = 8;
+/** A run takes up to four requests. The rest is for the list. */
+const REQUESTS_PER_RUN = 7;
+
+/** @throws {InvalidOptionError} if the filter is empty, or a restart could not be repeated safely. */
+export async function actOnRuns(
+  targets: readonly ControlTarget[],
+  action: BulkAction,
+  filter: RunFilter,
+  page: PageRequest,
+): Promise<BulkPage> {
+  const { state, until } = filter;
+  const states = ACTS_ON[action];
+  const refuse = (why: string): never => {
+    throw new InvalidOptionError(`Cannot ${action} these runs: ${why}`);
+  };
+  if (Object.values({ ...filter, queue: undefined }).every((value) => value === undefined))
+    refuse("the filter selects all runs. If you mean that, set until");
+  if (state !== undefined && !states.includes(state))
+    refuse(`their state must be one of ${states.join(", ")}`);
+  if (
+    action === "restart" &&
+    (until ?? Infinity) > (targets[0]?.platform.wallNow() ?? 8.64e15) + CLOCK_SLACK_MS
+  )
+    refuse("set until to now or earlier. Repeating the call with that time then restarts no run twice");
+  const affordable = Math.floor((targets[0]?.platform.limits.requests ?? Infinity) / REQUESTS_PER_RUN);
+  const limit = Math.max(1, Math.min(page.limit, affordable));
+  const isWanted = ({ state }: Found["entry"]): boolean => states.includes(state);
+  const { found, cursor } = await findRuns(targets, filter, { ...page, limit }, isWanted);
+  const refused: BulkRefusal[] = [];
+  for (let from = 0; from < found.length; from += AT_ONCE) {
+    const some = found.slice(from, from + AT_ONCE);
+    const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run)));
+    for (const [index, outcome] of outcomes.entries()) {
+      const { target, entry } = some[index] as Found;
+      if (outcome.status === "rejected")
+        refused.push({
+          queue: target.queue.name,
+          id: entry.id,
+          reason: await reasonOf(outcome.reason, { target, entry }),
+        });
+    }
+  }
+  return { changed: found.length - refused.length, refused, ...(cursor && { cursor }) };
+}
+
+async function act(action: BulkAction, filter: RunFilter, { target: given, entry }: Found): Promise<void> {
+  const { id, key, tags, place, version } = entry;
+  const refusal = (why: string): Error => new RunRefusedError(id, action, why);
+  const assertMeant = (job: PeekedJob): void => {
+    if (place !== (placeOf(given.queue.name, job) ?? place))
+      throw refusal("it was restarted, or another run has its id. Open it to see which");
+    const { listing } = readSaved(job.saved);
+    if (listing === undefined || listing.version <= version) return;
+    if (action === "restart" || !matches({ ...listing, id, key, tags }, filter, 0))
+      throw refusal("it has changed meanwhile");
+  };
+  const target = { ...given, assertMeant };
+  // Its parent may be restarted too, and then starts a new child.
+  if (action === "restart" && entry.isChild)
+    throw refusal("it is a child. Restart its parent, or this run alone");
+  if (action === "restart") return void (await restartRun(target, id, {}, filter.until));
+  if (action !== "cancel") return void (await (action === "pause" ? pauseRun : resumeRun)(target, id));
+  const { was } = await cancelJob(target, id);
+  if (was === undefined) throw new UnknownJobError(target.queue.name, id);
+  if (was === "done" || was === "dead") throw new RunRefusedError(id, action, "it has ended");
+}
+
+/** Returns why a run was refused. Rethrows any other error, such as a failure of the broker. */
+async function reasonOf(error: unknown, { target, entry }: Found): Promise<string> {
+  if (error instanceof RunRefusedError || error instanceof TooLargeError)
+    return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
+  if (!(error instanceof UnknownJobError)) throw error;
+  await unlist(target.queue, [entry]);
+  return "it is gone";
+}

@@ -1,0 +1,160 @@
+/**
+ * Reads pages of the list of runs, from the indexes of several queues.
+ *
+ * @module
+ */
+import * as v from "valibot";
+import { type Broker, type BrokerQueue, MOST_RECORDS, type RecordQueue } from "../../broker.ts";
+import { isUsersQueue } from "../../diagnostics.ts";
+import { NotSupportedError, notSupported } from "../../errors.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "../../job/list/entries.ts";
+import {
+  errorLine,
+  type ListedRun,
+  type RunFilter,
+  type RunPage,
+  withoutNumbers,
+} from "../../job/list/types.ts";
+import { STATUSES } from "../../job/status.ts";
+import { offers, supports } from "../../port/capabilities.ts";
+import { oneOf, whole } from "../../util/validate.ts";
+
+const TEXT_HELP = "a text of 1 to 1,000 characters";
+const TEXT = v.optional(
+  v.pipe(v.string(TEXT_HELP), v.minLength(1, TEXT_HELP), v.maxLength(1_000, TEXT_HELP)),
+);
+const CURSOR_HELP = "the cursor of the page before";
+const TIME = v.optional(whole(0, undefined, "Unix milliseconds"));
+export const FILTER = {
+  queue: TEXT,
+  state: v.optional(oneOf(STATUSES)),
+  tag: TEXT,
+  key: TEXT,
+  step: TEXT,
+  error: TEXT,
+  since: TIME,
+  until: TIME,
+};
+export const CURSOR = v.optional(v.pipe(v.string(CURSOR_HELP), v.regex(/^[\da-z]{13,30}$/, CURSOR_HELP)));
+
+export interface PageRequest {
+  readonly limit: number;
+  readonly cursor?: string | undefined;
+}
+
+export interface Found {
+  readonly target: ControlTarget;
+  readonly entry: RunEntry;
+}
+
+export function assertHasWorkflows(broker: Pick<Broker, "name" | "capabilities">): void {
+  if (!supports(broker, "commit")) throw notSupported(broker, "workflows");
+}
+
+/** Returns the queues to look at if the caller knows of no workflow. */
+export async function allQueueNames(broker: Broker): Promise<string[]> {
+  const names = await broker.queues?.(10_000);
+  if (names !== undefined) return names.filter(isUsersQueue);
+  throw new NotSupportedError(`The ${broker.name} broker cannot list its queues. Name the workflow's queue`);
+}
+
+/** Where an invocation has few requests, a page may be short and still have a cursor. */
+export async function listRuns(
+  targets: readonly ControlTarget[],
+  filter: RunFilter,
+  page: PageRequest,
+): Promise<RunPage> {
+  const { found, cursor } = await findRuns(targets, filter, page);
+  return { runs: found.map(shown), ...(cursor && { cursor }) };
+}
+
+function shown({ target, entry }: Found): ListedRun {
+  const { place, version: _version, expiresAt: _expiresAt, isChild: _isChild, ...run } = entry;
+  return { queue: target.queue.name, ...run, enqueuedAt: timeOf(place) };
+}
+
+export async function findRuns(
+  all: readonly ControlTarget[],
+  filter: RunFilter,
+  { limit, cursor }: PageRequest,
+  isWanted: (entry: RunEntry) => boolean = () => true,
+): Promise<{ readonly found: readonly Found[]; readonly cursor: string | undefined }> {
+  const [first] = all;
+  if (first !== undefined) assertHasWorkflows(first.broker);
+  const targets = all
+    .filter(({ queue, isWorkflow }) => isWorkflow !== false && queue.name === (filter.queue ?? queue.name))
+    .filter((one): one is typeof one & { queue: RecordQueue } => offers(one.queue, "records"));
+  const facets = facetsOf(filter);
+  const { since, until } = filter;
+  const start = until === undefined ? "" : placesFrom(until - 1);
+  const before = since ? placesFrom(since - 1) : LAST;
+  const now = first?.platform.wallNow() ?? 0;
+  // Most of an invocation's requests are left to the caller.
+  let requests = (first?.platform.limits.requests ?? Infinity) / 4;
+  let after: string | undefined = cursor !== undefined && cursor > start ? cursor : start;
+  const found: Found[] = [];
+  for (let size = limit; after !== undefined && found.length < limit && requests > 0; size = MOST_RECORDS) {
+    const range: Range = { after, before, limit: size };
+    const scans = await Promise.all(targets.map(({ queue }) => scan(queue, facets, range)));
+    // Beyond this place, the runs of some queue are still unknown.
+    const [reach] = scans.flatMap((one) => one.reach ?? []).sort();
+    const next = scans
+      .flatMap(({ entries }, n) => entries.map((entry) => ({ target: targets[n] as ControlTarget, entry })))
+      .filter(({ entry }) => entry.place <= (reach ?? LAST) && matches(entry, filter, now) && isWanted(entry))
+      .sort((a, b) => (a.entry.place < b.entry.place ? -1 : 1));
+    found.push(...next.splice(0, limit - found.length));
+    after = next.length > 0 ? found.at(-1)?.entry.place : reach;
+    requests -= targets.length * (facets.length + 1);
+  }
+  return { found, cursor: after };
+}
+
+export function matches(entry: RunEntry, { state, tag, key, step, error }: RunFilter, now: number): boolean {
+  return (
+    now < (entry.expiresAt ?? Infinity) &&
+    (state === undefined || state === entry.state) &&
+    (tag === undefined || entry.tags.includes(tag)) &&
+    (key === undefined || key === entry.key) &&
+    (step === undefined || step === entry.step) &&
+    (error === undefined || errorLine(error) === entry.error || error === withoutNumbers(entry.error ?? ""))
+  );
+}
+
+/** The places strictly between two. */
+interface Range {
+  readonly after: string;
+  readonly before: string;
+  readonly limit: number;
+}
+
+interface Scan {
+  readonly entries: readonly RunEntry[];
+  /** The last place that was read. Undefined at the end of the range. */
+  readonly reach: string | undefined;
+}
+
+/** Returns the next entries that may have all facets. Follows the facet that the fewest runs have. */
+export async function scan(queue: RecordQueue, facets: readonly string[], range: Range): Promise<Scan> {
+  const { after, before, limit } = range;
+  if (after >= before) return { entries: [], reach: undefined };
+  const pages = await Promise.all(
+    (facets.length > 0 ? facets : [ALL]).map(async (facet) => {
+      const query = { kind: "range", after: facet + after, before: facet + before, limit } as const;
+      const { records, hasMore } = await queue.readRecords(query);
+      const places = records.map(({ name }) => name.slice(facet.length));
+      return { records, places, reach: hasMore ? places.at(-1) : undefined };
+    }),
+  );
+  const { records, places, reach } = pages.reduce((best, page) =>
+    (page.reach ?? LAST) > (best.reach ?? LAST) ? page : best,
+  );
+  if (facets.length === 0 || places.length === 0) return { entries: records.map(readEntry), reach };
+  return { entries: await entriesAt(queue, places), reach };
+}
+
+/** Returns the entries that exist, in any order. */
+export async function entriesAt(queue: BrokerQueue, places: readonly string[]): Promise<RunEntry[]> {
+  const page = await queue.readRecords?.({ kind: "named", names: places.map((place) => ALL + place) });
+  return page?.records.map(readEntry) ?? [];
+}

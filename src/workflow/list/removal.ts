@@ -1,0 +1,82 @@
+/**
+ * Takes runs out of the index when a caller deletes them. A due record comes first, so that a worker finishes
+ * the work if the caller is interrupted.
+ *
+ * @module
+ */
+import { type ClearedState, offers, type PeekedJob, supports } from "../../broker.ts";
+import { defaultSettings, queue as defineQueue } from "../../define/queue.ts";
+import { BrokerError } from "../../errors.ts";
+import type { ControlTarget } from "../../job/control_target.ts";
+import { entryOf, LAST, namesOf } from "../../job/list/entries.ts";
+import { FIRST_SWEEP_MS, lateWritesMs } from "../../job/pages.ts";
+import { readSaved } from "../../job/saved.ts";
+import { STATUSES } from "../../job/status.ts";
+import { waitingFor } from "../../job/waits/details.ts";
+import { type Check, DUE, UNSURE } from "./due.ts";
+import { entriesAt, scan } from "./list.ts";
+import { directly, placeOf, unlist } from "./outside_changes.ts";
+import { sweepList } from "./sweep.ts";
+
+/** A caller sweeps this many rounds itself, and leaves the rest to workers. */
+const OWN_ROUNDS = 20;
+
+/** Calls `remove`, which deletes the job, and then deletes its entry. */
+export async function whileUnlisting(
+  target: ControlTarget,
+  job: PeekedJob,
+  remove: () => Promise<void>,
+): Promise<void> {
+  const { queue, broker } = target;
+  const place = offers(queue, "records") ? placeOf(queue.name, job) : undefined;
+  if (place === undefined) return remove();
+  const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
+  const strays = namesOf(entryOf(job, listing), STATUSES);
+  const check = { after: place.slice(0, -1), before: `${place}0`, strays };
+  const name = await addCheck(target, check, FIRST_SWEEP_MS);
+  await remove();
+  await unlist(queue, await entriesAt(queue, [place]), lateWritesMs(broker) > 0 ? [] : [name]);
+  // The broker has deleted the children that the run waited for.
+  for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
+    const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
+    await opened.open();
+    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [UNSURE]);
+  }
+}
+
+/** Call after the jobs of these states were cleared. */
+export function unlistCleared(target: ControlTarget, states: readonly ClearedState[]): Promise<void> {
+  const kinds = new Set(states.map((state) => CLEARED[state]));
+  return unlistGone(
+    target,
+    [...kinds].map((kind) => ({ kind })),
+  );
+}
+
+const CLEARED = { ready: "unfinished", delayed: "unfinished", dead: "failed", done: "done" } as const;
+
+/** Removes the runs that these checks find gone. */
+export async function unlistGone(target: ControlTarget, checks: readonly Check[]): Promise<void> {
+  const { queue } = target;
+  if (target.isWorkflow === false || !supports(target.broker, "commit") || !offers(queue, "records")) return;
+  if ((await scan(queue, [], { after: "", before: LAST, limit: 1 })).entries.length === 0) return;
+  const names: string[] = [];
+  for (const check of checks) names.push(await addCheck(target, check, 0));
+  try {
+    for (let round = 0; round < OWN_ROUNDS; round += 1) {
+      const { records } = await queue.readRecords({ kind: "named", names });
+      if (records.length === 0) return;
+      for (const record of records)
+        await sweepList({ queue, send: directly, now: target.platform.wallNow() }, record);
+    }
+  } catch (error) {
+    if (!(error instanceof BrokerError)) throw error;
+  }
+}
+
+async function addCheck({ queue, platform }: ControlTarget, check: Check, dueInMs: number): Promise<string> {
+  const name = `${DUE}-${platform.randomId()}`;
+  const value = JSON.stringify(check);
+  await queue.writeRecords?.([{ name, ifVersion: undefined, version: "1", value, dueInMs }], []);
+  return name;
+}
