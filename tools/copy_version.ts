@@ -19,5 +19,5 @@ async function replace(path: string, pattern: RegExp): Promise<void> {
 }
 
 for (const path of DECLARING) await replace(path, /(?<=(?:"version":|VERSION =) ")[^"]+/);
-for (const path of (await $`git grep -lE 'eddy-[0-9].*[.]tgz'`.text()).trim().split("\n"))
+for (const path of (await $`git grep -lE 'eddy-[0-9].*[.]tgz' -- docs templates`.text()).trim().split("\n"))
   await replace(path, /(?<=eddy-)\d[\w.-]*(?=\.tgz)/g);

@@ -92,7 +92,7 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
       await Bun.write(join(own, "worker.ts"), readme("// worker.ts"));
       // The packed file has the current version in its name.
-      const install = readme("npm pack").replace("eddy-0.5.0.tgz", "eddy-*.tgz");
+      const install = readme("npm pack").replace("eddy-0.1.0.tgz", "eddy-*.tgz");
       expect(await sh(install + readme("npx eddy enqueue"), {}, own)).toContain("1 accepted");
     }
     if (commit === "2f20e1ae") {
