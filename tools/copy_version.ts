@@ -10,7 +10,7 @@ import manifest from "../package.json" with { type: "json" };
 const DECLARING = [
   "runtimes/cli/version.ts",
   "tools/create-eddy/package.json",
-  "src/http/dashboard/openapi.json",
+
   "deno.json",
 ];
 

@@ -44,8 +44,8 @@ test("the document is valid OpenAPI 3.1", async () => {
   expect(await new Validator().validate({ ...openApi() })).toEqual({ valid: true });
 });
 
-test("src/http/dashboard/openapi.json is up to date. Otherwise run: node tools/openapi/main.ts", () => {
-  const written = JSON.parse(readFileSync(join(ROOT, "src/http/dashboard/openapi.json"), "utf8"));
+test("the package exports this document. If it is outdated, run npm run build", () => {
+  const written = JSON.parse(readFileSync(Bun.resolveSync("eddy/openapi.json", ROOT), "utf8"));
   expect(written).toEqual(openApi());
 });
 

@@ -1,6 +1,5 @@
 /**
- * Writes the description of the HTTP API, which the package contains. Run it after a change of the API:
- * `node tools/openapi/main.ts`.
+ * Writes the description of the HTTP API, which the package contains. The build runs this.
  *
  * @module
  */
