@@ -5,7 +5,7 @@
  * @module
  */
 import { resolve } from "node:path";
-import { Miniflare } from "miniflare";
+import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { params, tell } from "../support/contender.ts";
 import { median } from "../support/figures.ts";
 import type { FirstClaimParams } from "../support/first_claim.ts";
@@ -35,8 +35,10 @@ const script = await output.text();
 
 async function startTo(body: FirstClaimParams | null): Promise<number> {
   const from = performance.now();
-  const miniflare = new Miniflare({ modules: true, script, compatibilityDate: "2026-04-01" });
-  const response = await miniflare.dispatchFetch("http://worker.test/", {
+  const miniflare = new Miniflare(
+    convertV4MiniflareOptions({ cf: false, modules: true, script, compatibilityDate: "2026-04-01" }),
+  );
+  const response = await fetch(await miniflare.ready, {
     method: "POST",
     body: JSON.stringify(body),
   });

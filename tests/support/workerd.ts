@@ -8,7 +8,7 @@ import { builtinModules } from "node:module";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { BunPlugin } from "bun";
-import { Miniflare, type MiniflareOptions } from "miniflare";
+import { convertV4MiniflareOptions, Miniflare, type MiniflareOptions } from "miniflare";
 import type { InvocationRecord, Rules } from "./workerd_rules.ts";
 
 export interface WorkerdOptions {
@@ -57,11 +57,6 @@ export interface BatchResult {
   readonly retryMessages: readonly { readonly msgId: string; readonly delaySeconds?: number }[];
 }
 
-/** Reads a stream in the background. */
-interface Flowing {
-  on(event: "data", listener: (chunk: unknown) => void): unknown;
-}
-
 /** As in wrangler.toml. */
 const COMPATIBILITY_DATE = "2026-04-01";
 const RULES = resolve(import.meta.dir, "workerd_rules.ts");
@@ -84,7 +79,7 @@ export class Workerd {
     const folder = options.folder ?? mkdtempSync(join(tmpdir(), "eddy-workerd-"));
     const bundle = await bundleOf(options, folder);
     const workerd = new Workerd(
-      {
+      convertV4MiniflareOptions({
         // Miniflare would download the values of `request.cf` otherwise.
         cf: false,
         ...(options.hasMissingImports
@@ -105,13 +100,10 @@ export class Workerd {
         queueConsumers: { ...options.consumes },
         hyperdrives: { ...options.hyperdrives },
         ...(options.assets && { assets: { ...options.assets, routerConfig: { has_user_worker: true } } }),
-        durableObjectsPersist: join(folder, "objects"),
+        resourcePersistencePath: join(folder, "objects"),
         // Ignores log lines of the tested code, and workerd's own about objects that tests end.
-        handleRuntimeStdio: (stdout: Flowing, stderr: Flowing) => {
-          for (const stream of [stdout, stderr])
-            stream.on("data", (chunk) => options.output?.(String(chunk)));
-        },
-      },
+        handleStructuredLogs: ({ message }) => options.output?.(`${message}\n`),
+      }),
       folder,
       options.folder === undefined,
     );
@@ -126,11 +118,8 @@ export class Workerd {
 
   /** Sends a request to the Worker. */
   async fetch(path: string, init: RequestInit = {}): Promise<Response> {
-    const answer = await this.#miniflare.dispatchFetch(
-      `http://worker.test${path}`,
-      init as Parameters<Miniflare["dispatchFetch"]>[1],
-    );
-    return answer as unknown as Response;
+    // On Bun, Miniflare's `dispatchFetch` cannot redirect a request to workerd.
+    return await fetch((await this.url()).origin + path, init);
   }
 
   /** Sends a request and returns its JSON response. Fails unless the status is 2xx. */

@@ -5,7 +5,7 @@
  * too, because its engine uses the real clock, and a busy machine would decide them.
  */
 import { afterAll, expect, test } from "bun:test";
-import { Miniflare } from "miniflare";
+import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { sized } from "../../support/sized.ts";
 import type { Report } from "./cloudflare_worker.ts";
 import { EVERYTHING, type Features, generate, model, type Program } from "./program.ts";
@@ -30,19 +30,19 @@ export class Programs extends WorkflowEntrypoint {
 export default { fetch };`;
 
 const { outputs } = await Bun.build({ entrypoints: [`${import.meta.dir}/cloudflare_worker.ts`] });
-const miniflare = new Miniflare({
-  cf: false,
-  compatibilityDate: "2026-04-01",
-  modules: [
-    { type: "ESModule", path: "main.js", contents: MAIN },
-    { type: "ESModule", path: "worker.js", contents: await outputs[0]!.text() },
-  ],
-  workflows: { PROGRAMS: { name: "programs", className: "Programs" } },
-  // Its engine prints each error that a step throws.
-  handleRuntimeStdio: (...streams: { resume(): unknown }[]) => {
-    for (const stream of streams) stream.resume();
-  },
-});
+const miniflare = new Miniflare(
+  convertV4MiniflareOptions({
+    cf: false,
+    compatibilityDate: "2026-04-01",
+    modules: [
+      { type: "ESModule", path: "main.js", contents: MAIN },
+      { type: "ESModule", path: "worker.js", contents: await outputs[0]!.text() },
+    ],
+    workflows: { PROGRAMS: { name: "programs", className: "Programs" } },
+    // Its engine prints each error that a step throws.
+    handleStructuredLogs: () => {},
+  }),
+);
 afterAll(() => miniflare.dispose());
 
 async function onCloudflare(program: Program): Promise<Report> {
