@@ -17,7 +17,7 @@ import { planFollowUps } from "../job/enqueue/new_groups.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { tagsOf } from "../job/list/entries.ts";
-import type { Ending, Engine, PendingSave, Work } from "../job/running/engine.ts";
+import type { Ending, Engine, PendingSave, RunEngine, Work } from "../job/running/engine.ts";
 import { JobSpending, type OutOfBudgetError } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
@@ -39,7 +39,6 @@ import { supports } from "../port/capabilities.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
-import { Execution } from "../workflow/execution.ts";
 import { JobAbort } from "./job_abort.ts";
 import { watchBody } from "./watch_body.ts";
 
@@ -64,7 +63,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   #spending: JobSpending | undefined;
   #work: SavedWork | undefined;
   #calls: JobCalls | undefined;
-  #execution: Execution | undefined;
+  #execution: RunEngine | undefined;
   #followUps: FollowUps | undefined;
   #live: LiveText | undefined;
   #hasEnded = false;
@@ -279,8 +278,8 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   }
 
   runWorkflow(workflow: Workflow): Promise<unknown> {
-    this.#execution = new Execution(this, this.#context, workflow);
-    if (this.abortReason !== undefined) this.#execution.abort(this.abortReason);
+    this.#execution = new this.#context.Engine(this, this.#context, workflow);
+    if (this.abortReason !== undefined) this.#execution.abort?.(this.abortReason);
     return this.#execution.run();
   }
 

@@ -14,6 +14,7 @@ import type { LogSink } from "../log.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
+import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import type { Events } from "./events.ts";
@@ -105,6 +106,7 @@ export function contextOf(
     options,
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
+    Engine: Execution,
     isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
     signalPollMs: () => (consumer().isWatched ? 10_000 : budget?.isRemote ? 5_000 : 1_000),
     readRecords: (query) =>

@@ -4,39 +4,33 @@
  *
  * @module
  */
-import type { Delivery, Signal, Verdict } from "../broker.ts";
+import type { Signal, Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
-import type { Job } from "../define/job.ts";
 import { decodeValue } from "../define/values.ts";
 import type { Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, readJournal } from "../job/pages.ts";
-import type { Ending, Engine } from "../job/running/engine.ts";
-import type { JobSpending } from "../job/running/job_budget.ts";
+import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { readSaved } from "../job/saved.ts";
-import type { CallOutcome, Entry, Listing } from "../job/saved_run.ts";
-import type { Status } from "../job/status.ts";
-import { storedForm } from "../job/streams/chunks.ts";
-import type { Log } from "../log.ts";
+import type { CallOutcome, Entry } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
 import { plainError } from "../util/plain_error.ts";
-import { invalid } from "../util/validate.ts";
 import { Attempts, type StepWork } from "./attempts.ts";
 import { keptResult } from "./child_results.ts";
 import { finished, redriven, restarted } from "./ending.ts";
-import type { LogLine } from "./journal/details.ts";
 import { withEarly } from "./journal/inbox.ts";
 import { type Call, isStep, Journal } from "./journal/journal.ts";
 import { takeKept } from "./journal/kept_messages.ts";
 import { controlValue } from "./journal/signals.ts";
-import { LOG_IS_FULL, MOST_LOG_LENGTH, recordingLog } from "./log.ts";
+import { summaryOf } from "./list/summary.ts";
+import { reserveMemory } from "./memory.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
 import { type Command, EXPIRED, plan } from "./plan.ts";
 import { Replay } from "./replay.ts";
-import type { RunFields } from "./run.ts";
+import { endOutput, reporting } from "./reporting.ts";
 import { quietOn, startFunction } from "./start.ts";
 import { stepWrapperOf } from "./step_wrappers.ts";
 import { RunStore } from "./store.ts";
@@ -50,30 +44,12 @@ import {
   waiting,
 } from "./suspension.ts";
 
-/** The pause after a read has failed, and the longest that progress waits for a save, in milliseconds. */
+/** The pause after a read has failed, in milliseconds. */
 const PAUSE_MS = 1_000;
-/** A worker holds this many parts of large journals at a time, or one journal. */
-const MOST_PARTS = 10;
 const CRASHED = new Error("The worker vanished during the attempt");
 const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
 
-/** The parts of the large journals that each queue's runs hold. */
-const partsInMemory = new WeakMap<object, number>();
-
-/** The job that carries the run. */
-export interface RunJob extends Omit<RunFields, "body">, Pick<Job, "pauseKey"> {
-  readonly delivery: Delivery;
-  /** When the broker was asked for the delivery, in Unix milliseconds. */
-  readonly claimedAt: number;
-  readonly log: Log;
-  readonly spending: JobSpending | undefined;
-  /** Has the broker store the run's changes within this time. */
-  save(withinMs: number, isForOnlookers: boolean): void;
-  /** Brings the new end of the run's stream to its readers. */
-  wrote(): void;
-}
-
-export class Execution implements Engine {
+export class Execution implements RunEngine {
   readonly work: RunStore;
   readonly #job: RunJob;
   readonly #context: JobContext;
@@ -99,7 +75,7 @@ export class Execution implements Engine {
     this.#context = context;
     this.#workflow = workflow;
     this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake, (state) =>
-      this.#describe(state),
+      summaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
     );
     this.#signals = job.delivery.signals ?? [];
     this.#signalsAt = job.claimedAt;
@@ -126,14 +102,10 @@ export class Execution implements Engine {
     };
   }
 
-  /** Resolves when the delivery is over. Like a handler, it rejects after a failure or an interruption. */
   async run(): Promise<undefined> {
-    const context = this.#context;
-    const parts = this.work.text.fields.parts?.length ?? 0;
-    const others = partsInMemory.get(context) ?? 0;
-    partsInMemory.set(context, others + parts);
+    const free = reserveMemory(this.#context, this.work.text.fields.parts?.length ?? 0);
     try {
-      if (others > 0 && parts > 0 && others + parts > MOST_PARTS) this.#putOff();
+      if (free === undefined) this.#putOff();
       else await this.#open();
       while (this.#ending === undefined) await this.#advance();
     } catch (error) {
@@ -141,7 +113,7 @@ export class Execution implements Engine {
       this.#attempts.interrupt(new Error(reason));
       this.#putOff(reason);
     } finally {
-      partsInMemory.set(context, (partsInMemory.get(context) as number) - parts);
+      free?.();
     }
     const { outcome } = this.#ending as Conclusion;
     if (outcome.kind === "threw") throw outcome.error;
@@ -180,10 +152,8 @@ export class Execution implements Engine {
     const host = {
       queue: queue as QueueRef,
       target: { broker, platform, log },
-      log: recordingLog(this.#job.log, (level, text) => this.#log(level, text)),
       now: () => this.#now,
-      progress: (value: unknown) => this.#progress(value),
-      write: (content: unknown) => this.#write(content),
+      ...reporting(this.#job, this.#attempts, () => (this.#ending ? undefined : this.#run)),
     };
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
@@ -231,14 +201,7 @@ export class Execution implements Engine {
   #recorded(entry: Entry): void {
     const { text } = this.work;
     text.add(entry);
-    if (entry.type === "stop" || entry.type === "end") {
-      const call = this.#journal.calls[entry.call] as Call;
-      // A step that was closed keeps what it has written, unless it may run again.
-      const isKept =
-        (entry.type === "end" && !entry.error) ||
-        (call.isClosed && !this.#journal.mayRunAgain(call, this.#replay.hasEnded));
-      if (isStep(call)) text.endOutput(String(call.number), isKept);
-    }
+    if (entry.type === "stop" || entry.type === "end") endOutput(this.#run, entry, this.#replay.hasEnded);
     if (entry.type === "start") setStatus(text, "running");
     if (entry.type === "control") this.work.wasControlled = true;
     if (entry.type !== "log") this.work.recorded();
@@ -489,45 +452,6 @@ export class Execution implements Engine {
     if (call.id !== undefined) this.work.outbox.cancel(call);
     const reason = new DOMException(halt?.error.message ?? "The step has lost its race", "AbortError");
     this.#attempts.close(call, halt?.reason === "failed" ? undefined : reason);
-  }
-
-  #progress(value: unknown): void {
-    const json = JSON.stringify(value) ?? "null";
-    if (json.length > 64_000)
-      throw invalid("value", value, "for run.progress", "expected at most 64,000 characters");
-    if (this.#ending !== undefined) return;
-    this.work.text.set({ progress: JSON.parse(json) });
-    this.#job.save(PAUSE_MS, true);
-  }
-
-  #log(level: LogLine["level"], line: string): void {
-    const journal = this.#journal;
-    if (this.#ending !== undefined || journal.logLength > MOST_LOG_LENGTH) return;
-    journal.add({ type: "log", at: this.#now, level, text: line, step: this.#attempts.current?.call.number });
-    if (journal.logLength > MOST_LOG_LENGTH) journal.add({ type: "log", at: this.#now, ...LOG_IS_FULL });
-    this.#job.save(PAUSE_MS, true);
-  }
-
-  #describe(state: Status): Pick<Listing, "state" | "step" | "error"> {
-    const { halt, failedUndos, open, isPaused } = this.#journal;
-    if (state === "running" && isPaused && halt === undefined) return { state: "paused" };
-    if (state === "blocked")
-      return { state, step: this.#replay.blockedAt?.label, error: this.work.text.fields.reason };
-    if (state === "failed") {
-      const [undo] = failedUndos;
-      const error = undo?.outcome?.error ?? halt?.error;
-      return { state, step: undo?.label ?? halt?.step, error: error?.message || error?.name };
-    }
-    const call = state === "retrying" ? [...open].find(({ lastError }) => lastError) : undefined;
-    return { state, step: call?.label, error: call?.lastError?.replace(/^\w*Error: /, "") };
-  }
-
-  #write(content: unknown): void {
-    const text = storedForm(content, "run.write");
-    const attempt = this.#attempts.current;
-    if (text === "" || this.#ending !== undefined || attempt?.end !== undefined) return;
-    this.work.text.write(text, attempt && String(attempt.call.number));
-    this.#job.wrote();
   }
 
   // --- what the worker calls ---

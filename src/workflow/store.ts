@@ -8,14 +8,14 @@ import { byteLength } from "../define/body.ts";
 import type { PendingSave, Work } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Saved } from "../job/saved.ts";
-import type { Listing } from "../job/saved_run.ts";
 import type { Status } from "../job/status.ts";
 import { runOf } from "./journal/details.ts";
 import { relisted } from "./list/commits.ts";
+import type { Summary } from "./list/summary.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 
-type Describe = (state: Status) => Pick<Listing, "state" | "step" | "error">;
+type Describe = (state: Status) => Summary;
 
 const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delayed" } as const;
 

@@ -178,6 +178,14 @@ describe("imports", () => {
     expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
   });
 
+  test("of the workflows' engine are only where a queue is set up", () => {
+    // The worker also keeps the list and the journals tidy, which needs no engine.
+    const engine = /^src\/workflow\/(?!list\/|journal\/|sweep\.ts)/;
+    expect(
+      wrongImports(({ path }, to) => !(path.startsWith("src/worker/") && engine.test(to)), "src"),
+    ).toEqual(["src/worker/queue_setup.ts imports src/workflow/execution.ts"]);
+  });
+
   test("of tests are in tests only", () => {
     const wrong = ["src", "adapters", "conformance", "runtimes", "cli", "examples"].flatMap((one) =>
       wrongImports((_, to) => !to.startsWith("tests/"), one),

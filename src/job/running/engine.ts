@@ -4,8 +4,11 @@
  *
  * @module
  */
-import type { Save, Verdict } from "../../broker.ts";
+
+import type { Delivery, Save, Verdict } from "../../broker.ts";
+import type { Run, Step } from "../../define/run.ts";
 import type { UnsavedText } from "../streams/live.ts";
+import type { JobSpending } from "./job_budget.ts";
 import type { Outcome } from "./outcome.ts";
 
 export interface PendingSave {
@@ -62,4 +65,24 @@ export interface Engine {
    * @param doesNotFit the job's failure, if a drain's whole budget was too small for it.
    */
   complete(verdict: Verdict, outcome: Outcome, doesNotFit?: string): Ending;
+}
+
+/** The job that carries the run. */
+export interface RunJob
+  extends Pick<Run, "id" | "queue" | "key" | "tags" | "headers" | "enqueuedAt" | "group" | "log"> {
+  readonly delivery: Delivery;
+  /** When the broker was asked for the delivery, in Unix milliseconds. */
+  readonly claimedAt: number;
+  readonly pauseKey: Step["pauseKey"];
+  readonly spending: JobSpending | undefined;
+  /** Has the broker store the run's changes within this time. */
+  save(withinMs: number, isForOnlookers: boolean): void;
+  /** Brings the new end of the run's stream to its readers. */
+  wrote(): void;
+}
+
+/** An engine that takes the place of the handler. */
+export interface RunEngine extends Engine {
+  /** Resolves when the delivery is over. Like a handler, it rejects after a failure or an interruption. */
+  run(): Promise<undefined>;
 }

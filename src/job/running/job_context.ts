@@ -7,8 +7,10 @@ import type { Broker, BrokerQueue, RecordPage, RecordQuery, Signal } from "../..
 import type { PauseKeyOptions } from "../../define/job.ts";
 import type { ResolvedOptions } from "../../define/options.ts";
 import type { QueueDefinition } from "../../define/queue.ts";
+import type { Workflow } from "../../define/workflow.ts";
 import type { LogSink } from "../../log.ts";
 import type { Platform } from "../../platform.ts";
+import type { RunEngine, RunJob } from "./engine.ts";
 import type { JobBudget } from "./job_budget.ts";
 
 /** Shared by all jobs of a queue. */
@@ -19,6 +21,7 @@ export interface JobContext<Job = never> {
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
   readonly isWorkflow: boolean;
+  readonly Engine: new (job: RunJob, context: JobContext, workflow: Workflow) => RunEngine;
   readonly maxJobBytes?: number | undefined;
   readonly log: LogSink | undefined;
   /** Returns by when a job that starts now has to be done, in Unix milliseconds. */
