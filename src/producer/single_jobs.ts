@@ -148,41 +148,30 @@ export class SingleJobs {
     return found && journalOf(await this.#openQueue(queue), found).catch(refuseLost(id, "read"));
   }
 
-  cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(
-      queue,
-      "cancel",
-      (opened) => opened.cancel && cancelJob(this.#target(queue, opened), id).then(({ was }) => was),
-    );
+  async cancel(queue: QueueName, id: string): Promise<JobState | undefined> {
+    return (await this.#control(queue, "cancel", (target) => cancelJob(target, id))).was;
   }
 
-  runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
-    return this.#call(
-      queue,
-      "runNow",
-      (opened) => opened.runNow && runJobNow(this.#target(queue, opened), id).then(({ was }) => was),
-    );
+  async runNow(queue: QueueName, id: string): Promise<JobState | undefined> {
+    return (await this.#control(queue, "runNow", (target) => runJobNow(target, id))).was;
   }
 
   pause(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#call(queue, "pause", (opened) => opened.signal && pauseRun(this.#target(queue, opened), id));
+    return this.#control(queue, "pause", (target) => pauseRun(target, id));
   }
 
   resume(queue: QueueName, id: string): Promise<RunStatus> {
-    return this.#call(
-      queue,
-      "resume",
-      (opened) => opened.signal && resumeRun(this.#target(queue, opened), id),
-    );
+    return this.#control(queue, "resume", (target) => resumeRun(target, id));
   }
 
   async restart(queue: QueueName, id: string, given: RestartOptions): Promise<RunStatus> {
     const checked = validate(RESTART, given, `to restart run ${id}`);
-    return await this.#call(
-      queue,
-      "restart",
-      (opened) => opened.signal && restartRun(this.#target(queue, opened), id, checked),
-    );
+    return await this.#control(queue, "restart", (target) => restartRun(target, id, checked));
+  }
+
+  #control<T>(queue: QueueName, verb: string, act: (target: ControlTarget) => Promise<T>): Promise<T> {
+    const needed = verb === "cancel" || verb === "runNow" ? verb : "signal";
+    return this.#call(queue, verb, (opened) => opened[needed] && act(this.#target(queue, opened)));
   }
 
   async delete(queue: QueueName, id: string): Promise<boolean> {
@@ -211,9 +200,7 @@ export class SingleJobs {
   async signal(queue: QueueName, id: string, name: string, value: unknown): Promise<Signalled> {
     if (!supports(this.#broker, "signals")) throw notSupported(this.#broker, "signal");
     try {
-      return await this.#call(queue, "signal", (opened) =>
-        signalJob(this.#target(queue, opened), id, name, value),
-      );
+      return await this.#control(queue, "signal", (target) => signalJob(target, id, name, value));
     } catch (error) {
       throw error instanceof QueueAbsentError ? unknownReceiver(queue.name, id) : error;
     }
