@@ -29,7 +29,7 @@ export interface Work {
   readonly unsavedText: UnsavedText | undefined;
   /** Returns a save with all changes that the broker has not confirmed. */
   nextSave(canAppend: boolean): PendingSave;
-  confirm(save: PendingSave): void;
+  confirm(save: PendingSave, hasUnseenSignals?: boolean): void;
   /** Counts a delivery that used half a drain's budget or more in vain. Returns how many there were. */
   addLongRun(): number;
   /** Notes that the drain's time ended after the handler had run for this long, and the handler went on. */
@@ -38,6 +38,8 @@ export interface Work {
 
 export interface Ending {
   readonly verdict: Verdict;
+  /** Sent instead if the broker refuses the verdict, because the job has unseen signals. */
+  readonly otherwise?: Verdict | undefined;
   /** The outcome to report. */
   readonly outcome: Outcome;
   /** True if the verdict has all of the job's saved work, follow-ups and messages. */
