@@ -165,6 +165,14 @@ type OverviewProps = Pick<QueuePageProps, "board" | "queue" | "range">;
 function Overview({ board: { history }, queue, range }: OverviewProps) {
   const { queue: name, stats, rates, sizes, activity, oldestMs, waitedMs, jobMs, history: own } = queue;
   const time = { from: history?.from ?? 0, stepMs: history?.stepMs ?? 60_000, steps: range.minutes };
+  const ratio = (title: string, label: string, values: ReturnType<typeof quotient>) => (
+    <Chart
+      {...time}
+      title={title}
+      format={average}
+      series={[{ label, color: "--ready", kind: "area", values }]}
+    />
+  );
   return (
     <>
       {activity?.undrainedMs !== undefined && (
@@ -217,27 +225,8 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
               { label: "ran", color: "--held", kind: "line", values: own.runMs },
             ]}
           />
-          <Chart
-            {...time}
-            title="Jobs per claim"
-            format={average}
-            series={[
-              { label: "jobs", color: "--ready", kind: "area", values: quotient(own.claimed, own.claims) },
-            ]}
-          />
-          <Chart
-            {...time}
-            title="Requests per job"
-            format={average}
-            series={[
-              {
-                label: "requests",
-                color: "--ready",
-                kind: "area",
-                values: quotient(summed([own], "claims", "renewals"), own.done),
-              },
-            ]}
-          />
+          {ratio("Jobs per claim", "jobs", quotient(own.claimed, own.claims))}
+          {ratio("Requests per job", "requests", quotient(summed([own], "claims", "renewals"), own.done))}
           {stats !== null && (
             <>
               <Chart
