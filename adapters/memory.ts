@@ -48,6 +48,7 @@ export class MemoryBroker implements Broker {
     "append",
     "verdictAppend",
     "commit",
+    "unseenSignals",
     "groups",
     "history",
     "sharing",

@@ -38,6 +38,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "append",
   "verdictAppend",
   "commit",
+  "unseenSignals",
   "groups",
   "history",
   "publish",

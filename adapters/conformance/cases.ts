@@ -30,6 +30,7 @@ import { recordCases } from "./cases/records.ts";
 import { reusedIdCases } from "./cases/reused_ids.ts";
 import { settleCases } from "./cases/settle.ts";
 import { signalCases } from "./cases/signals.ts";
+import { unseenSignalCases } from "./cases/unseen_signals.ts";
 
 export const cases: readonly ConformanceCase[] = [
   ...claimCases,
@@ -56,6 +57,7 @@ export const cases: readonly ConformanceCase[] = [
   ...signalCases,
   ...childCases,
   ...commitCases,
+  ...unseenSignalCases,
   ...lifeCases,
   ...movingCases,
 ];

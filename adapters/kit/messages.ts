@@ -11,6 +11,7 @@ import {
   type JobState,
   MOST_SIGNALS_LENGTH,
   PARENT_HEADER,
+  type Settlement,
   type Signal,
   type SignalResult,
   TOO_LARGE,
@@ -69,6 +70,16 @@ export function fittedAnswer(signals: readonly Signal[], answer: Signal): Signal
 /** True if a signal that ends this wait arrived while the job was held. */
 export function isOverAlready({ names, seen }: Wait, signals: readonly Signal[]): boolean {
   return signals.slice(seen).some(([name]) => isAwaited(names, name));
+}
+
+/** Returns `Commit.seen`, unless this kind of verdict ignores it. */
+export function seenBy({ kind, seen }: Settlement["verdict"]): number | undefined {
+  return kind === "retry" || kind === "release" ? undefined : seen;
+}
+
+/** True if the verdict's result is `unseen` for a held job with these signals. */
+export function hasUnseen(verdict: Settlement["verdict"], signals: readonly Signal[] | undefined): boolean {
+  return signals !== undefined && signals.length > (seenBy(verdict) ?? Infinity);
 }
 
 /** True if a signal of this name ends a wait with these names. */

@@ -19,6 +19,7 @@ import type {
 } from "../../src/broker.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
+import { hasUnseen } from "../kit/messages.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
@@ -604,6 +605,8 @@ export class QueueStore {
     }
     const job = lease.jobs[slot];
     if (job === undefined) return slot < lease.jobs.length ? "done" : "lost";
+    const result = hasUnseen(verdict, job.signals) ? "unseen" : "done";
+    if (result === "unseen" && verdict.kind !== "save") return result;
     const { saved } = verdict;
     if (saved !== undefined) {
       if (verdict.isAppended) job.saved = (job.saved ?? "") + saved;
@@ -658,7 +661,7 @@ export class QueueStore {
       this.#queue(followUp.queue).#follow(followUp, at);
     if (verdict.kind === "ack" && verdict.member !== undefined) this.groups.count(job, verdict.member);
     if (verdict.messages !== undefined) this.signals.send(job.id, verdict.messages);
-    return "done";
+    return result;
   }
 
   #deliveries(lease: Lease<Job>): Delivery[] {

@@ -35,7 +35,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "groups",
   "signals",
 ]);
-const WITH_COMMIT: ReadonlySet<Capability> = new Set([...CAPABILITIES, "commit"]);
+const WITH_COMMIT: ReadonlySet<Capability> = new Set([...CAPABILITIES, "commit", "unseenSignals"]);
 
 export class BaseNatsBroker implements Broker {
   readonly name = "nats";

@@ -70,6 +70,8 @@ export class Connection {
   isBeforeVersion5: boolean | undefined;
   /** The same for version 6. */
   isBeforeVersion6: boolean | undefined;
+  /** The same for version 7. */
+  isBeforeVersion7: boolean | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;
@@ -179,6 +181,7 @@ export class Connection {
     this.isOutdated = installed === undefined;
     this.isBeforeVersion5 = (installed ?? 0) < 5;
     this.isBeforeVersion6 = (installed ?? 0) < 6;
+    this.isBeforeVersion7 = (installed ?? 0) < 7;
     if (version > VERSION)
       refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")

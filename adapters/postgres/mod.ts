@@ -84,6 +84,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "history",
   "signals",
   "commit",
+  "unseenSignals",
 ]);
 
 /**
@@ -138,9 +139,14 @@ export class PostgresBroker implements Broker {
   }
 
   get capabilities(): ReadonlySet<Capability> {
-    const { isOutdated, isBeforeVersion5, isBeforeVersion6 } = this.#connection;
-    if (!isBeforeVersion6) return this.#capabilities;
-    const lacking = ["commit", isBeforeVersion5 && "signals", isOutdated && "groups"];
+    const { isOutdated, isBeforeVersion5, isBeforeVersion6, isBeforeVersion7 } = this.#connection;
+    if (!isBeforeVersion7) return this.#capabilities;
+    const lacking = [
+      "unseenSignals",
+      isBeforeVersion6 && "commit",
+      isBeforeVersion5 && "signals",
+      isOutdated && "groups",
+    ];
     return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
   }
 

@@ -41,7 +41,7 @@ import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
-import { type Acks, addAck, appendsOf, storable, verdictOf } from "./verdicts.ts";
+import { type Acks, addAck, appendsOf, seenOf, storable, verdictOf } from "./verdicts.ts";
 
 /** The largest body. SQLite has the same limit. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024;
@@ -86,6 +86,8 @@ interface Exchanged {
   readonly lost: readonly (readonly number[])[] | null;
   /** For each other settlement, false if it was lost. */
   readonly settled: readonly boolean[] | null;
+  /** The indices of those whose jobs have unseen signals. */
+  readonly unseen?: readonly number[] | null;
   readonly renewed: readonly RenewResult[] | null;
   readonly nextMs: number | null;
   readonly history: readonly string[] | null;
@@ -356,7 +358,10 @@ export class PostgresQueue implements BrokerQueue {
       const { token } = settlement.delivery;
       if (!named.has(token) && addAck(acks, settlement, position)) continue;
       named.add(token);
-      others.push({ position, verdict: verdictOf(this.#forSchema(settlement), bodies) });
+      // A verdict's appended text is refused together with that verdict, which comes next.
+      const isPart = settlement.verdict.kind === "save" && !request.settle.includes(settlement);
+      const seen = seenOf(settle[position + Number(isPart)] as Settlement);
+      others.push({ position, verdict: { ...verdictOf(this.#forSchema(settlement), bodies), ...seen } });
     }
     const args = {
       acks: acks.length === 0 ? undefined : acks.map(({ leaseId, places }) => [leaseId, `{${places}}`]),
@@ -383,7 +388,10 @@ export class PostgresQueue implements BrokerQueue {
           if (acked === String(place)) results[positions[i] as number] = "lost";
       }
     }
-    for (const [n, { position }] of others.entries()) if (!settled?.[n]) results[position] = "lost";
+    for (const [n, { position }] of others.entries()) {
+      if (!settled?.[n]) results[position] = "lost";
+      else if (reply.unseen?.includes(n)) results[position] = "unseen";
+    }
     const done = {
       settled: joinResults(request.settle, results),
       renewed: renewed ?? [],

@@ -4,6 +4,7 @@
  * @module
  */
 import type { Commit, ExchangeRequest, FollowUp, Settlement } from "../../src/broker.ts";
+import { seenBy } from "../kit/messages.ts";
 import { REMEMBER_GROUP_MS } from "../kit/remembered.ts";
 import { groupRow } from "./groups.ts";
 import { type Bodies, wholeMs } from "./jobs.ts";
@@ -24,7 +25,7 @@ function commits({ writes, enqueue, messages }: Commit<FollowUp>): boolean {
 export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
   if (verdict.kind !== "ack" || verdict.keep !== undefined || commits(verdict)) return false;
   if (verdict.member !== undefined && verdict.member !== "done") return false;
-  if (verdict.keepIdMs !== undefined) return false;
+  if ((verdict.keepIdMs ?? verdict.seen) !== undefined) return false;
   const { leaseId, token } = delivery;
   let group = acks.at(-1);
   if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
@@ -44,8 +45,19 @@ export function appendsOf({ settle, renew, claim, remember, history }: ExchangeR
     return undefined;
   return {
     leases: [...new Set(settle.map(({ delivery }) => delivery.leaseId))],
-    parts: settle.map(({ delivery, verdict }) => [delivery.token, verdict.saved, delivery.leaseId]),
+    parts: settle.map(({ delivery, verdict }) => [
+      delivery.token,
+      verdict.saved,
+      delivery.leaseId,
+      verdict.seen,
+    ]),
   };
+}
+
+/** Returns the fields that make the database check for unseen signals. */
+export function seenOf({ verdict }: Settlement): object | undefined {
+  const seen = seenBy(verdict);
+  return seen === undefined ? undefined : { seen, ends: verdict.kind !== "save" || undefined };
 }
 
 /** Returns a settlement as the database's function `settle` reads it. */

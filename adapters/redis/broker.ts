@@ -23,6 +23,7 @@ export abstract class BaseRedisBroker implements Broker {
     "append",
     "verdictAppend",
     "commit",
+    "unseenSignals",
     "groups",
     "history",
     "sharing",

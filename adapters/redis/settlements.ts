@@ -12,6 +12,7 @@ import {
   type SettleResult,
 } from "../../src/broker.ts";
 import { readMembership } from "../../src/job/groups/headers.ts";
+import { seenBy } from "../kit/messages.ts";
 import { groupText, jobArgs } from "./enqueue_parts.ts";
 import { textAndDelay } from "./queue_records.ts";
 import { waitTexts } from "./waits.ts";
@@ -112,7 +113,7 @@ function acksWholeLease(members: readonly Settlement[]): boolean {
 }
 
 function isPlainAck({ verdict, delivery }: Settlement): boolean {
-  if (verdict.kind !== "ack") return false;
+  if (verdict.kind !== "ack" || verdict.seen !== undefined) return false;
   const { keep, keepIdMs, enqueue, member, messages, writes } = verdict;
   return (keep ?? keepIdMs ?? enqueue ?? member ?? messages ?? writes ?? delivery.signals) === undefined;
 }
@@ -127,7 +128,8 @@ function verdictArgs(settlement: Settlement): string[] {
   const textMark = verdict.isAppended ? "&+" : "+";
   const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? textMark : ""}`;
   const keepId = "keepIdMs" in verdict && verdict.keepIdMs ? `#${wholeMs(verdict.keepIdMs)}` : "";
-  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${isTied(verdict) ? "!" : ""}${marks}`;
+  const seen = seenBy(verdict) === undefined ? "" : `@${verdict.seen}`;
+  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${seen}${isTied(verdict) ? "!" : ""}${marks}`;
   return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
 }
 
@@ -213,7 +215,7 @@ function readResults(
       // For a lease that was acked as a whole, the letters are in the order of its slots.
       const slot = acksLease ? slotOf(settlements[position] as Settlement) - 1 : nth;
       const letter = isSame ? letters : letters[slot];
-      results[position] = letter === "D" || letter === "d" ? "done" : "lost";
+      results[position] = letter === "D" || letter === "d" ? "done" : letter === "u" ? "unseen" : "lost";
     }
   }
   return results;

@@ -6,6 +6,7 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   "append",
   "verdictAppend",
   "commit",
+  "unseenSignals",
   "groups",
   "history",
   "sharing",

@@ -1,4 +1,5 @@
 import type { FollowUp, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
+import { hasUnseen } from "../kit/messages.ts";
 import { append, takeAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
@@ -45,14 +46,14 @@ export function settleAll(
   const news: number[] = [];
   let done: KeptDone | undefined;
 
-  const commit = ({ delivery, verdict }: Settlement): "done" => {
+  const commit = ({ delivery, verdict }: Settlement, result: SettleResult): SettleResult => {
     if (verdict.writes !== undefined) putRecords(tables, verdict.writes, now);
     for (const followUp of verdict.enqueue ?? []) {
       const added = addFollowUp(tables, followUp, now);
       if (added !== undefined) news.push(added);
     }
     if (verdict.messages !== undefined) sendMessages(tables, delivery.id, verdict.messages);
-    return "done";
+    return result;
   };
   const settle = (settlement: Settlement): SettleResult => {
     const { delivery, verdict } = settlement;
@@ -70,10 +71,14 @@ export function settleAll(
     }
     // The lease is held but the delivery is not, so it was settled before, or cancelled.
     if (lease.held === undefined || !lease.held.has(seq)) return "done";
+    const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
+    const row = mayHaveMailbox && verdict.seen !== undefined ? sql.mailboxOf.get(seq) : undefined;
+    const result = hasUnseen(verdict, row && sql.mailboxes.signalsOf(row)) ? "unseen" : "done";
+    if (result === "unseen" && verdict.kind !== "save") return result;
     if (verdict.kind === "save" && verdict.isAppended) {
       append(sql, seq, verdict.saved);
       lease.mayHaveAppends = true;
-      return commit(settlement);
+      return commit(settlement, result);
     }
     const saved = verdict.isAppended ? undefined : verdict.saved;
     const isKept = verdict.kind !== "ack" || verdict.keep !== undefined;
@@ -88,7 +93,7 @@ export function settleAll(
     if (added !== "" && !isRetry) sql.saveAppended.run(added, seq);
     if (verdict.kind === "save") {
       sql.saveNewer.run(verdict.saved, seq);
-      return commit(settlement);
+      return commit(settlement, result);
     }
     if (saved !== undefined && verdict.kind !== "ack" && !isRetry) sql.save.run(saved, seq);
     lease.held.delete(seq);
@@ -98,7 +103,6 @@ export function settleAll(
     if (verdict.kind === "dead") sql.groups.count(sql.look.get(seq), "dead");
     if (verdict.kind === "ack" && verdict.member !== undefined)
       sql.groups.count(sql.look.get(seq), verdict.member);
-    const mayHaveMailbox = lease.isSignalled || hadMailbox(delivery);
     switch (verdict.kind) {
       case "ack": {
         const { keep } = verdict;
@@ -120,7 +124,7 @@ export function settleAll(
         if (move(tables, seq, verdict, [saved ?? null, added || null], mayHaveMailbox, now)) news.push(queue);
         if (delivery.key !== undefined) callNext(tables, delivery.key, now);
     }
-    return commit(settlement);
+    return commit(settlement, result);
   };
   const results = settlements.map((settlement) => {
     try {

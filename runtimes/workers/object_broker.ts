@@ -148,8 +148,12 @@ function objectQueue(
   };
   // During a deploy the object may run an earlier release, whose verdicts can neither append nor commit.
   const exchange = async ({ settle, claim, ...others }: ExchangeRequest): Promise<ExchangeReply> => {
-    const sent = { ...others, settle: splitAppends(settle).map(slim), claim: claim && sendable(claim) };
-    const reply = (await call(settle.some(needsCommit) ? "commit" : "exchange", [sent])) as ExchangeReply;
+    // A verdict that may be refused must keep its text.
+    const hasSeen = settle.some(({ verdict }) => verdict.seen !== undefined);
+    const verb = hasSeen ? "unseenSignals" : settle.some(needsCommit) ? "commit" : "exchange";
+    const parts = hasSeen ? settle : splitAppends(settle);
+    const sent = { ...others, settle: parts.map(slim), claim: claim && sendable(claim) };
+    const reply = (await call(verb, [sent])) as ExchangeReply;
     return { ...reply, settled: joinResults(settle, reply.settled) };
   };
   let canPublish = true;
@@ -179,7 +183,7 @@ function objectQueue(
 
 /** True if an object without the capability `commit` would ignore a part of the verdict. */
 function needsCommit({ verdict }: Settlement): boolean {
-  if (verdict.writes) return true;
+  if (verdict.writes || verdict.seen !== undefined) return true;
   switch (verdict.kind) {
     case "ack":
       return Boolean(verdict.keepIdMs);

@@ -24,8 +24,8 @@ export type ObjectVerb = QueueMethod;
 export interface ObjectCall {
   readonly queue: string;
   readonly settings: QueueSettings;
-  /** `commit` is an exchange that needs that capability. An object of an earlier release refuses the verb. */
-  readonly verb: ObjectVerb | "commit" | "deleteScratch";
+  /** `commit` and `unseenSignals` are exchanges that need that capability. An object without it refuses them. */
+  readonly verb: ObjectVerb | "commit" | "unseenSignals" | "deleteScratch";
   readonly args: readonly unknown[];
 }
 

@@ -87,7 +87,7 @@ export class ObjectQueues {
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */
   async answer(call: ObjectCall): Promise<ObjectAnswer> {
-    const verb = call.verb === "commit" ? "exchange" : call.verb;
+    const verb = call.verb === "commit" || call.verb === "unseenSignals" ? "exchange" : call.verb;
     try {
       if (verb === "deleteScratch" || !VERBS.has(verb))
         throw new RangeError(

@@ -39,6 +39,7 @@ import type { RecordMethods } from "./records.ts";
  * - `signals`: jobs can wait for signals and for other jobs. See `port/signals.ts`.
  * - `commit`: any verdict or save can write records, add jobs and send messages. See `port/commit.ts`. An
  *   adapter with it also has records, `save`, `keepDone`, `otherQueues` and `signals`.
+ * - `unseenSignals`: a job cannot end over a signal that its worker has not seen. See `Commit.seen`.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
  * - `rate`: like `limits`, but without `running`. An adapter with `limits` need not list it.
@@ -69,6 +70,7 @@ export type Capability =
   | "groups"
   | "signals"
   | "commit"
+  | "unseenSignals"
   | "unique"
   | "limits"
   | "rate"

@@ -33,4 +33,12 @@ export interface Commit<FollowUp> {
   readonly enqueue?: readonly FollowUp[] | undefined;
   /** Wake, answer or cancel other jobs. An ack, a retry and a dead letter need only `signals` for them. */
   readonly messages?: readonly JobMessage[] | undefined;
+  /**
+   * How many of the job's signals the worker knows. If the held job has more, the result is `unseen`. A save
+   * then takes effect all the same. An ack or a dead letter has no more effect than a lost one, and the job
+   * stays under its lease. A retry and a release ignore this field. Needs `unseenSignals`.
+   *
+   * The check and the verdict are one step, so `signal` never returns `delivered` in between.
+   */
+  readonly seen?: number | undefined;
 }

@@ -46,6 +46,10 @@ const COMPUTES_MS = 20;
 /** For how long a worker without schedules sends one back, in milliseconds. */
 const UNKNOWN_SCHEDULE_MS = 10_000;
 
+/** The default verdict and the outcome of a job that could not end, because it has unseen signals. */
+const AGAIN: Verdict = { kind: "retry", delayMs: 0, isFree: true };
+const GOES_ON: Outcome = { kind: "waiting", mayBeBusy: false, isFinal: true };
+
 type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 export interface HandlerRunnerDeps {
@@ -238,7 +242,7 @@ export class HandlerRunner {
       }
       const ending = job.complete(this.#verdictOf(held, outcome, now), outcome, cutoff?.doesNotFit);
       const whole = withWork(this.#deps, ending, job, state.options.keepDone ?? job.keepDone);
-      this.#finishJob(held, whole, now, ranMs, ending.outcome);
+      this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
     }
     if (this.#deps.context.isWorkflow && state.runs.size > 0) this.changedSoon();
     else this.#deps.changed(now);
@@ -290,14 +294,31 @@ export class HandlerRunner {
     this.#deps.events.emit({ type: "blocked", queue, jobId, blockedMs, leaseMs });
   }
 
-  /** Adds the job's verdict to those that the next request sends, and reports it. */
-  #finishJob(job: HeldJob, verdict: Verdict, now: number, ranMs: number, outcome?: Outcome): void {
+  /** Adds the job's verdict to those that the next request sends. Reports it once it cannot be refused. */
+  #finishJob(
+    job: HeldJob,
+    verdict: Verdict,
+    now: number,
+    ranMs: number,
+    outcome?: Outcome,
+    otherwise: Verdict = AGAIN,
+  ): void {
     const { delivery } = job;
     const { state, context } = this.#deps;
     // A run's verdict stores its last step, so it does not wait for another request.
     // Nor does that of a child whose parent waits, unless more jobs are in hand.
     const isUrgent = context.isWorkflow || (state.waiting.length === 0 && PARENT_HEADER in delivery.headers);
     state.addVerdict(job, verdict, isUrgent ? now - state.options.settleWithinMs : now);
+    if (!mayBeRefused(verdict)) return this.#report(job, verdict, ranMs, outcome);
+    const conclude = (isRefused: boolean): void => {
+      job.pendingEnd = undefined;
+      if (isRefused) this.#finishJob(job, otherwise, now, ranMs, GOES_ON);
+      else this.#report(job, verdict, ranMs, outcome);
+    };
+    job.pendingEnd = { ranMs, conclude };
+  }
+
+  #report({ delivery }: HeldJob, verdict: Verdict, ranMs: number, outcome: Outcome | undefined): void {
     const event: Writable<Extract<QueueEvent, { type: "finished" }>> = {
       type: "finished",
       queue: this.#deps.state.name,
@@ -357,6 +378,10 @@ export class HandlerRunner {
     for (const run of this.#deps.state.runs.all())
       this.#endRun(run, { kind: "ignored", delayMs: undefined, timeout: undefined }, now);
   }
+}
+
+function mayBeRefused({ kind, seen }: Verdict): boolean {
+  return seen !== undefined && (kind === "ack" || kind === "dead");
 }
 
 function hasCalls(job: ActiveJob): boolean {

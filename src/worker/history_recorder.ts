@@ -131,6 +131,10 @@ export class HistoryRecorder {
     const counters = this.#expectedCounters();
     const { acked: done, received: claimed, started: jobs } = counters;
     const all = { ...counters, ...events.times, done, claimed, jobs };
+    for (const { job } of state.requests.flatMap(({ verdicts }) => verdicts)) {
+      all.runs += job.pendingEnd ? 1 : 0;
+      all.runMs += job.pendingEnd?.ranMs ?? 0;
+    }
     const added = COUNTS.map((name) => {
       // An expected verdict may have been lost. It is not taken back, because counters must never fall.
       const count = Math.max(0, Math.round(all[name]) - this.#noted[name]);

@@ -211,8 +211,8 @@ export class QueueConsumer {
     const { verdicts, saves, renew, claim, sentAt } = request;
     const now = this.#deps.platform.now();
     for (const [index, { job, save }] of saves.entries()) {
-      if (reply.settled[index] === "done") {
-        job.stored.confirm(save);
+      if (reply.settled[index] !== "lost") {
+        job.stored.confirm(save, reply.settled[index] === "unseen");
         this.#pollTargets(save.verdict);
       } else if (job.canSave) this.#saveWasLost(job);
     }
@@ -241,7 +241,10 @@ export class QueueConsumer {
 
   #settled({ job, verdict }: OutgoingVerdict, result: SettleResult, now: number): void {
     const { state } = this;
+    if (result === "unseen" && !job.lease.isLost) return job.pendingEnd?.conclude(true);
+    if (result === "unseen") job.pendingEnd = undefined;
     if (result !== "done") return this.#loseJob(job);
+    job.pendingEnd?.conclude(false);
     const { id: jobId, leaseId } = job.delivery;
     state.forgetJob(job);
     if (job.isCancelled) return;
@@ -259,6 +262,9 @@ export class QueueConsumer {
       state.worker.pollAgain(readMembership(membership).target);
     // This job now blocks its paused key. A claim finds out if the key was resumed meanwhile.
     if (verdict.kind === "retry" && verdict.keepsTurn) state.pollNow();
+    // Without `exchange`, the claim beside this verdict may have come too early for the job.
+    if (verdict.kind === "retry" && verdict.isFree && verdict.delayMs === 0 && !state.can.exchanges)
+      state.pollNow();
     if (verdict.kind === "retry")
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }
@@ -477,6 +483,7 @@ export class QueueConsumer {
 
   #loseJob(job: HeldJob): void {
     const { state } = this;
+    job.pendingEnd?.conclude(false);
     if (!state.forgetJob(job) || job.isCancelled || isSchedule(job.delivery)) return;
     const { id: jobId, leaseId } = job.delivery;
     this.#deps.events.emit({ type: "lost", queue: state.name, jobId, leaseId, started: job.isStarted });

@@ -52,6 +52,14 @@ export interface HeldJob {
   isCancelled: boolean;
   /** True once it is settled or lost. */
   isOver: boolean;
+  /** Set while the broker may refuse its verdict for unseen signals. */
+  pendingEnd?: PendingEnd | undefined;
+}
+
+export interface PendingEnd {
+  readonly ranMs: number;
+  /** Reports the verdict, or has its replacement sent. */
+  conclude(isRefused: boolean): void;
 }
 
 /** True for a job that lost its worker before and has few attempts left. See last_chances.ts. */

@@ -22,6 +22,7 @@ const COMMITS = [
     "a4a20fb4",
     "778cd2f7",
     "2f20e1ae",
+    "87c04888",
     ...releasesOf("postgres").map(([commit]) => commit),
   ]),
 ].filter((commit) => !hasTodaysVersion(commit));
@@ -67,7 +68,7 @@ afterAll(async () => {
   await server.stop();
 });
 
-describe.each(sized(["2f20e1ae"], COMMITS))("the schema of %s", (commit) => {
+describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (commit) => {
   let OldBroker: typeof PostgresBroker;
   const openOld = () => opened(new OldBroker({ client: sql }));
 
@@ -232,16 +233,19 @@ describe.each(sized(["2f20e1ae"], COMMITS))("the schema of %s", (commit) => {
   });
 
   test("has no commit until it is upgraded, and then commits beside an old worker", async () => {
+    const hasCommit = (await version()) >= 6;
     const broker = new PostgresBroker({ client: sql });
     await sql.begin(async (tx) => {
       const within = broker.within(tx);
       const queue = await opened(within);
-      expect(within.capabilities.has("commit")).toBe(false);
-      await expect(queue.forget!("old")).rejects.toThrow("the Postgres schema is too old");
+      expect(within.capabilities.has("commit")).toBe(hasCommit);
+      expect(within.capabilities.has("unseenSignals")).toBe(false);
+      if (!hasCommit) await expect(queue.forget!("old")).rejects.toThrow("the Postgres schema is too old");
     });
     const old = await openOld();
     const queue = await opened(broker);
     expect(broker.capabilities.has("commit")).toBe(true);
+    expect(broker.capabilities.has("unseenSignals")).toBe(true);
     const writes = [{ name: "x", version: "1", value: "new" }];
     const enqueue = [{ queue: "jobs", job: job("next"), dedupeWindowMs: 0 }];
     await settle(queue, await take(queue), { kind: "dead", error: "failed", writes, enqueue });

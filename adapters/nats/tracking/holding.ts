@@ -12,7 +12,7 @@ import {
 } from "../../../src/broker.ts";
 import { readSaved, type Saved } from "../../../src/job/saved.ts";
 import { messagesOf } from "../../kit/groups.ts";
-import { isOverAlready } from "../../kit/messages.ts";
+import { hasUnseen, isOverAlready } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { destinationOf } from "../destination.ts";
 import { hasOwnId, type Identity, identifyDelivered, locationOf } from "../identity.ts";
@@ -143,6 +143,8 @@ export class Holding {
       const isFirst = hold.entry === undefined && !isTracked(stored);
       const record = isFirst ? takenOver(stored, hold, message) : stored;
       if (record?.holder !== holder || record.state !== "held") return undefined;
+      // A first write still has to take the record over.
+      if (verdict.kind !== "save" && hasUnseen(verdict, record.signals)) return isFirst ? record : undefined;
       isNew = true;
       if (verdict.kind !== "save") return this.#decided(api, record, held, { ...verdict, writes });
       if (verdict.saved === record.saved) return record;
@@ -155,10 +157,12 @@ export class Holding {
     if (entry === undefined) return { result: "lost", mustAck: false };
     const isOurs = entry.value.holder === holder;
     if (isOurs) this.#saw(message, hold, entry);
+    const isUnseen = isOurs && entry.value.state === "held" && hasUnseen(verdict, entry.value.signals);
     if (verdict.kind === "save" && (isOurs || hold.hasCommitted)) {
       if (isNew && entry.value.outbox !== undefined) await this.#records.finish(api, entry);
-      return { result: "done", mustAck: false };
+      return { result: isUnseen ? "unseen" : "done", mustAck: false };
     }
+    if (isUnseen) return { result: "unseen", mustAck: false };
     hold.hasCommitted ||= isOurs;
     const isStale = withMessage(entry.value, identity) === undefined;
     if (isStale) await this.#records.finish(api, entry, { body: message.body, isNew });
@@ -258,7 +262,10 @@ function acked(record: JobRecord, delivery: Delivery, verdict: Verdict & { kind:
 }
 
 function needsRecord(verdict: Verdict | Save): boolean {
-  if (verdict.kind === "save" || (verdict.enqueue ?? verdict.messages ?? verdict.writes) !== undefined)
+  if (
+    verdict.kind === "save" ||
+    (verdict.enqueue ?? verdict.messages ?? verdict.writes ?? verdict.seen) !== undefined
+  )
     return true;
   if (verdict.kind === "ack") return (verdict.keep ?? verdict.member ?? verdict.keepIdMs) !== undefined;
   if (verdict.kind === "dead" && verdict.keepIdMs !== undefined) return true;

@@ -56,6 +56,9 @@ begin
   ) l;
   reply := 'false';
   if cardinality(_ids) is distinct from jsonb_array_length(_args->'leases') then return; end if;
+  if exists (select from jsonb_array_elements(_args->'parts') p where p->>3 is not null
+    and (select jsonb_array_length(signals::jsonb) from eddy.jobs where place = (p->>0)::bigint) > (p->>3)::int)
+  then return; end if;
   ${COMMIT_DURABLY}
   insert into eddy.appends (place, n, part)
   select (p->>0)::bigint, nextval('eddy.places'), p->>1 from jsonb_array_elements(_args->'parts') p

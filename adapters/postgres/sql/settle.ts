@@ -78,6 +78,19 @@ begin
   if _job.key is not null then perform eddy.call_next(_queue, _job.key, _now); end if;
 end $$;
 
+-- True if a verdict's job is held, and has more signals than it has seen. Those on their way count too.
+create or replace function eddy.has_unseen(_queue eddy.queues, _verdict jsonb) returns boolean
+language plpgsql as $$
+declare _lease bigint;
+begin
+  -- eddy.signal takes this lock too. One statement reads both tables, because a delivery does not take it.
+  select n into _lease from eddy.leases where queue = _queue.n and id = _verdict->>'lease' for update;
+  return (select lease = _lease and state = 'held'
+    and (jsonb_array_length(signals::jsonb) > (_verdict->>'seen')::int or exists (select from eddy.messages m
+      where m.queue = _queue.name and m.id = j.id and value is not null and eddy.is_for(m, j)))
+    from eddy.jobs j where place = (_verdict->>'place')::bigint);
+end $$;
+
 -- Applies any other verdict or a save, but not their writes. Returns false if the lease has ended, and null if
 -- the job was settled or cancelled before.
 create or replace function eddy.settle(_queue eddy.queues, _verdict jsonb, _bodies bytea, _now bigint)
@@ -250,6 +263,7 @@ declare
   _is_behind boolean;
   _are_plain boolean;
   _together text[] := '{}';
+  _unseen bigint[];
 begin
   if _verdicts is not null then
     select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'),
@@ -275,7 +289,11 @@ begin
     from jsonb_array_elements(_request->'acks') a;
   end if;
   if _verdicts is not null then
-    if _are_plain and (_most is not null or jsonb_array_length(_verdicts) > 1) then
+    if _verdicts @? '$[*].seen' then
+      select array_agg(n - 1) into _unseen from jsonb_array_elements(_verdicts) with ordinality a (v, n)
+      where case when v ? 'seen' then eddy.has_unseen(_queue, v) end;
+    end if;
+    if _are_plain and _unseen is null and (_most is not null or jsonb_array_length(_verdicts) > 1) then
       _together := array(select id from (
         select v->>'lease' as id, jsonb_agg(v order by n) as verdicts
         from jsonb_array_elements(_verdicts) with ordinality a (v, n) group by 1 order by min(n) offset 0
@@ -287,8 +305,9 @@ begin
       select json_agg(is_applied is not false), jsonb_agg(writes) filter (where is_applied and writes is not null)
       into _settled, _writes from (
         select v->'writes',
-          case when v->>'lease' = any (_together) then true else eddy.settle(_queue, v, _sent, _now) end
-        from jsonb_array_elements(_verdicts) v offset 0
+          case when v->>'lease' = any (_together) then true when v ? 'ends' and n - 1 = any (_unseen) then null
+            else eddy.settle(_queue, v, _sent, _now) end
+        from jsonb_array_elements(_verdicts) with ordinality a (v, n) offset 0
       ) s (writes, is_applied);
     end if;
     if not _only_saves then
@@ -347,7 +366,7 @@ begin
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
     'records', case when _queue.has_records then eddy.record_summary(_queue, _now) end,
-    'random', random(),
+    'unseen', _unseen, 'random', random(),
     'history', case when _request->'history' is not null
       then eddy.write_history(_queue.n, _request->'history') end);
 end $$;

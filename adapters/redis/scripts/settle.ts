@@ -24,13 +24,14 @@ import { lua } from "./lua.ts";
  * - `?`: a wait. Its names and children as in `waits.ts`, how many signals the delivery had, and the names to
  *   forget. The children are `=` if they stay.
  * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
+ * - `@` and a number, without an argument: `Commit.seen`.
  * - `>`, without an argument: the job of a retry keeps its key's turn.
  * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
  *   `SIZE|ID` of its group or `''`, and the two that `add` takes.
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
  *
- * The result has a letter for each verdict, `d` done or `l` lost, or one capital letter for all.
+ * The result has a letter for each verdict, `d` done, `l` lost or `u` unseen, or one capital letter for all.
  */
 export const SETTLE = lua`
 local function read_verdict()
@@ -43,6 +44,7 @@ local function read_verdict()
     verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg()), forgets = arg()}
   end
   verdict.id_ms = string.match(text, '#(%d+)')
+  verdict.seen = string.match(text, '@(%d+)')
   verdict.keeps_turn = contains(text, '>')
   verdict.is_tied = contains(text, '!')
   for i = 1, tonumber(string.match(text, '%*(%d+)') or 0) do
@@ -188,7 +190,10 @@ local function settle_each(id, open, verdicts)
     local is_save = verdict.kind == 's' or verdict.kind == 'p'
     -- A save whose follow-ups can never be added makes a dead letter. It is lost, so that the handler stops.
     local is_fatal = is_save and record ~= SETTLED and why_unreachable(verdict.follow_ups)
-    letters = letters .. (record and not is_fatal and 'd' or 'l')
+    local has_unseen = verdict.seen and record and contains(record, '\r') and
+      #signal_names(split_waits(record).signals) > tonumber(verdict.seen)
+    letters = letters .. (record and not is_fatal and (has_unseen and 'u' or 'd') or 'l')
+    if has_unseen and not is_save then record = nil end
     if state.watched and record then report(record, contains('akd', verdict.kind)) end
     if record == SETTLED then
       has_stopped = not is_save and stopped(id, slot) or has_stopped
