@@ -49,6 +49,7 @@ export class MemoryBroker implements Broker {
     "verdictAppend",
     "commit",
     "unseenSignals",
+    "replacesDone",
     "groups",
     "history",
     "sharing",

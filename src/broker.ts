@@ -162,6 +162,12 @@ export interface NewJob {
    */
   readonly unique?: "untilStarted" | "latest" | undefined;
   /**
+   * True to take the id from a job that is done, whatever its window or `keepIdMs`. The new job is a duplicate
+   * only if one with its id is ready, delayed, held or a dead letter. An engine may overlook an unfinished job
+   * without `dedupe`. Only for `enqueue`, with `dedupe` and without `unique`. Needs `replacesDone`.
+   */
+  readonly replacesDone?: true | undefined;
+  /**
    * Jobs with the same key take turns with all others: at most one of them is ready at a time. When it is
    * claimed, the next one joins the end of the ready jobs. The others count as ready in `sizes`, `peek`,
    * `clear` and the like. An id (see {@linkcode isJobId}).
@@ -494,7 +500,7 @@ export interface PeekedJob {
  * `diedAt` is a dead letter.
  */
 export interface MovedJob
-  extends Omit<NewJob, "delayMs" | "records">,
+  extends Omit<NewJob, "delayMs" | "records" | "replacesDone">,
     Pick<PeekedJob, "attempts" | "enqueuedAt" | "dueAt" | "error" | "diedAt" | "signals"> {
   /** The job's last wait, as far as that still applies. Left out if both lists would be empty. */
   readonly wait?: Omit<Wait, "seen"> | undefined;

@@ -27,6 +27,7 @@ import { limitCases } from "./cases/limits.ts";
 import { movingCases } from "./cases/moving.ts";
 import { orderCases } from "./cases/order.ts";
 import { recordCases } from "./cases/records.ts";
+import { replacesDoneCases } from "./cases/replaces_done.ts";
 import { reusedIdCases } from "./cases/reused_ids.ts";
 import { settleCases } from "./cases/settle.ts";
 import { signalCases } from "./cases/signals.ts";
@@ -58,6 +59,7 @@ export const cases: readonly ConformanceCase[] = [
   ...childCases,
   ...commitCases,
   ...unseenSignalCases,
+  ...replacesDoneCases,
   ...lifeCases,
   ...movingCases,
 ];

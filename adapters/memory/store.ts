@@ -375,7 +375,9 @@ export class QueueStore {
   /** Returns false if the id is taken. */
   #addUnlessTaken(job: NewJob, at: Instant, windowMs: number): boolean {
     if (job.unique === "latest" && !this.#ids.isHeldUntilEnd(job.id)) this.#replace(job.id, at.now);
-    const isNew = !(job.dedupe && this.#ids.isTaken(job.id, at.now));
+    const isNew = job.replacesDone
+      ? this.#index.get(job.id).length === 0
+      : !(job.dedupe && this.#ids.isTaken(job.id, at.now));
     if (isNew && job.dedupe) this.#forgetDone(job.id);
     if (isNew) this.#add(job, at, windowMs);
     this.groups.apply(messagesOfNew(job, isNew));

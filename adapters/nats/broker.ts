@@ -35,7 +35,12 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "groups",
   "signals",
 ]);
-const WITH_COMMIT: ReadonlySet<Capability> = new Set([...CAPABILITIES, "commit", "unseenSignals"]);
+const WITH_COMMIT: ReadonlySet<Capability> = new Set([
+  ...CAPABILITIES,
+  "commit",
+  "unseenSignals",
+  "replacesDone",
+]);
 
 export class BaseNatsBroker implements Broker {
   readonly name = "nats";

@@ -56,6 +56,7 @@ export class Bodies {
         key,
         saved,
         records: job.records,
+        replacesDone: job.replacesDone,
         is_text: typeof body === "string",
         start,
         size: part.length,

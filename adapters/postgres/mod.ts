@@ -85,6 +85,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "signals",
   "commit",
   "unseenSignals",
+  "replacesDone",
 ]);
 
 /**
@@ -143,6 +144,7 @@ export class PostgresBroker implements Broker {
     if (!isBeforeVersion7) return this.#capabilities;
     const lacking = [
       "unseenSignals",
+      "replacesDone",
       isBeforeVersion6 && "commit",
       isBeforeVersion5 && "signals",
       isOutdated && "groups",

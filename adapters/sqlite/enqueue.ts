@@ -4,6 +4,7 @@ import { levelOf } from "../kit/levels.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../kit/remembered.ts";
 import { dueTime } from "./clock.ts";
 import { forgetDone } from "./done.ts";
+import { ALL_STATES, jobsWithId } from "./find.ts";
 import { isTaken, UNTIL_STARTED } from "./ids.ts";
 import { placeOfNew } from "./keys.ts";
 import { storedBody, storedHeaders } from "./rows.ts";
@@ -72,10 +73,13 @@ function addJob(tables: Tables, job: NewJob, now: number, windowMs: number): boo
   const { sql, queue } = tables;
   const { id, key, unique, delayMs } = job;
   if (unique === "latest") removeWaiting(tables, id, now);
-  const isNew = !(job.dedupe && isTaken(tables, id, now));
+  const isNew = job.replacesDone
+    ? jobsWithId(tables, id, ALL_STATES, now).length === 0
+    : !(job.dedupe && isTaken(tables, id, now));
   for (const message of messagesOfNew(job, isNew)) sql.groups.messages.push(message);
   if (!isNew) return false;
   if (job.dedupe) forgetDone(tables, id);
+  if (job.replacesDone) sql.forgetSeen.run(queue, "job", id);
   const isDelayed = delayMs > 0;
   const place = key === undefined || isDelayed ? undefined : placeOfNew(tables, key, now);
   sql.addJob.run(

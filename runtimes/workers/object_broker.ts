@@ -161,6 +161,10 @@ function objectQueue(
     open: async () => {
       remote.memo = (await call("open", [])) as string | undefined;
     },
+    enqueue: (...args) =>
+      args[1].some(({ replacesDone }) => replacesDone)
+        ? (call("replacesDone", args) as ReturnType<BrokerQueue["enqueue"]>)
+        : remote.enqueue(...args),
     claim: (request) => remote.claim(sendable(request)),
     settle: async (settle) =>
       settle.some(needsCommit)

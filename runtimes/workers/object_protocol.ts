@@ -20,12 +20,18 @@ export const OBJECT_VERBS: readonly QueueMethod[] = QUEUE_METHODS.filter((method
 
 export type ObjectVerb = QueueMethod;
 
+/** Other names of verbs, for calls that need this capability. An object without it refuses the name. */
+export const NEWER_VERBS = {
+  commit: "exchange",
+  unseenSignals: "exchange",
+  replacesDone: "enqueue",
+} as const;
+
 /** One call. Everything in it can be cloned, except the functions of `watchJob`. */
 export interface ObjectCall {
   readonly queue: string;
   readonly settings: QueueSettings;
-  /** `commit` and `unseenSignals` are exchanges that need that capability. An object without it refuses them. */
-  readonly verb: ObjectVerb | "commit" | "unseenSignals" | "deleteScratch";
+  readonly verb: ObjectVerb | keyof typeof NEWER_VERBS | "deleteScratch";
   readonly args: readonly unknown[];
 }
 

@@ -28,7 +28,14 @@ import type {
   RecordSummary,
 } from "../../src/broker.ts";
 import { PARENT_HEADER } from "../../src/broker.ts";
-import { failureOf, OBJECT_VERBS, type ObjectAnswer, type ObjectCall } from "./object_protocol.ts";
+import {
+  failureOf,
+  NEWER_VERBS,
+  OBJECT_VERBS,
+  type ObjectAnswer,
+  type ObjectCall,
+  type ObjectVerb,
+} from "./object_protocol.ts";
 import { CHANGED, type ObjectSockets } from "./object_sockets.ts";
 import { serveWatch, type WatchArguments } from "./object_watch.ts";
 import type { AlarmStorage } from "./types.ts";
@@ -87,7 +94,7 @@ export class ObjectQueues {
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */
   async answer(call: ObjectCall): Promise<ObjectAnswer> {
-    const verb = call.verb === "commit" || call.verb === "unseenSignals" ? "exchange" : call.verb;
+    const verb = (Reflect.get(NEWER_VERBS, call.verb) ?? call.verb) as ObjectVerb | "deleteScratch";
     try {
       if (verb === "deleteScratch" || !VERBS.has(verb))
         throw new RangeError(

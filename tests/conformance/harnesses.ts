@@ -112,6 +112,7 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       atomic: "RabbitMQ stores messages one by one",
       cancel: fixed,
       commit: "the adapter stores only jobs",
+      replacesDone: "the adapter stores only jobs",
       unseenSignals: "the adapter stores only jobs",
       dedupe: "RabbitMQ does not know the ids of its messages",
       exchange: "AMQP has no request that settles and claims at once",

@@ -63,7 +63,8 @@ export class Intake {
   async add(api: Api, sent: readonly SentJob[]): Promise<readonly Enqueued[]> {
     const jobs = sent.map((one): NamedJob => {
       // A repeat of these must be the same job even if the server has forgotten its message's id.
-      const name = one.sender !== undefined || hasTies(one.job) ? one.name : crypto.randomUUID();
+      const name =
+        one.sender !== undefined || hasTies(one.job) || one.job.replacesDone ? one.name : crypto.randomUUID();
       // A job with saved work may take up an earlier job, whose id was the caller's.
       const hasOwnId = one.job.dedupe || one.job.saved !== undefined;
       return { ...one, uid: newUid(hashOf(name), hasOwnId), isTracked: this.#tracks(one.job) };
@@ -78,7 +79,7 @@ export class Intake {
     const older = new Map<NamedJob | undefined, StoredEntry<unknown>[]>();
     const readOlder = async (one: NamedJob): Promise<void> => {
       const entries = await this.#results.entriesOf(api, one.job.id);
-      if (await this.#results.keepId(api, entries)) duplicates.add(one);
+      if (!one.job.replacesDone && (await this.#results.keepId(api, entries))) duplicates.add(one);
       else older.set(one, entries);
     };
     if (asked.length > 0 && (await this.#takenIds.mayExist(api))) await allEnded(asked.map(readOlder));
@@ -102,7 +103,14 @@ export class Intake {
       return this.#provisioning.withStreams(() => addSingles(store, api, records));
     };
     const [firsts, others] = [await write(0, 1), await write(1)];
-    const placed = await publishJobs(this.#queue, this.#provisioning, jobs, api.timeoutMs);
+    const publish = (some: readonly NamedJob[]) =>
+      publishJobs(this.#queue, this.#provisioning, some, api.timeoutMs);
+    const placed = [...(await publish(jobs))];
+    for (const [at, one] of jobs.entries()) {
+      const { duplicate, ack } = placed[at] as Placed;
+      if (duplicate && one.job.replacesDone && (await this.#takenIds.freeIfDone(api, one, ack.sequence)))
+        placed.splice(at, 1, ...(await publish([one])));
+    }
     const unused = jobs.flatMap(({ job }, at) => (placed[at]?.ack.duplicate && job.records) || []);
     for (const written of [others, firsts])
       await allEnded(
@@ -112,7 +120,11 @@ export class Intake {
   }
 
   #tracks(job: NewJob): boolean {
-    return this.#queue.options.index || (job.saved ?? job.records) !== undefined || hasTies(job);
+    return (
+      this.#queue.options.index ||
+      (job.saved ?? job.records ?? job.replacesDone) !== undefined ||
+      hasTies(job)
+    );
   }
 
   /** Stores the data that must be there when a worker gets the job. */

@@ -5,9 +5,11 @@
  * @module
  */
 import type { Api } from "../api.ts";
+import { getMessage } from "../batched.ts";
 import type { OutgoingJob } from "../enqueue.ts";
 import { readEnvelope } from "../envelope.ts";
-import { hasOwnId } from "../identity.ts";
+import { freeIds } from "../freed_ids.ts";
+import { hasOwnId, identifyStored } from "../identity.ts";
 import { toToken } from "../names.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Session } from "../session.ts";
@@ -48,14 +50,46 @@ export class TakenIds {
   /** Returns the jobs whose id belongs to another job that has not ended, or to a dead letter that keeps it. */
   async duplicatesAmong<T extends OutgoingJob>(api: Api, jobs: readonly T[]): Promise<Set<T>> {
     let asked = jobs.filter(({ job }) => job.dedupe);
+    // The server's memory of ids is of no use to these, so they need a fresh answer.
+    if (asked.some(({ job }) => job.replacesDone)) this.#known = undefined;
     if (asked.length === 0 || !(await this.mayExist(api))) return new Set();
     if (asked.length > 1 && api.session.isOlderThan(SUBJECT_TREE_VERSION)) {
       const keys = await this.#queue.store.keys(api, `${JOB}.>`);
       const tokens = new Set(keys.map((key) => key.split(".")[1]));
       asked = asked.filter(({ job }) => tokens.has(toToken(job.id)));
     }
-    const isTaken = await Promise.all(asked.map((one) => this.#isTaken(api, one)));
+    const isTaken = await Promise.all(
+      asked.map((one) => (one.job.replacesDone ? this.#hasLiveJob(api, one) : this.#isTaken(api, one))),
+    );
     return new Set(asked.filter((_, at) => isTaken[at]));
+  }
+
+  /**
+   * Frees the id for a job with `replacesDone`, which the server has kept out for the message with this
+   * sequence. Returns false if that message's job lives. All callers get the same next message id.
+   */
+  async freeIfDone(api: Api, one: OutgoingJob, sequence: number): Promise<boolean> {
+    const { names, store } = this.#queue;
+    const stored = await getMessage(api, names.jobs, { seq: sequence });
+    const entry = stored && (await store.read<JobRecord>(api, keyOf(identifyStored(names, stored))));
+    if ((stored && !(entry && hasEnded(entry.value))) || (await this.#hasLiveJob(api, one))) return false;
+    await freeIds(this.#queue, api, [{ id: one.job.id, messages: [{ stream: names.jobs, sequence }] }]);
+    return true;
+  }
+
+  /** The job's own record counts once it has left its first message, so that a repeat adds nothing. */
+  async #hasLiveJob(api: Api, { job, uid }: OutgoingJob): Promise<boolean> {
+    for (const entry of await this.#records.withId(api, job.id)) {
+      const { key, revision, value } = entry;
+      if (value.uid === uid) {
+        if (value.turn > 0 || hasEnded(value)) return true;
+      } else if (hasEnded(value)) await this.#records.finish(api, entry);
+      else if (isTracked(value)) {
+        if (!(await this.#records.lacksMessage(api, value))) return true;
+        if ((await this.#queue.store.read(api, key))?.revision !== revision) return true;
+      }
+    }
+    return false;
   }
 
   async #isTaken(api: Api, { job, name }: OutgoingJob): Promise<boolean> {

@@ -12,6 +12,8 @@ export const SAME_ID = `(
     )) and state = 'held'
   ) same_id`;
 
+const HAS_LIVE_JOB = `exists (select from ${SAME_ID} where (j).state not in ('done', 'cancelled'))`;
+
 /** True for a job with `unique` that keeps out others. */
 export const WAITS_AS_UNIQUE = "dedupe_ms < 0 and state in ('ready', 'delayed', 'line')";
 
@@ -45,6 +47,16 @@ begin
     then return false; end if;
     delete from eddy.seen where queue = _queue and kind = 'job' and id = _id and until - _now <= 0;
   end loop;
+end $$;
+
+-- The same, but a job that is done is no obstacle, and a dead letter always is.
+create or replace function eddy.take_done_id(_queue eddy.queues, _id text, _now bigint) returns boolean
+language plpgsql as $$
+begin
+  if ${HAS_LIVE_JOB} then return false; end if;
+  -- Asks again, because another caller's job may have begun and died since.
+  delete from eddy.seen where queue = _queue.n and kind = 'job' and id = _id and n = 0 and not ${HAS_LIVE_JOB};
+  return eddy.take_id(_queue.n, _id, _now);
 end $$;
 
 -- The same for a job with "unique". With _latest, such jobs that wait are no obstacle.

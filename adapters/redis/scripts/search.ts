@@ -124,9 +124,10 @@ local function ended()
   local done = wants('done') and call('GET', PREFIX .. 'done:' .. id)
   return done and found('done', deed == 'find' and done or 'ended')
 end
--- If no unfinished job holds the id, an ended one saves the search.
+-- If no unfinished job holds the id, an ended one saves the search. That could miss a job without dedupe,
+-- which must not lose a signal or a cancel.
 local group = wants('delayed') and group_holding(id)
-local known = not group and is_id_free() and ended()
+local known = not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free() and ended()
 if known then return known end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
