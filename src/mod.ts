@@ -56,7 +56,7 @@ export {
   type QueueName,
   type QueueRef,
 } from "./define/enqueue_options.ts";
-export type { FailedJob } from "./define/failed_job.ts";
+export type { FailedJob, NotUndone } from "./define/failed_job.ts";
 export type { HandlerOptionsInput } from "./define/handler_durations.ts";
 export type { Job, PauseKeyOptions, RetryOptions } from "./define/job.ts";
 export {
@@ -80,7 +80,7 @@ export {
   queue,
 } from "./define/queue.ts";
 export type { Exact, JobResult, Returning } from "./define/result_type.ts";
-export type { RaceWinner, Run, RunStepOptions, Step } from "./define/run.ts";
+export type { RaceWinner, Run, RunInvokeOptions, RunStepOptions, Step } from "./define/run.ts";
 export type { StepResult } from "./define/step_result.ts";
 export type { InvokeOptions, StepOptions, WaitOptions } from "./define/wait_options.ts";
 export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";

@@ -6,6 +6,7 @@
 import type { QueueHandler } from "../../src/define/queue.ts";
 import { encodeValue } from "../../src/define/values.ts";
 import { defineWorker, type WorkerDefinition } from "../../src/define/worker.ts";
+import { DERIVED } from "../../src/workflow/keys.ts";
 import { watchChance } from "./chance.ts";
 import { ID_PREFIX, type Interruption, Round } from "./round.ts";
 import type { TestOptions, TestWorker } from "./test_worker.ts";
@@ -92,7 +93,7 @@ async function during<T>(round: string, play: () => Promise<T>): Promise<T> {
 
 /** Generated ids differ between rounds, and parallel calls may swap places. Neither counts. */
 function outcomeOf({ runs }: Round): Outcome {
-  const generated = new RegExp(`${ID_PREFIX}[\\w.:-]+`, "g");
+  const generated = new RegExp(`${ID_PREFIX}[\\w.:-]+|${DERIVED.source}`, "g");
   const text = (value: unknown): string =>
     value === undefined ? "undefined" : encodeValue(value, "A value", Infinity);
   const ends = new Map([["The number of runs", [String(runs.size)]]]);
@@ -102,7 +103,7 @@ function outcomeOf({ runs }: Round): Outcome {
     facts.set(key, [...(facts.get(key) ?? []), fact.replace(generated, "…")]);
   };
   for (const { id, queue, run, result } of runs.values()) {
-    const of = `of ${id.startsWith(ID_PREFIX) ? "a run" : `run ${id}`} of queue ${queue}`;
+    const of = `of ${id.search(generated) === 0 ? "a run" : `run ${id}`} of queue ${queue}`;
     const calls = run?.calls ?? [];
     add(ends, `The status ${of}`, String(run?.status));
     add(ends, `The list of calls ${of}`, text(calls.map(({ name }) => name).sort()));

@@ -22,6 +22,9 @@ export const NO_UNIQUE_RUNS =
 /** The job's parent is a run. Its failure is final for that run, so only the run can redrive it. */
 export const CHILD_HEADER = "eddy_child";
 
+/** A run has enqueued the job. If the job is a run too, its idempotency keys follow from this value. */
+export const SEED_HEADER = "eddy_seed";
+
 /** The producer knew that the job is a run. So anybody who cancels it leaves a record. */
 export const RUN_HEADER = "eddy_run";
 
@@ -39,6 +42,7 @@ const MARKS = [
   UNIQUE_HEADER,
   CHILD_HEADER,
   RUN_HEADER,
+  SEED_HEADER,
   LISTED_HEADER,
   TAGS_HEADER,
 ];

@@ -5,6 +5,27 @@
  */
 import type { PlainError } from "../errors.ts";
 
+/** The reasons why a call's work may remain, with their texts for operators. */
+export const NOT_UNDONE = {
+  "undo-failed": "its undo has failed",
+  threw: "it threw, perhaps after it had acted",
+  "no-answer": "it never answered",
+  "value-lost": "it succeeded, but its value could not be stored",
+  "no-undo": "the child finished with undos of its own, and its invoke has none",
+  unfinished: "the child stopped halfway, so its undo got no result",
+  "in-child": "the child's own record names the work",
+  crashed: "the run killed too many workers to get to its undos",
+} as const;
+
+/** A call whose work may have happened, and was not taken back. */
+export interface NotUndone {
+  /** The call's name, such as `charge #2`. */
+  readonly step: string;
+  readonly reason: keyof typeof NOT_UNDONE;
+  /** True for a call of an earlier run with this id, whose record `again` has replaced. */
+  readonly isEarlier?: true | undefined;
+}
+
 export interface FailedJob {
   /** The queue and the id of the job or run. Pass them to `find` for its body. */
   readonly queue: string;
@@ -17,6 +38,14 @@ export interface FailedJob {
   readonly step?: string | undefined;
   /** The steps whose undo has failed. Unset if there are none. */
   readonly failedUndos?: readonly string[] | undefined;
+  /** The first 100 calls whose work may remain. `find` has all. Unset if there are none. */
+  readonly notUndone?: readonly NotUndone[] | undefined;
+  /** The names of the first 100 signals that the run accepted, and never read. Unset if there are none. */
+  readonly unreadSignals?: readonly string[] | undefined;
   /** Unix milliseconds. */
   readonly at: number;
+}
+
+export function describeNotUndone({ step, reason, isEarlier }: NotUndone): string {
+  return `${step}${isEarlier ? " of an earlier run" : ""}: ${NOT_UNDONE[reason]}`;
 }

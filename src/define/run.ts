@@ -39,6 +39,11 @@ export interface RunStepOptions<T = unknown> extends StepOptions {
   readonly hidden?: boolean | undefined;
 }
 
+export interface RunInvokeOptions<Result = unknown> extends InvokeOptions {
+  /** Takes back the work of a child that has finished, like a step's `undo`. */
+  readonly undo?: RunStepOptions<Result>["undo"];
+}
+
 /** The winner of a race between named calls. */
 export type RaceWinner<Calls> = {
   [Name in keyof Calls]: { readonly winner: Name; readonly value: Awaited<Calls[Name]> };
@@ -86,7 +91,7 @@ export interface Run<Body = unknown, Input = Body>
     name: string,
     queue: QueueRef<ChildInput> & Returning<Result>,
     body: NoInfer<ChildInput>,
-    options?: InvokeOptions,
+    options?: RunInvokeOptions<NoInfer<JobResult<Result>>>,
   ): Promise<JobResult<Result>>;
   /**
    * Enqueues a job once, and returns its id. The job stays, however the run ends.
@@ -100,7 +105,8 @@ export interface Run<Body = unknown, Input = Body>
   ): Promise<string>;
   /**
    * Like `Promise.race` for calls of this run, but closes the losers. Their steps are aborted, their children
-   * are cancelled, their signals and messages stay for later waits, and their promises never settle.
+   * are cancelled, their finished work is undone, and their signals and messages stay for later waits. Do not
+   * await a loser.
    */
   race<const Calls extends readonly Promise<unknown>[]>(calls: Calls): Promise<Awaited<Calls[number]>>;
   /** The same with a name for each call, to tell which one has won. */

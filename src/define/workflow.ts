@@ -26,6 +26,11 @@ export interface WorkflowOptions
   readonly timeout?: Duration;
   /** The longest time of a run, from its start. After it, the run is undone and fails. By default unlimited. */
   readonly deadline?: Duration;
+  /**
+   * True if the code outside steps may run again in each replay. While no call is open, it may then await
+   * anything, with the attempts and the timeout of a step. Names of steps and children must not repeat.
+   */
+  readonly allowReads?: boolean;
   /** Which runs keep their record and their id after they have ended. Default 7 days, and 100,000 runs. */
   readonly keepDone?: HandlerOptionsInput["keepDone"];
 }
@@ -42,6 +47,7 @@ export interface Workflow {
   readonly fn: (run: Run) => unknown;
   readonly steps: StepSettings;
   readonly deadlineMs: number | undefined;
+  readonly allowsReads?: boolean;
 }
 
 /** The job that a worker passes to a workflow's handler. */
@@ -52,7 +58,7 @@ export interface RunsWorkflows {
 const DEFAULT_STEPS: StepSettings = { maxAttempts: 16, retryDelayMs: undefined, timeoutMs: 600_000 };
 const WEEK_MS = 7 * 86_400_000;
 /** A run is a dead letter after its worker has crashed this often in a row without storing anything. */
-const MOST_CRASHES = 10;
+export const MOST_CRASHES = 10;
 
 const ANY = v.optional(v.unknown());
 const STEP = options({
@@ -72,18 +78,29 @@ export function resolveWorkflow(
   const purpose = `for queue ${queue.name}`;
   const checked = validateValue("workflow", callable<Workflow["fn"]>(), fn, purpose);
   if (!isRecord(given)) throw invalid("options", given, purpose, "expected an object");
-  const { maxAttempts, backoff, timeout, deadline, keepDone = {}, concurrency = 10, ...rest } = given;
+  const {
+    maxAttempts,
+    backoff,
+    timeout,
+    deadline,
+    allowReads = false,
+    keepDone = {},
+    concurrency = 10,
+    ...rest
+  } = given;
   if ("timeoutMs" in rest)
     throw invalid("timeoutMs", rest.timeoutMs, purpose, "use timeout for each step, or deadline for a run");
   const workflow = {
     fn: checked,
     steps: resolveStep({ maxAttempts, backoff, timeout }, DEFAULT_STEPS, purpose),
     deadlineMs: deadline === undefined ? undefined : durationMs("deadline", deadline, purpose),
+    allowsReads: validateValue("allowReads", flag, allowReads, purpose),
   };
   const kept = isRecord(keepDone)
     ? { most: 100_000, ...(keepDone.for === undefined && { forMs: WEEK_MS }), ...keepDone }
     : keepDone;
-  return { workflow, options: { ...rest, concurrency, maxAttempts: MOST_CRASHES, keepDone: kept } };
+  // One more delivery lets the engine name the work that such a run leaves.
+  return { workflow, options: { ...rest, concurrency, maxAttempts: MOST_CRASHES + 1, keepDone: kept } };
 }
 
 /** Checks a step's options, and fills in those of its workflow. */

@@ -20,7 +20,7 @@ import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import { MOST_SIGNAL_LENGTH } from "../job/waits/signal.ts";
 import { isJobId, storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
-import { options } from "../util/validate.ts";
+import { flag, options } from "../util/validate.ts";
 import { signalJob } from "../workflow/control.ts";
 import { encoded } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
@@ -45,7 +45,7 @@ export const MESSAGE = withDurations(
   options({
     value: v.optional(v.unknown()),
     id: MESSAGE_ID,
-    start: v.optional(options({ body: v.unknown(), ...START })),
+    start: v.optional(options({ body: v.unknown(), again: v.optional(flag), ...START })),
     keepMs: START.expiresMs,
   }),
   { keep: "keepMs", start: JOB_DURATIONS },

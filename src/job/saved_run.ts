@@ -5,12 +5,16 @@
  * @module
  */
 import type { JobRef, Signal } from "../broker.ts";
+import type { NotUndone } from "../define/failed_job.ts";
 import type { PlainError } from "../errors.ts";
 import type { ChildFailure, WaitKind } from "./saved_waits.ts";
 import type { Status } from "./status.ts";
 
 /** An `undo` is a call that Eddy makes. The function makes the others. */
 export type CallKind = "step" | "sleep" | "signal" | "message" | "child" | "enqueue" | "undo";
+
+/** The worst that a child has left behind: a failed undo, other work with an undo, or work without one. */
+export type Leftover = "failed-undo" | "undos" | "work" | "nothing";
 
 /** How a call ended. A call without any of these fields returns undefined. */
 export interface CallOutcome {
@@ -25,6 +29,11 @@ export interface CallOutcome {
   readonly message?: string | undefined;
   /** Why a child has no result. */
   readonly failure?: ChildFailure | undefined;
+  readonly left?: Leftover | undefined;
+  /** True if the error is a timeout or a crash, and did not come from the step. */
+  readonly isUnanswered?: true | undefined;
+  /** True if the call has succeeded, and the error says why its value could not be stored. */
+  readonly isValueLost?: true | undefined;
 }
 
 /** `now` ends the run's sleeps and backoffs. */
@@ -66,15 +75,36 @@ export interface CallEntry {
   readonly round?: number | undefined;
 }
 
+/** What a journal takes over from the one before it. */
+export interface Inheritance {
+  /** Replaces the job's body. */
+  readonly nextBody?: string | undefined;
+  /** The signals of the messages that were received, and of the unread ones that have begun a run. */
+  readonly received?: readonly string[] | undefined;
+  readonly starters?: readonly string[] | undefined;
+  readonly notUndone?: readonly NotUndone[] | undefined;
+}
+
+/** The body as its schema has returned it. Without fields, the schema has changed nothing. */
+export interface ParsedBody {
+  readonly value?: string | undefined;
+  /** For a body with instances: the parts that can be stored, with their paths. */
+  readonly parts?: readonly (readonly [path: readonly string[], value: string])[] | undefined;
+}
+
 export type Entry =
   | CallEntry
   | ({ readonly at: number } & (
-      | {
+      | (Inheritance & {
           readonly type: "begin";
-          /** These are set after `run.continue`. `received` has the names of messages' signals. */
+          /** The idempotency keys follow from it. Journals of 0.4.0 have none. */
+          readonly seed?: string | undefined;
+          /** Without a seed, this is `nextBody`. With one, see `workflow/keys.ts`. */
           readonly body?: string | undefined;
-          readonly received?: readonly string[] | undefined;
-        }
+        })
+      | ({ readonly type: "body" } & ParsedBody)
+      /** The function has returned, and the run waits for the calls that it has left behind. */
+      | { readonly type: "return" }
       | { readonly type: "change"; readonly name: string }
       /** A line of `run.log`, with the number of the step that wrote it. It has no part in a replay. */
       | {
@@ -92,13 +122,25 @@ export type Entry =
           readonly error?: string | undefined;
           /** When the next attempt may begin. */
           readonly until?: number | undefined;
-          /** True after a crash, a timeout or an interruption, so that the step's work may be done. */
+          /** True after a crash or an interruption. Even a closed step then runs again, to get its value. */
           readonly isCut?: true | undefined;
+          readonly isUnanswered?: true | undefined;
         }
       /** The function gets the outcome at this place of the journal, unless it `isHeld`. */
       | ({ readonly type: "end"; readonly call: number; readonly isHeld?: true | undefined } & CallOutcome)
-      /** The call has lost a race, or the run has halted. */
-      | { readonly type: "close"; readonly call: number }
+      /** The value of an attempt after its timeout, or the answer of a closed child. Only an undo gets it. */
+      | ({ readonly type: "late"; readonly call: number } & CallOutcome)
+      /** The function does not want the call's work, or the run has halted. */
+      | {
+          readonly type: "close";
+          readonly call: number;
+          /** Set if it has lost a race, or a child has timed out: the length of the script at that time. */
+          readonly lostAt?: number | undefined;
+          /** True for a child whose answer the run waits for. */
+          readonly isAwaited?: true | undefined;
+        }
+      /** Code outside steps has failed, under `allowReads`. The function is called again at `until`. */
+      | { readonly type: "retry"; readonly error: string; readonly until: number }
       | ({ readonly type: "control" } & Control)
       | ({ readonly type: "halt" } & Halt)
       /** Has the result only if that is too large for the job's record. */
@@ -152,8 +194,16 @@ export interface SavedRun {
   readonly status?: "running" | "paused" | "blocked" | "done" | "failed" | "cancelled" | undefined;
   /** Why the run is blocked, or why a redrive is refused. */
   readonly reason?: string | undefined;
+  /** True if a `resume` of the failed run would only repeat undos. */
+  readonly hasFailedUndo?: boolean | undefined;
   /** Since when it is blocked. */
   readonly blockedAt?: number | undefined;
+  /** The hash of the function that has broken a rule. It is not called again unasked. */
+  readonly brokenBy?: string | undefined;
+  /** Set by a sender that begins the next run under an id. */
+  readonly inherits?: Inheritance | undefined;
+  /** Set when a child ends, in case its answer is lost. */
+  readonly left?: Leftover | undefined;
   /** The first few waits of its last suspension, earliest first. */
   readonly awaits?: readonly OpenWait[] | undefined;
   /** How many children it had started when a wait last listed them for the broker. */

@@ -384,7 +384,11 @@ export class Producer {
       },
       plan: async (start) => {
         const [job] = (await planEnqueue(this.#target, queue as QueueRef, [start], {})).jobs as [NewJob];
-        return async (saved) => !(await this.#send(queue as QueueRef, [{ ...job, saved }]))[0]?.duplicate;
+        return {
+          body: job.body,
+          enqueue: async (more) =>
+            !(await this.#send(queue as QueueRef, [{ ...job, ...more }]))[0]?.duplicate,
+        };
       },
     };
     return sendMessage(to, id, name, value, options);

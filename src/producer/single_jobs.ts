@@ -51,8 +51,8 @@ import {
 } from "../workflow/control.ts";
 import {
   entriesOf,
-  inboxOf,
   JOURNAL_LOST,
+  looseEndsOf,
   type RunDetails,
   type RunStatus,
   runOf,
@@ -61,7 +61,7 @@ import {
 import { Journal } from "../workflow/journal/journal.ts";
 import { allQueueNames, assertHasWorkflows } from "../workflow/list/list.ts";
 import type { OpenTargets } from "../workflow/list/run_queries.ts";
-import { waitsOf } from "../workflow/suspension.ts";
+import { OUTSIDE_STEPS, waitsOf } from "../workflow/suspension.ts";
 import { withShownIds } from "./peek.ts";
 
 /** A job with all that is known of it. Times are Unix milliseconds. */
@@ -271,12 +271,13 @@ export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun =
   const steps = calls.filter(({ kind, state }) => kind === "step" && state === "done");
   const children = calls.flatMap(({ child }) => child ?? []);
   const last = journal.entries.at(-1);
-  const inbox = inboxOf(journal, saved, job);
   return {
     ...details,
-    run: { ...run, ...timeline, ...(inbox.length > 0 && { inbox }) },
+    run: { ...run, ...timeline, ...looseEndsOf(journal, saved, job) },
     steps: Object.fromEntries(steps.map(({ name, value }) => [name, value])),
-    ...(details.waitingFor && { waitingFor: waitsOf([...journal.open]) }),
+    ...(details.waitingFor && {
+      waitingFor: waitsOf(journal, details.waitingFor[0]?.name === OUTSIDE_STEPS),
+    }),
     ...(children.length > 0 && { children }),
     ...(last?.type === "finish" && last.value !== undefined && { result: decodeValue(last.value) }),
   };

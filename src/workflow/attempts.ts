@@ -16,12 +16,13 @@ import type { Log } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import type { Call, Journal } from "./journal/journal.ts";
+import { keyOf } from "./keys.ts";
+import { MAX_LATE_MS } from "./plan.ts";
 import type { StepWrapper } from "./step_wrappers.ts";
 
 export interface StepWork {
   readonly work: (step: Step) => unknown;
   readonly settings: StepSettings;
-  readonly undo?: ((value: unknown, step: Step) => unknown) | undefined;
 }
 
 export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
@@ -30,22 +31,28 @@ export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
   readonly log: Log;
   readonly spending: JobSpending | undefined;
   readonly around: StepWrapper | undefined;
-  /** Begins the idempotency keys. */
+  /** Names the journal. */
   readonly runId: string;
   /** Resolves when the broker has the journal as it is now. Rejects if the run is interrupted first. */
   stored(): Promise<void>;
   /** False if the next request could not carry this value too. Only a run that must leave gets there. */
   hasRoomFor(value: string): boolean;
+  /** Keeps a value that cannot be stored, for its undo. */
+  keep(call: Call, value: unknown): void;
   /** Called when an attempt has ended. */
   wake(): void;
 }
 
+/** Why an attempt has failed without an answer. One that was cut off has lost its worker. */
+type Unanswered = "timeout" | "cut";
+
 /** An attempt that was interrupted has neither a value nor an error. */
 type End =
-  | { readonly value: string | undefined }
-  | { readonly error: unknown; readonly isCut?: true }
+  | { readonly success: CallOutcome }
+  | { readonly error: unknown; readonly why?: Unanswered }
   | { readonly isInterrupted: true };
 
+const FAILED = "A step has failed, and does not run again";
 const INTERRUPTED: End = { isInterrupted: true };
 
 class Attempt {
@@ -73,6 +80,8 @@ export class Attempts {
   readonly cutOff: Call[] = [];
   /** The running attempts that have ended, in order. */
   readonly #ended: Attempt[] = [];
+  /** The attempts with an undo that have timed out, and may still succeed. */
+  readonly #late = new Set<Attempt>();
   readonly #deps: AttemptsDeps;
   #interruption: Error | undefined;
 
@@ -84,6 +93,10 @@ export class Attempts {
   get current(): Attempt | undefined {
     const attempt = this.#deps.platform.asyncContext?.getStore();
     return attempt instanceof Attempt && attempt.owner === this ? attempt : undefined;
+  }
+
+  get late(): Call[] {
+    return [...this.#late].flatMap(({ call }) => (call.success ? [] : call));
   }
 
   get #now(): number {
@@ -112,21 +125,18 @@ export class Attempts {
       return this.#interruption === undefined ? { error } : INTERRUPTED;
     }
     if (this.#interruption !== undefined && attempt.isExposed) return INTERRUPTED;
-    if (value === undefined || call.kind === "undo") return { value: undefined };
+    if (value === undefined || call.kind === "undo") return { success: {} };
     try {
-      return {
-        value: encodeValue(
-          value,
-          `Step "${call.label}" has run${call.hasUndo ? " and is not undone" : ""}, but its value`,
-        ),
-      };
+      return { success: { value: encodeValue(value, `Step "${call.label}" has run, but its value`) } };
     } catch (error) {
-      return { error };
+      this.#deps.log.error(FAILED, { step: call.label, error: describeThrown(error) });
+      this.#deps.keep(call, value);
+      return { success: { error: plainError(error), isValueLost: true } };
     }
   }
 
   #begin(attempt: Attempt, work: StepWork["work"]): unknown {
-    const { platform, runId, around, pauseKey } = this.#deps;
+    const { platform, journal, runId, around, pauseKey } = this.#deps;
     const { call, controller, settings } = attempt;
     attempt.hasBegun = true;
     attempt.cancelTimer = platform.setTimer(settings.timeoutMs, () => {
@@ -134,12 +144,16 @@ export class Attempts {
         `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
         "TimeoutError",
       );
-      this.#end(attempt, { error, isCut: true });
+      this.#end(attempt, { error, why: "timeout" });
+      if (call.hasUndo && this.#interruption === undefined) {
+        this.#late.add(attempt);
+        attempt.cancelTimer = platform.setTimer(MAX_LATE_MS, () => this.#end(attempt, INTERRUPTED));
+      }
       controller.abort(error);
     });
     const step: Step = {
       attempt: call.failures + 1,
-      idempotencyKey: `${runId}-${call.round ?? 0}-${call.number}`,
+      idempotencyKey: keyOf(journal, call, runId),
       pauseKey,
       get signal(): AbortSignal {
         attempt.isExposed = true;
@@ -155,9 +169,14 @@ export class Attempts {
 
   #end(attempt: Attempt, end: End): void {
     attempt.cancelTimer?.();
-    if (attempt.end !== undefined) return;
-    attempt.end = end;
-    this.#ended.push(attempt);
+    const { call } = attempt;
+    if (attempt.end === undefined) this.#ended.push(attempt);
+    else if (!this.#late.delete(attempt)) return;
+    else if ("success" in end && !call.success && this.#deps.hasRoomFor(end.success.value ?? "")) {
+      this.#deps.log.warn("A step has succeeded after its timeout", { step: call.label });
+      this.#deps.journal.add({ type: "late", at: this.#now, call: call.number, ...end.success });
+    }
+    attempt.end ??= end;
     this.#deps.wake();
   }
 
@@ -171,9 +190,9 @@ export class Attempts {
     const { call } = attempt;
     if (this.running.get(call) !== attempt) return undefined;
     this.running.delete(call);
-    if ("value" in end && this.#deps.hasRoomFor(end.value ?? ""))
-      return { ...end, isHidden: attempt.settings.isHidden };
-    if ("error" in end) return this.fail(call, attempt.settings, end.error, end.isCut);
+    if ("success" in end && this.#deps.hasRoomFor(end.success.value ?? ""))
+      return { ...end.success, isHidden: attempt.settings.isHidden };
+    if ("error" in end) return this.fail(call, attempt.settings, end.error, end.why);
     if (attempt.hasBegun && !call.isClosed) this.cutOff.push(call);
     this.#deps.journal.add({
       type: "stop",
@@ -185,21 +204,17 @@ export class Attempts {
   }
 
   /** Counts a failed attempt. Returns the step's outcome if no other attempt follows. */
-  fail(call: Call, settings: StepSettings, thrown: unknown, isCut?: true): CallOutcome | undefined {
+  fail(call: Call, settings: StepSettings, thrown: unknown, why?: Unanswered): CallOutcome | undefined {
     const { journal, log, platform } = this.#deps;
     const attempt = call.failures + 1;
     const error = cutErrorText(describeThrown(thrown));
     const fields = { step: call.label, attempt, error };
     if (attempt >= settings.maxAttempts || isPermanent(thrown)) {
-      log.error("A step has failed, and does not run again", fields);
+      log.error(FAILED, fields);
       const stack = thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined;
-      return { error: plainError(thrown), stack };
+      return { error: plainError(thrown), stack, isUnanswered: why && true };
     }
-    const { retryDelayMs } = settings;
-    const random = (): number => platform.random();
-    const retryInMs = retryDelayMs
-      ? retryDelay({ attempt, retryDelayMs, random }, thrown)
-      : Math.floor(Math.min(500 * 2 ** attempt, 600_000) * (1 + random() / 5));
+    const retryInMs = backoffMs(settings, attempt, thrown, platform);
     if (!call.isClosed) log.warn("A step has failed, and runs again", { ...fields, retryInMs });
     journal.add({
       type: "stop",
@@ -207,7 +222,8 @@ export class Attempts {
       call: call.number,
       error,
       until: this.#now + retryInMs,
-      isCut,
+      isCut: why === "cut" || undefined,
+      isUnanswered: why && true,
     });
     return undefined;
   }
@@ -228,6 +244,12 @@ export class Attempts {
   interrupt(reason: Error): void {
     this.#interruption ??= reason;
     for (const { controller } of this.running.values()) controller.abort(reason);
+    for (const attempt of this.#late) this.#end(attempt, INTERRUPTED);
+  }
+
+  /** Takes back the attempts whose functions have not been called. */
+  withdraw(): void {
+    for (const { call, hasBegun } of this.running.values()) if (!hasBegun) this.close(call, undefined);
   }
 
   /** Call in the context of a request that the interruption has made fail. Some SDKs return such errors. */
@@ -238,6 +260,19 @@ export class Attempts {
 
   /** Stops waiting for the attempts in flight. */
   abandon(): void {
-    for (const attempt of this.running.values()) this.#end(attempt, INTERRUPTED);
+    for (const attempt of [...this.running.values(), ...this.#late]) this.#end(attempt, INTERRUPTED);
   }
+}
+
+/** Returns the delay after this attempt has failed, in milliseconds. */
+export function backoffMs(
+  { retryDelayMs }: StepSettings,
+  attempt: number,
+  thrown: unknown,
+  platform: Platform,
+): number {
+  const random = (): number => platform.random();
+  return retryDelayMs
+    ? retryDelay({ attempt, retryDelayMs, random }, thrown)
+    : Math.floor(Math.min(500 * 2 ** attempt, 600_000) * (1 + random() / 5));
 }

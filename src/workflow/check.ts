@@ -18,7 +18,7 @@ import { Journal } from "./journal/journal.ts";
 import { plan } from "./plan.ts";
 import { Replay } from "./replay.ts";
 import type { RunFields } from "./run.ts";
-import { quietOn, startFunction } from "./start.ts";
+import { startFunction } from "./start.ts";
 
 /** A run with its journal, as plain JSON. */
 export interface SavedJournal extends Omit<RunFields, "body"> {
@@ -81,7 +81,9 @@ export async function misfitOf(
   const ignore = (): void => {};
   const replay = new Replay(journal, {
     now,
-    quiet: quietOn(platform),
+    workflow,
+    platform,
+    onRead: ignore,
     isInStep: () => false,
     bytes: () => 0,
     late: ignore,
@@ -99,7 +101,7 @@ export async function misfitOf(
     write: ignore,
   };
   const delivery = { body: decodeValue(saved.body) as RawBody };
-  await startFunction(workflow, journal, replay, { ...saved, delivery }, host, false);
+  await startFunction(workflow, journal, replay, { ...saved, body: undefined, delivery }, host, false);
   if (replay.blocked !== undefined) return { effect: "blocked", reason: replay.blocked };
   const situation = {
     now: at ?? now(),

@@ -51,6 +51,7 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
     if (changed.was === "done" || changed.was === "dead") return changed;
     const result = await request(target, id, "cancel");
     if (result === "ended") return { was: "done" };
+    if (result === "dead") return { was: "dead", run: "failed" };
     // No signal ends the delay that a run was enqueued with.
     if (result === "delivered" && !hasBegun(run) && changed.was === "delayed")
       await target.queue.runNow?.(run.job.id);
@@ -183,7 +184,8 @@ export function refuseLost(id: string, verb: string): (error: unknown) => never 
 }
 
 /** Returns the number of the call to restart from. */
-function numberOf({ calls, failedUndos }: Journal, id: string, from: string): number {
+function numberOf(journal: Journal, id: string, from: string): number {
+  const { calls, failedUndos } = journal;
   const own = calls.filter(({ kind }) => kind !== "undo");
   const call = own.find(({ label }) => label === from);
   if (call === undefined) {
@@ -191,17 +193,12 @@ function numberOf({ calls, failedUndos }: Journal, id: string, from: string): nu
     const name = isPlain(from) ? `"${from}"` : "of that name";
     throw new RunRefusedError(id, "restart", `it has no call ${name}. ${didYouMean(from, names)}`);
   }
-  const undone = calls.findLast(({ of = Infinity }) => of < call.number);
-  if (undone === undefined) return call.number;
-  const [failed] = failedUndos;
+  const [undone] = journal.undoneBefore(call);
+  const failed = failedUndos.find(({ number, of = number }) => undone || of < call.number);
   if (failed)
     throw new RunRefusedError(id, "restart", `"${failed.label}" has failed. Use resume to try that again`);
-  const first = Math.min(...calls.map(({ of = Infinity }) => of));
-  throw new RunRefusedError(
-    id,
-    "restart",
-    `its step "${calls[first]?.label}" was undone. Restart from there`,
-  );
+  if (undone === undefined) return call.number;
+  throw new RunRefusedError(id, "restart", `its step "${undone.label}" was undone. Restart from there`);
 }
 
 async function findRun(
@@ -247,7 +244,9 @@ async function send(
   id: string,
   { id: name, ...control }: Control,
 ): Promise<string | undefined> {
-  const result = await queue.signal?.(storedId(id), name, controlValue(control));
+  // A run that has failed just now cannot accept these any more.
+  const unlessDead = control.action === "cancel" || control.action === "pause";
+  const result = await queue.signal?.(storedId(id), name, controlValue(control), undefined, unlessDead);
   if (result !== "full") return result;
   throw new TooLargeError(
     `Cannot ${control.action} run ${id}: its signals have ${MOST_SIGNALS_LENGTH} characters. Try again when it has read its children's results`,

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type JobMessage, type JobRef, MEMBER_HEADER, type Verdict } from "../broker.ts";
+import { type JobMessage, type JobRef, MEMBER_HEADER, type Signal, type Verdict } from "../broker.ts";
+import type { FailedJob } from "../define/failed_job.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
 import { lostResult, MOST_RESULT_LENGTH } from "../define/result.ts";
 import { encodeValue } from "../define/values.ts";
@@ -11,12 +12,15 @@ import { cutErrorText, type JobFailure } from "../errors.ts";
 import { assertAllFit } from "../job/enqueue/new_jobs.ts";
 import { lateWritesMs } from "../job/pages.ts";
 import { withFailureJob } from "../job/running/failure_jobs.ts";
-import type { Control, Halt } from "../job/saved_run.ts";
-import { failureMessage, parentOf, resultMessage, whyOnlyByParent } from "../job/waits/answers.ts";
+import type { Control, Halt, Inheritance, Leftover } from "../job/saved_run.ts";
+import { failureMessage, parentOf, resultMessage, stamped, whyOnlyByParent } from "../job/waits/answers.ts";
+import { shownId } from "../names.ts";
 import { plainError } from "../util/plain_error.ts";
-import { MOST_REMEMBERED, unreadIn, withEarly } from "./journal/inbox.ts";
+import { inheritanceOf, MAX_NAMED, readMessage, starterIn, unreadIn, withEarly } from "./journal/inbox.ts";
 import { Journal } from "./journal/journal.ts";
-import { newControls, receivedBy, usedSignals } from "./journal/signals.ts";
+import { newControls, receivedBy, unreadSignals, usedSignals } from "./journal/signals.ts";
+import { beginning, derive } from "./keys.ts";
+import { undoError } from "./plan.ts";
 import type { Returned } from "./replay.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
 
@@ -34,12 +38,17 @@ export async function finished(
   try {
     if ("value" in returned) {
       const json = encodeValue(returned.value, "The workflow's result");
-      return { verdict: (run) => done(run, json), outcome: { kind: "returned" } };
+      return { verdict: (run) => done(run, json), outcome: { kind: "returned" }, isEnd: true };
     }
     const { queue, job } = returned.next;
     await assertAllFit(queue, [job]);
     const body = encodeValue(job.body, "The body of run.continue");
-    return goingOn((run) => begunAgain(run, body, journal.since));
+    return goingOn((run) =>
+      begunAgain(run, "continue", journal.since, {
+        ...inheritanceOf(journal, unreadOf(run)),
+        nextBody: body,
+      }),
+    );
   } catch (error) {
     journal.add({ type: "halt", at: now, reason: "failed", error: plainError(error) });
     return undefined;
@@ -53,10 +62,16 @@ export function restarted(run: RunState, control: Control): Verdict {
   journal.add({ type: "control", at: now, ...control });
   // An earlier restart has taken back the call to begin with.
   if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
-  for (const call of journal.open) if (call.id !== undefined) outbox.cancel(call);
+  for (const call of journal.children) outbox.cancel(call);
   text.clearStream(lateWritesMs(context.broker));
-  if (from === undefined) return begunAgain(run, journal.body, now, control);
-  return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
+  if (from !== undefined)
+    return rewound(run, from, [...usedSignals(journal, signals), ...receivedBy(journal.calls.slice(from))]);
+  const inherited = {
+    ...inheritanceOf(journal, unreadOf(run)),
+    nextBody: journal.body,
+    notUndone: undefined,
+  };
+  return begunAgain(run, "restart", now, inherited, control);
 }
 
 /** Concludes the delivery of a run that had failed. */
@@ -65,9 +80,14 @@ export function redriven(run: RunState): Conclusion {
   const isByParent = newControls(journal, signals).some(({ action }) => action === "resume");
   const why = isByParent ? journal.whyNotResumable() : whyNotRedriven(run);
   if (why === undefined) return goingOn(reopened);
+  if (starterOf(run) !== undefined) return goingOn((last) => nextRun(last) as Verdict);
   const failure = failureOf(journal, now);
   const reason = `The run was not resumed, because ${why}. Use restart. ${failure.message}`;
-  return { verdict: (run) => dead(run, { ...failure, message: reason }), outcome: { kind: "dead", reason } };
+  return {
+    verdict: (run) => dead(run, { ...failure, message: reason }),
+    outcome: { kind: "dead", reason },
+    isEnd: true,
+  };
 }
 
 function whyNotRedriven({ journal, delivery }: RunState): string | undefined {
@@ -79,7 +99,7 @@ function whyNotRedriven({ journal, delivery }: RunState): string | undefined {
 function reopened(run: RunState): Verdict {
   const { journal, outbox, signals } = run;
   const verdict = rewound(run, undefined, usedSignals(journal, signals));
-  for (const call of journal.open) if (call.id !== undefined) outbox.resume(call);
+  for (const call of journal.children) outbox.resume(call);
   return verdict;
 }
 
@@ -90,20 +110,55 @@ function rewound(run: RunState, from: number | undefined, forgets: string[]): Ve
   return suspended(run, run.now, forgets);
 }
 
-/** The next delivery begins with an empty journal. The deadline counts from `since`. */
-function begunAgain(run: RunState, body: string | undefined, since: number, restart?: Control): Verdict {
+/**
+ * The next delivery begins with an empty journal. The deadline counts from `since`.
+ *
+ * @param cause makes its idempotency keys differ from those of any other next journal.
+ */
+function begunAgain(
+  run: RunState,
+  cause: string,
+  since: number,
+  inherited: Inheritance,
+  restart?: Control,
+): Verdict {
   const { text, context, signals, now } = run;
-  const forgets = [...usedSignals(run.journal, signals), ...receivedBy(run.journal.calls)];
+  const { seed = text.fields.run, parsed, calls } = run.journal;
+  const forgets = [...usedSignals(run.journal, signals), ...receivedBy(calls)];
+  if (text.fields.early?.length) text.set({ early: unreadIn(run.journal, text.fields.early) });
   text.clear(context.platform.randomId(), lateWritesMs(context.broker));
   const journal = new Journal([], (entry) => text.add(entry));
-  const received = [...run.journal.received].slice(-MOST_REMEMBERED);
-  journal.add({ type: "begin", at: since, body, received: received.length > 0 ? received : undefined });
-  if (restart !== undefined) journal.add({ type: "control", at: now, ...restart });
+  journal.add(beginning(since, derive([seed, cause]), inherited));
+  if (restart && parsed) journal.add({ ...parsed, type: "body", at: now });
+  if (restart) journal.add({ type: "control", at: now, ...restart });
   return suspended({ ...run, journal }, now, forgets);
+}
+
+function unreadOf({ journal, text, signals }: RunState): Signal[] {
+  return unreadIn(journal, withEarly(text.fields, signals));
+}
+
+function starterOf(run: RunState): Signal | undefined {
+  return parentOf(run.delivery) ? undefined : starterIn(run.journal, unreadOf(run));
+}
+
+/** Begins the next run under this id, if a message that was sent with `again` is unread. */
+function nextRun(run: RunState): Verdict | undefined {
+  const starter = starterOf(run);
+  if (starter === undefined) return undefined;
+  const { nextBody } = readMessage(starter);
+  run.text.clearStream(lateWritesMs(run.context.broker));
+  return begunAgain(run, starter[0], run.now, {
+    ...inheritanceOf(run.journal, unreadOf(run), starter),
+    nextBody,
+  });
 }
 
 /** Returns the verdict of a run whose function has returned this JSON. */
 function done(run: RunState, json: string): Verdict {
+  reportLooseEnds(run);
+  const next = nextRun(run);
+  if (next !== undefined) return next;
   const fits = json.length <= MOST_RESULT_LENGTH;
   const result = fits
     ? json
@@ -116,35 +171,75 @@ function done(run: RunState, json: string): Verdict {
 /** Concludes a run that has halted, and whose undos have run. */
 function halted(journal: Journal, at: number): Conclusion {
   const { reason, error, step } = journal.halt as Halt;
-  const undos = journal.failedUndos.map(({ of }) => journal.calls[of as number]?.label as string);
+  const undos = journal.failedUndos.map(({ number, of = number }) => journal.calls[of]?.label as string);
   const failedUndos = undos.length > 0 ? undos.slice(0, 100) : undefined;
   const isCancelled = reason === "cancelled" && undos.length === 0;
   const failure = failureOf(journal, at);
   const thrown = Object.assign(new Error(), error, { stack: failure.stack ?? failure.message });
   return {
     outcome: isCancelled ? { kind: "returned" } : { kind: "threw", error: thrown, isFinal: true },
+    isEnd: true,
     verdict(run: RunState): Verdict {
+      const alert = {
+        reason,
+        error,
+        step,
+        failedUndos,
+        ...reportLooseEnds(run),
+      };
+      // A run that can be resumed keeps its messages.
+      const next = isCancelled || whyNotRedriven(run) ? nextRun(run) : undefined;
+      if (next !== undefined) return withFailureJob(next, run.context, run.delivery, alert);
       journal.add({ type: "finish", at });
       run.text.set(
         isCancelled
           ? { status: "cancelled" }
-          : { status: "failed", failure, reason: whyNotRedriven(run) ?? "" },
+          : { status: "failed", failure, reason: whyNotRedriven(run) ?? "", hasFailedUndo: undos.length > 0 },
       );
       const verdict = isCancelled
         ? withAnswer(acked(run, "cancelled"), run, (parent) =>
             failureMessage(parent, { reason: "cancelled", at }),
           )
         : dead(run, failure);
-      return withFailureJob(verdict, run.context, run.delivery, { reason, error, step, failedUndos });
+      return withFailureJob(verdict, run.context, run.delivery, alert);
     },
   };
+}
+
+/** Concludes a run that keeps killing its worker. Its journal stays as it is, so it can be resumed. */
+export function crashed({ now }: RunState, crashes: number): Conclusion {
+  const message = `The worker vanished during attempt ${crashes} of ${crashes}; no attempt is left`;
+  const error = { name: "Error", message };
+  const verdict = (run: RunState): Verdict =>
+    withFailureJob(dead(run, { message, error, attempt: crashes, at: now }), run.context, run.delivery, {
+      reason: "failed",
+      error,
+      ...reportLooseEnds(run, false),
+    });
+  return { verdict, outcome: { kind: "dead", reason: message } };
+}
+
+/** Logs the work and the signals that a run leaves, and returns them for an alert. */
+function reportLooseEnds(
+  { journal, signals, log }: RunState,
+  losersOnly?: boolean,
+): Pick<FailedJob, "notUndone" | "unreadSignals"> {
+  const notUndone = journal
+    .notUndone(losersOnly)
+    .filter(({ isEarlier }) => !isEarlier)
+    .slice(0, MAX_NAMED);
+  const unread = unreadSignals(journal, signals).slice(0, MAX_NAMED).map(shownId);
+  const calls = notUndone.map(({ step, reason }) => `${step} (${reason})`).join(", ");
+  if (calls) log.error("The run has ended with work that was not undone", { calls });
+  if (unread.length > 0) log.warn("The run has ended with unread signals", { signals: unread.join(", ") });
+  return { ...(calls && { notUndone }), ...(unread.length > 0 && { unreadSignals: unread }) };
 }
 
 function failureOf(journal: Journal, at: number): JobFailure {
   const { error, step, stack } = journal.halt as Halt;
   const [undo] = journal.failedUndos;
   const cause = `${step === undefined ? "" : `Step "${step}" failed: `}${error.name}: ${error.message}`;
-  const message = undo ? `"${undo.label}" failed: ${undo.outcome?.error?.message}. ${cause}` : cause;
+  const message = undo ? `"${undo.label}" failed: ${undoError(undo).message}. ${cause}` : cause;
   const attempt = (journal.calls.find(({ label }) => label === step)?.failures ?? 0) + 1;
   return { message: cutErrorText(message), stack, attempt, at, error, step };
 }
@@ -176,9 +271,25 @@ function dead(run: RunState, { stack: _, ...failure }: JobFailure): Verdict {
 
 function withAnswer(
   verdict: Verdict,
-  { delivery }: RunState,
+  { delivery, journal, text, now }: RunState,
   answer: (parent: JobRef) => JobMessage,
 ): Verdict {
   const parent = parentOf(delivery);
-  return parent === undefined ? verdict : { ...verdict, messages: [answer(parent)] };
+  if (parent === undefined) return verdict;
+  const left = leftoverOf(journal);
+  text.set({ left });
+  return { ...verdict, messages: [stamped(answer(parent), delivery, now, left)] };
+}
+
+function leftoverOf(journal: Journal): Leftover {
+  if (journal.failedUndos.length > 0) return "failed-undo";
+  if (journal.notUndone(false).length > 0) return "undos";
+  const hasWork = journal.entries.some(
+    (entry) =>
+      entry.type === "start" &&
+      !journal.calls[entry.call]?.hasUndo &&
+      journal.calls[entry.call]?.kind !== "undo",
+  );
+  // Earlier journals, from before a `run.continue`, may have had steps too.
+  return hasWork || journal.body !== undefined ? "work" : "nothing";
 }

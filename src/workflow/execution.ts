@@ -4,38 +4,40 @@
  *
  * @module
  */
-import type { Signal, Verdict } from "../broker.ts";
+import type { Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { decodeValue } from "../define/values.ts";
-import type { Workflow } from "../define/workflow.ts";
-import { describeThrown } from "../errors.ts";
+import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
+import { cutErrorText, describeThrown, PermanentError } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, readJournal } from "../job/pages.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
-import { readSaved } from "../job/saved.ts";
+import { attemptOf, readSaved } from "../job/saved.ts";
 import type { CallOutcome, Entry } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
+import { hashOf } from "../util/hash.ts";
 import { plainError } from "../util/plain_error.ts";
-import { Attempts, type StepWork } from "./attempts.ts";
-import { keptResult } from "./child_results.ts";
-import { finished, redriven, restarted } from "./ending.ts";
+import { Attempts, backoffMs, type StepWork } from "./attempts.ts";
+import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
-import { type Call, isStep, Journal } from "./journal/journal.ts";
-import { takeKept } from "./journal/kept_messages.ts";
+import { type Call, isStep, isValueLost, Journal } from "./journal/journal.ts";
 import { controlValue } from "./journal/signals.ts";
+import { beginning, jobIdOf, seedOf } from "./keys.ts";
 import { summaryOf } from "./list/summary.ts";
+import { PAUSE_MS } from "./lookups.ts";
 import { reserveMemory } from "./memory.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
-import { type Command, EXPIRED, plan } from "./plan.ts";
+import { type Command, EXPIRED, plan, STUCK } from "./plan.ts";
 import { Replay } from "./replay.ts";
 import { endOutput, reporting } from "./reporting.ts";
-import { quietOn, startFunction } from "./start.ts";
+import { startFunction } from "./start.ts";
 import { stepWrapperOf } from "./step_wrappers.ts";
 import { RunStore } from "./store.ts";
 import {
   block,
+  blocked,
   type Conclusion,
   goingOn,
   type RunState,
@@ -44,8 +46,6 @@ import {
   waiting,
 } from "./suspension.ts";
 
-/** The pause after a read has failed, in milliseconds. */
-const PAUSE_MS = 1_000;
 const CRASHED = new Error("The worker vanished during the attempt");
 const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
 
@@ -58,11 +58,7 @@ export class Execution implements RunEngine {
   #journal = new Journal([]);
   #replay: Replay;
   #attempts: Attempts;
-  #signals: readonly Signal[];
-  #signalsAt: number;
-  /** When to ask for the signals again. */
-  #refreshAt: number;
-  #readFailedAt = -Infinity;
+  #wasCalled = false;
   #hasPausedKey = false;
   #interruption: Error | undefined;
   #ending: Conclusion | undefined;
@@ -74,12 +70,9 @@ export class Execution implements RunEngine {
     this.#job = job;
     this.#context = context;
     this.#workflow = workflow;
-    this.work = new RunStore(context, job.delivery, readSaved(job.delivery.saved), this.#wake, (state) =>
+    this.work = new RunStore(context, job, this.#wake, (state) =>
       summaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
     );
-    this.#signals = job.delivery.signals ?? [];
-    this.#signalsAt = job.claimedAt;
-    this.#refreshAt = job.claimedAt + context.signalPollMs();
     [this.#replay, this.#attempts] = this.#parts();
   }
 
@@ -97,7 +90,7 @@ export class Execution implements RunEngine {
       journal: this.#journal,
       text,
       outbox,
-      signals: this.#signals,
+      signals: this.work.lookups.signals,
       now: this.#now,
     };
   }
@@ -126,7 +119,7 @@ export class Execution implements RunEngine {
   async #open(): Promise<void> {
     const { text } = this.work;
     const { delivery } = this.#job;
-    const { platform, queue, broker, log } = this.#context;
+    const { platform, queue } = this.#context;
     const saved = readSaved(delivery.saved);
     const isNew = saved.run === undefined;
     try {
@@ -141,14 +134,34 @@ export class Execution implements RunEngine {
       return this.#putOff();
     }
     if (isNew) text.set({ run: platform.randomId() });
-    const { entries, round } = this.#journal;
-    const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
-    const isFirstTime = isEmpty && round === 0 && !saved.hasWritten;
-    if (isNew) this.#journal.add({ type: "begin", at: this.#now });
+    if (isNew) this.#journal.add(beginning(this.#now, seedOf(queue.name, delivery), saved.inherits));
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
     [this.#replay, this.#attempts] = this.#parts();
     if (this.#journal.isFinished) return;
+    if (attemptOf(delivery) > MOST_CRASHES) this.#ending = crashed(this.#run, MOST_CRASHES);
+    else if (this.#isHeldBack) this.#replay.blocked = saved.reason ?? "";
+    else await this.#callFunction();
+  }
+
+  /** True if the function must not be called: it is in a backoff, or has broken a rule and is unchanged. */
+  get #isHeldBack(): boolean {
+    const { brokenBy } = this.work.text.fields;
+    return brokenBy ? brokenBy === this.#codeHash : (this.#journal.retries.at(-1)?.until ?? 0) > this.#now;
+  }
+
+  get #codeHash(): string {
+    return hashOf(`${this.#workflow.allowsReads} ${this.#workflow.fn}`);
+  }
+
+  async #callFunction(): Promise<void> {
+    const { platform, queue, broker, log } = this.#context;
+    const { entries, round, retries } = this.#journal;
+    const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
+    const isFirstTime = isEmpty && round + retries.length === 0 && !this.work.text.fields.hasWritten;
+    this.#wasCalled = true;
+    this.#replay.blocked = undefined;
+    this.#allowReplay();
     const host = {
       queue: queue as QueueRef,
       target: { broker, platform, log },
@@ -158,7 +171,7 @@ export class Execution implements RunEngine {
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
       if (!call.isStarted || !isStep(call)) continue;
-      const outcome = this.#attempts.fail(call, this.#stepOf(call).settings, CRASHED, true);
+      const outcome = this.#attempts.fail(call, this.#stepOf(call).settings, CRASHED, "cut");
       if (outcome !== undefined) await this.#settle(call, outcome);
     }
   }
@@ -182,12 +195,15 @@ export class Execution implements RunEngine {
       },
       stored: () => work.stored(),
       hasRoomFor: (value) => work.text.hasRoomFor(value),
+      keep: (call, value) => replay.unstored.set(call, value),
       wake: this.#wake,
     });
     if (this.#interruption) attempts.interrupt(this.#interruption);
-    const replay = new Replay(journal, {
+    const replay: Replay = new Replay(journal, {
       now: () => this.#now,
-      quiet: quietOn(platform),
+      workflow: this.#workflow,
+      platform,
+      onRead: () => this.#save(),
       isInStep: () => attempts.current !== undefined,
       bytes: () => work.text.bytes,
       late: (reason) => {
@@ -195,6 +211,7 @@ export class Execution implements RunEngine {
         this.#wake();
       },
     });
+    if (this.#interruption) replay.interrupt(this.#interruption);
     return [replay, attempts];
   }
 
@@ -209,9 +226,32 @@ export class Execution implements RunEngine {
 
   /** Ends the delivery without the journal. With a reason, the run is blocked. */
   #putOff(reason?: string): void {
-    const delayMs = reason === undefined ? PAUSE_MS : block(this.#run, reason);
-    const isStopped = reason === undefined && this.#interruption !== undefined;
-    this.#ending = isStopped ? RELEASED : goingOn(() => ({ kind: "retry", delayMs, isFree: true }));
+    const later = (_: RunState, delayMs = PAUSE_MS): Verdict => ({ kind: "retry", delayMs, isFree: true });
+    if (reason !== undefined) this.#ending = blocked(this.#run, reason, later);
+    else this.#ending = this.#interruption ? RELEASED : goingOn(later);
+  }
+
+  #allowReplay(): void {
+    if (this.work.text.fields.brokenBy) this.work.text.set({ brokenBy: "" });
+  }
+
+  /** Concludes a delivery in which the function cannot go on. */
+  #stalled(reason: string, until: number): Conclusion {
+    const { journal, text, log, now } = this.#run;
+    const { failedRead, hasBrokenRule } = this.#replay;
+    if (failedRead !== undefined) {
+      this.#job.spending?.noticeLimit(failedRead.error);
+      if (this.#interruption) return RELEASED;
+      const [attempt, error] = [journal.retries.length + 1, cutErrorText(describeThrown(failedRead.error))];
+      const retryInMs = backoffMs(this.#workflow.steps, attempt, failedRead.error, this.#context.platform);
+      log.warn("The code outside steps has failed, and runs again", { attempt, error, retryInMs });
+      journal.add({ type: "retry", at: now, error, until: now + retryInMs });
+    }
+    const retryAt = journal.retries.at(-1)?.until ?? 0;
+    if (failedRead || retryAt > now) return goingOn((run) => waiting(run, Math.min(until, retryAt)));
+    if (hasBrokenRule || reason === STUCK) text.set({ brokenBy: this.#codeHash });
+    const why = this.#wasCalled ? reason : (this.#replay.blocked as string);
+    return blocked(this.#run, why, (run, delayMs) => suspended(run, Math.min(until, now + delayMs)));
   }
 
   // --- the loop ---
@@ -219,21 +259,22 @@ export class Execution implements RunEngine {
   /** Does one thing, or waits for news. */
   async #advance(): Promise<void> {
     const { work } = this;
-    const { running } = this.#attempts;
+    const { lookups } = work;
+    const { running, late } = this.#attempts;
     const isLeaving = this.#interruption !== undefined || work.outbox.needsVerdict;
     this.#hasNews = false;
     if (work.isFull && !isLeaving) return this.#wait(Infinity);
     const [call, outcome] = this.#attempts.takeEnded() ?? [];
     if (call !== undefined) {
       // The step may have sent a signal to this run, so the known signals are out of date.
-      this.#signalsAt = 0;
+      lookups.signalsAt = 0;
       if (outcome !== undefined || this.#interruption === undefined) work.madeProgress();
       return outcome && this.#settle(call, outcome);
     }
     const { restart, hasTakenKept = false } = work.text.fields;
     const signals = withEarly(
       work.text.fields,
-      restart ? [...this.#signals, [restart.id, controlValue(restart)]] : this.#signals,
+      restart ? [...lookups.signals, [restart.id, controlValue(restart)]] : lookups.signals,
     );
     const { deadlineMs } = this.#workflow;
     const situation = {
@@ -241,7 +282,9 @@ export class Execution implements RunEngine {
       fn: this.#replay,
       running,
       signals,
-      signalsAt: this.#signalsAt,
+      signalsAt: lookups.signalsAt,
+      late,
+      isGuarded: work.isGuarded,
       hasTakenKept,
       hasPausedKey: this.#hasPausedKey,
       deadlineMs,
@@ -249,7 +292,9 @@ export class Execution implements RunEngine {
     const commands = plan(this.#journal, situation);
     const type = commands[0]?.type;
     const goesOn = type === "start" || type === "wait";
-    if (goesOn && this.#canRead && this.#now >= this.#refreshAt) return void (await this.#refresh());
+    if (goesOn && this.#now >= lookups.dueAt) return void (await lookups.refresh());
+    if (goesOn && lookups.isBehind) this.#attempts.withdraw();
+    else if (goesOn) work.admit();
     let hasActed = false;
     for (const command of commands) {
       if (this.#ending !== undefined || (hasActed && work.isFull)) return;
@@ -264,40 +309,49 @@ export class Execution implements RunEngine {
   /** Returns false if the command has to wait. */
   async #perform(command: Command): Promise<boolean> {
     const journal = this.#journal;
+    const { lookups, text } = this.work;
     const at = this.#now;
     switch (command.type) {
       case "control":
         journal.add({ type: "control", at, ...command.control });
+        if (journal.isPaused && journal.halt === undefined) this.#attempts.withdraw();
+        if (command.control.action === "resume") this.#allowReplay();
         break;
       case "halt":
-        journal.add({ type: "halt", at, ...command.halt });
+        journal.add({ ...command.halt, type: "halt", at });
+        // Only a replay can find the undos.
+        this.#allowReplay();
         break;
       case "close":
         this.#close(command.call);
         break;
       case "settle":
-        return !this.#replay.awaits(command.call) || this.#endWait(command.call, command.outcome);
+        return this.#endWait(command.call, command.outcome);
       case "start":
         return this.#start(command.call);
       case "undo":
         journal.addCall({ at, kind: "undo", name: command.call.name, of: command.call.number });
         break;
+      case "probe":
+        return this.#probe(command.call);
       case "refresh":
-        return this.#refresh();
+        return (await lookups.refresh()) ?? false;
       case "takeKept":
-        return this.#takeKept();
+        return (await lookups.takeKept(text)) ?? false;
       case "wait":
-        await this.#wait(Math.min(command.until, this.#interruption ? Infinity : this.#nextReadAt));
+        if (this.#interruption && this.#attempts.running.size === 0) return false;
+        await this.#wait(Math.min(command.until, lookups.dueAt));
         break;
       case "suspend":
+        if (this.#replay.hasReturned && !journal.hasReturned) journal.add({ type: "return", at });
         this.#ending = goingOn((run) => waiting(run, command.until));
         break;
       case "block":
-        this.#ending = goingOn((run) =>
-          suspended(run, Math.min(command.until, at + block(run, command.reason))),
-        );
+        if (this.#wasCalled || this.#isHeldBack) this.#ending = this.#stalled(command.reason, command.until);
+        else await this.#callFunction();
         break;
       case "restart":
+        this.#allowReplay();
         this.#ending = goingOn((run) => {
           this.work.restartedAt = command.control.listedAt;
           return restarted(run, command.control);
@@ -317,9 +371,13 @@ export class Execution implements RunEngine {
     this.#onNews?.();
   };
 
+  #save(): void {
+    if (this.work.needsSave) this.#job.save(0, false);
+  }
+
   /** Has the journal saved, and waits for news, but not beyond this time. */
   async #wait(until: number): Promise<void> {
-    if (this.work.needsSave) this.#job.save(0, false);
+    this.#save();
     if (this.#hasNews) return;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#onNews = resolve;
@@ -329,63 +387,28 @@ export class Execution implements RunEngine {
     cancel?.();
   }
 
-  get #nextReadAt(): number {
-    return Math.max(this.#refreshAt, this.#readFailedAt + PAUSE_MS);
-  }
-
-  get #canRead(): boolean {
-    return this.#interruption === undefined && this.#now >= this.#readFailedAt + PAUSE_MS;
-  }
-
-  /** Returns false if the broker could not be asked. */
-  async #refresh(): Promise<boolean> {
-    const askedAt = this.#now;
-    if (!this.#canRead) return false;
-    this.#refreshAt = askedAt + this.#context.signalPollMs();
-    try {
-      this.#signals = await this.#context.signalsOf(this.#job.delivery.id);
-      this.#signalsAt = askedAt;
-      return true;
-    } catch {
-      this.#readFailedAt = this.#now;
-      return false;
-    }
-  }
-
-  /** Returns false if the broker could not be asked. */
-  async #takeKept(): Promise<boolean> {
-    const { text } = this.work;
-    if (!this.#canRead) return false;
-    try {
-      const { signals, write } = await takeKept(this.#context.readRecords, this.#job.delivery);
-      text.set({ early: [...signals, ...(text.fields.early ?? [])], hasTakenKept: true });
-      if (write !== undefined) text.put(write);
-      return true;
-    } catch (error) {
-      this.#job.spending?.noticeLimit(error);
-      this.#readFailedAt = this.#now;
-      return false;
-    }
-  }
-
   // --- calls ---
 
   #stepOf(call: Call): StepWork {
     if (call.of === undefined) return this.#replay.workOf(call).step as StepWork;
-    const step = this.#journal.calls[call.of] as Call;
-    const { undo } = this.#stepOf(step);
-    const { value } = step.outcome as CallOutcome;
-    return {
-      work: (attempt) => undo?.(value === undefined ? undefined : decodeValue(value), attempt),
-      settings: this.#workflow.steps,
+    const done = this.#journal.calls[call.of] as Call;
+    const { unstored } = this.#replay;
+    const { undo } = this.#replay.workOf(done);
+    const work: StepWork["work"] = (attempt) => {
+      const { value } = done.success as CallOutcome;
+      if (!isValueLost(done.success))
+        return undo?.(value === undefined ? undefined : decodeValue(value), attempt);
+      if (unstored.has(done)) return undo?.(unstored.get(done), attempt);
+      throw new PermanentError("Its value could not be stored, and the worker that had it has left the run");
     };
+    return { work, settings: this.#workflow.steps };
   }
 
   async #start(call: Call): Promise<boolean> {
     const { outbox } = this.work;
     const attempts = this.#attempts;
     if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as PlannedJob);
-    if (this.#interruption !== undefined || outbox.needsVerdict) return false;
+    if (this.#interruption !== undefined || outbox.needsVerdict || this.work.lookups.isBehind) return false;
     attempts.start(call, this.#stepOf(call));
     return true;
   }
@@ -393,64 +416,58 @@ export class Execution implements RunEngine {
   async #send(call: Call, planned: PlannedJob): Promise<boolean> {
     const { outbox } = this.work;
     if (outbox.isFull || (!isRepeatable(planned) && this.#attempts.running.size > 0)) return false;
-    let outcome: CallOutcome = { value: JSON.stringify(shownId(planned.job.id)) };
-    try {
-      await outbox.check(call, planned);
-      outbox.add(call, planned);
-    } catch (error) {
-      outcome = { error: plainError(error) };
-    }
-    if (call.kind === "child" && outcome.error === undefined)
-      this.#journal.add({ type: "start", at: this.#now, call: call.number, id: planned.job.id });
-    else await this.#settle(call, outcome);
+    const error = await outbox.check(call, planned).then(() => undefined, plainError);
+    const id = error
+      ? ""
+      : outbox.add(call, planned, jobIdOf(this.#journal, call, this.work.text.fields.run ?? ""));
+    if (id && call.kind === "child")
+      this.#journal.add({ type: "start", at: this.#now, call: call.number, id });
+    else await this.#settle(call, error ? { error } : { value: JSON.stringify(shownId(id)) });
     this.work.madeProgress();
     return true;
   }
 
-  /** Returns false if the result of a child could not be read. */
-  async #endWait(call: Call, outcome: CallOutcome): Promise<boolean> {
-    const reason = outcome.failure?.reason;
-    let value: string | undefined;
-    if (reason === "timeout") this.work.outbox.cancel(call);
-    // The broker also reports a child as cancelled that is done, and whose answer never came.
-    if (reason === "lost" || (reason === "cancelled" && outcome.failure?.at === undefined)) {
-      if (!this.#canRead) return false;
-      try {
-        value = await keptResult(this.#context.openToRead(call.queue as string), call.id as string);
-      } catch {
-        this.#readFailedAt = this.#now;
-        return false;
-      }
-    }
-    await this.#settle(call, value === undefined ? outcome : { value });
+  /** Returns false if the record of a child could not be read. */
+  async #endWait(call: Call, answer: CallOutcome): Promise<boolean> {
+    const isStopping = this.#journal.stopping.has(call);
+    if (!isStopping && !this.#replay.awaits(call)) return true;
+    const outcome = await this.work.lookups.completed(call, answer);
+    if (outcome === undefined) return false;
+    if (isStopping) this.#journal.add({ type: "late", at: this.#now, call: call.number, ...outcome });
+    else await this.#settle(call, outcome);
     return true;
   }
 
-  /** Records an outcome, and lets the function go on if it awaits that. */
-  async #settle(call: Call, outcome: CallOutcome): Promise<void> {
-    const { value, isHidden, message, error, stack, failure } = outcome;
-    const isAwaited = this.#replay.awaits(call);
-    const isHeld = isAwaited || call.kind === "undo" ? undefined : true;
-    this.#journal.add({
-      type: "end",
-      at: this.#now,
-      call: call.number,
-      value,
-      isHidden,
-      message,
-      error,
-      stack,
-      failure,
-      isHeld,
-    });
-    if (isAwaited) await this.#replay.deliver(call, outcome.wasGiven === true);
+  async #probe(child: Call): Promise<boolean> {
+    const left = await this.work.lookups.leftByIdle(child);
+    const [at, call] = [this.#now, child.number];
+    const until = at + 10 * Math.max(PAUSE_MS, at - (child.closedAt as number));
+    if (left) this.#journal.add({ type: "late", at, call, failure: { reason: "cancelled", at }, left });
+    else if (left === false) this.#journal.add({ type: "stop", at, call, until });
+    return left !== undefined;
   }
 
-  #close(call: Call): void {
+  /** Records an outcome, and lets the function go on if it awaits that. */
+  async #settle(call: Call, { wasGiven, ...outcome }: CallOutcome): Promise<void> {
+    const [journal, replay] = [this.#journal, this.#replay];
+    const error = outcome.value && call.isStarted && replay.outgrows(call, 0);
+    if (error && call.hasUndo) replay.unstored.set(call, decodeValue(outcome.value as string));
+    const stored: CallOutcome = error ? { error, isValueLost: true, left: outcome.left } : outcome;
+    const isAwaited = replay.awaits(call);
+    const isHeld = isAwaited || call.kind === "undo" ? undefined : true;
+    journal.add({ ...stored, type: "end", at: this.#now, call: call.number, isHeld });
+    if (outcome.failure?.reason === "timeout") this.#close(call, journal.script.length);
+    if (isAwaited) await replay.deliver(call, wasGiven === true);
+  }
+
+  #close(call: Call, lostAt = this.#replay.losers.get(call)): void {
     const { halt } = this.#journal;
-    this.#journal.add({ type: "close", at: this.#now, call: call.number });
-    if (call.id !== undefined) this.work.outbox.cancel(call);
-    const reason = new DOMException(halt?.error.message ?? "The step has lost its race", "AbortError");
+    const isAlive =
+      call.id !== undefined && (call.outcome === undefined || call.outcome.failure?.reason === "timeout");
+    const isAwaited = (isAlive && this.work.outbox.cancel(call, this.#replay.workOf(call).job)) || undefined;
+    this.#journal.add({ type: "close", at: this.#now, call: call.number, lostAt, isAwaited });
+    const why = lostAt === undefined ? "The run has passed its deadline" : "The step has lost its race";
+    const reason = new DOMException(halt?.error.message ?? why, "AbortError");
     this.#attempts.close(call, halt?.reason === "failed" ? undefined : reason);
   }
 
@@ -459,6 +476,7 @@ export class Execution implements RunEngine {
   abort(reason: Error): void {
     this.#interruption ??= reason;
     this.#attempts.interrupt(reason);
+    this.#replay.interrupt(reason);
     this.work.stop(reason);
     this.#wake();
   }
@@ -468,7 +486,7 @@ export class Execution implements RunEngine {
   }
 
   notify(): void {
-    this.#refreshAt = this.#now;
+    this.work.lookups.notify();
     this.#wake();
   }
 
@@ -482,7 +500,7 @@ export class Execution implements RunEngine {
     let ending = this.#ending ?? RELEASED;
     if (ending === RELEASED && doesNotFit !== undefined) {
       for (const call of attempts.cutOff) {
-        const last = attempts.fail(call, this.#stepOf(call).settings, new Error(doesNotFit), true);
+        const last = attempts.fail(call, this.#stepOf(call).settings, new Error(doesNotFit), "cut");
         if (last !== undefined) this.#hold(call, last);
       }
       // The next drain must not begin with this run again.
@@ -490,7 +508,9 @@ export class Execution implements RunEngine {
     } else if (hadSteps && plain.kind === "retry") ending = this.#later(plain.delayMs, outcome);
     this.#ending = ending;
     this.#wake();
-    return { outcome: ending.outcome, verdict: this.work.complete(ending.verdict(this.#run)), isWhole: true };
+    const run = this.#run;
+    const goOn = ending.isEnd && this.work.isGuarded ? suspended(run, run.now) : undefined;
+    return { outcome: ending.outcome, ...this.work.complete(() => ending.verdict(run), goOn), isWhole: true };
   }
 
   #hold(call: Call, outcome: CallOutcome): void {

@@ -5,8 +5,9 @@
  * @module
  */
 import { type Delivery, type FollowUp, type JobMessage, type NewJob, PARENT_HEADER } from "../broker.ts";
-import { CHILD_HEADER } from "../define/checked.ts";
+import { CHILD_HEADER, SEED_HEADER } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
+import { hasPlainHandler } from "../define/handler_kinds.ts";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { assertAllFit, jobSize } from "../job/enqueue/new_jobs.ts";
 import { withHeader } from "../job/groups/headers.ts";
@@ -57,12 +58,18 @@ export class Outbox {
     if (queue.schema !== undefined) await assertAllFit(queue, [job]);
   }
 
-  add({ kind }: Call, planned: PlannedJob): void {
-    const { queue, job } = planned;
+  /** Returns the job's id, which is `seed` unless the function has chosen one. */
+  add({ kind }: Call, planned: PlannedJob, seed: string): string {
+    const { queue } = planned;
+    const job = withHeader(
+      planned.job.dedupe ? planned.job : { ...planned.job, id: seed },
+      SEED_HEADER,
+      seed,
+    );
     const parent = `${this.#context.queue.name}|${this.#delivery.id}`;
     const { name, dedupeWindowMs } = queue;
     const child = withHeader(withHeader(job, PARENT_HEADER, parent), CHILD_HEADER, "1");
-    const sent = kind === "child" ? withEntry(name, child) : job;
+    const sent = withEntry(name, kind === "child" ? child : job);
     this.#jobs.push({
       queue: name,
       job: sent,
@@ -70,12 +77,18 @@ export class Outbox {
     });
     this.#size += jobSize(sent);
     this.needsVerdict ||= !isRepeatable(planned);
+    return job.id;
   }
 
-  /** Cancels a child. A run must be asked, so that it can undo its steps. Any other job is deleted. */
-  cancel(call: Call): void {
-    if (this.#context.isPlainQueue(call.queue as string)) this.tell(call, "cancel");
+  /**
+   * Cancels a child. One that may have work to undo is asked to end, and any other is deleted. Returns true
+   * if its answer is worth waiting for.
+   */
+  cancel(call: Call, planned?: PlannedJob): boolean {
+    const isPlain = this.#context.isPlainQueue(call.queue as string);
+    if (isPlain && !call.hasUndo) this.tell(call, "cancel");
     else this.#ask(call, "cancel");
+    return call.hasUndo || !(isPlain || (planned && hasPlainHandler(planned.queue)));
   }
 
   /** Redrives a child that has failed. */

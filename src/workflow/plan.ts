@@ -6,7 +6,7 @@
 import type { Signal } from "../broker.ts";
 import type { CallOutcome, Control, Halt } from "../job/saved_run.ts";
 import { isMessage, lengthOf } from "./journal/inbox.ts";
-import { type Call, isListening, isStep, type Journal } from "./journal/journal.ts";
+import { type Call, isListening, isStep, isValueLost, type Journal } from "./journal/journal.ts";
 import { answeredCalls, newControls } from "./journal/signals.ts";
 
 /** The state of the workflow's function, after it has run as far as it can. */
@@ -17,8 +17,9 @@ export interface FunctionState {
   readonly halt: Halt | undefined;
   /** True if it has returned, or has called `run.continue`. */
   readonly hasEnded: boolean;
-  /** The calls that have lost a `run.race`. */
-  readonly losers: ReadonlySet<Call>;
+  readonly hasReturned: boolean;
+  /** The calls that have lost a `run.race`, each with the length of the script at that time. */
+  readonly losers: ReadonlyMap<Call, number>;
   canUndo(call: Call): boolean;
 }
 
@@ -28,6 +29,10 @@ export interface Situation {
   readonly fn: FunctionState;
   /** The steps that have an attempt in flight. */
   readonly running: { has(call: Call): boolean; readonly size: number };
+  /** The steps whose attempts have timed out, and may still bring a value to undo. */
+  readonly late?: readonly Call[];
+  /** True if the broker refuses to end a run that has unseen signals. */
+  readonly isGuarded?: boolean;
   readonly signals: readonly Signal[];
   /** When the job had exactly these signals. */
   readonly signalsAt: number;
@@ -48,8 +53,10 @@ export type Command =
   | { readonly type: "settle"; readonly call: Call; readonly outcome: CallOutcome }
   /** Begins an attempt of a step, or enqueues a job. */
   | { readonly type: "start"; readonly call: Call }
-  /** Adds the call that takes back this step. */
+  /** Adds the call that takes back this step or child. */
   | { readonly type: "undo"; readonly call: Call }
+  /** Looks whether a cancelled child has begun. If not, its answer could take for ever, and says nothing. */
+  | { readonly type: "probe"; readonly call: Call }
   /** Asks the broker for the job's signals. */
   | { readonly type: "refresh" }
   /** Asks it for the messages that were kept for the run. */
@@ -69,6 +76,9 @@ const CLOCK_SLACK_MS = 1_000;
 /** Received messages may fill this many characters of the inbox before the run suspends to remove them. */
 const MOST_RECEIVED_LENGTH = 20_000;
 
+/** The longest that a run keeps its worker for a value that is not stored, in milliseconds. */
+export const MAX_LATE_MS = 30_000;
+
 const CANCELLED: Halt = {
   reason: "cancelled",
   error: { name: "JobCancelledError", message: "The run was cancelled" },
@@ -81,14 +91,19 @@ const DEADLINE: Halt = {
   reason: "deadline",
   error: { name: "TimeoutError", message: "The run has passed its deadline" },
 };
-const STUCK =
-  "The workflow awaits something that is not an open call of run. Put I/O and timers into run.step, and do not await a call that has lost a race";
+export const CURES =
+  "Put I/O and timers into run.step, or set allowReads. A limiter or lock that several runs share also causes this, and so does awaiting the loser of a race";
+export const STUCK = `The workflow awaits something that is not an open call of run. ${CURES}`;
+
+/** Returns a command that ends the delivery, or a wait if steps are in flight. */
+type Idle = (command: Command, until?: number) => Command[];
 
 /** Returns the next commands, at least one. The first rule that applies counts. */
 export function plan(journal: Journal, situation: Situation): Command[] {
-  const { now, fn, running, signals, deadlineMs = Infinity } = situation;
-  const idle = (command: Command, until = Infinity): Command[] => [
-    running.size > 0 ? { type: "wait", until } : command,
+  const { now, fn, running, signals, late = [], deadlineMs = Infinity } = situation;
+  const isLate = late.some(({ isClosed }) => isClosed || journal.halt !== undefined || !fn.hasEnded);
+  const idle: Idle = (command, until = Infinity) => [
+    running.size > 0 || isLate ? { type: "wait", until } : command,
   ];
   const controls = newControls(journal, signals);
   const restart = controls.find(({ action }) => action === "restart");
@@ -96,55 +111,104 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   if (journal.isFinished) return [{ type: "redrive" }];
   if (controls.length > 0) {
     const commands = controls.map((control): Command => ({ type: "control", control }));
-    const isCancel = journal.halt === undefined && controls.some(({ action }) => action === "cancel");
-    return isCancel ? [...commands, { type: "halt", halt: CANCELLED }] : commands;
+    const isCancel =
+      journal.halt?.reason !== "cancelled" && controls.some(({ action }) => action === "cancel");
+    // A run that was failing keeps its error.
+    const halt: Halt = { ...(journal.halt ?? CANCELLED), reason: "cancelled" };
+    return isCancel ? [...commands, { type: "halt", halt }] : commands;
   }
+  const stopped = journal.stopping.size > 0 ? answersOf(journal, signals, ({ isClosed }) => isClosed) : [];
+  if (stopped.length > 0) return stopped;
   if (journal.halt !== undefined) return planHalted(journal, situation, idle);
 
-  const deadlineAt = journal.since + deadlineMs;
+  const isOverdue = now >= journal.since + deadlineMs;
+  const deadlineAt = isOverdue ? Infinity : journal.since + deadlineMs;
   // Code that throws before it has repeated the journal is changed code, and no failure of the run.
   const own = fn.blocked === undefined ? (fn.halt ?? haltAfterUndo(journal)) : undefined;
-  const halt = own ?? (now >= deadlineAt ? DEADLINE : undefined);
+  const halt =
+    own ??
+    (isOverdue && !(fn.blocked === undefined ? fn.hasReturned : journal.hasReturned) ? DEADLINE : undefined);
   if (halt !== undefined) return [{ type: "halt", halt }];
   if (fn.blocked !== undefined)
     return idle({ type: "block", reason: fn.blocked, until: deadlineAt }, deadlineAt);
   const open = [...journal.open];
-  const losers = open.filter((call) => fn.losers.has(call));
-  if (losers.length > 0) return losers.map((call) => ({ type: "close", call }));
+  // The deadline only ends the steps that a function has left behind.
+  const closing = close(fn, isOverdue ? open.filter(({ kind }) => kind === "step") : []);
+  if (closing.length > 0) return closing;
   if (journal.isPaused) {
     // Unread results would fill the room that the signal to resume needs.
-    const results = [...answeredCalls(journal, signals)].filter(([{ kind }]) => kind === "child");
-    if (results.length > 0) return results.map(([call, outcome]) => ({ type: "settle", call, outcome }));
-    return idle({ type: "suspend", until: deadlineAt }, deadlineAt);
+    const results = answersOf(journal, signals, ({ kind }) => kind === "child");
+    return results.length > 0 ? results : idle({ type: "suspend", until: deadlineAt }, deadlineAt);
   }
 
-  // The function never gets the value of a loser, so its work must not stay.
-  const finished = [...fn.losers].find((call) => journal.undoable.has(call) && fn.canUndo(call));
+  // The function does not want the value of a loser, so its work must not stay.
+  const finished = [...journal.losers].find(
+    (call) => journal.undoable.has(call) && fn.canUndo(call) && !running.has(call) && !late.includes(call),
+  );
   if (finished !== undefined) return [{ type: "undo", call: finished }];
   const outcomes = planOutcomes(journal, situation);
   if (outcomes.length > 0) return outcomes;
-  const mayLeave = running.size === 0 && !fn.hasEnded && journal.received.size > 0;
+  const mayLeave = running.size === 0 && !isLate && !fn.hasEnded && journal.received.size > 0;
   if (mayLeave && lengthOf(signals.filter(([name]) => journal.received.has(name))) > MOST_RECEIVED_LENGTH)
     return [{ type: "suspend", until: now }];
   const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);
   if (due.length > 0 && !situation.hasPausedKey) return due.map((call) => ({ type: "start", call }));
 
-  // Waits and children do not hold up a function that has ended, but steps do.
-  if (fn.hasEnded && work.length + running.size === 0) {
-    // The record has to get the messages that came during the last steps.
-    const isStale = situation.hasTakenKept && situation.signalsAt < (journal.entries.at(-1)?.at ?? 0);
-    return [{ type: isStale ? "refresh" : "finish" }];
-  }
+  // Waits and open children do not hold up a function that has ended, but steps and cancelled children do.
+  if (fn.hasEnded && work.length + running.size + journal.stopping.size === 0)
+    return idle(finish(journal, situation));
   if (open.length === 0 && !fn.hasEnded) return idle({ type: "block", reason: STUCK, until: deadlineAt });
   const waiting = [...open, ...work].filter((call) => !running.has(call) && !due.includes(call));
   const until = Math.min(deadlineAt, firstDue(waiting));
-  return idle({ type: "suspend", until: due.length > 0 ? now : until }, until);
+  return idle(due.length > 0 ? { type: "suspend", until: now } : pause(journal, now, until), until);
+}
+
+/** Returns why an undo has failed. A closed child has the error in its own record. */
+export function undoError({ kind, outcome }: Call): Halt["error"] {
+  return (kind === "undo" && outcome?.error) || { name: "Error", message: "An undo of the child has failed" };
 }
 
 /** Returns the halt of a run that could not undo the loser of a race. */
 function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
-  return undo?.outcome?.error && { reason: "failed", error: undo.outcome.error, step: undo.label };
+  return undo && { reason: "failed", error: undoError(undo), step: undo.label };
+}
+
+/** Closes these calls, and the new losers. */
+function close({ losers }: FunctionState, calls: readonly Call[]): Command[] {
+  const lost = [...losers.keys()].filter(({ isClosed }) => !isClosed);
+  return [...new Set([...calls, ...lost])].map((call) => ({ type: "close", call }));
+}
+
+function answersOf(
+  journal: Journal,
+  signals: readonly Signal[],
+  isWanted: (call: Call) => boolean,
+): Command[] {
+  const answers = answeredCalls(
+    journal,
+    signals.filter((one) => !isMessage(one)),
+  );
+  return [...answers].flatMap(([call, outcome]) => (isWanted(call) ? { type: "settle", call, outcome } : []));
+}
+
+/** Suspends, unless a cancelled child is silent, or an undo is due soon whose value only this worker has. */
+function pause({ open, calls, stopping: [child] }: Journal, now: number, until: number): Command {
+  const probeAt = child?.dueAt ?? Infinity;
+  if (probeAt <= now) return { type: "probe", call: child as Call };
+  const stays = [...open].some(
+    ({ of, dueAt = 0 }) => of !== undefined && isValueLost(calls[of]?.success) && dueAt <= now + MAX_LATE_MS,
+  );
+  return { type: stays ? "wait" : "suspend", until: Math.min(until, probeAt) };
+}
+
+/** A run must not end over a signal that it has not seen. Nor may `run.continue` drop the undos of a cancel. */
+function finish(journal: Journal, { now, fn, signalsAt, isGuarded }: Situation): Command {
+  const continues = journal.halt === undefined && !fn.hasReturned;
+  const mustLook = continues ? [...journal.undoable].some(({ hasUndo }) => hasUndo) : !isGuarded;
+  return {
+    type: mustLook && signalsAt < Math.min(now, journal.entries.at(-1)?.at ?? 0) ? "refresh" : "finish",
+  };
 }
 
 /** Returns the known outcomes: those from before a rewind, and then signals and timers in their order. */
@@ -172,29 +236,30 @@ function planOutcomes(journal: Journal, situation: Situation): Command[] {
   return timers.map((call) => ({ type: "settle", call, outcome: call.kind === "child" ? timedOut : {} }));
 }
 
-/** Closes the function's calls, and then runs the undos one by one, last step first. */
-function planHalted(
-  journal: Journal,
-  { now, fn, running }: Situation,
-  idle: (command: Command, until?: number) => Command[],
-): Command[] {
+/** Closes the function's calls, waits for their ends, and then runs the undos one by one, last call first. */
+function planHalted(journal: Journal, situation: Situation, idle: Idle): Command[] {
+  const { now, fn, running } = situation;
   const open = [...journal.open];
   // A job that the function has asked for is still enqueued.
   const isUnsent = ({ kind, outcome }: Call): boolean => kind === "enqueue" && !outcome && !fn.blocked;
-  const toClose = open.filter((call) => call.kind !== "undo" && !isUnsent(call));
-  if (toClose.length > 0) return toClose.map((call) => ({ type: "close", call }));
+  const closing = close(
+    fn,
+    open.filter((call) => call.kind !== "undo" && !isUnsent(call)),
+  );
+  if (closing.length > 0) return closing;
   const undoable = [...journal.undoable];
-  if (fn.blocked !== undefined) {
-    const needsFunction = open.length + journal.unsure.size > 0 || undoable.some(({ hasUndo }) => hasUndo);
+  const needsFunction = open.length + journal.unsure.size > 0 || undoable.some(({ hasUndo }) => hasUndo);
+  if (fn.blocked !== undefined && needsFunction) {
     const reason = `${journal.halt?.error.message}, but its undos cannot run. ${fn.blocked}`;
-    return idle(needsFunction ? { type: "block", reason, until: Infinity } : { type: "finish" });
+    return idle({ type: "block", reason, until: Infinity });
   }
   const work = [...open, ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ dueAt = 0 }) => dueAt <= now);
   if (due.length > 0) return due.map((call) => ({ type: "start", call }));
-  if (work.length > 0) return idle({ type: "suspend", until: firstDue(work) }, firstDue(work));
-  const call = undoable.findLast((one) => fn.canUndo(one));
-  return idle(call === undefined ? { type: "finish" } : { type: "undo", call });
+  if (work.length + journal.stopping.size > 0)
+    return idle(pause(journal, now, firstDue(work)), firstDue(work));
+  const call = fn.blocked === undefined ? undoable.findLast((one) => fn.canUndo(one)) : undefined;
+  return idle(call === undefined ? finish(journal, situation) : { type: "undo", call });
 }
 
 /** True for a step, and for a job that is not enqueued yet. */
@@ -204,7 +269,7 @@ function isUnstarted(call: Call): boolean {
 
 /** Returns the closed steps that may have done work to undo. Only another attempt can find out. */
 function cutOff(journal: Journal): Call[] {
-  return [...journal.unsure].filter(({ isClosed }) => isClosed);
+  return [...journal.unsure].filter(({ isClosed, success }) => isClosed && success === undefined);
 }
 
 function firstDue(calls: readonly Call[]): number {

@@ -5,15 +5,26 @@
  * @module
  */
 
+import type { RunStepOptions } from "../define/run.ts";
 import { decodeValue } from "../define/values.ts";
-import { InvalidOptionError, NotSupportedError, StepError, stackOf, TooLargeError } from "../errors.ts";
+import type { Workflow } from "../define/workflow.ts";
+import {
+  describeThrown,
+  InvalidOptionError,
+  NotSupportedError,
+  StepError,
+  stackOf,
+  TooLargeError,
+} from "../errors.ts";
+import { isPermanent } from "../job/running/permanent_errors.ts";
 import type { CallEntry, CallOutcome, Halt } from "../job/saved_run.ts";
 import { errorOfChild } from "../job/waits/answers.ts";
+import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import type { StepWork } from "./attempts.ts";
-import type { Call, Journal, ScriptLine } from "./journal/journal.ts";
+import { type Call, isValueLost, type Journal, type ScriptLine } from "./journal/journal.ts";
 import type { PlannedJob } from "./outbox.ts";
-import type { FunctionState } from "./plan.ts";
+import { CURES, type FunctionState, STUCK } from "./plan.ts";
 
 const MOST_CALLS = 25_000;
 const MOST_BYTES = 32_000_000;
@@ -21,8 +32,10 @@ const MOST_BYTES = 32_000_000;
 export interface ReplayHost {
   /** Unix milliseconds. */
   now(): number;
-  /** Resolves when no promise has a callback left to run. */
-  quiet(): Promise<void>;
+  readonly workflow: Workflow;
+  readonly platform: Pick<Platform, "setTimer" | "defer">;
+  /** Called before the replay waits for code outside steps. */
+  onRead(): void;
   isInStep(): boolean;
   /** The size of the stored journal. */
   bytes(): number;
@@ -34,6 +47,7 @@ export interface ReplayHost {
 export interface CallWork {
   readonly step?: StepWork;
   readonly job?: PlannedJob;
+  readonly undo?: RunStepOptions["undo"];
 }
 
 export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
@@ -54,7 +68,13 @@ export class Replay implements FunctionState {
   blockedAt: Call | undefined;
   halt: Halt | undefined;
   returned: Returned | undefined;
-  readonly losers = new Set<Call>();
+  /** True if it is blocked because it has broken a rule. Another replay could then repeat a side effect. */
+  hasBrokenRule = false;
+  /** Set if it is blocked because code outside steps has failed, and has attempts left. */
+  failedRead: { readonly error: unknown } | undefined;
+  readonly losers = new Map<Call, number>();
+  /** The values that could not be stored. Their undos can run only in this delivery. */
+  readonly unstored = new Map<Call, unknown>();
   /** True while the function repeats what it has done before. */
   isRepeating = false;
   readonly #journal: Journal;
@@ -67,6 +87,12 @@ export class Replay implements FunctionState {
   /** The number of the journal's lines that the function has repeated or added. */
   #position = 0;
   #isInTurn = false;
+  /** The calls that the function can await. */
+  readonly #open = new Set<Call>();
+  /** The names of its steps and children, under `allowReads`. */
+  readonly #names = new Set<string>();
+  #endRead: (() => void) | undefined;
+  #interruption: Error | undefined;
   /** The number of turns so far. */
   turns = 0;
 
@@ -79,6 +105,10 @@ export class Replay implements FunctionState {
     return this.returned !== undefined;
   }
 
+  get hasReturned(): boolean {
+    return this.returned !== undefined && "value" in this.returned;
+  }
+
   get #next(): ScriptLine | undefined {
     return this.#journal.script[this.#position];
   }
@@ -88,7 +118,7 @@ export class Replay implements FunctionState {
   }
 
   canUndo(call: Call): boolean {
-    return this.workOf(call).step?.undo !== undefined;
+    return this.workOf(call).undo !== undefined && (!isValueLost(call.success) || this.unstored.has(call));
   }
 
   /** True if the function may still get the call's outcome. */
@@ -109,6 +139,7 @@ export class Replay implements FunctionState {
     for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
       if (this.halt !== undefined)
         this.#differs(`throws ${this.halt.error.name} (${this.halt.error.message})`);
+      else if (this.#awaitsOther) this.#blockOnce(STUCK);
       else if (line.type === "call") this.#differs(this.hasEnded ? "returns" : "makes no call");
       else if (this.losers.has(line.call)) this.#differs("lets that call lose a race");
       else await this.deliver(line.call, true);
@@ -125,6 +156,7 @@ export class Replay implements FunctionState {
     const made = this.#made.get(call) as MadeCall;
     const { value, error, failure } = call.outcome as CallOutcome;
     made.place = this.#position++;
+    this.#open.delete(call);
     for (const loser of made.races.flat()) if (loser !== call) this.#lose(loser);
     this.isRepeating = isRepeat;
     await this.#turn(() => {
@@ -142,8 +174,47 @@ export class Replay implements FunctionState {
     this.#isInTurn = true;
     this.turns += 1;
     begin();
-    await this.#host.quiet();
+    await this.#quiet();
+    // A run that has halted needs its function only as far as the journal goes.
+    while (this.#host.workflow.allowsReads && this.#awaitsOther && (this.#next || !this.#journal.halt)) {
+      await this.#read();
+      await this.#quiet();
+    }
     this.#isInTurn = false;
+  }
+
+  /** Resolves in a later turn of the event loop, when no promise has a callback left to run. */
+  #quiet(): Promise<void> {
+    const { platform } = this.#host;
+    return new Promise((resolve) =>
+      platform.defer ? platform.defer(resolve) : platform.setTimer(0, resolve),
+    );
+  }
+
+  /** True if the function awaits something, and has no open call. */
+  get #awaitsOther(): boolean {
+    return this.#open.size === 0 && (this.returned ?? this.halt ?? this.blocked) === undefined;
+  }
+
+  /** Waits for the function's next move. */
+  async #read(): Promise<void> {
+    if (this.#interruption) return this.#threw(this.#interruption);
+    const { timeoutMs } = this.#host.workflow.steps;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const message = `The code outside steps ran longer than the timeout of ${timeoutMs} ms`;
+    const cancel = this.#host.platform.setTimer(timeoutMs, () =>
+      this.#threw(new DOMException(message, "TimeoutError")),
+    );
+    this.#endRead = resolve;
+    this.#host.onRead();
+    await promise;
+    cancel();
+  }
+
+  /** Stops waiting for code outside steps. */
+  interrupt(reason: Error): void {
+    this.#interruption ??= reason;
+    this.#endRead?.();
   }
 
   // --- what the function does ---
@@ -152,11 +223,7 @@ export class Replay implements FunctionState {
   allows(what: string): boolean {
     if (this.#host.isInStep())
       throw new NotSupportedError(`Cannot call ${what} inside a step. Call it between steps`);
-    if (!this.#isInTurn)
-      this.#breaks(
-        `calls ${what} after it has awaited something that is not a call of run. Put that into run.step`,
-      );
-    return (this.blocked ?? this.halt) === undefined;
+    return this.#isOnTime(`calls ${what}`);
   }
 
   call(asked: NewCall, work: CallWork = {}): Promise<unknown> {
@@ -167,6 +234,7 @@ export class Replay implements FunctionState {
     if (call !== undefined) {
       this.#position += 1;
       this.#made.set(call, made);
+      this.#open.add(call);
       this.#callOf.set(made.promise, call);
     }
     return made.promise;
@@ -175,6 +243,13 @@ export class Replay implements FunctionState {
   #match(asked: NewCall): Call | undefined {
     const journal = this.#journal;
     const line = this.#next;
+    if (this.#host.workflow.allowsReads && (asked.kind === "step" || asked.kind === "child")) {
+      if (line === undefined && journal.halt === undefined && this.#names.has(asked.name))
+        return void this.#blockOnce(
+          `The workflow calls ${describe(asked)} twice. With allowReads, names must not repeat, so add the item's id`,
+        );
+      this.#names.add(asked.name);
+    }
     if (line !== undefined) {
       const isSame = line.type === "call" && describe(line.call) === describe(asked);
       if (isSame && (asked.hasUndo || !line.call.hasUndo)) return line.call;
@@ -182,10 +257,17 @@ export class Replay implements FunctionState {
     }
     if (journal.halt !== undefined) return undefined;
     this.isRepeating = false;
-    if (journal.calls.length < MOST_CALLS && this.#host.bytes() < MOST_BYTES)
-      return journal.addCall({ ...asked, at: this.#host.now() });
-    const message = `A run may have ${MOST_CALLS} calls and ${MOST_BYTES} bytes, and ${describe(asked)} would exceed that. Use run.continue before, or store less`;
-    return void this.#threw(new TooLargeError(message));
+    return this.outgrows(asked, 1) ? undefined : journal.addCall({ ...asked, at: this.#host.now() });
+  }
+
+  /** If the journal has no room for more of a call, fails the run and returns the error. */
+  outgrows(call: NewCall, newCalls: number): Halt["error"] | undefined {
+    const fits = newCalls === 0 || this.#journal.calls.length + newCalls <= MOST_CALLS;
+    if (fits && this.#host.bytes() < MOST_BYTES) return undefined;
+    const message = `A run may have ${MOST_CALLS} calls and ${MOST_BYTES} bytes, and ${describe(call)} would exceed that. Use run.continue before, or store less`;
+    const error = plainError(new TooLargeError(message));
+    this.halt ??= { reason: "failed", error };
+    return error;
   }
 
   /** Returns the call of a promise that {@linkcode Replay.call} has returned. */
@@ -207,17 +289,27 @@ export class Replay implements FunctionState {
       throw new InvalidOptionError(
         `run.race would drop the message that an earlier run.receive("${taken.name}") has taken. Call receive within the race`,
       );
-    for (const call of calls) this.#lose(call);
+    for (const call of calls) if (call !== calls[first]) this.#lose(call);
     return Promise.resolve(first);
   }
 
   #lose(call: Call): void {
-    if (this.#made.get(call)?.place === undefined) this.losers.add(call);
+    if (this.losers.has(call)) return;
+    // A run that 0.4.0 has begun may rely on its finished losers.
+    const hasWork = this.#journal.seed !== undefined && (call.hasUndo || call.outcome?.left === "undos");
+    if (!this.#open.delete(call) && !hasWork) return;
+    this.losers.set(call, this.#position);
+    // The function must not get a value that is undone. `await` calls `then` only if the constructor differs.
+    Object.assign((this.#made.get(call) as MadeCall).promise, {
+      constructor: undefined,
+      // biome-ignore lint/suspicious/noThenProperty: the object is a promise
+      then: () => new Promise(() => {}),
+    });
   }
 
   /** True if the function has neither got a call's outcome, nor let it lose a race. */
   isOpen(call: Call): boolean {
-    return !this.losers.has(call) && this.#made.get(call)?.place === undefined;
+    return this.#open.has(call);
   }
 
   /** True if a wait has ended without its signal, or has lost a race. */
@@ -242,6 +334,11 @@ export class Replay implements FunctionState {
   #threw(thrown: unknown): void {
     if (!this.#isOnTime("throws")) return;
     const call = this.#thrownBy.get(thrown);
+    if (call === undefined && this.#isRetried(thrown)) {
+      this.failedRead = { error: thrown };
+      this.blocked = `The code outside steps has failed: ${describeThrown(thrown)}`;
+      return;
+    }
     const { error, stack, failure } = call?.outcome ?? {};
     this.halt ??= {
       reason: "failed",
@@ -251,18 +348,31 @@ export class Replay implements FunctionState {
     };
   }
 
-  #isOnTime(verb: string): boolean {
-    if (!this.#isInTurn)
-      this.#breaks(
-        `${verb} after it has awaited something that is not a call of run. Put that into run.step`,
-      );
-    return this.#isInTurn;
+  /** True if the function is called again after this error of its own. */
+  #isRetried(thrown: unknown): boolean {
+    const { allowsReads, steps } = this.#host.workflow;
+    const { halt, retries } = this.#journal;
+    if (!allowsReads || (halt && !this.#next) || this.#thrownBy.has(Object(thrown).cause)) return false;
+    return (
+      this.#interruption !== undefined || (retries.length + 1 < steps.maxAttempts && !isPermanent(thrown))
+    );
   }
 
-  #breaks(what: string): void {
-    const reason = `The workflow ${what}`;
-    this.blocked ??= reason;
+  /** Returns false if the function's move does not count. */
+  #isOnTime(verb: string): boolean {
+    this.#endRead?.();
+    if (this.#isInTurn) return (this.blocked ?? this.halt) === undefined;
+    if (this.#host.workflow.allowsReads && (this.failedRead ?? this.halt ?? this.#journal.halt)) return false;
+    const reason = `The workflow ${verb} after it has awaited something that is not a call of run. ${CURES}`;
+    // Undos go on, because they need nothing more from the function.
+    if (this.#journal.halt === undefined) this.#blockOnce(reason);
     this.#host.late(reason);
+    return false;
+  }
+
+  #blockOnce(reason: string): void {
+    this.hasBrokenRule ||= this.blocked === undefined;
+    this.blocked ??= reason;
   }
 
   #differs(what: string): void {

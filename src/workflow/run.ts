@@ -6,8 +6,8 @@
 import { isJobId } from "../broker.ts";
 import { encodeBody } from "../define/body.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
-import type { Run, RunStepOptions, Step } from "../define/run.ts";
-import type { InvokeOptions, WaitOptions } from "../define/wait_options.ts";
+import type { Run, RunInvokeOptions, RunStepOptions, Step } from "../define/run.ts";
+import type { WaitOptions } from "../define/wait_options.ts";
 import { resolveStep, type Workflow } from "../define/workflow.ts";
 import { InvalidOptionError } from "../errors.ts";
 import { type Target, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
@@ -21,7 +21,8 @@ import type { PlannedJob } from "./outbox.ts";
 import type { Replay } from "./replay.ts";
 
 const WAIT_FIELDS: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeout"]);
-const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof InvokeOptions>([
+const INVOKE_FIELDS: ReadonlySet<string> = new Set<keyof RunInvokeOptions>([
+  "undo",
   "timeout",
   "key",
   "tags",
@@ -85,7 +86,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw invalid("work", work, purpose, "expected a function, such as () => send()");
       const settings = options === undefined ? workflow.steps : resolveStep(options, workflow.steps, purpose);
       const undo = options?.undo;
-      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings, undo } });
+      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings }, undo });
     },
     sleep(name: string, duration: Duration | Date): Promise<unknown> {
       return replay.call({
@@ -124,15 +125,17 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       name: string,
       queue: QueueRef,
       body: unknown,
-      { timeout, ...options }: InvokeOptions = {},
+      { timeout, undo, ...options }: RunInvokeOptions = {},
     ): Promise<unknown> {
       const purpose = purposeOf("invoke", name);
       if ("id" in options) throw invalid("id", options.id, purpose, "a child gets a new id. Leave it out");
       assertKnownFields(`invoke ${name}`, "", options, INVOKE_FIELDS);
+      if (undo !== undefined && typeof undo !== "function")
+        throw invalid("undo", undo, purpose, "expected a function");
       const job = planJob(queue, body, options);
       return replay.call(
-        { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose) },
-        { job },
+        { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose), hasUndo: undo && true },
+        { job, undo },
       );
     },
     enqueue(queue: QueueRef, body: unknown, options: EnqueueOptions = {}): Promise<unknown> {

@@ -4,31 +4,48 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, MOST_SIGNALS_LENGTH, type Signal, supports } from "../broker.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  MOST_SIGNALS_LENGTH,
+  type NewJob,
+  type Signal,
+  supports,
+} from "../broker.ts";
 import type { EnqueueOptions } from "../define/enqueue_options.ts";
 import { encodeValue } from "../define/values.ts";
 import {
   InboxFullError,
   InvalidOptionError,
   NotSupportedError,
+  notSupported,
   QueueAbsentError,
   TooLargeError,
   UnknownJobError,
 } from "../errors.ts";
-import { changeSaved } from "../job/saved.ts";
-import { MOST_SIGNAL_LENGTH, storedName } from "../job/waits/signal.ts";
+import { entryOf } from "../job/list/entries.ts";
+import { changeSaved, readSaved } from "../job/saved.ts";
+import { MOST_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
-import { isRecord, options, validate } from "../util/validate.ts";
-import { lengthOf, MOST_INBOX_LENGTH, messageSignal } from "./journal/inbox.ts";
+import { flag, isRecord, options, validate, validateValue } from "../util/validate.ts";
+import { entriesOf } from "./journal/details.ts";
+import { inheritanceOf, lengthOf, MOST_INBOX_LENGTH, messageSignal, unreadIn } from "./journal/inbox.ts";
+import { Journal } from "./journal/journal.ts";
 import { changeKept, type KeptMessage } from "./journal/kept_messages.ts";
+import { unlist } from "./list/outside_changes.ts";
 
 export interface SendOptions<Input = unknown> {
   /** The sender's own id for this message. The run receives only one message with this name and id. */
   readonly id?: string | undefined;
-  /** Starts the run with this body and these options, unless it exists. */
-  readonly start?: ({ readonly body: Input } & Omit<EnqueueOptions, "id" | "unique">) | undefined;
+  /**
+   * Starts the run with this body and these options, unless it exists. With `again`, a next run begins under
+   * the same id if the run has ended, or ends without reading this message.
+   */
+  readonly start?:
+    | ({ readonly body: Input; readonly again?: boolean | undefined } & Omit<EnqueueOptions, "id" | "unique">)
+    | undefined;
   /** Keeps the message for this long if the run does not exist yet. */
   readonly keep?: Duration | undefined;
 }
@@ -37,7 +54,7 @@ export interface SendOptions<Input = unknown> {
  * - `delivered`: the run has the message in its inbox, or has received it before.
  * - `started`: the run was enqueued, with the message.
  * - `kept`: there is no such run, and the message waits for it.
- * - `ended`: the run is done or cancelled, so the message has no effect.
+ * - `ended`: the run is done, cancelled or failed for good, so the message has no effect.
  */
 export type SendResult = "delivered" | "started" | "kept" | "ended";
 
@@ -51,16 +68,19 @@ export interface Recipient {
   readonly requestTimeoutMs: number;
   /** @throws {QueueAbsentError} if the queue does not exist, and `create` is false. */
   open(create: boolean): Promise<BrokerQueue>;
-  /**
-   * Checks a job. Returns a function that enqueues it with a saved text, and returns false for a duplicate.
-   */
-  plan(job: { readonly id: string; readonly body: unknown }): Promise<(saved: string) => Promise<boolean>>;
+  /** Checks a job. */
+  plan(job: { readonly id: string; readonly body: unknown }): Promise<PlannedRun>;
+}
+
+interface PlannedRun extends Pick<NewJob, "body"> {
+  /** Returns false for a duplicate. */
+  enqueue(more: Pick<NewJob, "saved" | "replacesDone">): Promise<boolean>;
 }
 
 const SEND = options({
   id: v.optional(v.pipe(v.string("a text"), v.nonEmpty("a text that is not empty"))),
   start: v.optional(
-    v.custom<{ readonly body: unknown }>(
+    v.custom<{ readonly body: unknown; readonly again?: unknown }>(
       (start) => isRecord(start) && "body" in start && !("id" in start),
       "an object with the run's body, and without an id",
     ),
@@ -70,6 +90,11 @@ const SEND = options({
 
 /** How often to look for a run that another sender is starting, and the pause between looks. */
 const APPEARS = { tries: 5, pauseMs: 100 } as const;
+
+const TIMINGS = ["delay", "delayMs", "expires", "expiresMs"] as const;
+/** Each message with `again` carries that body in the inbox. */
+const MAX_NEXT_BODY_LENGTH = 16_000;
+const RESERVE = MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH;
 
 /** See `Producer.send`. */
 export async function sendMessage(
@@ -94,29 +119,44 @@ export async function sendMessage(
     throw new NotSupportedError(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
-  const json = encodeValue(value, `${what}: its value`);
+  const json = encodeValue(value, `${what}: its value`, Infinity);
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
       `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,
     );
-  const signal = messageSignal(messageId, name, json, Math.floor(platform.wallNow()));
-  const enqueue = start && (await to.plan({ ...start, id }));
-  const sending = new Sending(to, stored, signal, what);
-  const result = await sending.deliver();
-  if (result !== undefined) return result;
-  if (keepMs !== undefined) return sending.keep(keepMs);
-  if (enqueue === undefined)
-    throw new UnknownJobError(
-      to.name,
-      id,
-      "The message was not kept. If it may come first, pass start or keep",
+  const { again: givenAgain = false, ...job } = start ?? { body: undefined };
+  const again = validateValue("again", flag, givenAgain, purpose);
+  const timing = again && TIMINGS.find((option) => Reflect.get(job, option) !== undefined);
+  if (timing)
+    throw new InvalidOptionError(
+      `${what}: a next run begins at once, so again excludes ${timing}. Use run.sleep`,
     );
+  const planned = start && (await to.plan({ ...job, id }));
+  const nextBody = again ? encodeValue(planned?.body, what, Infinity) : undefined;
+  if (nextBody !== undefined && nextBody.length > MAX_NEXT_BODY_LENGTH)
+    throw new TooLargeError(
+      `${what}: with again, the body of start may have ${MAX_NEXT_BODY_LENGTH} characters`,
+    );
+  const signal = messageSignal(messageId, name, json, Math.floor(platform.wallNow()), nextBody);
+  const sending = new Sending(to, stored, signal, what);
   // Another sender may start the run at the same time.
-  for (let tries = 0; tries < APPEARS.tries; tries += 1) {
-    if (tries > 0) await sleep(platform, APPEARS.pauseMs);
-    if (await enqueue(JSON.stringify(changeSaved({}, { early: [signal] })))) return "started";
-    const later = await sending.deliver();
-    if (later !== undefined) return later;
+  for (let tries = 0; tries <= APPEARS.tries; tries += 1) {
+    if (tries > 1) await sleep(platform, APPEARS.pauseMs);
+    const result = await sending.deliver();
+    if (again && !supports(broker, "replacesDone") && result !== "delivered")
+      throw notSupported(broker, "again");
+    if (result !== undefined && !(again && result === "ended")) return result;
+    if (keepMs !== undefined) return sending.keep(keepMs);
+    if (planned === undefined)
+      throw new UnknownJobError(
+        to.name,
+        id,
+        "The message was not kept. If it may come first, pass start or keep",
+      );
+    const started = await (result
+      ? sending.startNext(planned)
+      : sending.start(planned, again ? new Journal([]) : undefined));
+    if (started !== undefined) return started;
   }
   throw new UnknownJobError(
     to.name,
@@ -143,7 +183,7 @@ class Sending {
   async deliver(): Promise<SendResult | undefined> {
     try {
       const result = await this.#call("signal", false, (queue) =>
-        queue.signal(this.#id, ...this.#signal, MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH),
+        signalUnlessOver(queue, this.#id, ...this.#signal, RESERVE),
       );
       if (result === "full") throw this.#full();
       return result === "unknown" ? undefined : result === "repeated" ? "delivered" : result;
@@ -151,6 +191,46 @@ class Sending {
       if (error instanceof QueueAbsentError) return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Enqueues the run with the message. Returns undefined if the id is taken.
+   *
+   * @param last is the journal of the run that it may replace, whose record has the messages `unread`.
+   */
+  async start(
+    { enqueue }: PlannedRun,
+    last?: Journal,
+    unread: readonly Signal[] = [],
+  ): Promise<SendResult | undefined> {
+    const early = [...unread, this.#signal];
+    if (lengthOf(early) > MOST_INBOX_LENGTH) throw this.#full();
+    const saved = JSON.stringify(
+      changeSaved({}, { early, inherits: last && inheritanceOf(last, early, this.#signal) }),
+    );
+    return (await enqueue({ saved, ...(last && { replacesDone: true }) })) ? "started" : undefined;
+  }
+
+  /** Begins the run that follows an ended one. Returns undefined if another sender came first. */
+  startNext(planned: PlannedRun): Promise<SendResult | undefined> {
+    return this.#call("enqueue", false, async (queue) => {
+      const job = await queue.find(this.#id);
+      const saved = readSaved(job?.saved);
+      if (job?.state === "dead") {
+        // A dead letter keeps its id, so a worker begins the next run. Failed undos wait for `resume` first.
+        const result = await queue.signal(this.#id, ...this.#signal, RESERVE);
+        if (result === "full") throw this.#full();
+        if (saved.reason) await queue.runNow(this.#id);
+        return result === "delivered" || result === "repeated" ? "delivered" : undefined;
+      }
+      if (job !== undefined && job.state !== "done") return undefined;
+      const last = new Journal(await entriesOf(queue, saved));
+      if (last.received.has(this.#signal[0])) return "delivered";
+      const result = await this.start(planned, last, unreadIn(last, saved.early ?? []));
+      // The message is stored, so the caller must not hear of a failure. The entry also expires by itself.
+      if (result && job && saved.listing) await unlist(queue, [entryOf(job, saved.listing)]).catch(() => {});
+      return result;
+    });
   }
 
   async keep(forMs: number): Promise<SendResult> {

@@ -5,13 +5,14 @@
  */
 import { type Delivery, type JobState, supports, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import type { PendingSave, Work } from "../job/running/engine.ts";
+import type { Ending, PendingSave, RunJob, Work } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
-import type { Saved } from "../job/saved.ts";
+import { readSaved } from "../job/saved.ts";
 import type { Status } from "../job/status.ts";
 import { runOf } from "./journal/details.ts";
 import { relisted } from "./list/commits.ts";
 import type { Summary } from "./list/summary.ts";
+import { Lookups } from "./lookups.ts";
 import { Outbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 
@@ -22,6 +23,9 @@ const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delay
 export class RunStore implements Work {
   readonly text: RunText;
   readonly outbox: Outbox;
+  readonly lookups: Lookups;
+  /** True if the broker reports unseen signals. Otherwise the run has to look for them. */
+  readonly isGuarded: boolean;
   hasNewStep = false;
   /** The version that the run waits for the broker to have. */
   #needed = 0;
@@ -42,14 +46,17 @@ export class RunStore implements Work {
    * @param wake is called when the broker has confirmed a save.
    * @param describe returns what the list says about a run with this status.
    */
-  constructor(context: JobContext, delivery: Delivery, saved: Saved, wake: () => void, describe: Describe) {
+  constructor(context: JobContext, job: RunJob, wake: () => void, describe: Describe) {
     const { broker, platform, maxJobBytes } = context;
+    const { delivery } = job;
+    this.lookups = new Lookups(job, context);
+    this.isGuarded = supports(broker, "unseenSignals");
     this.#context = context;
     this.#describe = describe;
     this.#delivery = delivery;
     this.#wake = wake;
     this.outbox = new Outbox(context, delivery);
-    this.text = new RunText(saved, delivery.saved, {
+    this.text = new RunText(readSaved(delivery.saved), delivery.saved, {
       jobId: delivery.id,
       canAppend: supports(broker, "append") && supports(broker, "verdictAppend"),
       roomBytes: maxJobBytes === undefined ? Infinity : maxJobBytes - byteLength(delivery.body),
@@ -81,7 +88,7 @@ export class RunStore implements Work {
     this.#needed = this.text.version;
   }
 
-  /** Resolves when the broker has all changes so far. */
+  /** Resolves with the first `admit` after the broker has all changes so far. */
   stored(): Promise<void> {
     const step = { version: this.text.version, ...Promise.withResolvers<void>() };
     this.#waiting.push(step);
@@ -89,6 +96,7 @@ export class RunStore implements Work {
   }
 
   stop(reason: Error): void {
+    this.lookups.stop();
     for (const step of this.#waiting.splice(0)) step.reject(reason);
   }
 
@@ -100,28 +108,56 @@ export class RunStore implements Work {
   nextSave(): PendingSave {
     this.#forgiveCrashes();
     this.#relist("held");
-    const verdict = { kind: "save", ...this.text.changes(), ...this.outbox.contents(true) } as const;
+    const verdict = {
+      kind: "save",
+      ...this.text.changes(),
+      ...this.outbox.contents(true),
+      ...this.#seen,
+    } as const;
     this.#sent = this.text.version;
     return { verdict, version: this.#sent };
   }
 
-  confirm({ verdict, version }: PendingSave): void {
+  confirm({ verdict, version }: PendingSave, hasUnseenSignals = false): void {
     this.#confirmed = version;
     this.text.confirm(version, verdict);
     this.outbox.confirm(verdict.enqueue?.length, verdict.messages?.length);
-    const waiting = this.#waiting;
-    this.#waiting = waiting.filter((step) => step.version > version);
-    for (const step of waiting) if (step.version <= version) step.resolve();
+    this.lookups.isBehind ||= this.isGuarded
+      ? hasUnseenSignals
+      : this.#waiting.some((step) => step.version <= version);
     this.#wake();
   }
 
-  /** Adds all that the broker has not confirmed. */
-  complete(verdict: Verdict): Verdict {
+  /** Lets the steps begin whose starts are stored. Call when the run has acted on all its signals. */
+  admit(): void {
+    while ((this.#waiting[0]?.version ?? Infinity) <= this.#confirmed) this.#waiting.shift()?.resolve();
+  }
+
+  get #seen(): Pick<Verdict, "seen"> {
+    return this.isGuarded ? { seen: this.lookups.signals.length } : {};
+  }
+
+  /**
+   * Adds all that the broker has not confirmed to a delivery's verdict.
+   *
+   * @param goOn is set if the verdict may end the run. It counts instead if a signal has come meanwhile.
+   */
+  complete(conclude: () => Verdict, goOn: Verdict | undefined): Pick<Ending, "verdict" | "otherwise"> {
+    this.#forgiveCrashes();
+    const otherwise = goOn && this.#withChanges(goOn);
+    const verdict = conclude();
     // A redrive starts the broker's count again.
     if (verdict.kind !== "dead") this.#forgiveCrashes();
     else if (this.text.fields.freeAttempts) this.text.set({ freeAttempts: 0 });
     // A run that goes on at once stays listed as running.
     this.#relist(verdict.kind === "retry" && verdict.delayMs === 0 ? "held" : STATE_AFTER[verdict.kind]);
+    const whole = this.#withChanges(verdict);
+    return otherwise && verdict.kind !== "retry"
+      ? { verdict: { ...whole, ...this.#seen }, otherwise }
+      : { verdict: whole };
+  }
+
+  #withChanges(verdict: Verdict): Verdict {
     const { enqueue = [], messages = [] } = this.outbox.contents(false);
     return {
       ...verdict,

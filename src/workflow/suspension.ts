@@ -10,9 +10,9 @@ import type { Outcome } from "../job/running/outcome.ts";
 import type { OpenWait } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
 import { storedId } from "../names.ts";
-import { unreadIn } from "./journal/inbox.ts";
-import { type Call, isListening, isStep, type Journal } from "./journal/journal.ts";
-import { usedSignals } from "./journal/signals.ts";
+import { unreadIn, withEarly } from "./journal/inbox.ts";
+import { isListening, isStep, type Journal } from "./journal/journal.ts";
+import { misaddressed, usedSignals } from "./journal/signals.ts";
 import type { Outbox } from "./outbox.ts";
 import type { RunText } from "./text.ts";
 
@@ -24,6 +24,9 @@ const MOST_SHOWN_WAITS = 5;
 const BLOCKED_MS = { least: 1_000, most: 300_000 } as const;
 /** A parent asks this often whether its children still exist, in milliseconds. */
 const CHECK_CHILDREN_MS = 86_400_000;
+
+/** Stands for the name of a step, where the function itself is retried. */
+export const OUTSIDE_STEPS = "code outside steps";
 
 /** A run at the end of a delivery. */
 export interface RunState {
@@ -44,12 +47,14 @@ export interface RunState {
  */
 export interface Conclusion {
   readonly outcome: Outcome;
+  /** True if the run ends with it. */
+  readonly isEnd?: true;
   verdict(run: RunState): Verdict;
 }
 
 /** Returns the conclusion of a delivery after which the run goes on. */
-export function goingOn(verdict: Conclusion["verdict"]): Conclusion {
-  return { verdict, outcome: { kind: "waiting", mayBeBusy: false, isFinal: true } };
+export function goingOn(verdict: Conclusion["verdict"], blocked?: string): Conclusion {
+  return { verdict, outcome: { kind: "waiting", mayBeBusy: false, isFinal: true, blocked } };
 }
 
 /** Returns the verdict of a run that goes on at this time, or with its next signal. */
@@ -59,11 +64,15 @@ export function suspended(
   forgets = usedSignals(journal, signals),
 ): Verdict {
   const open = [...journal.open];
-  const children = open.flatMap(({ queue = "", id }) => (id === undefined ? [] : { queue, id }));
+  const children = journal.children.map(({ queue = "", id = "" }) => ({ queue, id }));
   const started = journal.calls.filter(({ id }) => id !== undefined).length;
   const keepsChildren = children.length > 0 && started === text.fields.listed;
   const isWaiting = until > now && !journal.isPaused && text.fields.status !== "blocked";
-  text.set({ awaits: isWaiting ? waitsOf(open).slice(0, MOST_SHOWN_WAITS) : [] });
+  text.set({
+    awaits: isWaiting
+      ? waitsOf(journal, (journal.retries.at(-1)?.until ?? 0) > now).slice(0, MOST_SHOWN_WAITS)
+      : [],
+  });
   if (children.length > 0 || text.fields.listed) text.set({ listed: children.length > 0 ? started : 0 });
   if (text.fields.early?.length) text.set({ early: unreadIn(journal, text.fields.early) });
   // Producers and workers of earlier releases wake a job only by name.
@@ -81,28 +90,41 @@ export function suspended(
   return { kind: "retry", delayMs, isFree: true, wait };
 }
 
-/** Returns the waits among open calls, earliest first. */
-export function waitsOf(open: readonly Call[]): OpenWait[] {
-  const waits = open.flatMap((call): OpenWait[] => {
-    const { kind, name, label, dueAt: until, queue = "", id, isStarted } = call;
-    if (kind === "enqueue" || (isStep(call) && (isStarted || until === undefined))) return [];
-    const shown =
-      kind === "step" || kind === "undo"
-        ? ({ kind: "retry", name: label } as const)
-        : kind === "message"
-          ? ({ kind: "signal", name, isMessage: true } as const)
-          : { kind, name };
-    return [
-      { ...shown, ...(until !== undefined && { until }), ...(id !== undefined && { child: { queue, id } }) },
-    ];
-  });
+/** Returns what a run waits for, earliest first. */
+export function waitsOf({ open, stopping, retries }: Journal, isRetrying: boolean): OpenWait[] {
+  if (isRetrying)
+    return retries.slice(-1).map(({ until }) => ({ kind: "retry", name: OUTSIDE_STEPS, until }));
+  const waits = [...open, ...[...stopping].map((child) => ({ ...child, dueAt: undefined }))].flatMap(
+    (call): OpenWait[] => {
+      const { kind, name, label, dueAt: until, queue = "", id, isStarted } = call;
+      if (kind === "enqueue" || (isStep(call) && (isStarted || until === undefined))) return [];
+      const shown =
+        kind === "step" || kind === "undo"
+          ? ({ kind: "retry", name: label } as const)
+          : kind === "message"
+            ? ({ kind: "signal", name, isMessage: true } as const)
+            : { kind, name };
+      return [
+        {
+          ...shown,
+          ...(until !== undefined && { until }),
+          ...(id !== undefined && { child: { queue, id } }),
+        },
+      ];
+    },
+  );
   return waits.sort((a, b) => (a.until ?? Number.MAX_VALUE) - (b.until ?? Number.MAX_VALUE));
 }
 
 /** Returns the verdict of a run that waits, or is paused. */
 export function waiting(run: RunState, until: number): Verdict {
-  const { journal, text, outbox, now } = run;
-  const children = [...journal.open].filter(({ id }) => id !== undefined);
+  const { journal, text, outbox, signals, log, now } = run;
+  const { children } = journal;
+  for (const { name } of misaddressed(journal, withEarly(text.fields, signals)))
+    log.error(
+      "The run waits for a name that was sent the other way. Pair signal with waitFor, and send with receive",
+      { name },
+    );
   const isIdle = (journal.entries.at(-1)?.at ?? 0) + CHECK_CHILDREN_MS <= now;
   for (const child of isIdle ? children.slice(0, 500) : []) outbox.tell(child, "check");
   setStatus(text, journal.isPaused && journal.halt === undefined ? "paused" : "running");
@@ -111,6 +133,17 @@ export function waiting(run: RunState, until: number): Verdict {
 
 export function setStatus(text: RunText, status: "running" | "paused"): void {
   if ((text.fields.status ?? "running") !== status) text.set({ status, reason: "", blockedAt: 0 });
+}
+
+/** Concludes the delivery of a blocked run. Only the first such delivery reports the reason. */
+export function blocked(
+  run: RunState,
+  why: string,
+  verdict: (run: RunState, delayMs: number) => Verdict,
+): Conclusion {
+  const isNew = cutErrorText(why) !== run.text.fields.reason;
+  const delayMs = block(run, why);
+  return goingOn((last) => verdict(last, delayMs), isNew ? why : undefined);
 }
 
 /** Marks the run as blocked. Returns in how many milliseconds to try it again. */

@@ -378,17 +378,26 @@ describe.each([...HOSTS])("in a %s", (host) => {
       expect(one.seen.toSorted()).toEqual(["charge", "charge", "check", "ship", "ship"]);
     });
 
-    test("a schema that refuses the body of a begun run blocks it", async () => {
-      let isStrict = false;
-      const body = v.custom(() => !isStrict);
-      const strict = queue("strict", { body }).workflow((run) => run.sleep("wait", "2h"));
-      const one = await app(host, () => {}, { others: () => [strict] });
-      await one.jobs.enqueue(strict, 1, { id: "s" });
-      await one.after();
-      isStrict = true;
-      await one.after("2h");
-      expect((await one.jobs.find(strict, "s"))?.run?.status).toBe("blocked");
-    });
+    test.each([
+      ["data", "done", () => new Date(0)],
+      ["an instance", "blocked", () => new (class Money {})()],
+    ] as const)(
+      "if a schema that makes %s refuses the body of a begun run, that is %s",
+      async (_, status, make) => {
+        let isStrict = false;
+        const body = v.pipe(
+          v.custom(() => !isStrict),
+          v.transform((): unknown => make()),
+        );
+        const strict = queue("strict", { body }).workflow((run) => run.sleep("wait", "2h"));
+        const one = await app(host, () => {}, { others: () => [strict] });
+        await one.jobs.enqueue(strict, 1, { id: "s" });
+        await one.after();
+        isStrict = true;
+        await one.after("2h");
+        expect((await one.jobs.find(strict, "s"))?.run?.status).toBe(status);
+      },
+    );
   });
 
   const order =

@@ -15,6 +15,7 @@ import type {
   QueueSizes,
   Rate,
 } from "../../src/broker.ts";
+import { NOT_UNDONE, type NotUndone } from "../../src/define/failed_job.ts";
 import { FINDING_STATUSES, type Finding } from "../../src/diagnostics.ts";
 import type { JobFailure, PlainError } from "../../src/errors.ts";
 import type { HealthStatus } from "../../src/http/health.ts";
@@ -199,6 +200,19 @@ const RUN = shape<RunDetails>({
       "The messages that it has not received, oldest first. Set only if `calls` is",
     ),
   ),
+  notUndone: v.optional(
+    described(
+      v.array(
+        shape<NotUndone>({
+          step: text,
+          reason: v.picklist(Object.keys(NOT_UNDONE) as NotUndone["reason"][]),
+          isEarlier: mark,
+        }),
+      ),
+      "The calls whose work may remain. Set only if `calls` is",
+    ),
+  ),
+  pending: v.optional(described(v.picklist(["cancel", "pause"]), "A request that no worker has stored yet")),
   status: RUN_STATUS,
   reason: v.optional(described(text, "Why it is blocked, or why it cannot be resumed")),
   calls: v.optional(

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { describeNotUndone } from "../../../src/define/failed_job.ts";
 import type { JobFailure } from "../../../src/errors.ts";
 import { EXPIRES_HEADER } from "../../../src/job/enqueue/new_jobs.ts";
 import { statusOf } from "../../../src/job/status.ts";
@@ -91,6 +92,8 @@ export function rowsOf(
     ["member of", ...group(job.memberOf)],
     ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
     ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
+    ["pending", ...(run?.pending ? [run.pending] : [])],
+    ["not undone", ...(run?.notUndone ?? []).map(describeNotUndone)],
     ["signals", ...byName(signals)],
     [
       "inbox",

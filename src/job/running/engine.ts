@@ -71,7 +71,7 @@ export interface Engine {
 
 /** The job that carries the run. */
 export interface RunJob
-  extends Pick<Run, "id" | "queue" | "key" | "tags" | "headers" | "enqueuedAt" | "group" | "log"> {
+  extends Pick<Run, "id" | "queue" | "body" | "key" | "tags" | "headers" | "enqueuedAt" | "group" | "log"> {
   readonly delivery: Delivery;
   /** When the broker was asked for the delivery, in Unix milliseconds. */
   readonly claimedAt: number;

@@ -13,7 +13,7 @@ export function withFailureJob<V extends Verdict>(
   verdict: V,
   { options: { onFailure }, queue, platform }: JobContext,
   { id, key }: Delivery,
-  failure: Pick<FailedJob, "reason" | "error" | "step" | "failedUndos">,
+  failure: Omit<FailedJob, "queue" | "id" | "key" | "at">,
 ): V {
   if (onFailure === undefined) return verdict;
   const at = Math.floor(platform.wallNow());

@@ -13,7 +13,13 @@ export type Outcome =
    * The handler sleeps, or waits for a signal, a child or the next attempt of a step. With `isFinal`, nothing
    * that the handler does from now on counts.
    */
-  | { readonly kind: "waiting"; readonly mayBeBusy: boolean; readonly isFinal?: boolean }
+  | {
+      readonly kind: "waiting";
+      readonly mayBeBusy: boolean;
+      readonly isFinal?: boolean;
+      /** Why the run has become blocked. */
+      readonly blocked?: string | undefined;
+    }
   /** The handler called `job.retry`. */
   | {
       readonly kind: "retry";

@@ -12,10 +12,11 @@ import {
   TOO_LARGE,
   type Verdict,
 } from "../../broker.ts";
-import { CHILD_HEADER } from "../../define/checked.ts";
+import { CHILD_HEADER, SEED_HEADER } from "../../define/checked.ts";
 import { readResult } from "../../define/result.ts";
 import { ChildFailedError, ResultLostError } from "../../errors.ts";
 import { shownId } from "../../names.ts";
+import type { Leftover } from "../saved_run.ts";
 import type { ChildFailure } from "../saved_waits.ts";
 
 /** A parent saves the failures of up to 1,000 children. Their dead letters have the whole text. */
@@ -56,6 +57,26 @@ export function resultMessage(parent: JobRef, json = "null"): JobMessage {
 export function failureMessage(parent: JobRef, failure: ChildFailure): JobMessage {
   const message = failure.message?.slice(0, MOST_MESSAGE_LENGTH).toWellFormed();
   return { ...parent, kind: "answer", value: FAILURE + JSON.stringify({ ...failure, message }) };
+}
+
+/** Adds to an answer when the child has ended, and what it has left. Only the parents that set a seed read that. */
+export function stamped(
+  answer: JobMessage,
+  child: Pick<Delivery, "headers">,
+  at: number,
+  left: Leftover,
+): JobMessage {
+  if (answer.kind !== "answer" || !(SEED_HEADER in child.headers)) return answer;
+  return { ...answer, value: `*${Math.floor(at)} ${left} ${answer.value}` };
+}
+
+export function unstamped(text: string): {
+  readonly answer: string;
+  readonly at: number;
+  readonly left: Leftover | undefined;
+} {
+  const [stamp = "", at = 0, left] = /^\*(\d+) (\S+) /.exec(text) ?? [];
+  return { answer: text.slice(stamp.length), at: Number(at), left: left as Leftover | undefined };
 }
 
 export function withMessages(verdict: Verdict, more: readonly JobMessage[]): Verdict {

@@ -3,12 +3,20 @@
  *
  * @module
  */
-import { type BrokerQueue, MOST_SIGNALS_LENGTH, offers, type Signal } from "../../broker.ts";
+import {
+  type BrokerQueue,
+  MOST_SIGNALS_LENGTH,
+  offers,
+  type Signal,
+  type SignalResult,
+} from "../../broker.ts";
 import { plainJson } from "../../define/result.ts";
 import { decodeValue, encodeValue } from "../../define/values.ts";
 import { NotSupportedError, TooLargeError, UnknownJobError } from "../../errors.ts";
 import { isJobId, shownId, storedId } from "../../names.ts";
 import { invalid } from "../../util/validate.ts";
+import { readSaved } from "../saved.ts";
+import { whyOnlyByParent } from "./answers.ts";
 
 /** The longest value of a signal, in characters of JSON. */
 export const MOST_SIGNAL_LENGTH = 64_000;
@@ -21,7 +29,7 @@ const SENT_AT = "@";
 /**
  * - `delivered`: the job has the signal now.
  * - `repeated`: it had a signal of this name already, and keeps that value.
- * - `ended`: the job is done, so the signal has no effect.
+ * - `ended`: the job is done, or is a failed run that cannot go on. So the signal has no effect.
  */
 export type Signalled = "delivered" | "repeated" | "ended";
 
@@ -49,18 +57,35 @@ export async function sendSignal(
   if (!offers(queue, "signal"))
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
   const isRun = sentAt !== undefined;
-  const json = isRun ? encodeValue(value, `${what}: its value`) : plainJson(value, what);
+  const json = isRun ? encodeValue(value, `${what}: its value`, Infinity) : plainJson(value, what);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
       `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. ${advice}`,
     );
-  const result = await queue.signal(...stored, (isRun ? SENT_AT + sentAt : "") + VALUE + json);
+  const result = await signalUnlessOver(queue, ...stored, (isRun ? SENT_AT + sentAt : "") + VALUE + json);
   if (result === "unknown") throw unknownReceiver(queue.name, id);
   if (result !== "full") return result;
   throw new TooLargeError(
     `${what}: the job's signals would have over ${MOST_SIGNALS_LENGTH} characters. ${advice}. If the signals are many, let the job go on in a new one`,
   );
+}
+
+/** Adds a signal to a job. A failed run that will never read it counts as ended. */
+export async function signalUnlessOver(
+  queue: BrokerQueue,
+  id: string,
+  name: string,
+  value: string,
+  reserve?: number,
+): Promise<SignalResult> {
+  const result = await queue.signal?.(id, name, value, reserve, true);
+  if (result !== "dead") return result as SignalResult;
+  const job = await queue.find?.(id, ["dead"]);
+  const { status, reason, hasFailedUndo } = readSaved(job?.saved);
+  if (job && status === "failed" && (hasFailedUndo || (reason && reason !== whyOnlyByParent(job))))
+    return "ended";
+  return (await queue.signal?.(id, name, value, reserve)) as SignalResult;
 }
 
 export function unknownReceiver(queue: string, id: string): UnknownJobError {

@@ -4,6 +4,7 @@
  * @module
  */
 import type { BrokerQueue, JobRef, PeekedJob, RecordPage } from "../../broker.ts";
+import type { NotUndone } from "../../define/failed_job.ts";
 import { decodeValue } from "../../define/values.ts";
 import type { PlainError } from "../../errors.ts";
 import { readJournal } from "../../job/pages.ts";
@@ -14,8 +15,9 @@ import { errorOfChild } from "../../job/waits/answers.ts";
 import { shownId } from "../../names.ts";
 import { readMessage, unreadIn, withEarly } from "./inbox.ts";
 import { type Call, hasFailed, isStep, type Journal } from "./journal.ts";
+import { newControls } from "./signals.ts";
 
-/** The status of a run. `define/status.ts` describes each value. */
+/** The status of a run. `job/status.ts` describes each value. */
 export type RunStatus = Status;
 
 export interface AttemptDetails {
@@ -81,6 +83,10 @@ export interface RunDetails {
   readonly reason?: string | undefined;
   /** In the order in which they were made. Unset in lists of jobs. */
   readonly calls?: readonly CallDetails[] | undefined;
+  /** The calls of an ended run whose work may remain. Unset if there are none, and in lists of jobs. */
+  readonly notUndone?: readonly NotUndone[] | undefined;
+  /** A request that was accepted, and that no worker has stored yet. */
+  readonly pending?: "cancel" | "pause" | undefined;
   /** The log lines and the events, oldest first. Both are set only if `calls` is. */
   readonly log?: readonly LogLine[] | undefined;
   readonly events?: readonly RunEvent[] | undefined;
@@ -150,10 +156,27 @@ export function timelineOf(entries: readonly Entry[], { calls }: Journal): Timel
   };
 }
 
-export function inboxOf(journal: Journal, saved: Saved, { signals = [] }: PeekedJob): UnreadMessage[] {
-  return unreadIn(journal, withEarly(saved, signals))
+/** Returns what a run has not dealt with. */
+export function looseEndsOf(
+  journal: Journal,
+  saved: Saved,
+  { state, signals = [] }: PeekedJob,
+): Pick<RunDetails, "inbox" | "notUndone" | "pending"> {
+  const inbox = unreadIn(journal, withEarly(saved, signals))
     .map(readMessage)
     .map(({ name, json, sentAt }) => ({ name: shownId(name), value: decodeValue(json), sentAt }));
+  const hasEnded = state === "done" || state === "dead";
+  const inherited = saved.run === undefined ? (saved.inherits?.notUndone ?? []) : journal.inherited;
+  const notUndone = hasEnded ? journal.notUndone(state === "done" && !journal.halt) : inherited;
+  // A lookup must also show a run that a damaged signal blocks.
+  const whole = signals.filter(([, text]) => text.endsWith("}"));
+  const actions = newControls(journal, whole).flatMap(({ action }) => (action === "now" ? [] : action));
+  const pending = actions.includes("cancel") ? "cancel" : actions.at(-1) === "pause" && "pause";
+  return {
+    ...(inbox.length > 0 && { inbox }),
+    ...(notUndone.length > 0 && { notUndone }),
+    ...(pending && { pending }),
+  };
 }
 
 function callOf(call: Call, history: readonly AttemptDetails[] | undefined): CallDetails {

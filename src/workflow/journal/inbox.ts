@@ -5,7 +5,7 @@
  * @module
  */
 import type { Signal } from "../../broker.ts";
-import type { SavedRun } from "../../job/saved_run.ts";
+import type { Inheritance, SavedRun } from "../../job/saved_run.ts";
 import { storedId } from "../../names.ts";
 import { hashOf } from "../../util/hash.ts";
 import type { Journal } from "./journal.ts";
@@ -15,7 +15,10 @@ const MESSAGE = ">";
 /** A run's unread messages may have this many characters. The rest of its signals' room is for other uses. */
 export const MOST_INBOX_LENGTH = 200_000;
 /** `run.continue` keeps the ids of this many received messages. */
-export const MOST_REMEMBERED = 10_000;
+const MOST_REMEMBERED = 10_000;
+const MAX_REMEMBERED_BY_NEXT = 1_000;
+/** An alert or a next journal names this many calls that were not undone. */
+export const MAX_NAMED = 100;
 
 export interface Message {
   /** The name as brokers store it. */
@@ -23,10 +26,20 @@ export interface Message {
   readonly json: string;
   /** Unix milliseconds. */
   readonly sentAt: number;
+  /** The body of the next run, if the message was sent with `again`. */
+  readonly nextBody?: string | undefined;
 }
 
-export function messageSignal(id: string, name: string, json: string, sentAt: number): Signal {
-  return [`~${hashOf(JSON.stringify([name, id]))}`, `${MESSAGE}${sentAt} ${storedId(name)} ${json}`];
+export function messageSignal(
+  id: string,
+  name: string,
+  json: string,
+  sentAt: number,
+  nextBody?: string,
+): Signal {
+  // The body is JSON, so it can do without the spaces that separate the fields.
+  const head = nextBody === undefined ? sentAt : `${sentAt},${nextBody.replaceAll(" ", "\\u0020")}`;
+  return [`~${hashOf(JSON.stringify([name, id]))}`, `${MESSAGE}${head} ${storedId(name)} ${json}`];
 }
 
 export function isMessage([, text]: Signal): boolean {
@@ -34,8 +47,9 @@ export function isMessage([, text]: Signal): boolean {
 }
 
 export function readMessage([, text]: Signal): Message {
-  const [sentAt = "", name = ""] = text.split(" ", 2);
-  return { name, json: text.slice(sentAt.length + name.length + 2), sentAt: Number(sentAt.slice(1)) };
+  const [head = "", name = ""] = text.split(" ", 2);
+  const [sentAt, nextBody] = head.slice(1).split(/,(.*)/s);
+  return { name, json: text.slice(head.length + name.length + 2), sentAt: Number(sentAt), nextBody };
 }
 
 /** Returns a job's signals behind the messages that came before the job. */
@@ -53,4 +67,21 @@ export function unreadIn({ received }: Journal, signals: readonly Signal[]): Sig
 
 export function lengthOf(signals: readonly Signal[]): number {
   return signals.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
+}
+
+/** Returns the unread message that begins the next run. Each does that once, because that run may not read it. */
+export function starterIn(journal: Journal, unread: readonly Signal[]): Signal | undefined {
+  return unread.find((one) => !journal.starters.includes(one[0]) && readMessage(one).nextBody !== undefined);
+}
+
+/** Returns what the next journal under this id takes over. With `starter`, that is the journal of a next run. */
+export function inheritanceOf(journal: Journal, unread: readonly Signal[], starter?: Signal): Inheritance {
+  const some = <T>(items: T[]): T[] | undefined => (items.length > 0 ? items : undefined);
+  const starters = new Set([...journal.starters, starter?.[0]]);
+  const notUndone = journal.notUndone().slice(0, MAX_NAMED);
+  return {
+    received: some([...journal.received].slice(starter ? -MAX_REMEMBERED_BY_NEXT : -MOST_REMEMBERED)),
+    starters: some(unread.flatMap(([name]) => (starters.has(name) ? name : []))),
+    notUndone: some(starter ? notUndone.map((one) => ({ ...one, isEarlier: true })) : notUndone),
+  };
 }

@@ -3,21 +3,27 @@
  *
  * @module
  */
-import type { CallEntry, CallOutcome, Entry, Halt } from "../../job/saved_run.ts";
+import type { NotUndone } from "../../define/failed_job.ts";
+import type { CallEntry, CallOutcome, Entry, Halt, ParsedBody } from "../../job/saved_run.ts";
 
 /** A call with all that the journal says about it. */
 export interface Call extends CallEntry {
   readonly number: number;
   /** The name with its count, such as `send #2` for the second call named `send`. */
   readonly label: string;
+  readonly count: number;
   /** The id of its child, once that is enqueued. */
   id?: string | undefined;
   /** True from an attempt's `start` until its `stop` or `end`. */
   isStarted: boolean;
-  /** True if a crash, a timeout or an interruption has ended one of its attempts, and it has no outcome yet. */
+  /** True if a crash or an interruption has ended one of its attempts, and it has no outcome yet. */
   isCut: boolean;
   isClosed: boolean;
   closedAt?: number | undefined;
+  /** See the entry `close`. */
+  lostAt?: number | undefined;
+  /** The outcome that says its work is done, also if that came too late for the function. */
+  success?: CallOutcome | undefined;
   failures: number;
   lastError?: string | undefined;
   /** When its sleep, timeout or backoff ends. */
@@ -33,6 +39,8 @@ export interface ScriptLine {
 
 /** The characters that a stored log line adds to its text. */
 const LOG_OVERHEAD = 60;
+/** A cancelled child may be silent for this long before its parent looks whether it has begun at all. */
+const FIRST_PROBE_MS = 1_000;
 
 export class Journal {
   /** The entries that count. A `rewind` removes some. */
@@ -42,21 +50,37 @@ export class Journal {
   script: ScriptLine[] = [];
   /** The calls that are not closed, and whose outcome the function does not have. */
   open = new Set<Call>();
-  /** The steps that have succeeded and are not undone, in the order of their ends. */
+  /** The steps and children that have succeeded and are not undone, in the order of their ends. */
   undoable = new Set<Call>();
   /** The steps with an undo that have an attempt in flight or had one cut off. Their work may be done. */
   unsure = new Set<Call>();
-  /** The undos that have used up their attempts. */
+  /** The calls that have lost a race, and the children that have timed out. */
+  losers = new Set<Call>();
+  /** The closed children whose answers the run waits for. */
+  stopping = new Set<Call>();
+  /** The undos that have used up their attempts, and the closed children whose undos have. */
   failedUndos: Call[] = [];
+  /** The failures of the code outside steps since the last line of the script. */
+  retries: (Entry & { readonly type: "retry" })[] = [];
   changes = new Set<string>();
   halt: Halt | undefined;
+  hasReturned = false;
   isFinished = false;
   isPaused = false;
   /** The ids of the controls that were carried out. */
   readonly controls = new Set<string>();
   /** The names of the signals whose messages it has received, oldest first. A `rewind` removes none. */
   readonly received = new Set<string>();
+  /** The ids of all its children. A `rewind` removes none. */
+  readonly childIds = new Set<string>();
+  /** Why each call's work may remain, by its number. A `resume` forgets attempts, but not this. */
+  readonly #remains = new Map<number, NotUndone["reason"] | "undone">();
+  /** The next two come from earlier journals. See `Inheritance`. */
+  starters: readonly string[] = [];
+  inherited: readonly NotUndone[] = [];
+  seed: string | undefined;
   body: string | undefined;
+  parsed: ParsedBody | undefined;
   /** When the run began, or was last restarted. */
   since = 0;
   round = 0;
@@ -81,13 +105,54 @@ export class Journal {
     return this.calls.at(-1) as Call;
   }
 
+  /** The children whose answers the run waits for. */
+  get children(): Call[] {
+    return [...this.open, ...this.stopping].filter(
+      ({ id, outcome, isClosed }) => id && (isClosed || !outcome),
+    );
+  }
+
+  /** Returns the work that remains if the run ends now. With `losersOnly`, the rest is wanted. */
+  notUndone(losersOnly = this.halt === undefined): NotUndone[] {
+    const own = this.calls.flatMap((call): NotUndone[] => {
+      const isUnsure =
+        this.unsure.has(call) ||
+        (call.id && !call.success && (this.open.has(call) || this.stopping.has(call)));
+      const reason = this.#remains.get(call.number) ?? (isUnsure ? "no-answer" : "undone");
+      return reason === "undone" || (losersOnly && call.lostAt === undefined)
+        ? []
+        : [{ step: call.label, reason }];
+    });
+    return [...own, ...this.inherited];
+  }
+
+  /** Returns the calls that were undone, but would count again if the run went back to this call. */
+  undoneBefore(from: Call | undefined): Call[] {
+    const line = this.#lineOf(from);
+    const undone = new Set(this.calls.map(({ of }) => of));
+    return this.calls
+      .slice(0, from?.number)
+      .filter((call) => undone.has(call.number) && !hasLost(call, line));
+  }
+
+  /** Returns the line of the script that a restart goes back to. Without a call, that of a `resume`. */
+  #lineOf(from: Call | undefined): number {
+    const [type, call] = from ? ["call", from] : ["end", this.#lastFailures()[0]];
+    return call
+      ? this.script.findIndex((line) => line.type === type && line.call === call)
+      : this.script.length;
+  }
+
   /** Returns why a failed run must not simply go on, or undefined if it may. */
   whyNotResumable(): string | undefined {
     if (this.failedUndos.length > 0) return undefined;
-    const undo = this.calls.find(({ kind }) => kind === "undo");
-    if (undo !== undefined) return `its step "${this.calls[undo.of as number]?.label}" was undone`;
+    const undone = this.undoneBefore(undefined).at(-1);
+    if (undone !== undefined) return `its step "${undone.label}" was undone`;
     if (this.halt?.reason !== "failed") return "it has passed its deadline";
-    const child = this.#closedByHalt().find(({ id }) => id !== undefined);
+    const line = this.#lineOf(undefined);
+    const child = this.calls.find(
+      (call) => call.id && call.isClosed && !hasFailed(call) && !hasLost(call, line),
+    );
     if (child !== undefined) return `its child "${child.label}" was cancelled`;
     if (this.#lastFailures().length > 0) return undefined;
     const failed = this.script.findLastIndex(({ type, call }) => type === "end" && hasFailed(call));
@@ -105,11 +170,6 @@ export class Journal {
     return this.unsure.has(call) || mayBeRedriven;
   }
 
-  #closedByHalt(): Call[] {
-    const halted = this.entries.slice(this.entries.findIndex(({ type }) => type === "halt"));
-    return halted.flatMap((entry) => (entry.type === "close" ? (this.calls[entry.call] as Call) : []));
-  }
-
   /** Returns the calls that have failed since the function's last call. */
   #lastFailures(): Call[] {
     const last = this.script.findLastIndex(({ type }) => type === "call");
@@ -122,11 +182,19 @@ export class Journal {
       this.logLength += entry.text.length + LOG_OVERHEAD;
       return;
     }
+    if (entry.type === "body") {
+      this.parsed = entry;
+      return;
+    }
+    if (entry.type === "retry") return void this.retries.push(entry);
     this.entries.push(entry);
     const call = ("call" in entry ? this.calls[entry.call] : undefined) as Call;
     switch (entry.type) {
       case "begin":
-        this.body = entry.body;
+        this.seed = entry.seed;
+        this.body = entry.seed === undefined ? entry.body : entry.nextBody;
+        this.starters = entry.starters ?? [];
+        this.inherited = entry.notUndone ?? [];
         this.since = entry.at;
         for (const name of entry.received ?? []) this.received.add(name);
         return;
@@ -137,11 +205,14 @@ export class Journal {
       case "start":
         call.isStarted = true;
         call.id = entry.id;
-        if (call.hasUndo) this.unsure.add(call);
+        if (entry.id !== undefined) this.childIds.add(entry.id);
+        else if (call.hasUndo) this.unsure.add(call);
         return;
       case "stop":
         call.isStarted = false;
         call.isCut ||= entry.isCut === true;
+        if (entry.error !== undefined)
+          this.#doubt(call, call.hasUndo && (entry.isUnanswered ? "no-answer" : "threw"));
         call.failures += entry.error === undefined ? 0 : 1;
         call.lastError = entry.error ?? call.lastError;
         call.dueAt = entry.until;
@@ -153,19 +224,30 @@ export class Journal {
         call.outcome = entry;
         if (entry.message !== undefined) this.received.add(entry.message);
         this.unsure.delete(call);
-        if (call.kind === "step" && !hasFailed(call)) this.undoable.add(call);
-        if (call.kind === "undo" && hasFailed(call)) this.failedUndos.push(call);
+        this.#account(call, entry);
         if (call.kind === "undo") this.open.delete(call);
-        else if (!entry.isHeld && this.open.delete(call)) this.script.push({ type: "end", call });
+        else if (!entry.isHeld && this.open.delete(call)) this.#addLine("end", call);
         return;
+      case "late":
+        if (this.stopping.delete(call) && entry.left === "failed-undo") this.failedUndos.push(call);
+        return this.#account(call, entry);
       case "close":
         call.isClosed = true;
         call.closedAt = entry.at;
+        // 0.4.0 did not record when a call had lost.
+        call.lostAt = entry.lostAt ?? (this.seed || this.halt ? undefined : this.script.length);
+        if (call.lostAt !== undefined) this.losers.add(call);
+        if (entry.isAwaited) this.stopping.add(call);
+        if (entry.isAwaited) call.dueAt = entry.at + FIRST_PROBE_MS;
         return void this.open.delete(call);
       case "control":
         this.controls.add(entry.id);
         if (entry.action !== "now") this.isPaused = entry.action === "pause";
         else for (const one of this.open) if (!isListening(one)) one.dueAt &&= entry.at;
+        if (entry.action === "now") this.retries = this.retries.map((one) => ({ ...one, until: entry.at }));
+        return;
+      case "return":
+        this.hasReturned = true;
         return;
       case "halt":
         this.halt = entry;
@@ -175,14 +257,48 @@ export class Journal {
     }
   }
 
+  /** Notes what an outcome says about a call's work. */
+  #account(call: Call, outcome: CallOutcome): void {
+    const { number, kind, of, hasUndo, id } = call;
+    const { error, failure, left, isUnanswered } = outcome;
+    const isLost = isValueLost(outcome);
+    if (of !== undefined) {
+      if (error) this.failedUndos.push(call);
+      this.#remains.set(of, error ? "undo-failed" : "undone");
+    } else if ((kind !== "step" && id === undefined) || this.#remains.get(number) === "undone") return;
+    else if (isLost || !(error || failure)) {
+      call.success = outcome;
+      this.undoable.add(call);
+      if (hasUndo) this.#remains.set(number, isLost ? "value-lost" : "crashed");
+      else if (left === "undos") this.#remains.set(number, "no-undo");
+      else if (this.#remains.get(number) !== "no-undo") this.#remains.delete(number);
+    } else if (left === "undos" || left === "failed-undo") this.#doubt(call, "in-child");
+    else if (left !== undefined) this.#doubt(call, hasUndo && left === "work" && "unfinished");
+    else if (failure?.reason !== "timeout")
+      this.#doubt(call, hasUndo && (failure || isUnanswered ? "no-answer" : "threw"));
+  }
+
+  #doubt({ number, success }: Call, reason: NotUndone["reason"] | false | undefined): void {
+    if (success !== undefined || this.#remains.get(number) === "undone") return;
+    if (reason) this.#remains.set(number, reason);
+    else this.#remains.delete(number);
+  }
+
+  #addLine(type: ScriptLine["type"], call: Call): void {
+    this.script.push({ type, call });
+    this.retries.length = 0;
+  }
+
   #addCall(entry: CallEntry): void {
-    const name = entry.kind === "undo" ? `undo ${entry.name}` : entry.name;
-    const count = (this.#counts.get(name) ?? 0) + 1;
-    this.#counts.set(name, count);
+    const name = entry.of === undefined ? entry.name : `undo ${entry.name}`;
+    const count =
+      entry.of === undefined ? (this.#counts.get(name) ?? 0) + 1 : (this.calls[entry.of] as Call).count;
+    if (entry.of === undefined) this.#counts.set(name, count);
     const call: Call = {
       ...entry,
       number: this.calls.length,
       label: count === 1 ? name : `${name} #${count}`,
+      count,
       isStarted: false,
       isCut: false,
       isClosed: false,
@@ -191,7 +307,7 @@ export class Journal {
     };
     this.calls.push(call);
     this.open.add(call);
-    if (entry.of === undefined) this.script.push({ type: "call", call });
+    if (entry.of === undefined) this.#addLine("call", call);
     else this.undoable.delete(this.calls[entry.of] as Call);
   }
 
@@ -202,11 +318,16 @@ export class Journal {
       calls: [],
       script: [],
       failedUndos: [],
+      retries: [],
+      losers: new Set(),
+      stopping: new Set(),
       halt: undefined,
+      hasReturned: false,
       isFinished: false,
     });
     Object.assign(this, { open: new Set(), undoable: new Set(), unsure: new Set(), changes: new Set() });
     this.#counts = new Map();
+    for (const number of this.#remains.keys()) if (number >= (from ?? Infinity)) this.#remains.delete(number);
     for (const entry of kept) this.#apply(entry);
     this.since = at;
     this.isPaused = false;
@@ -215,18 +336,17 @@ export class Journal {
 
   /** Returns the entries without the last failures, and without the run's end. */
   #reopened(at: number): Entry[] {
-    const undos = this.failedUndos;
-    const failed = new Set((undos.length > 0 ? undos : this.#lastFailures()).map(({ number }) => number));
-    const place = this.entries.findIndex((entry) =>
-      undos.length > 0
-        ? entry.type === "finish"
-        : entry.type === "halt" || (entry.type === "end" && !entry.isHeld && failed.has(entry.call)),
+    if (this.failedUndos.length > 0) return this.#withoutFailedUndos();
+    const line = this.#lineOf(undefined);
+    const failed = new Set(this.#lastFailures().map(({ number }) => number));
+    const place = this.entries.findIndex(
+      (entry) => entry.type === "halt" || (entry.type === "end" && !entry.isHeld && failed.has(entry.call)),
     );
     for (const entry of this.entries.slice(place))
-      if (entry.type === "end" && hasFailed({ outcome: entry })) failed.add(entry.call);
-    const kept = this.#cutAt(place, this.calls.length);
+      if (entry.type === "end" && hasFailed({ outcome: entry }) && !this.#isGivenUp(entry.call, line))
+        failed.add(entry.call);
     let number = -1;
-    return kept.flatMap((entry): Entry[] => {
+    return this.#cutAt(place, this.calls.length, line).flatMap((entry): Entry[] => {
       if (entry.type === "call" && failed.has(++number) && entry.until !== undefined)
         return [{ ...entry, at, until: entry.until + at - entry.at }];
       if (!("call" in entry && failed.has(entry.call))) return [entry];
@@ -235,19 +355,37 @@ export class Journal {
     });
   }
 
+  #withoutFailedUndos(): Entry[] {
+    const failed = new Map(this.failedUndos.map(({ number, kind }) => [number, kind]));
+    return this.entries.filter((entry) => {
+      const kind = "call" in entry && failed.get(entry.call);
+      return kind ? kind === "child" && entry.type !== "late" : entry.type !== "finish";
+    });
+  }
+
   /** Returns the entries before this call. Earlier calls that had not succeeded begin again. */
   #before(from: number): Entry[] {
     const place = this.entries.filter(({ type }) => type === "call")[from] as Entry;
-    const cut = this.#cutAt(this.entries.indexOf(place), from);
-    const ended = new Set(cut.flatMap((entry) => (entry.type === "end" ? entry.call : [])));
-    return cut.filter((entry) => !("call" in entry) || ended.has(entry.call) || entry.type === "close");
+    const cut = this.#cutAt(this.entries.indexOf(place), from, this.#lineOf(this.calls[from]));
+    const ended = new Set(
+      cut.flatMap((entry) => (entry.type === "end" || entry.type === "close" ? entry.call : [])),
+    );
+    return cut.filter((entry) => !("call" in entry) || ended.has(entry.call));
+  }
+
+  /** True for an undo, and for a call that had lost before this line. Going back there reopens neither. */
+  #isGivenUp(number: number, line: number): boolean {
+    const call = this.calls[number] as Call;
+    return call.kind === "undo" || hasLost(call, line);
   }
 
   /** Returns the entries before a place. The first `calls` keep later values, so that they do not run again. */
-  #cutAt(place: number, calls: number): Entry[] {
+  #cutAt(place: number, calls: number, line: number): Entry[] {
     const later = this.entries.slice(place).flatMap((entry): Entry[] => {
-      if (!("call" in entry) || entry.call >= calls || entry.type === "close") return [];
-      if (entry.type !== "end") return [entry];
+      if (entry.type === "call") return calls === this.calls.length ? [entry] : [];
+      if (!("call" in entry) || entry.call >= calls) return [];
+      if (this.#isGivenUp(entry.call, line)) return [entry];
+      if (entry.type !== "end") return entry.type === "close" ? [] : [entry];
       return hasFailed({ outcome: entry })
         ? []
         : [{ ...entry, isHeld: true, wasGiven: !entry.isHeld || entry.wasGiven }];
@@ -258,6 +396,16 @@ export class Journal {
 
 export function hasFailed({ outcome }: Pick<Call, "outcome">): boolean {
   return outcome?.error !== undefined || outcome?.failure !== undefined;
+}
+
+/** True if a call has succeeded, but the journal lacks its value. */
+export function isValueLost(outcome: CallOutcome | undefined): boolean {
+  return outcome?.isValueLost === true || outcome?.failure?.reason === "lost";
+}
+
+/** True if the function had given up a call before this line of the script. */
+function hasLost({ lostAt = Infinity }: Call, line: number): boolean {
+  return lostAt <= line;
 }
 
 /** True for a call that runs a function. */

@@ -5,7 +5,7 @@
  */
 import type { Signal } from "../../broker.ts";
 import type { CallOutcome, Control } from "../../job/saved_run.ts";
-import { readAnswer } from "../../job/waits/answers.ts";
+import { readAnswer, unstamped } from "../../job/waits/answers.ts";
 import { isUsersSignal, readSignal } from "../../job/waits/signal.ts";
 import { storedId } from "../../names.ts";
 import { isMessage, readMessage, unreadIn } from "./inbox.ts";
@@ -30,7 +30,7 @@ export function newControls(journal: Journal, signals: readonly Signal[]): Contr
 }
 
 /**
- * Returns the open calls that these signals end, in the order of their arrival. Leaves out later signals. A
+ * Returns the calls that these signals end, in the order of their arrival. Leaves out later signals. A
  * message comes alone, because the function may ask for the next one by another name.
  */
 export function answeredCalls(
@@ -42,7 +42,7 @@ export function answeredCalls(
   if (signals.length === 0) return answered;
   const open = [...journal.open];
   const waits = new Map(open.filter(({ kind }) => kind === "signal").map((one) => [storedId(one.name), one]));
-  const children = new Map(open.map((one) => [one.id, one]));
+  const children = new Map(journal.children.map((one) => [one.id, one]));
   const receives = Map.groupBy(
     open.filter(({ kind }) => kind === "message"),
     ({ name }) => storedId(name),
@@ -63,8 +63,9 @@ export function answeredCalls(
     const call = (isUsersSignal(signal) ? waits : children).get(name);
     if (call === undefined || answered.has(call)) continue;
     if (call.kind === "child") {
-      const { failure } = readAnswer(text);
-      answered.set(call, failure ? { failure } : { value: text.slice(1) });
+      const { answer, at, left } = unstamped(text);
+      const { failure } = readAnswer(answer);
+      if (at <= sentBy) answered.set(call, failure ? { failure, left } : { value: answer.slice(1), left });
     } else {
       const { json, sentAt } = readSignal(signal);
       if (sentAt <= sentBy) answered.set(call, { value: json });
@@ -75,7 +76,7 @@ export function answeredCalls(
 
 /** Returns the names of the answers, controls and messages that the journal no longer needs. */
 export function usedSignals(journal: Journal, signals: readonly Signal[]): string[] {
-  const needed = new Set([...journal.open].map(({ id }) => id));
+  const needed = new Set(journal.children.map(({ id }) => id));
   for (const signal of signals) if (newControls(journal, [signal]).length > 0) needed.add(signal[0]);
   for (const [name] of unreadIn(journal, signals)) needed.add(name);
   return signals.flatMap((signal) => (isUsersSignal(signal) || needed.has(signal[0]) ? [] : signal[0]));
@@ -86,4 +87,19 @@ export function receivedBy(calls: readonly Call[]): string[] {
   return calls.flatMap(({ kind, name, outcome }) =>
     kind === "signal" && outcome?.value ? storedId(name) : [],
   );
+}
+
+/** Returns the open waits for a signal whose name has come as a message, and the reverse. */
+export function misaddressed(journal: Journal, signals: readonly Signal[]): Call[] {
+  const sent = new Set([
+    ...unreadSignals(journal, signals).map((name) => `message ${name}`),
+    ...unreadIn(journal, signals).map((one) => `signal ${readMessage(one).name}`),
+  ]);
+  return [...journal.open].filter(({ kind, name }) => sent.has(`${kind} ${storedId(name)}`));
+}
+
+/** Returns the stored names of users' signals that no wait has received. */
+export function unreadSignals({ calls }: Journal, signals: readonly Signal[]): string[] {
+  const used = new Set(receivedBy(calls));
+  return signals.flatMap((one) => (isUsersSignal(one) && !used.has(one[0]) ? one[0] : []));
 }

@@ -1,6 +1,7 @@
 import type { Listing } from "../../job/saved_run.ts";
 import type { Status } from "../../job/status.ts";
 import type { Call, Journal } from "../journal/journal.ts";
+import { undoError } from "../plan.ts";
 
 export type Summary = Pick<Listing, "state" | "step" | "error">;
 
@@ -11,9 +12,10 @@ export function summaryOf(state: Status, journal: Journal, blockedAt?: Call, rea
   if (state === "blocked") return { state, step: blockedAt?.label, error: reason };
   if (state === "failed") {
     const [undo] = failedUndos;
-    const error = undo?.outcome?.error ?? halt?.error;
+    const error = undo ? undoError(undo) : halt?.error;
     return { state, step: undo?.label ?? halt?.step, error: error?.message || error?.name };
   }
   const call = state === "retrying" ? [...open].find(({ lastError }) => lastError) : undefined;
-  return { state, step: call?.label, error: call?.lastError?.replace(/^\w*Error: /, "") };
+  const error = state === "retrying" ? (call?.lastError ?? journal.retries.at(-1)?.error) : undefined;
+  return { state, step: call?.label, error: error?.replace(/^\w*Error: /, "") };
 }

@@ -5,6 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useCallback } from "preact/hooks";
+import { describeNotUndone } from "../../../../define/failed_job.ts";
 import type { RunDetails } from "../../../../workflow/journal/details.ts";
 import { call, type Job, queuePath, usePolled } from "../api.ts";
 import { firstLine, visible, withoutName } from "../format.ts";
@@ -60,6 +61,15 @@ export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunD
             </p>
           )}
           {failure && !failing && <Stack {...failure} />}
+        </section>
+      )}
+      {run.pending && <p class="empty">A request to {run.pending} this run waits for a worker.</p>}
+      {run.notUndone && (
+        <section class="cause failed">
+          <h2>Not undone</h2>
+          {run.notUndone.map((call) => (
+            <p>{visible(describeNotUndone(call))}</p>
+          ))}
         </section>
       )}
       {signals.length > 0 && <Waits job={job} waits={signals} />}

@@ -1,0 +1,56 @@
+/**
+ * Gives a run the same body in each replay, although its schema may use the clock or randomness.
+ *
+ * @module
+ */
+import type { RawBody } from "../broker.ts";
+import { decodeBody, type ReadBody, readBody } from "../define/body.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
+import { decodeValue, encodeExactly } from "../define/values.ts";
+import type { ParsedBody } from "../job/saved_run.ts";
+import type { Journal } from "./journal/journal.ts";
+
+type Parts = NonNullable<ParsedBody["parts"]>;
+
+export interface JobBody {
+  readonly delivery: { readonly body: RawBody };
+  /** Set if the worker has applied the schema. */
+  readonly body?: unknown;
+}
+
+export async function bodyOf(queue: QueueRef, job: JobBody, journal: Journal, at: number): Promise<ReadBody> {
+  const { body, parsed } = journal;
+  const raw = body === undefined ? job.delivery.body : (decodeValue(body) as RawBody);
+  if (parsed !== undefined && parsed.parts === undefined)
+    return { value: parsed.value === undefined ? decodeBody(queue.codec, raw) : decodeValue(parsed.value) };
+  const read: ReadBody =
+    body === undefined && job.body !== undefined ? { value: job.body } : await readBody(queue, raw);
+  if (read.fault !== undefined || queue.schema === undefined) return read;
+  if (parsed?.parts !== undefined) restore(read.value, parsed.parts);
+  else journal.add({ type: "body", at, ...storedForm(read.value, raw) });
+  return read;
+}
+
+function storedForm(body: unknown, raw: RawBody): ParsedBody {
+  const value = encodeExactly(body);
+  if (value === undefined) return { parts: partsOf(body, [], new Set()) };
+  return value === raw ? {} : { value };
+}
+
+function partsOf(outer: unknown, path: readonly string[], seen: Set<unknown>): Parts {
+  if (typeof outer !== "object" || outer === null || seen.has(outer)) return [];
+  seen.add(outer);
+  return Object.entries(outer).flatMap(([name, part]): Parts => {
+    const value = encodeExactly(part);
+    return value === undefined ? partsOf(part, [...path, name], seen) : [[[...path, name], value]];
+  });
+}
+
+/** Only the schema can make instances. So it has run again, and its result gets the data of the first. */
+function restore(body: unknown, parts: Parts): void {
+  for (const [path, value] of parts) {
+    const outer = Object(path.slice(0, -1).reduce((part, name) => Object(part)[name], body));
+    const name = path.at(-1) as string;
+    if (encodeExactly(outer[name]) !== value) outer[name] = decodeValue(value);
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * Derives idempotency keys, and the ids of the jobs that a run enqueues. They follow from what the enqueue has
+ * stored and from the call, so they stay the same if the store loses later writes. Pure.
+ *
+ * @module
+ */
+import type { Delivery } from "../broker.ts";
+import { toBytes } from "../define/body.ts";
+import { SEED_HEADER } from "../define/checked.ts";
+import type { Entry, Inheritance } from "../job/saved_run.ts";
+import { hashOf } from "../util/hash.ts";
+import type { Call, Journal } from "./journal/journal.ts";
+
+/** Matches what `derive` returns. */
+export const DERIVED: RegExp = /run-[a-z\d]{22}/;
+
+/** Returns a hash of 106 bits. */
+export function derive(parts: readonly unknown[], bytes?: Uint8Array): string {
+  const text = JSON.stringify(parts);
+  const halves = [text, `${text.length}${text}.`].map((half) => hashOf(half, bytes).padStart(11, "0"));
+  return `run-${halves.join("")}`;
+}
+
+export function seedOf(queue: string, { id, key, enqueuedAt, headers, body }: Delivery): string {
+  return (
+    headers[SEED_HEADER] ??
+    derive([queue, id, key, enqueuedAt, Object.entries(headers).sort()], toBytes(body))
+  );
+}
+
+/** Returns a journal's first entry. A worker of 0.4.0 would use other keys, so `body` makes it block the run. */
+export function beginning(at: number, seed: string, inherited?: Inheritance): Entry {
+  return { type: "begin", at, seed, body: "Upgrade Eddy", ...inherited };
+}
+
+/** @param runId names the journal. Runs that 0.4.0 has begun keep the keys that follow from it. */
+export function keyOf(journal: Journal, call: Call, runId: string): string {
+  const { kind, name, count, round = 0, number, of } = call;
+  if (journal.seed === undefined) return `${runId}-${round}-${number}`;
+  if (of !== undefined) return `${keyOf(journal, journal.calls[of] as Call, runId)}-undo`;
+  return derive([journal.seed, round, kind, name, count]);
+}
+
+/** Returns the id for a call's job. A child that replaces another after a `resume` gets the next one. */
+export function jobIdOf(journal: Journal, call: Call, runId: string): string {
+  let id = derive([keyOf(journal, call, runId)]);
+  while (journal.childIds.has(id)) id = derive([id]);
+  return id;
+}

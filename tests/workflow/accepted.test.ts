@@ -1,0 +1,136 @@
+/** Requests that Eddy has accepted take effect. */
+import { describe, expect, test } from "bun:test";
+import type { Run } from "../../src/mod.ts";
+import { app, fail, HOSTS, type Tools } from "./app.ts";
+
+const AGAIN = { start: { body: "next run", again: true } };
+type App = Awaited<ReturnType<typeof app>>;
+const during = (one: App, act: () => Promise<unknown>) =>
+  one.work(60_000, () => one.platform.sleep(50).then(act));
+
+describe.each(
+  HOSTS.flatMap(
+    (host) =>
+      [
+        [host, true],
+        [host, false],
+      ] as const,
+  ),
+)("in a %s (the store checks: %p)", (host, checks) => {
+  test.each([
+    ["cancel", "ship", "cancelled", ["refund"]],
+    ["cancel", "return", "cancelled", ["refund"]],
+    ["cancel", "continue", "cancelled", ["refund"]],
+    ["pause", "ship", "paused", []],
+  ] as const)("%s during a step comes before the next %s", async (verb, next, status, seen) => {
+    const one = await app(host, async (run, { io, see }) => {
+      await run.step("charge", () => io(200), { undo: () => see("refund") });
+      if (next === "continue") return run.continue(null);
+      return next === "ship" && run.step("ship", () => see("ship"));
+    });
+    const connect = one.broker.connect.bind(one.broker);
+    const capabilities = new Set(
+      [...one.broker.capabilities].filter((name) => checks || name !== "unseenSignals"),
+    );
+    one.broker.connect = () => Object.assign(connect(), { capabilities });
+    const { run } = await during(one, () => one.jobs[verb](one.runs, "r"));
+    expect([run?.status, one.seen]).toEqual([status, [...seen]]);
+  });
+});
+
+test("find shows a request until a worker has stored it", async () => {
+  const one = await app("worker", (run) => run.waitFor("go"));
+  for (const verb of ["pause", "cancel"] as const) {
+    await one.jobs[verb](one.runs, "r");
+    expect([(await one.find()).run?.pending, (await one.after()).run?.pending]).toEqual([verb, undefined]);
+  }
+});
+
+test.each([
+  ["was undone", "ended", () => {}],
+  ["has a failed undo", "ended", () => fail()],
+  ["can be resumed", "delivered", undefined],
+] as const)("a failed run that %s answers %s", async (_, answer, undo) => {
+  const one = await app("worker", (run) => run.step("hold", () => 1, { undo }).then(() => fail()), {
+    maxAttempts: 1,
+  });
+  await one.after();
+  expect([await one.jobs.signal(one.runs, "r", "paid"), await one.jobs.send(one.runs, "r", "note")]).toEqual([
+    answer,
+    answer,
+  ]);
+  expect((await one.find()).signals).toEqual(answer === "ended" ? undefined : { paid: true });
+});
+
+test.each([
+  ["signal", "receive"],
+  ["send", "waitFor"],
+] as const)("%s to a %s is logged", async (verb, wait) => {
+  const one = await app("worker", (run) => run[wait]("paid"));
+  await one.jobs[verb](one.runs, "r", "paid");
+  await one.after();
+  expect(one.logs).toEqual([expect.stringContaining("Pair signal with waitFor")]);
+});
+
+test.each(["signal", "send"] as const)("%s names its own limit for a huge value", async (verb) => {
+  const one = await app("worker", () => {});
+  await expect(one.jobs[verb](one.runs, "r", "x", "x".repeat(2e6))).rejects.toThrow("64000 are allowed");
+});
+
+describe.each([...HOSTS])("again, in a %s", (host) => {
+  const takesOne = async (run: Run, { io, see }: Tools) => {
+    const value = await run.receive("item");
+    await run.step("mail", ({ idempotencyKey }) =>
+      io(200).then(() => see([value, run.body, idempotencyKey])),
+    );
+  };
+
+  test("begins a next run for an unread message and after the end, with new keys", async () => {
+    const one = await app(host, takesOne);
+    const send = (id: string) => one.jobs.send(one.runs, "r", "item", id, { ...AGAIN, id });
+    await send("a");
+    await during(one, () => send("b"));
+    expect([await send("a"), await send("c"), await send("b")]).toEqual([
+      "delivered",
+      "started",
+      "delivered",
+    ]);
+    await one.after();
+    const seen = one.seen as string[][];
+    expect(seen.map(([value, body]) => `${value} ${body}`)).toEqual(["a null", "b next run", "c next run"]);
+    expect(new Set(seen.map(([, , key]) => key)).size).toBe(3);
+    expect((await one.jobs.list({ queue: one.runs })).runs).toMatchObject([{ id: "r", state: "done" }]);
+  });
+
+  test("begins only one run for a message that the function never reads", async () => {
+    const one = await app(host, (run, { see }) => run.step("s", () => see(1)));
+    await one.jobs.send(one.runs, "r", "typo", 1, AGAIN);
+    expect((await one.after()).run).toMatchObject({ status: "done", inbox: [{ name: "typo" }] });
+    expect(one.seen).toEqual([1, 1]);
+  });
+
+  test("follows a run that has failed for good, and keeps the names of its work", async () => {
+    const one = await app(host, async (run) => {
+      if (run.body !== null) return run.receive("item");
+      await run.step("hold", () => 1, { undo() {} });
+      return run.step("charge", () => fail(), { undo() {}, maxAttempts: 1 });
+    });
+    await one.after();
+    await one.jobs.send(one.runs, "r", "item", "x", AGAIN);
+    expect(await one.after()).toMatchObject({
+      result: "x",
+      run: { notUndone: [{ step: "charge", isEarlier: true }] },
+    });
+    expect(one.failures).toHaveLength(1);
+  });
+});
+
+test.each([
+  [{ delay: "1m" }, "again excludes delay"],
+  [{ again: "yes" }, "Invalid again"],
+  [{ body: "x".repeat(20_000) }, "16000 characters"],
+])("again refuses a start that a next run cannot have (%#)", async (start, message) => {
+  const one = await app("worker", () => {});
+  const options = { start: { ...AGAIN.start, ...start } } as typeof AGAIN;
+  await expect(one.jobs.send(one.runs, "r", "item", 1, options)).rejects.toThrow(message);
+});
