@@ -49,6 +49,7 @@ export class MemoryBroker implements Broker {
     "verdictAppend",
     "commit",
     "unseenSignals",
+    "urgentSignals",
     "replacesDone",
     "groups",
     "history",

@@ -39,6 +39,7 @@ const NEWER_NEEDS: ReadonlySet<CaseNeed> = new Set([
   "verdictAppend",
   "commit",
   "unseenSignals",
+  "urgentSignals",
   "replacesDone",
   "groups",
   "history",

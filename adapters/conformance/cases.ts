@@ -32,6 +32,7 @@ import { reusedIdCases } from "./cases/reused_ids.ts";
 import { settleCases } from "./cases/settle.ts";
 import { signalCases } from "./cases/signals.ts";
 import { unseenSignalCases } from "./cases/unseen_signals.ts";
+import { urgentSignalCases } from "./cases/urgent_signals.ts";
 
 export const cases: readonly ConformanceCase[] = [
   ...claimCases,
@@ -59,6 +60,7 @@ export const cases: readonly ConformanceCase[] = [
   ...childCases,
   ...commitCases,
   ...unseenSignalCases,
+  ...urgentSignalCases,
   ...replacesDoneCases,
   ...lifeCases,
   ...movingCases,

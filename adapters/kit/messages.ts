@@ -15,6 +15,7 @@ import {
   type Signal,
   type SignalResult,
   TOO_LARGE,
+  URGENT,
   type Wait,
 } from "../../src/broker.ts";
 
@@ -80,6 +81,11 @@ export function seenBy({ kind, seen }: Settlement["verdict"]): number | undefine
 /** True if the verdict's result is `unseen` for a held job with these signals. */
 export function hasUnseen(verdict: Settlement["verdict"], signals: readonly Signal[] | undefined): boolean {
   return signals !== undefined && signals.length > (seenBy(verdict) ?? Infinity);
+}
+
+/** True if these signals let their job past the rates. */
+export function isUrgent(signals: readonly Signal[] = []): boolean {
+  return signals.some(([, value]) => value.startsWith(URGENT));
 }
 
 /** True if a signal of this name ends a wait with these names. */

@@ -12,6 +12,7 @@ import {
   fittedAnswer,
   isAwaited,
   isOverAlready,
+  isUrgent,
   type MessageTarget,
   messagesOfDeleted,
   resultOfSignal,
@@ -35,6 +36,8 @@ export interface SignalsDeps {
   makeReady(job: Job): void;
   /** Notifies the worker of a held job. */
   notify(id: string): void;
+  /** Notes that the job has got an urgent signal. */
+  urge(job: Job): void;
 }
 
 /** The signals of one queue's jobs, and the messages that these jobs send. */
@@ -74,6 +77,7 @@ export class MemorySignals {
 
   #add(job: Job, signal: Signal): void {
     job.signals = [...(job.signals ?? []), signal];
+    if (isUrgent([signal])) this.#deps.urge(job);
     if (job.place === "delayed" && isAwaited(job.wait?.names ?? [], signal[0])) this.#deps.makeReady(job);
     else if (stateOf(job, this.#deps.now()) === "held") this.#deps.notify(job.id);
   }

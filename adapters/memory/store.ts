@@ -17,9 +17,10 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
+import { hasRate } from "../../src/port/rules.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
-import { hasUnseen } from "../kit/messages.ts";
+import { hasUnseen, isUrgent } from "../kit/messages.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
@@ -73,6 +74,8 @@ export class QueueStore {
   readonly #index = new JobIndex<Job>(() =>
     ANY_BUT_DONE.flatMap((state) => this.#inState(state, Infinity, 0)),
   );
+  /** The jobs that got an urgent signal under a rate. Some may have lost it, or have ended. */
+  readonly #urged = new Set<Job>();
   readonly #ids = new HeldIds();
   readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
@@ -114,6 +117,11 @@ export class QueueStore {
       cancel: (id) => this.cancel(id, at().now),
       makeReady: (job) => this.#makeReady(job, at().now),
       notify: (id) => this.#notify(id),
+      urge: (job) => {
+        if (!hasRate(this.#rules)) return;
+        this.#urged.add(job);
+        this.#news();
+      },
     });
   }
 
@@ -405,12 +413,16 @@ export class QueueStore {
 
   /** Deletes a job that is ready, delayed or in the line of its key. */
   #deleteWaiting(job: Job, now: number): void {
-    if (job.place === "line") this.#turns.delete(job);
-    else if (job.place === "ready") this.#ready.delete(job);
-    else this.#delayed.delete(job);
+    this.#unqueue(job);
     this.#index.delete(job);
     this.#ids.free(job, false, now);
     this.#endTurn(job, false, now);
+  }
+
+  #unqueue(job: Job): void {
+    if (job.place === "line") this.#turns.delete(job);
+    else if (job.place === "ready") this.#ready.delete(job);
+    else this.#delayed.delete(job);
   }
 
   #revive(job: Job, now: number): void {
@@ -525,6 +537,8 @@ export class QueueStore {
     if (this.#pausedUntil > now) return [];
     this.#takeBack(now);
     this.#moveDue(now);
+    const urgent = this.#urged.size > 0 ? this.#takeUrgent(now) : undefined;
+    if (urgent !== undefined) return [urgent];
     const most = Math.min(max, this.#room(now).room);
     const jobs: Job[] = [];
     let bytes = 0;
@@ -545,6 +559,42 @@ export class QueueStore {
     const { rate } = this.#rules;
     if (rate !== undefined) this.#recent = withDeliveries(rate, this.#recent, jobs.length, now);
     return jobs.sort((a, b) => a.level - b.level);
+  }
+
+  /** Takes an urgent job past the rates, if one may run. */
+  #takeUrgent(now: number): Job | undefined {
+    for (const job of this.#urged) {
+      if (this.#urgentAt(job, now) <= now && job.place !== "delayed" && !(job.place instanceof Lease)) {
+        this.#unqueue(job);
+        job.attempts += 1;
+        this.#ids.start(job, now);
+        if (job.key === undefined) return job;
+        this.#turns.claimedEarly(job);
+        this.#callNext(job.key, now);
+        return job;
+      }
+      if (!(job.place instanceof Lease && job.inTurn && this.#turns.isFull(job))) continue;
+      // It runs in the place of the job that was up next.
+      for (const next of [...this.#ready.all()].filter(({ key }) => key === job.key)) {
+        this.#ready.delete(next);
+        this.#turns.end(next, false);
+        this.#append(next, now);
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns when a claim can take one of the urged jobs. Forgets a job that is no longer urgent. */
+  #urgentAt(job: Job, now: number): number {
+    const { place, key } = job;
+    if (place === "dead" || !isUrgent(job.signals) || !this.#index.get(job.id).includes(job))
+      this.#urged.delete(job);
+    if (!this.#urged.has(job) || this.#leases.running >= (this.#rules.running ?? Infinity)) return Infinity;
+    if (place instanceof Lease) return place.deadline;
+    if (place === "delayed") return job.dueAt;
+    const mustWait =
+      key !== undefined && (this.#turns.isFull(job) || (!job.inTurn && this.#turns.rules.ordered));
+    return mustWait ? Infinity : now;
   }
 
   /** Returns how many more jobs the queue's rules allow now and, if none, when to try again. */
@@ -588,7 +638,9 @@ export class QueueStore {
     const dueAt = this.#ready.size > 0 ? now : (this.#delayed.peek()?.dueAt ?? Infinity);
     const deadline = this.#leases.next()?.deadline ?? Infinity;
     const { room, nextAt } = this.#room(now);
-    const next = Math.max(this.#pausedUntil, room > 0 ? 0 : nextAt, Math.min(dueAt, deadline));
+    let next = Math.max(room > 0 ? 0 : nextAt, Math.min(dueAt, deadline));
+    for (const job of this.#urged) if (next > now) next = Math.min(next, this.#urgentAt(job, now));
+    next = Math.max(next, this.#pausedUntil);
     return next === Infinity ? undefined : Math.max(0, next - now);
   }
 

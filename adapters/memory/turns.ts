@@ -85,6 +85,20 @@ export class Turns<J extends Keyed> {
     this.#lastClaims.set(key, { at: now, rate, nextAt }, now);
   }
 
+  /** True if as many jobs of this job's key are held as may run. */
+  isFull(job: J): boolean {
+    const { inTurn, upNext } = this.#lineOf(job);
+    return inTurn - upNext >= (this.rules.ordered ? 1 : (this.rules.running ?? Infinity));
+  }
+
+  /** Call when a job was claimed whatever its place and its key's rate. */
+  claimedEarly(job: J): void {
+    const line = this.#lineOf(job);
+    if (job.inTurn) line.upNext -= 1;
+    else line.inTurn += 1;
+    job.inTurn = true;
+  }
+
   /** Call when a held job returned to the queue and keeps its turn. */
   returned(job: J): void {
     this.#lineOf(job).upNext += 1;

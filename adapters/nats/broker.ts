@@ -39,6 +39,7 @@ const WITH_COMMIT: ReadonlySet<Capability> = new Set([
   ...CAPABILITIES,
   "commit",
   "unseenSignals",
+  "urgentSignals",
   "replacesDone",
 ]);
 

@@ -50,6 +50,8 @@ export class Claim extends Chained implements PullOwner {
   #isLimited = false;
   /** True while further messages would escape the rate. */
   #isCounted = false;
+  /** False once the stream has refused jobs that came due. */
+  #canMove = true;
   readonly #isMove: boolean;
   readonly #lastReport: Report;
   readonly #queue: QueueState;
@@ -82,7 +84,7 @@ export class Claim extends Chained implements PullOwner {
 
   took(message: JobMessage): void {
     if (this.chain === undefined) this.#late(message);
-    else if (this.#isCounted) this.#late(message);
+    else if (this.#isCounted && message.consumer.kind !== "urgent") this.#late(message);
     else this.messages.push(message);
   }
 
@@ -131,6 +133,15 @@ export class Claim extends Chained implements PullOwner {
         }
         this.#isLimited = true;
         await this.#whileBlocked(session);
+        // Consumers see an urgent message late, so even a claim that may not wait asks again.
+        if (
+          !this.#isOver() &&
+          this.#urgentAt() < queue.now() + 1 &&
+          queue.now() + timeoutMs / 2 < this.failAt
+        ) {
+          await sleep(FIRST_PAUSE_MS);
+          continue;
+        }
         if (this.#isOver() || queue.now() + 1 >= this.#endsAt()) return;
         continue;
       }
@@ -184,6 +195,7 @@ export class Claim extends Chained implements PullOwner {
     const { max } = this.request;
     if (this.#isMove) return this.#poll(session, max, this.#waitUntil);
     const api = new Api(session, "claim", this.timeoutMs);
+    if (this.#urgentAt() <= this.#queue.now() && (await this.#pollUrgent(api))) return true;
     const { jobs, isReserved } = throttle.isOn
       ? await admission.allow(api, max)
       : { jobs: max, isReserved: false };
@@ -197,6 +209,37 @@ export class Claim extends Chained implements PullOwner {
       this.#isLimited = admission.expectsJobs && jobs < max;
       if (isReserved || (throttle.isOn && this.messages.length > 0)) await this.#admit(api);
     }
+    return this.messages.length > 0;
+  }
+
+  /** Returns when to poll for urgent jobs, on the broker's clock. A delayed job may be one. */
+  #urgentAt(): number {
+    const { throttle, consumers, delayed, clock } = this.#queue;
+    if (throttle.ledger.value?.rate === undefined || this.isPaused) return Infinity;
+    if (clock.isUnread) return -Infinity;
+    if (throttle.pauseLeftMs > 0) return Infinity;
+    const times = consumers.urgent.map(({ ready, probeAt }) => (ready ? -Infinity : probeAt));
+    return Math.min(...times, this.#canMove ? clock.surelyAt(delayed.nextDueAt) : Infinity);
+  }
+
+  /** Pulls the jobs that an urgent signal lets past the rate. Returns true if any came. */
+  async #pollUrgent(api: Api): Promise<boolean> {
+    const queue = this.#queue;
+    const { throttle, consumers, delayed } = queue;
+    await throttle.refresh(api);
+    if (throttle.pauseLeftMs > 0) return false;
+    try {
+      if (delayed.size > 0) await moveDueJobs(queue, this.#records, api.session, this.timeoutMs);
+    } catch {
+      // The stream may be full. `#poll` reports that once the rate has room.
+      this.#canMove = false;
+    }
+    if (consumers.urgent.some(({ probeAt }) => probeAt <= queue.now())) await queue.countJobs(api);
+    this.#isCounted = true;
+    for (const consumer of consumers.urgent)
+      if (consumer.ready && this.messages.length === 0)
+        await this.#pull(api.session, consumer, this.request.max, 0);
+    this.isFull ||= this.messages.length > 0;
     return this.messages.length > 0;
   }
 
@@ -317,7 +360,7 @@ export class Claim extends Chained implements PullOwner {
   async #whileBlocked(session: Session): Promise<void> {
     const queue = this.#queue;
     while (session.isUp && !this.#isOver()) {
-      const ms = Math.min(this.#blockedMs(), this.#endsAt() - queue.now());
+      const ms = Math.min(this.#blockedMs(), Math.min(this.#endsAt(), this.#urgentAt()) - queue.now());
       if (ms < 1) return;
       const { promise, resolve } = Promise.withResolvers<void>();
       const timer = setTimeout(resolve, ms);

@@ -3,11 +3,12 @@
  *
  * A queue has up to two for each priority: one for new jobs, and one for released jobs, which go first. The
  * server does not announce jobs that return to a consumer after a lease, so the adapter polls for those.
+ * Under a rate, jobs with an urgent signal get a third one.
  *
  * @module
  */
 import { LEVELS, type Level, priorityOf } from "../kit/levels.ts";
-import { levelTail, type QueueNames, returnedTail } from "./names.ts";
+import { levelTail, type QueueNames, returnedTail, urgentTail } from "./names.ts";
 import type { NatsSource } from "./options.ts";
 import type { Session } from "./session.ts";
 
@@ -25,7 +26,7 @@ const CHECK_AGAIN_MS = 1_000;
 export class Consumer {
   readonly level: Level;
   /** `returned` has released jobs. `source` belongs to a stream of the user's. */
-  readonly kind: "main" | "returned" | "source";
+  readonly kind: "main" | "returned" | "urgent" | "source";
   readonly stream: string;
   readonly name: string;
   /** The subject of its jobs. Empty for a source. */
@@ -84,6 +85,7 @@ export class Consumer {
 /** The consumers of a queue, by level, within a level in the order in which they are served. */
 export class Consumers {
   readonly all: readonly Consumer[];
+  readonly urgent: readonly Consumer[];
   /** The one at which idle claims wait. */
   readonly primary: Consumer;
 
@@ -92,6 +94,15 @@ export class Consumers {
     for (const level of LEVELS) {
       const priority = priorityOf(level);
       const returned = names.subject + returnedTail(level);
+      all.push(
+        new Consumer(
+          level,
+          "urgent",
+          names.jobs,
+          `eddy_urgent_${priority}`,
+          names.subject + urgentTail(level),
+        ),
+      );
       all.push(new Consumer(level, "returned", names.jobs, `eddy_returned_${priority}`, returned));
       all.push(new Consumer(level, "main", names.jobs, `eddy_${priority}`, names.subject + levelTail(level)));
       if (level === 1 && source !== undefined) {
@@ -99,6 +110,7 @@ export class Consumers {
       }
     }
     this.all = all;
+    this.urgent = all.filter(({ kind }) => kind === "urgent");
     this.primary = all.find(
       (consumer) => consumer.kind === (source ? "source" : "main") && consumer.level === 1,
     ) as Consumer;

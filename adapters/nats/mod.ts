@@ -16,6 +16,7 @@
  *
  * - `eddy.jobs.emails`: ready jobs of normal priority. `….high` and `….low` have those of the other levels.
  * - `….returned.LEVEL`: released jobs, which go before the others of their level.
+ * - `….returned.urgent_LEVEL`: jobs that a signal lets past the rate.
  * - `….later.DUE.LEVEL.X`: delayed jobs, each with its own subject. No consumer delivers them.
  * - `….state.paused`: whether the queue is paused.
  * - `….state.clock`: a message to read the server's clock.

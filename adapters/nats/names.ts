@@ -55,6 +55,11 @@ export function returnedTail(level: Level): string {
   return `.returned.${priorityOf(level)}`;
 }
 
+/** Returns the end of the subject for jobs that an urgent signal lets past the rate. */
+export function urgentTail(level: Level): string {
+  return `.returned.urgent_${priorityOf(level)}`;
+}
+
 /** The end of the subject that says whether the queue is paused. */
 export const PAUSED_TAIL = ".state.paused";
 /** The end of the subject for the message that has the server's time. */

@@ -4,12 +4,12 @@
  * @module
  */
 
-import { levelOf } from "../kit/levels.ts";
+import { type Level, levelOf } from "../kit/levels.ts";
 import type { Api, StoredMessage } from "./api.ts";
 import { getMessage, publishMessage, removeMessage } from "./batched.ts";
 import { H, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
-import { CLOCK_TAIL, levelTail, parseLater, type QueueNames } from "./names.ts";
+import { CLOCK_TAIL, levelTail, parseLater, type QueueNames, urgentTail } from "./names.ts";
 import { type Publication, tryPublish } from "./publish.ts";
 import type { QueueState } from "./queue_state.ts";
 
@@ -17,14 +17,22 @@ import type { QueueState } from "./queue_state.ts";
  * Each copy of a message has the same id, so the server stores only one.
  *
  * @param turn set for a tracked job.
+ * @param urgent the level of a job that is ready already, and moves to the urgent ones.
  */
-export function readyCopy(names: QueueNames, stored: StoredMessage, turn?: number): Publication {
+export function readyCopy(
+  names: QueueNames,
+  stored: StoredMessage,
+  turn?: number,
+  urgent?: Level,
+): Publication {
   const { sequence, storedAt } = stored;
   const envelope = readEnvelope(stored.headers);
   const later = parseLater(stored.subject);
   return {
     stream: names.jobs,
-    subject: names.subject + levelTail(later?.level ?? levelOf(priorityIn(envelope))),
+    subject:
+      names.subject +
+      (urgent === undefined ? levelTail(later?.level ?? levelOf(priorityIn(envelope))) : urgentTail(urgent)),
     payload: stored.data,
     headers: toNats([
       [H.messageId, later ? `due:${sequence}` : redriveId(stored)],
@@ -32,7 +40,7 @@ export function readyCopy(names: QueueNames, stored: StoredMessage, turn?: numbe
       [H.id, envelope.id ?? `seq:${sequence}`],
       [H.uid, uidOf(envelope, sequence, storedAt)],
       [H.enqueuedAt, String(envelope.enqueuedAt ?? storedAt)],
-      [H.attempts, String(later ? envelope.attemptsBefore : 0)],
+      [H.attempts, String(later || urgent !== undefined ? envelope.attemptsBefore : 0)],
       ...(turn === undefined ? savedHeaders(envelope.saved) : ([[H.turn, String(turn)]] as const)),
       ...ownHeaders(envelope.headers),
     ]),

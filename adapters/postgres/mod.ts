@@ -85,6 +85,7 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
   "signals",
   "commit",
   "unseenSignals",
+  "urgentSignals",
   "replacesDone",
 ]);
 
@@ -145,6 +146,7 @@ export class PostgresBroker implements Broker {
     const lacking = [
       "unseenSignals",
       "replacesDone",
+      "urgentSignals",
       isBeforeVersion6 && "commit",
       isBeforeVersion5 && "signals",
       isOutdated && "groups",

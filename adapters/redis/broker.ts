@@ -24,6 +24,7 @@ export abstract class BaseRedisBroker implements Broker {
     "verdictAppend",
     "commit",
     "unseenSignals",
+    "urgentSignals",
     "replacesDone",
     "groups",
     "history",

@@ -30,6 +30,7 @@
  * - `group:ID` (string, expires): the counter of `FollowUp.group`.
  * - `id:ID` and `request:ID` (strings): known job ids and enqueues, against duplicates. If the id is only
  *   taken while its job waits, `id:ID` is a list with the job.
+ * - `urgent` (sorted set): the ids of jobs that a signal lets past the rates.
  * - `lines` (hash), `waiting` and `paces` (sorted sets): the jobs that wait for another one of their key,
  *   their order, and when the next job of a key may run.
  * - `messages` (list): messages from other jobs that are not delivered yet. See `scripts/sending.ts`.

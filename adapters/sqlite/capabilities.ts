@@ -7,6 +7,7 @@ export const SQLITE_CAPABILITIES: ReadonlySet<Capability> = new Set([
   "verdictAppend",
   "commit",
   "unseenSignals",
+  "urgentSignals",
   "replacesDone",
   "groups",
   "history",

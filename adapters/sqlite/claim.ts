@@ -6,6 +6,7 @@ import { bytesIn, shareWithin } from "./levels.ts";
 import { countDeliveries, nextClaimAt, roomOf } from "./limits.ts";
 import { deliveryOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
+import { takeUrgent } from "./urgent.ts";
 
 /**
  * The most jobs that one claim moves when they are due or when their lease has expired. More than the largest
@@ -47,10 +48,11 @@ export function claimJobs(
     takeBackRunOut(tables, now, MOVES_PER_CLAIM, BYTES_PER_CLAIM);
     moveDue(tables, now);
     const maxBytes = Math.min(request.maxBytes ?? BYTES_PER_CLAIM, BYTES_PER_CLAIM);
-    const rows = takeAll(tables, Math.min(max, roomOf(tables, now).room), maxBytes, now);
+    const urgent = takeUrgent(tables, now);
+    const rows = urgent ? [urgent] : takeAll(tables, Math.min(max, roomOf(tables, now).room), maxBytes, now);
     if (rows.length > 0) {
       deliveries = rows.map(toDelivery);
-      countDeliveries(tables, rows.length, now);
+      if (!urgent) countDeliveries(tables, rows.length, now);
       // Do this first, because it makes room for the new lease.
       forgetLeases(tables, now);
       startLease(

@@ -8,6 +8,7 @@ import { roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { applyNewRate, callAll } from "./keys.ts";
 import { UNTIL_RESUME } from "./state.ts";
 import type { Tables } from "./statements.ts";
+import { nextUrgentAt } from "./urgent.ts";
 
 /** Stores the rules that a worker brought, if they are new. */
 export function setRules(tables: Tables, rules: QueueRules, now: number): void {
@@ -62,6 +63,7 @@ export function nextClaimAt(tables: Tables, now: number): number | undefined {
     jobAt = Math.min(Number(dueAt), Number(sql.nextEnd.get(queue)?.until ?? Infinity));
   }
   const { room, nextAt } = roomOf(tables, now);
-  const next = Math.max(jobAt, state.pausedUntil, room > 0 ? 0 : nextAt);
+  const allowedAt = Math.min(Math.max(jobAt, room > 0 ? 0 : nextAt), nextUrgentAt(tables, now));
+  const next = Math.max(allowedAt, state.pausedUntil);
   return next === Infinity ? undefined : next;
 }

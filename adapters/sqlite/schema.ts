@@ -13,7 +13,7 @@ import { endOf, HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements
 import { NOTHING_BUFFERED, preparing } from "./uses.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
-const SCHEMA_VERSION = 6;
+const SCHEMA_VERSION = 7;
 
 const NOW_MS = "CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER)";
 
@@ -58,7 +58,8 @@ CREATE TABLE IF NOT EXISTS eddy_jobs (
   key TEXT,
   turn INTEGER,
   retry_at INTEGER,
-  mailbox INTEGER
+  mailbox INTEGER,
+  urgent INTEGER
 ) STRICT;
 
 CREATE INDEX IF NOT EXISTS eddy_ready ON eddy_jobs (queue, level) WHERE state = 'ready';
@@ -67,6 +68,7 @@ CREATE INDEX IF NOT EXISTS eddy_dead ON eddy_jobs (queue) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_dead_ids ON eddy_jobs (queue, id) WHERE state = 'dead';
 CREATE INDEX IF NOT EXISTS eddy_ids ON eddy_jobs (queue, id) WHERE dedupe_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS eddy_turns ON eddy_jobs (queue, turn, key) WHERE turn IS NOT NULL;
+CREATE INDEX IF NOT EXISTS eddy_urgent ON eddy_jobs (queue, state, turn) WHERE urgent = 1;
 CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, ${endOf("id")})
   WHERE ${HAS_GENERATED_ID};
 
@@ -195,7 +197,7 @@ export function prepareSchema(driver: SqlDriver): void {
     driver.exec(META);
     const stored = prepare("SELECT value FROM eddy_meta WHERE key = 'schema'").get();
     const version = Number(stored?.value ?? SCHEMA_VERSION);
-    if (![1, 2, 3, 4, 5, SCHEMA_VERSION].includes(version)) {
+    if (![1, 2, 3, 4, 5, 6, SCHEMA_VERSION].includes(version)) {
       throw new SqlRefusal(
         `its tables have version ${stored?.value}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,
       );
@@ -205,6 +207,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version < 4) driver.exec(TO_VERSION_4);
     if (version < 5) driver.exec(TO_VERSION_5);
     if (version < 6) driver.exec(TO_VERSION_6);
+    if (version < 7) driver.exec("ALTER TABLE eddy_jobs ADD COLUMN urgent INTEGER");
     // Before version 3, this table did not exist.
     if (version === 3) driver.exec("ALTER TABLE eddy_done ADD COLUMN key TEXT");
     driver.exec(TABLES);

@@ -12,7 +12,8 @@ import {
   TOO_LARGE,
   type Wait,
 } from "../../src/broker.ts";
-import { isAwaited, isOverAlready, resultOfSignal, signalsAfter } from "../kit/messages.ts";
+import { hasRate } from "../../src/port/rules.ts";
+import { isAwaited, isOverAlready, isUrgent, resultOfSignal, signalsAfter } from "../kit/messages.ts";
 import type { SqlRow } from "./driver.ts";
 import { forgetSeen } from "./enqueue.ts";
 import { ALL_STATES, type Found, findJob } from "./find.ts";
@@ -49,6 +50,10 @@ function addSignal(tables: Tables, found: Found, signal: Signal, now: number): v
     sql.markSignalled.run(queue, String(row.seq));
     tables.messageNews.held.add(queue);
   }
+  if (isUrgent([signal]) && hasRate(tables.state.rules)) {
+    sql.setUrgent.run(1, Number(row.seq));
+    tables.hasNews = true;
+  }
   if (typeof row.mailbox !== "number") {
     sql.setMailbox.run(sql.mailboxes.add([signal]), Number(row.seq));
     return;
@@ -70,7 +75,9 @@ export function storeWait({ sql }: Tables, seq: number, wait: Wait | undefined):
   const children = wait?.keepsChildren ? undefined : wait?.children;
   if (typeof row?.mailbox === "number") {
     const signals = wait === undefined ? [] : sql.mailboxes.signalsOf(row);
-    sql.mailboxes.setWait(row.mailbox, names, children, wait?.forgets && signalsAfter(wait, signals));
+    const left = wait?.forgets && signalsAfter(wait, signals);
+    sql.mailboxes.setWait(row.mailbox, names, children, left);
+    if (left && isUrgent(signals) && !isUrgent(left)) sql.setUrgent.run(null, seq);
     return wait !== undefined && isOverAlready(wait, signals);
   }
   const first = { names, children: children ?? [] };

@@ -59,6 +59,9 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
   const BYTES = `CASE typeof(body) WHEN 'blob' THEN length(body) ELSE length(CAST(body AS BLOB)) END
     + coalesce(length(CAST(saved AS BLOB)), 0)
     + iif(mailbox IS NULL, 0, (SELECT characters FROM eddy_mailboxes WHERE n = mailbox)) AS bytes`;
+  const URGENT = "eddy_jobs AS j INDEXED BY eddy_urgent WHERE queue = ? AND urgent = 1";
+  const RUNNING_OF_KEY = `(SELECT count(*) FROM eddy_jobs INDEXED BY eddy_turns
+    WHERE queue = j.queue AND turn = ${RUNS} AND key = j.key)`;
   const select = (columns: string, index: string, where: string, order: string) =>
     onIndex(index)(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
@@ -217,6 +220,26 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     ),
     setDue: updateJob("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
     endTurn: updateJob("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
+
+    setUrgent: updateJob("UPDATE eddy_jobs SET urgent = ? WHERE seq = ?"),
+    anyUrgent: plain(`SELECT 1 FROM ${URGENT} AND state > 'dead' LIMIT 1`),
+    // Takes how many jobs of a key may run.
+    urgentInTurn: plain(
+      `SELECT seq FROM ${URGENT} AND state IN ('ready', 'delayed') AND ${RUNNING_OF_KEY} < ?
+        AND (state = 'ready' OR turn = ${UP_NEXT} AND due_at IS NOT retry_at) LIMIT 1`,
+    ),
+    urgentInLine: plain(
+      `SELECT seq FROM ${URGENT} AND state = 'held' AND turn = ${WAITS} AND ${RUNNING_OF_KEY} < ? LIMIT 1`,
+    ),
+    urgentDue: plain(`SELECT min(due_at) AS due_at FROM ${URGENT} AND state = 'delayed'`),
+    overtaken: plain(
+      `SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${UP_NEXT} AND state = 'ready'
+        AND key IN (SELECT key FROM ${URGENT} AND state = 'held' AND turn = ${RUNS} AND ${RUNNING_OF_KEY} >= ?)`,
+    ),
+    holdUrgent: updateJob(
+      `UPDATE eddy_jobs SET state = 'held', attempts = attempts + 1, due_at = NULL,
+        turn = iif(key IS NULL, NULL, ${RUNS}) WHERE seq = ? RETURNING ${JOB}`,
+    ),
 
     lease: onLeases(`SELECT n, ended, held, stopping, signalled,
         (SELECT max(seq) FROM eddy_appends) AS any_appended FROM eddy_leases WHERE queue = ? AND id = ?`),

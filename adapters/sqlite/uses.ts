@@ -7,7 +7,7 @@
 import type { SqlDriver } from "./driver.ts";
 
 export const NOTHING_BUFFERED = 0;
-/** `eddy_jobs`, unless only through an index of delayed jobs, dead letters or turns. */
+/** `eddy_jobs`, unless only through an index of delayed jobs, dead letters, turns or urgent jobs. */
 export const JOBS = 1;
 export const LEASES = 2;
 export const SEEN = 4;

@@ -6,6 +6,7 @@ import type { SqlRow } from "./driver.ts";
 import { JobWatchers } from "./job_watchers.ts";
 import { roomOf } from "./limits.ts";
 import { Tables } from "./statements.ts";
+import { nextUrgentAt } from "./urgent.ts";
 
 interface Watcher {
   readonly queue: number;
@@ -163,6 +164,7 @@ export class Watchers {
       const known = this.#firstLater.get(queue);
       if (first === undefined) this.#firstLater.delete(queue);
       else this.#firstLater.set(queue, first);
+      if (pausedUntil <= now && nextUrgentAt(tables, now) <= now) return true;
       return (
         (first !== undefined && first !== known) || (!isHeldBack && sql.anyReady.get(queue) !== undefined)
       );

@@ -40,6 +40,7 @@ import type { RecordMethods } from "./records.ts";
  * - `commit`: any verdict or save can write records, add jobs and send messages. See `port/commit.ts`. An
  *   adapter with it also has records, `save`, `keepDone`, `otherQueues` and `signals`.
  * - `unseenSignals`: a job cannot end over a signal that its worker has not seen. See `Commit.seen`.
+ * - `urgentSignals`: a signal can let its job past the rates. See `URGENT` in `port/signals.ts`.
  * - `replacesDone`: {@linkcode NewJob.replacesDone} works.
  * - `unique`: {@linkcode NewJob.unique} works.
  * - `limits`: the rules `running` and `rate` work, and a queue can be paused for a time.
@@ -72,6 +73,7 @@ export type Capability =
   | "signals"
   | "commit"
   | "unseenSignals"
+  | "urgentSignals"
   | "replacesDone"
   | "unique"
   | "limits"

@@ -34,3 +34,8 @@ export interface KeyRules {
    */
   readonly ordered?: boolean | undefined;
 }
+
+/** True if the queue or its keys have a rate. */
+export function hasRate(rules: QueueRules | undefined): boolean {
+  return (rules?.rate ?? rules?.perKey?.rate) !== undefined;
+}

@@ -17,6 +17,15 @@ export const PARENT_HEADER = "eddy-parent";
 /** Among the names of a wait, this one stands for every name. Needs `commit`. */
 export const ANY_SIGNAL = "~any~";
 
+/**
+ * Begins the value of an urgent signal or answer. Until a wait forgets that signal, its job is claimed whatever
+ * `rate` and `perKey.rate` allow, and need not count for them. Its own delays, pauses, both `running` rules and
+ * `ordered` still hold. Without `ordered`, it may change the order of its key's jobs. Needs `urgentSignals`.
+ *
+ * An engine may ignore a signal that came before the queue had a rate, or before the job died or was moved.
+ */
+export const URGENT = "! ";
+
 /** The answer for a child that cannot give one. */
 export const GONE = "gone";
 /** Replaces an answer that would bring a job's signals above twice {@linkcode MOST_SIGNALS_LENGTH}. */

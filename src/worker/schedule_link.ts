@@ -5,6 +5,7 @@
  */
 import type { RecordSummary } from "../broker.ts";
 import { isSchedule, type ScheduleHost } from "../define/schedule.ts";
+import { hasRate } from "../port/rules.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { HeldJob } from "./records.ts";
 import { NEVER } from "./state.ts";
@@ -32,7 +33,11 @@ export class ScheduleLink implements ScheduleHost {
 
   /** Call after each claim. Returns in how many milliseconds the schedules need another one. */
   claimed(records: RecordSummary | undefined): number {
-    return this.#deps.state.schedules?.claimed(records, this) ?? NEVER;
+    const { state, context } = this.#deps;
+    const inMs = state.schedules?.claimed(records, this) ?? NEVER;
+    // Under a rate, a record stands for a run's deadline, which cannot wait for the next poll.
+    const hasAlarms = context.isWorkflow && !state.worker.isDrain && hasRate(state.options.settings.rules);
+    return hasAlarms ? Math.min(inMs, records?.dueInMs || NEVER) : inMs;
   }
 
   isStopping(): boolean {

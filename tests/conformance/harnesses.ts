@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 329,
-  sqlite: 343,
-  redis: 343,
-  postgres: 343,
-  nats: 240,
+  memory: 343,
+  sqlite: 357,
+  redis: 357,
+  postgres: 357,
+  nats: 250,
   rabbitmq: 97,
 } as const;
 
@@ -113,6 +113,7 @@ export function rabbitMqHarness(start: () => Promise<EngineUnderTest>): Harness 
       cancel: fixed,
       commit: "the adapter stores only jobs",
       replacesDone: "the adapter stores only jobs",
+      urgentSignals: "the adapter stores only jobs",
       unseenSignals: "the adapter stores only jobs",
       dedupe: "RabbitMQ does not know the ids of its messages",
       exchange: "AMQP has no request that settles and claims at once",

@@ -358,6 +358,7 @@ function toVersion4(): void {
   db.run("ALTER TABLE eddy_jobs DROP COLUMN retry_at; ALTER TABLE eddy_leases DROP COLUMN stopping");
   db.run("DROP TABLE eddy_records; ALTER TABLE eddy_queues DROP COLUMN records");
   db.run("UPDATE eddy_seen SET answer = CAST(answer AS REAL) WHERE kind = 'key'");
+  db.run("DROP INDEX eddy_urgent; ALTER TABLE eddy_jobs DROP COLUMN urgent");
   db.run("UPDATE eddy_meta SET value = '4' WHERE key = 'schema'");
 }
 
@@ -429,7 +430,7 @@ describe("a file of an earlier version", () => {
 
     const upgraded = await scratch.queue(undefined, () => nowMs, { rules: { perKey: { ordered: true } } });
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "6" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "7" });
     expect(await jobs(upgraded)).toEqual(wanted);
     expect(wanted.map((some) => some.length)).toEqual([1, 1, 1, 1, 1]);
     expect(await take(upgraded)).toEqual([]);
@@ -449,7 +450,7 @@ describe("a file of an earlier version", () => {
     toVersion2();
     const upgraded = await scratch.queue(undefined, () => nowMs);
     expect(layout()).toEqual(before);
-    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "6" });
+    expect(db.query("SELECT value FROM eddy_meta WHERE key = 'schema'").get()).toEqual({ value: "7" });
     expect(await counts(upgraded)).toEqual({ ready: 2, delayed: 1, held: 1, dead: 1, paused: false });
     expect((await put(upgraded, job("once", { dedupe: true })))[0]?.duplicate).toBe(true);
     const verdicts = [

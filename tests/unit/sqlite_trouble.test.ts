@@ -89,11 +89,11 @@ describe("opening", () => {
   test("a file of a newer version is refused and not changed", async () => {
     await scratch.queue();
     const db = new Database(scratch.file);
-    db.run("UPDATE eddy_meta SET value = '7' WHERE key = 'schema'");
+    db.run("UPDATE eddy_meta SET value = '8' WHERE key = 'schema'");
     db.run("DROP INDEX eddy_dead");
     const error = await errorOf(scratch.queue());
     expect(error).toBeInstanceOf(BrokerRefusedError);
-    expect(error.message).toContain("its tables have version 7, but this Eddy supports version 6");
+    expect(error.message).toContain("its tables have version 8, but this Eddy supports version 7");
     expect(db.query("SELECT 1 FROM sqlite_schema WHERE name = 'eddy_dead'").get()).toBeNull();
     db.close();
   });

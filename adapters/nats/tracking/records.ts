@@ -5,6 +5,7 @@
  * @module
  */
 import type { RawBody } from "../../../src/broker.ts";
+import { isUrgent } from "../../kit/messages.ts";
 import type { Api, StoredMessage } from "../api.ts";
 import { getMessage, publishMessage, removeMessage } from "../batched.ts";
 import { H, readEnvelope, toNats } from "../envelope.ts";
@@ -123,6 +124,21 @@ export class JobRecords {
     }
     if (entry?.value.state === "cancelled" && !entry.value.wasHeld)
       await this.discard(api, entry.value, entry.value.message);
+    if (entry?.value.state === "ready" && isUrgent(entry.value.signals)) await this.#urge(api, entry);
+  }
+
+  /** Moves a ready job to the urgent ones, if the queue has a rate. */
+  async #urge(api: Api, known: JobEntry): Promise<void> {
+    const { store, throttle, consumers } = this.#queue;
+    const { turn, message } = known.value;
+    const stored = (await throttle.ledger.read(api))?.rate && (await this.load(api, known.value, message));
+    if (!stored || (consumers.bySubject(stored.subject)?.kind ?? "urgent") === "urgent") return;
+    const moved = (record: JobRecord | undefined): JobRecord | undefined =>
+      record?.state === "ready" && record.turn === turn
+        ? { ...record, turn: turn + 1, move: "ready" }
+        : undefined;
+    const entry = await store.update(api, known.key, moved, known);
+    if (entry?.value.move === "ready") await this.finish(api, entry, { parked: stored });
   }
 
   /** Returns a message of the job, if it exists. A stream that was created again may have another one there. */
@@ -175,7 +191,7 @@ export class JobRecords {
     const { parked } = atHand;
     const isAtHand = parked && isSameLocation(message, locationOf(names, parked.subject, parked.sequence));
     const stored = isAtHand ? parked : await this.load(api, record, message);
-    return stored && readyCopy(names, stored, turn);
+    return stored && readyCopy(names, stored, turn, this.#queue.consumers.bySubject(stored.subject)?.level);
   }
 
   async #body(api: Api, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {

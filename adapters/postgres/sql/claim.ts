@@ -4,6 +4,7 @@ import { FIRST_READY, OPEN_LEASES, readyAt } from "./floors.ts";
 import { HAS_NEW_KEYS } from "./inbox.ts";
 import { REDELIVER_MS } from "./messages.ts";
 import { SAVED_TEXT } from "./saved.ts";
+import { HAS_RATE } from "./urgent.ts";
 
 /** The first columns of a job. `jobs.ts` reads them by position, also in earlier releases. */
 const DELIVERED = `place id attempts enqueued_at level is_text size suspect headers key saved`;
@@ -232,7 +233,10 @@ begin
     end if;
     _lease.n := nextval('eddy.places');
     if _queue.is_serial or _has_levels then
-      _lease.places := eddy.take(_queue, _lease.n, _most, _bytes, _now);
+      if ${HAS_RATE} then
+        select u.places, u.next_at into _lease.places, _next from eddy.take_urgent(_queue, _lease.n, _now) u;
+      end if;
+      _lease.places := coalesce(_lease.places, eddy.take(_queue, _lease.n, _most, _bytes, _now));
       select ${NEW_JOBS}, string_agg(body, ''), array_agg(place), array_agg(hashtext(id)), count(*)
       into jobs, bodies, _lease.places, _lease.id_hashes, _found from eddy.jobs j where place = any (_lease.places);
     elsif _level is not null then
@@ -266,7 +270,7 @@ begin
     from eddy.jobs j where place = any (_lease.places) and lease = _lease.n and state = 'held';
   end if;
   if _found < _most then
-    _next := eddy.next_claim_at(_queue, _now);
+    _next := least(_next, eddy.next_claim_at(_queue, _now));
     next_ms := case when _next > _now then _next - _now else 0 * _next end;
   end if;
 end $$;

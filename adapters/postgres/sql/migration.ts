@@ -18,6 +18,7 @@ import { SIGNAL_COLUMNS, SIGNALS } from "./signals.ts";
 import { TABLES, TABLES_4, UPGRADE_TO_4 } from "./tables.ts";
 import { TIDY } from "./tidy.ts";
 import { TURNS } from "./turns.ts";
+import { URGENT_JOBS } from "./urgent.ts";
 import { WATCHES } from "./watches.ts";
 
 /** All tables that version 4 adds or changes. */
@@ -122,6 +123,7 @@ begin
     ${GROUPS}
     ${SIGNALS}
     ${MESSAGES}
+    ${URGENT_JOBS}
     ${CLAIM}
     ${SAVED}
     ${KEPT}

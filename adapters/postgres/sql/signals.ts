@@ -7,8 +7,9 @@
  * @module
  */
 import { ANY_SIGNAL, ENDED_KNOWN_MS, MOST_SIGNALS_LENGTH } from "../../../src/broker.ts";
-import { COMMIT_DURABLY, PLANS } from "./constants.ts";
+import { COMMIT_DURABLY, NEVER, PLANS } from "./constants.ts";
 import { REMEMBER_UNIQUE_MS, WAITS_AS_UNIQUE } from "./ids.ts";
+import { ANY_URGENT, HAS_RATE } from "./urgent.ts";
 
 /** The advisory lock that open transactions with signals share. A move waits for them. */
 export const SIGNALLING_LOCK = "0, hashtext('eddy.signal ' || _name)";
@@ -59,6 +60,10 @@ create or replace function eddy.add_signals(_queue eddy.queues, _job eddy.jobs, 
 returns void language plpgsql as $$
 begin
   update eddy.jobs set signals = coalesce(signals, '[]')::jsonb || _signals where place = _job.place;
+  if ${HAS_RATE} and _signals @? ${ANY_URGENT} then
+    insert into eddy.seen (queue, kind, id, until) values (_queue.n, 'urgent', _job.id, ${NEVER}) on conflict do nothing;
+    perform eddy.announce(_queue);
+  end if;
   if _job.state = 'held' then perform eddy.announce(_queue, _job.id);
   elsif eddy.ends_wait(eddy.awaited(_job, _now), _signals, 0) then
     perform eddy.revive(_queue, array[_job.place], _now);

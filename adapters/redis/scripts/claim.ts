@@ -13,6 +13,7 @@ local function in_sight()
     time = math.min(deadline, due)
   end
   if state.rules and time < math.huge then time = math.max(time, (select(2, room()))) end
+  time = math.min(time, next_urgent_at())
   return ms_until(math.max(time, tonumber(state.paused) or 0))
 end
 
@@ -79,7 +80,7 @@ local function claimed_before(request)
   return with_appended(request.id, held, 1)
 end
 
-local function store_lease(request, records)
+local function store_lease(request, records, is_free)
   local key = lease_key(request.id)
   if #records == 0 then
     -- So a late copy of the claim takes nothing. A full Redis cannot remember that, and the claim goes on.
@@ -87,7 +88,7 @@ local function store_lease(request, records)
   else
     push(key, {#records, unpack(records)})
     zadd(LEASES, {request.deadline, request.id})
-    if state.rules then delivered(#records) end
+    if state.rules and not is_free then delivered(#records) end
     state.freed = state.freed - #records
   end
   commit()
@@ -110,6 +111,11 @@ local function claim(request)
 
   local gathered = gather(request.max, found)
   gathered.refusal = gathered.refusal or state.refusal
+  local urgent = take_urgent()
+  if urgent then
+    store_lease(request, {urgent}, true)
+    return {urgent}, 0
+  end
   local records, is_full = pick(request, gathered.is_plain)
   -- The queue is not empty, and the worker should learn why it gets nothing.
   if #records == 0 and gathered.refusal then

@@ -22,6 +22,7 @@ import { RECORD_WRITES } from "./record_writes.ts";
 import { SAVES } from "./saves.ts";
 import { script } from "./script.ts";
 import { SETTLE } from "./settle.ts";
+import { URGENT_JOBS } from "./urgent.ts";
 import { SIGNAL_NAMES } from "./waits.ts";
 
 /**
@@ -46,7 +47,10 @@ export const EXCHANGE = script(
       ["settle"],
       exposing(["why_unreachable", "add_follow_ups"], RECORD_WRITES + FOLLOW_UPS) + SAVES + SETTLE,
     ),
-    exposing(["claim"], exposing(["pick"], PICK) + CLAIM),
+    exposing(
+      ["claim"],
+      exposing(["pick"], PICK) + exposing(["take_urgent", "next_urgent_at"], URGENT_JOBS) + CLAIM,
+    ),
     INFO,
     HISTORY,
   ],

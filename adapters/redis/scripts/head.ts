@@ -48,6 +48,7 @@ export const KEY_NAMES: readonly string[] = [
   "ready:0",
   "ready:1",
   "ready:2",
+  "urgent",
   ...Object.values(NAMED_KEYS),
 ];
 
@@ -107,7 +108,7 @@ end
 local function read_state(prefix)
   local fields = try('HMGET', prefix .. 'queue', 'format', 'generation', 'place', 'paused', 'memo',
     'passed:1', 'passed:2', 'largest', 'window', 'cancelled', 'marked', 'counted', 'rules', 'recent', 'held',
-    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched')
+    'checked', 'appends', 'indexed', 'grouped', 'records', 'surveyed', 'related', 'kept', 'watched', 'urged')
   if fields.err then return nil, fields.err end
   local format, counter, paused = fields[1], fields[3], fields[4]
   if format and format ~= '${FORMAT}' and format ~= '2' and format ~= '1' then
@@ -156,6 +157,8 @@ local function read_state(prefix)
     kept = fields[23],
     -- See watched.ts.
     watched = fields[24] and tonumber(string.match(fields[24], '^%d+')) > now and fields[24],
+    -- See urgent.ts.
+    urged = fields[25],
     -- The rest is not stored. How many more jobs have left leases than entered them:
     freed = 0,
     -- How many jobs have left the lines of their keys:

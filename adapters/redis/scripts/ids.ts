@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { URGENT } from "../../../src/broker.ts";
 import { lua } from "./lua.ts";
 
 export const IDS = lua`
@@ -85,8 +86,17 @@ local function forget_done(q, ids)
   end, 'ZREM', q.prefix .. 'done', ids)
 end
 
--- Notes that a job with NewJob.unique waits as this record.
+local function is_urgent(record)
+  return contains(record, ' ${URGENT}') and string.find(split_waits(record).signals, '\r[!-~]+ ${URGENT}')
+end
+
+-- Notes that a job waits as this record, if it is urgent or has NewJob.unique.
 local function track(q, record)
+  if q.rules and contains(q.rules, '"rate"') and is_urgent(record) then
+    if not q.urged then set_field(q, 'urged', '1') end
+    must({'ZADD', q.prefix .. 'urgent', 0, id_of(record)})
+    q.news = true
+  end
   local id = q.keys == '2' and marks(record)
   if not id then return end
   if q.untracked and q.untracked[record] then

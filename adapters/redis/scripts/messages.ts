@@ -85,20 +85,23 @@ local function receive_all(messages)
   update_groups()
 end
 
+-- Like find_receivers, but works on the index if that needs one. Returns false while it is incomplete.
+local function locate(messages)
+  if find_receivers(messages) then return true end
+  local unindexed = 0
+  optional(function() unindexed = index_more() end)
+  return unindexed == 0 and find_receivers(messages, true)
+end
+
 -- Delivers the first messages of this queue, or works on the index that they need.
 local function deliver_batch()
   local messages = read_messages()
   state.has_messages = #messages > 0
   if #messages == 0 then return end
   messages_left = messages_left - math.max(#messages, ${LEAST_COUNTED})
-  if not find_receivers(messages) then
-    local unindexed = 0
-    optional(function() unindexed = index_more() end)
-    if unindexed > 0 then
-      messages_left = 0
-      return
-    end
-    find_receivers(messages, true)
+  if not locate(messages) then
+    messages_left = 0
+    return
   end
   state.refusal = optional(function() receive_all(messages) end)
 end
@@ -123,7 +126,7 @@ end
 
 /** Needs `ARRIVALS`, `ENDED`, `GROUPS` and `SIGNAL_NAMES`. */
 export const MESSAGES = exposing(
-  ["deliver_messages"],
+  ["deliver_messages", "locate"],
   FOUND_JOBS + LOOKUP + INDEX_MORE + exposing(["find_receivers"], RECEIVERS) + DELIVERY,
 );
 

@@ -69,6 +69,13 @@ local function bury_oversized(record, most_bytes)
     whole(most_bytes) .. '); raise maxRequestBytes to have it"', attempts)
 end
 
+-- True if an urgent job runs in the place of this one.
+local function is_overtaken(record)
+  local key = state.urged and rules_of(state) and state.most < math.huge and select(2, marks(record))
+  local line = key and line_of(state, key)
+  return line and line.turn - line.up >= state.most
+end
+
 local function add_to_batch(batch, record)
   batch.records[#batch.records + 1] = record
   batch.bytes_left = batch.bytes_left - #record
@@ -87,6 +94,9 @@ local function fill(batch)
     for i, record in ipairs(records) do
       if #record > batch.most_record then
         bury_oversized(record, batch.most_record)
+      elseif is_overtaken(record) then
+        leave(state, record, 'ready')
+        join_line(state, select(2, marks(record)), record)
       elseif #record > batch.bytes_left and #batch.records > 0 then
         batch.is_full = true
         return

@@ -45,7 +45,7 @@ end
 export const SURVEY = lua`
 local call, try = redis.call, redis.pcall
 local WORK =
-  {'ready:0', 'ready:1', 'ready:2', 'returned', 'inbox', 'waiting', 'leases', 'batch', 'messages'}
+  {'ready:0', 'ready:1', 'ready:2', 'returned', 'inbox', 'waiting', 'leases', 'batch', 'messages', 'urgent'}
 local function whole(number) return string.format('%.0f', number) end
 
 local clock
