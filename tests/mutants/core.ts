@@ -608,7 +608,7 @@ export const CORE: readonly Mutant[] = [
     name: "a-save-that-is-lost",
     loses: "a step does not return if its job was lost meanwhile",
     file: "src/worker/queue_consumer.ts",
-    search: 'if (reply.settled[index] === "done") {',
+    search: 'if (reply.settled[index] !== "lost") {',
     replace: "if (save !== undefined) {",
     tests: [SINGLE_JOBS],
   },
