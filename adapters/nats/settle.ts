@@ -188,7 +188,7 @@ export class Settling {
     rulings: readonly Ruling[],
     verb: string,
     timeoutMs: number,
-    result?: SettleResult,
+    result?: "lost",
   ): Promise<void> {
     const queue = this.#queue;
     const delays = rulings.some(([, verdict]) => verdict.kind === "retry" && verdict.delayMs > 0);
@@ -223,7 +223,7 @@ export class Settling {
     helds: readonly Held[],
     verb: string,
     timeoutMs: number,
-    result?: SettleResult,
+    result?: "lost",
   ): Promise<void> {
     const mayBeStale = !session.isClustered && helds.some(({ message }) => message.session !== session);
     const stored = mayBeStale ? await stillStored(new Api(session, verb, timeoutMs), helds) : helds;
