@@ -55,7 +55,9 @@ const COMMANDS = [
   ),
 ].filter(
   (word) =>
-    !["INFO", "LTRIM", "MGET", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(word),
+    !["INFO", "LTRIM", "MGET", "KEEPTTL", "LIMIT", "WITHSCORES", "REV", "WRONGTYPE", "EDDYFORMAT"].includes(
+      word,
+    ),
 );
 
 test("a user with exactly the needed permissions can do everything", async () => {
