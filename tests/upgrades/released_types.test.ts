@@ -5,6 +5,12 @@ import { cpSync, readdirSync } from "node:fs";
 import { ROOT, unpack } from "./stored/releases.ts";
 
 const PROGRAMS = "tests/upgrades/programs";
+/** The programs import entry points by today's paths. Up to 87c04888, these had other paths. */
+const MOVED = {
+  "src/http/clients/client.ts": "runtimes/client.ts",
+  "src/integrations/ai/mod.ts": "ai/mod.ts",
+  "src/integrations/telemetry/opentelemetry.ts": "telemetry/opentelemetry.ts",
+};
 
 /** Returns the compiler's errors for a folder of programs, with the source in `root`. */
 async function errorsOf(root: string, commit: string, config: string): Promise<[string, number]> {
@@ -19,6 +25,10 @@ test.each(readdirSync(`${ROOT}/${PROGRAMS}`))(
   async (commit) => {
     using release = unpack(commit);
     cpSync(`${ROOT}/${PROGRAMS}`, `${release.root}/${PROGRAMS}`, { recursive: true });
+    for (const [today, before] of Object.entries(MOVED)) {
+      const file = Bun.file(`${release.root}/${today}`);
+      if (!(await file.exists())) await Bun.write(file, `export * from "${release.root}/${before}";`);
+    }
     const config = `${release.root}/programs.json`;
     expect(await errorsOf(release.root, commit, config), "with the release").toEqual(["", 0]);
     expect(await errorsOf(ROOT, commit, config), "with today's source").toEqual(["", 0]);
