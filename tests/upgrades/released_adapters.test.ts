@@ -9,7 +9,7 @@ import { scratch } from "../cli/process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
-test.each(["849d2178", "e183adf3", "2f20e1ae"])("the SQLite adapter of %s", async (commit) => {
+test.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888"])("the SQLite adapter of %s", async (commit) => {
   await using folder = await scratch();
   await Bun.$`git -C ${ROOT} archive ${commit} src adapters | tar -xC ${folder.path}`;
   symlinkSync(`${ROOT}/node_modules`, folder.file("node_modules"));

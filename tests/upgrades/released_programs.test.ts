@@ -23,7 +23,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
+describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888"])("%s", (commit) => {
   const isFirst = commit === "849d2178";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };
@@ -90,6 +90,13 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
     } else {
       await sh(readme("init my-jobs"), {}, join(own, ".."));
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
+      if (commit === "87c04888") {
+        await sh(readme("npm pack"), {}, own);
+        await Bun.write(join(own, "app.ts"), readme("createJobs("));
+        await Bun.write(join(own, "orders.ts"), readme(".workflow("));
+        expect(await sh("node orders.ts; node app.ts", {}, own)).toContain("Welcome, ada@example.com");
+        return;
+      }
       await Bun.write(join(own, "worker.ts"), readme("// worker.ts"));
       // The packed file has the current version in its name.
       const install = readme("npm pack").replace("eddy-0.1.0.tgz", "eddy-*.tgz");
@@ -149,7 +156,7 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae"])("%s", (commit) => {
   });
 
   // Since 2f20e1ae, Deno's example is an app for Deno Deploy. It exports nothing.
-  const isApp = commit === "2f20e1ae";
+  const isApp = !isFirst && commit !== "e183adf3";
   if (isApp)
     test("the cron app on deno", async () => {
       await using app = start("deno task example:cron", { DENO_SERVE_ADDRESS: "tcp:127.0.0.1:0" });

@@ -4,6 +4,7 @@
  * @module
  */
 import { that } from "../../../adapters/conformance/assert.ts";
+import type * as Ai from "../../../src/integrations/ai/mod.ts";
 import type * as Eddy from "../../../src/mod.ts";
 import type * as Schedules from "../../../src/schedules/mod.ts";
 
@@ -11,13 +12,14 @@ import type * as Schedules from "../../../src/schedules/mod.ts";
 export interface Version {
   readonly eddy: typeof Eddy;
   readonly schedules: typeof Schedules | undefined;
+  readonly ai: typeof Ai | undefined;
   readonly broker: Eddy.Broker;
   readonly platform: Eddy.Platform;
 }
 
 /** Longer than any test. */
 export const DAY_MS = 86_400_000;
-const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = 60_000;
 
 export const SETTINGS: Eddy.QueueSettings = {
   leaseMs: 30_000,
@@ -84,7 +86,7 @@ export async function claimOne(queue: Eddy.BrokerQueue): Promise<readonly Eddy.D
   }
 }
 
-async function pause(deadline: number, failure: string): Promise<void> {
+export async function pause(deadline: number, failure: string): Promise<void> {
   that(Date.now() < deadline, failure);
   await new Promise((resolve) => setTimeout(resolve, 200));
 }

@@ -22,6 +22,8 @@ import { CaseQueue, claimOne, DAY_MS } from "./case_queue.ts";
 export interface StoredCase {
   /** The case applies if the release's broker has these capabilities or methods. */
   readonly needs?: readonly (Capability | keyof BrokerQueue)[];
+  /** The name of a broker to which it does not apply. */
+  readonly except?: string;
   readonly codec?: Codec;
   /** Runs on the release. Its result has to be JSON, and is passed to `check`. */
   store(queue: CaseQueue): Promise<unknown>;

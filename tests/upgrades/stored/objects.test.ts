@@ -3,20 +3,22 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Workerd } from "../../support/workerd.ts";
-import { hasWorkflows, ROOT, sampleOf, schedulesIn, unpack } from "./releases.ts";
+import { aiIn, hasWorkflows, ROOT, sampleOf, schedulesIn, unpack } from "./releases.ts";
 
 /** Starts the version in `root`, with the objects in `folder`. */
 async function deploy(root: string, folder: string, output: (text: string) => void = () => {}) {
   const version = root === ROOT ? "today" : "release";
   const entry = join(folder, "entry.ts");
   const schedules = schedulesIn(root);
+  const ai = aiIn(root);
   await Bun.write(
     entry,
     `import * as eddy from "${root}/src/mod.ts";
     import * as workers from "${root}/runtimes/workers/mod.ts";
     import { workerOf } from "${import.meta.dir}/objects_worker.ts";
     ${schedules ? `import * as schedules from "${schedules}"` : "const schedules = undefined"};
-    export const { Queue, handler } = workerOf(eddy, workers, schedules);
+    ${ai ? `import * as ai from "${ai}"` : "const ai = undefined"};
+    export const { Queue, handler } = workerOf(eddy, workers, schedules, ai);
     export default handler;`,
   );
   return Workerd.start({

@@ -12,7 +12,12 @@ interface Env {
   readonly VERSION: string;
 }
 
-export function workerOf(eddy: Version["eddy"], workers: typeof Workers, schedules: Version["schedules"]) {
+export function workerOf(
+  eddy: Version["eddy"],
+  workers: typeof Workers,
+  schedules: Version["schedules"],
+  ai: Version["ai"],
+) {
   // This queue runs inside its object. The release puts its job off until today's code is deployed.
   const definition = (env: Env) => {
     const inside = eddy
@@ -29,7 +34,7 @@ export function workerOf(eddy: Version["eddy"], workers: typeof Workers, schedul
     const platform = workers.workersPlatform({ ctx, plan: "paid", trigger: "cron" });
     // With a time limit, a drain would keep waiting for the next job of a schedule.
     const limits = { ...platform.limits, wallMs: Number.POSITIVE_INFINITY };
-    const version = { eddy, schedules, broker, platform: { ...platform, limits } };
+    const version = { eddy, schedules, ai, broker, platform: { ...platform, limits } };
     if (env.VERSION === "today") return Response.json(await checkAll(version, await request.json()));
     await new CaseQueue(version, "inside").enqueue("the old job");
     return Response.json(await storeAll(version, new URL(request.url).searchParams.has("workflows")));

@@ -16,7 +16,7 @@ import type { Version } from "./case_queue.ts";
 export type Store = "sqlite" | "objects" | "redis" | "nats" | "postgres" | "rabbitmq";
 
 /**
- * The stores of each release, and of three commits between the last two. The number of cases that apply is
+ * The stores of each release, and of three commits before 2f20e1ae. The number of cases that apply is
  * fixed, so none drops out unnoticed.
  */
 const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
@@ -26,6 +26,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   dfa0cc12: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "81e61edd": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "2f20e1ae": { sqlite: 31, objects: 30, redis: 31, nats: 26, postgres: 31, rabbitmq: 6 },
+  "87c04888": { sqlite: 66, objects: 66, redis: 65, nats: 61, postgres: 66, rabbitmq: 6 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -43,10 +44,12 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
   );
 }
 
-/** Returns those of the three releases, and in the long size also those of the commits between them. */
+/** Returns those of the releases, and in the long size also those of the commits between them. */
 export function sampleOf(store: Store): [commit: string, cases: number][] {
   const all = releasesOf(store);
-  const released = all.filter(([commit]) => ["849d2178", "e183adf3", "2f20e1ae"].includes(commit));
+  const released = all.filter(([commit]) =>
+    ["849d2178", "e183adf3", "2f20e1ae", "87c04888"].includes(commit),
+  );
   return sized(released, all);
 }
 
@@ -65,10 +68,17 @@ export function schedulesIn(root: string): string | undefined {
   return existsSync(path) ? path : undefined;
 }
 
+/** Returns the path of `eddy/ai`, if the version in this folder has it. */
+export function aiIn(root: string): string | undefined {
+  return ["src/integrations/ai/mod.ts", "ai/mod.ts"].map((path) => join(root, path)).find(existsSync);
+}
+
 /** Loads the version in a folder, to run on Bun. Disposing of it closes the broker. */
 export async function load(root: string, broker: Broker): Promise<Version & AsyncDisposable> {
   const schedules = schedulesIn(root);
+  const ai = aiIn(root);
   return {
+    ai: ai && (await import(ai)),
     eddy: await import(join(root, "src/mod.ts")),
     schedules: schedules && (await import(schedules)),
     platform: (await import(join(root, "runtimes/bun/platform.ts"))).bunPlatform(),

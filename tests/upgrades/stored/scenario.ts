@@ -6,9 +6,12 @@
 import type { Capability } from "../../../src/mod.ts";
 import { CaseQueue, SETTINGS, type Version } from "./case_queue.ts";
 import { CASES } from "./cases.ts";
+import { CHAT_CASES } from "./chat_cases.ts";
+import { RUN_CASES } from "./run_cases.ts";
 import { WORKFLOW_CASES } from "./workflow_cases.ts";
 
-const ALL_CASES = { ...CASES, ...WORKFLOW_CASES };
+const STEP_CASES = { ...CASES, ...WORKFLOW_CASES };
+const ALL_CASES = { ...STEP_CASES, ...CHAT_CASES, ...RUN_CASES };
 
 /** The result of `store` for each case that applied. */
 export type Stored = Record<string, unknown>;
@@ -18,9 +21,12 @@ export async function storeAll(release: Version, withWorkflows: boolean): Promis
   const methods = broker.queue("unused", SETTINGS);
   const has = (need: string) =>
     broker.capabilities.has(need as Capability) || typeof Reflect.get(methods, need) === "function";
+  // Runs and `eddy/ai` came in the same release.
+  const cases = release.ai ? ALL_CASES : withWorkflows ? STEP_CASES : CASES;
   const stored: Stored = {};
-  for (const [name, { needs = [], codec, store }] of Object.entries(withWorkflows ? ALL_CASES : CASES)) {
-    if (needs.every(has)) stored[name] = (await store(new CaseQueue(release, name, codec))) ?? null;
+  for (const [name, { needs = [], except, codec, store }] of Object.entries(cases)) {
+    if (needs.every(has) && broker.name !== except)
+      stored[name] = (await store(new CaseQueue(release, name, codec))) ?? null;
   }
   return JSON.parse(JSON.stringify(stored));
 }

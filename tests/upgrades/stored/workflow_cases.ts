@@ -109,7 +109,7 @@ function described(error: unknown): unknown[] {
 }
 
 /** Returns a broker that sends no more requests after the signal, like that of a killed process. */
-function cutOff(broker: Broker, signal: AbortSignal): Broker {
+export function cutOff(broker: Broker, signal: AbortSignal): Broker {
   const cut = <T extends object>(target: T): T =>
     new Proxy(target, {
       get(_, name) {

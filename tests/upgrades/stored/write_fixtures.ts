@@ -8,7 +8,7 @@
  */
 import { Database } from "bun:sqlite";
 import { hasWorkflows, load, releasesOf, unpack } from "./releases.ts";
-import { storeAll } from "./scenario.ts";
+import { checkAll, storeAll } from "./scenario.ts";
 
 /** Returns the statements that create the database again. */
 function dump(file: string): string[] {
@@ -20,9 +20,11 @@ function dump(file: string): string[] {
       `SELECT 'INSERT INTO ${table} VALUES (' || ${values.join(" || ',' || ")} || ')' FROM ${table}`,
     );
   });
-  // Eddy reserves space with a very long text of zeros.
+  // Eddy reserves space with a very long text of zeros. The large values of runs are zeros too.
   const short = rows.map((row) =>
-    row.replace(/'(0{1000,})'/, (_, { length }) => `hex(zeroblob(${length / 2}))`),
+    row
+      .replace(/'(0{1000,})'/, (_, { length }) => `hex(zeroblob(${length / 2}))`)
+      .replace(/(?<=[ "])(?:00){500,}/g, ({ length }) => `'||hex(zeroblob(${length / 2}))||'`),
   );
   return [...column("SELECT sql FROM sqlite_schema WHERE sql IS NOT NULL"), ...short];
 }
@@ -40,6 +42,11 @@ for (const [commit] of releasesOf("sqlite")) {
     sql.replaceAll(`${folder.root}/`, "").replaceAll(`${process.cwd()}/`, ""),
   );
   const fixture = { writtenAt: Date.now(), stored, statements };
+  if (release.ai) {
+    // This proves that the cases expect the idempotency keys of the release.
+    const { failed } = await checkAll(release, stored);
+    if (failed.length > 0) throw new Error(`${commit} cannot finish its own cases:\n${failed.join("\n")}`);
+  }
   const path = `${import.meta.dir}/fixtures/${commit}.json`;
   await Bun.write(path, JSON.stringify(fixture, null, 2));
   await Bun.$`npx biome format --write ${path}`;
