@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Cron } from "croner";
+import { Cron, CronPattern } from "croner";
 import type { Pattern } from "../define/schedule.ts";
 import { parseDuration } from "../util/parse_duration.ts";
 
@@ -49,9 +49,27 @@ export function timesOf({ every, cron, timeZone = "UTC" }: Pattern): Times {
     const latest = (until: number) => Math.floor(until / ms) * ms;
     return { latest, next: (after) => latest(after) + ms };
   }
-  const pattern = new Cron(cron, { timezone: timeZone, mode: "5-or-6-parts", paused: true });
+  const expression = timeZone === "UTC" ? cron : forClockChanges(cron);
+  const pattern = new Cron(expression, {
+    timezone: timeZone,
+    mode: "5-or-6-parts",
+    fixedTimeRule: "no-wildcard",
+    paused: true,
+  });
   return {
     next: (after) => pattern.nextRun(new Date(after))?.getTime() ?? Number.POSITIVE_INFINITY,
     latest: (until) => pattern.previousRuns(1, new Date(until + 1))[0]?.getTime() ?? Number.NEGATIVE_INFINITY,
   };
+}
+
+/**
+ * Returns the expression with its times as lists, or with `*` for all 24 hours. When clocks change, croner runs
+ * each listed time once, but skips or repeats the times of an expression with a step or a `*`.
+ */
+function forClockChanges(cron: string): string {
+  const fields = cron.trim().split(/\s+/);
+  if (fields.length < 5) return cron;
+  const { second, minute, hour } = new CronPattern(cron);
+  const list = (flags: number[]): string => flags.flatMap((isSet, value) => (isSet ? value : [])).join();
+  return [list(second), list(minute), hour.every(Boolean) ? "*" : list(hour), ...fields.slice(-3)].join(" ");
 }
