@@ -19,6 +19,9 @@ export interface BackoffOptions {
  */
 export type BackoffFunction = (attempt: number, error: unknown) => number;
 
+/** A {@linkcode BackoffFunction} that may also return a duration, such as `"1h"`. */
+export type BackoffFunctionInput = (attempt: number, error: unknown) => Duration;
+
 /** The delays before retries. `base` and `max` are `baseMs` and `maxMs` as durations. */
 export type BackoffInput = BackoffOptions & { readonly base?: Duration; readonly max?: Duration };
 

@@ -6,7 +6,12 @@
 
 import type { QueueRules } from "../broker.ts";
 import type { Duration, DurationNames } from "../util/duration.ts";
-import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffInput } from "./backoff_options.ts";
+import {
+  BACKOFF_DURATIONS,
+  type BackoffFunction,
+  type BackoffFunctionInput,
+  type BackoffInput,
+} from "./backoff_options.ts";
 import type { HandlerOptions, KeepDoneOptions } from "./options.ts";
 
 type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
@@ -15,12 +20,12 @@ type WithRate<Rules> = Omit<Rules, "rate" | "perKey"> & {
 };
 
 /** The options that `handle` takes: {@linkcode HandlerOptions}, with times also as durations. */
-export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits"> {
+export interface HandlerOptionsInput extends Omit<HandlerOptions, "limits" | "backoff"> {
   /** `timeoutMs` as a duration, such as `"5m"`. */
   readonly timeout?: Duration;
   /** `leaseMs` as a duration. */
   readonly lease?: Duration;
-  readonly backoff?: BackoffInput | BackoffFunction;
+  readonly backoff?: BackoffInput | BackoffFunction | BackoffFunctionInput;
   readonly keepDone?: KeepDoneOptions & { readonly for?: Duration };
   /** Limits over all workers of the queue. See {@linkcode HandlerOptions.limits}. */
   readonly limits?: WithRate<QueueRules> & {

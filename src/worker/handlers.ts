@@ -240,7 +240,7 @@ export class HandlerRunner {
         else state.addVerdict(held, { kind: "release" }, now);
         continue;
       }
-      const ending = job.complete(this.#verdictOf(held, outcome, now), outcome, cutoff?.doesNotFit);
+      const ending = job.complete(this.#verdictOf(held, job, outcome, now), outcome, cutoff?.doesNotFit);
       const whole = withWork(this.#deps, ending, job, state.options.keepDone ?? job.keepDone);
       this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
     }
@@ -269,7 +269,7 @@ export class HandlerRunner {
     return { resource, doesNotFit };
   }
 
-  #verdictOf({ delivery, lease }: HeldJob, outcome: Outcome, now: number): Verdict {
+  #verdictOf({ delivery, lease }: HeldJob, job: ActiveJob, outcome: Outcome, now: number): Verdict {
     // Most jobs end like this. They need no context.
     if (outcome.kind === "returned") return ACK;
     const { maxAttempts, retryDelayMs } = this.#deps.state.options;
@@ -277,6 +277,7 @@ export class HandlerRunner {
       attempt: attemptOf(delivery),
       maxAttempts,
       retryDelayMs,
+      log: job.log,
       random: () => this.#deps.platform.random(),
       leaseLeftMs: Math.ceil(lease.deadline - now),
     });

@@ -6,12 +6,12 @@
 
 import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
 import { NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
-import type { BackoffFunction, BackoffOptions, KeepDoneOptions } from "../define/options.ts";
+import type { KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
 import { cutErrorText, describeThrown, type PlainError, stackOf } from "../errors.ts";
 import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
 import { ackOfMember } from "../job/groups/nesting.ts";
-import { retryDelay } from "../job/running/backoff.ts";
+import { type BackoffContext, retryDelay } from "../job/running/backoff.ts";
 import type { Ending } from "../job/running/engine.ts";
 import { withFailureJob } from "../job/running/failure_jobs.ts";
 import type { JobContext } from "../job/running/job_context.ts";
@@ -39,11 +39,8 @@ import { withListing } from "../workflow/list/commits.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { QueueState } from "./state.ts";
 
-export interface VerdictContext {
-  readonly attempt: number;
+export interface VerdictContext extends BackoffContext {
   readonly maxAttempts: number;
-  readonly retryDelayMs: BackoffOptions | BackoffFunction;
-  readonly random: () => number;
   /** How long the job's lease still holds, in whole milliseconds. */
   readonly leaseLeftMs: number;
 }

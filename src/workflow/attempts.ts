@@ -8,7 +8,7 @@ import type { Step } from "../define/run.ts";
 import { encodeValue } from "../define/values.ts";
 import type { StepSettings } from "../define/workflow.ts";
 import { cutErrorText, describeThrown, stackOf } from "../errors.ts";
-import { retryDelay } from "../job/running/backoff.ts";
+import { type BackoffContext, retryDelay } from "../job/running/backoff.ts";
 import type { JobSpending } from "../job/running/job_budget.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
 import type { CallOutcome } from "../job/saved_run.ts";
@@ -214,7 +214,7 @@ export class Attempts {
       const stack = thrown instanceof Error ? stackOf(thrown)?.slice(0, 2_000) : undefined;
       return { error: plainError(thrown), stack, isUnanswered: why && true };
     }
-    const retryInMs = backoffMs(settings, attempt, thrown, platform);
+    const retryInMs = backoffMs(settings, thrown, platform, { attempt, log, step: call.label });
     if (!call.isClosed) log.warn("A step has failed, and runs again", { ...fields, retryInMs });
     journal.add({
       type: "stop",
@@ -267,12 +267,12 @@ export class Attempts {
 /** Returns the delay after this attempt has failed, in milliseconds. */
 export function backoffMs(
   { retryDelayMs }: StepSettings,
-  attempt: number,
   thrown: unknown,
   platform: Platform,
+  failed: Pick<BackoffContext, "attempt" | "log" | "step">,
 ): number {
   const random = (): number => platform.random();
   return retryDelayMs
-    ? retryDelay({ attempt, retryDelayMs, random }, thrown)
-    : Math.floor(Math.min(500 * 2 ** attempt, 600_000) * (1 + random() / 5));
+    ? retryDelay({ ...failed, retryDelayMs, random }, thrown)
+    : Math.floor(Math.min(500 * 2 ** failed.attempt, 600_000) * (1 + random() / 5));
 }

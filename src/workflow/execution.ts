@@ -243,7 +243,10 @@ export class Execution implements RunEngine {
       this.#job.spending?.noticeLimit(failedRead.error);
       if (this.#interruption) return RELEASED;
       const [attempt, error] = [journal.retries.length + 1, cutErrorText(describeThrown(failedRead.error))];
-      const retryInMs = backoffMs(this.#workflow.steps, attempt, failedRead.error, this.#context.platform);
+      const retryInMs = backoffMs(this.#workflow.steps, failedRead.error, this.#context.platform, {
+        attempt,
+        log,
+      });
       log.warn("The code outside steps has failed, and runs again", { attempt, error, retryInMs });
       journal.add({ type: "retry", at: now, error, until: now + retryInMs });
     }

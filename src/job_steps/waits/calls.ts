@@ -167,7 +167,8 @@ export class WaitCalls {
         open.delete(key);
         return false;
       }
-      const retryInMs = retryDelay({ attempt, retryDelayMs, random: () => context.platform.random() }, error);
+      const random = (): number => context.platform.random();
+      const retryInMs = retryDelay({ attempt, retryDelayMs, random, log, step: key }, error);
       open.set(key, { kind: "retry", name, until: Math.floor(this.#now + retryInMs), failed: attempt });
       const message = cutErrorText(describeThrown(error));
       work.setFailure({ message: `Step ${key}: ${message}`, attempt, at: this.#now });
