@@ -3,14 +3,21 @@
  *
  * @module
  */
-import { type BrokerQueue, type JobState, MOST_SIGNALS_LENGTH, offers, type PeekedJob } from "../broker.ts";
+import {
+  type BrokerQueue,
+  type JobState,
+  MOST_SIGNALS_LENGTH,
+  offers,
+  type PeekedJob,
+  supports,
+} from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
 import { withoutTies } from "../job/groups/headers.ts";
 import { deletePages, JournalLostError, lateWritesMs, pagesOfRun } from "../job/pages.ts";
-import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
+import { changeSaved, hasJobSteps, isRun, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
 import { statusOf } from "../job/status.ts";
 import { type Signalled, sendSignal } from "../job/waits/signal.ts";
@@ -141,9 +148,13 @@ export async function restartRun(
     const { [EXPIRES_HEADER]: _, ...headers } = withoutTies(job.headers);
     const { body, priority, key } = job;
     const text = JSON.stringify(changeSaved(saved, { restart: control, status: "running" }));
-    await queue.enqueue(control.id, [
-      { id: job.id, body, headers, priority, key, delayMs: 0, dedupe: false, saved: text },
+    const holding = supports(target.broker, "replacesDone")
+      ? ({ dedupe: true, replacesDone: true } as const)
+      : { dedupe: false };
+    const [added] = await queue.enqueue(control.id, [
+      { id: job.id, body, headers, priority, key, delayMs: 0, ...holding, saved: text },
     ]);
+    if (added?.duplicate) throw new RunRefusedError(id, "restart", "another run or a dead letter has its id");
     await listAsReady(queue, [job], platform.wallNow());
   } else {
     await send(queue, id, control);
@@ -205,7 +216,10 @@ async function findRun(
   { queue, isWorkflow, assertMeant }: ControlTarget,
   id: string,
 ): Promise<FoundRun | undefined> {
-  const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
+  let job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
+  // A store may show the earlier end of a run that was restarted without holding its id.
+  if (job?.state === "done" && isRun(job))
+    job = (await queue.find?.(job.id, ["held", "ready", "delayed"])) ?? job;
   if (job !== undefined) assertMeant?.(job);
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);

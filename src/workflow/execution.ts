@@ -19,6 +19,7 @@ import type { CallOutcome, Entry } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { plainError } from "../util/plain_error.ts";
+import { setAlarm } from "./alarm.ts";
 import { Attempts, backoffMs, type StepWork } from "./attempts.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
@@ -91,6 +92,7 @@ export class Execution implements RunEngine {
       text,
       outbox,
       signals: this.work.lookups.signals,
+      deadlineMs: this.#workflow.deadlineMs,
       now: this.#now,
     };
   }
@@ -139,6 +141,7 @@ export class Execution implements RunEngine {
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
     [this.#replay, this.#attempts] = this.#parts();
     if (this.#journal.isFinished) return;
+    if (isNew) setAlarm(this.#run);
     if (attemptOf(delivery) > MOST_CRASHES) this.#ending = crashed(this.#run, MOST_CRASHES);
     else if (this.#isHeldBack) this.#replay.blocked = saved.reason ?? "";
     else await this.#callFunction();
@@ -513,7 +516,13 @@ export class Execution implements RunEngine {
     this.#wake();
     const run = this.#run;
     const goOn = ending.isEnd && this.work.isGuarded ? suspended(run, run.now) : undefined;
-    return { outcome: ending.outcome, ...this.work.complete(() => ending.verdict(run), goOn), isWhole: true };
+    const conclude = (): Verdict => {
+      const verdict = ending.verdict(run);
+      // `suspended` has seen to a run that waits.
+      if (!("wait" in verdict) && run.journal.entries.length > 0) setAlarm(run);
+      return verdict;
+    };
+    return { outcome: ending.outcome, ...this.work.complete(conclude, goOn), isWhole: true };
   }
 
   #hold(call: Call, outcome: CallOutcome): void {

@@ -10,6 +10,7 @@ import type { Outcome } from "../job/running/outcome.ts";
 import type { OpenWait } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
 import { storedId } from "../names.ts";
+import { setAlarm } from "./alarm.ts";
 import { unreadIn, withEarly } from "./journal/inbox.ts";
 import { isListening, isStep, type Journal } from "./journal/journal.ts";
 import { misaddressed, usedSignals } from "./journal/signals.ts";
@@ -37,6 +38,7 @@ export interface RunState {
   readonly text: RunText;
   readonly outbox: Outbox;
   readonly signals: readonly Signal[];
+  readonly deadlineMs: number | undefined;
   /** Unix milliseconds. */
   readonly now: number;
 }
@@ -59,10 +61,13 @@ export function goingOn(verdict: Conclusion["verdict"], blocked?: string): Concl
 
 /** Returns the verdict of a run that goes on at this time, or with its next signal. */
 export function suspended(
-  { journal, text, signals, now }: RunState,
+  run: RunState,
   until: number,
-  forgets = usedSignals(journal, signals),
+  used = usedSignals(run.journal, run.signals),
 ): Verdict {
+  const { journal, text, signals, now } = run;
+  const kept = setAlarm(run);
+  const forgets = used.filter((name) => !kept.includes(name));
   const open = [...journal.open];
   const children = journal.children.map(({ queue = "", id = "" }) => ({ queue, id }));
   const started = journal.calls.filter(({ id }) => id !== undefined).length;

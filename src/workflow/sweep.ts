@@ -21,6 +21,7 @@ import { readSaved } from "../job/saved.ts";
 import type { LogSink } from "../log.ts";
 import { shownId } from "../names.ts";
 import { ignoreRejection, type Send } from "../util/async.ts";
+import { ALARM_PREFIX, ring } from "./alarm.ts";
 import { KEPT_PREFIX, keptIn } from "./journal/kept_messages.ts";
 import { DUE } from "./list/due.ts";
 import { unlistCleared } from "./list/removal.ts";
@@ -44,12 +45,14 @@ export interface SweepDeps {
 
 /** True for a due record that belongs to runs or to paused keys, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
-  return [OWNERS.after, DUE, KEPT_PREFIX, PAUSES].some((prefix) => name.startsWith(prefix));
+  return [OWNERS.after, DUE, KEPT_PREFIX, PAUSES, ALARM_PREFIX].some((prefix) => name.startsWith(prefix));
 }
 
 /** Handles some of the due records of runs. Returns false if another worker is doing the same. */
 export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage): Promise<boolean> {
   const { queue, send } = deps;
+  const alarms = records.filter(({ name }) => name.startsWith(ALARM_PREFIX));
+  for (const record of alarms.slice(0, MOST_OWNERS)) if (!(await ring(queue, send, record))) return false;
   const owners = records.filter(({ name }) => name.startsWith(OWNERS.after));
   const ofList = records.find(({ name }) => name.startsWith(DUE));
   if (ofList !== undefined) await sweepList(deps, ofList);

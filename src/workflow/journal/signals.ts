@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Signal } from "../../broker.ts";
+import { type Signal, URGENT } from "../../broker.ts";
 import type { CallOutcome, Control } from "../../job/saved_run.ts";
 import { readAnswer, unstamped } from "../../job/waits/answers.ts";
 import { isUsersSignal, readSignal } from "../../job/waits/signal.ts";
@@ -13,15 +13,20 @@ import type { Call, Journal } from "./journal.ts";
 
 /** Stands before the JSON of a control. */
 const CONTROL = "!";
+/** The value of a signal that only lets a run past the rates. */
+export const ALARM: string = `${URGENT}{}`;
 
 /** Returns the value of the signal that carries a control. The default id is the signal's name. */
 export function controlValue(control: Partial<Control>): string {
-  return CONTROL + JSON.stringify(control);
+  // `URGENT` is `CONTROL` and a space.
+  return (control.action === "cancel" ? URGENT : CONTROL) + JSON.stringify(control);
 }
 
 /** Returns the controls among a job's signals, oldest first. */
 export function controlsIn(signals: readonly Signal[]): Control[] {
-  return signals.flatMap(([id, text]) => (text[0] === CONTROL ? { id, ...JSON.parse(text.slice(1)) } : []));
+  return signals.flatMap(([id, text]) =>
+    text[0] === CONTROL && text !== ALARM ? { id, ...JSON.parse(text.slice(1)) } : [],
+  );
 }
 
 /** Returns those that the run has not carried out. */

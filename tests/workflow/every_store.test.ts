@@ -1,0 +1,199 @@
+// needs: redis, postgres, nats
+/** On every store, a cancel, a deadline and a restart reach their run, also at its end and behind a rate. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
+import { MemoryBroker } from "../../adapters/memory.ts";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
+import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
+import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
+import { SqliteBroker } from "../../adapters/sqlite/mod.ts";
+import { bunPlatform } from "../../runtimes/bun/platform.ts";
+import type { Broker, Settlement } from "../../src/broker.ts";
+import {
+  defineWorker,
+  drain,
+  type HandledQueue,
+  Producer,
+  queue,
+  type Run,
+  startWorker,
+} from "../../src/mod.ts";
+import { startNats } from "../support/nats_server.ts";
+import { startPostgres } from "../support/postgres_server.ts";
+import { startRedis } from "../support/redis_server.ts";
+import { until } from "../support/until.ts";
+
+interface Store {
+  connect(): Broker;
+  stop(): Promise<void>;
+}
+
+const STORES: Record<string, () => Promise<Store>> = {
+  async memory() {
+    const broker = new MemoryBroker({ now: () => performance.now() });
+    return { connect: () => broker.connect(), stop: () => broker.close() };
+  },
+  async sqlite() {
+    const folder = await mkdtemp(join(tmpdir(), "eddy-"));
+    return {
+      connect: () =>
+        new SqliteBroker({ database: bunSqlite({ file: join(folder, "jobs.db"), synchronous: "normal" }) }),
+      stop: () => rm(folder, { recursive: true }),
+    };
+  },
+  postgres: () => startPostgres(),
+  async redis() {
+    const server = await startRedis();
+    return {
+      connect: () => new RedisTcpBroker({ url: server.url, onWarning: () => {} }),
+      stop: () => server.stop(),
+    };
+  },
+  async nats() {
+    const server = await startNats();
+    return { connect: () => new NatsBroker({ url: server.url }), stop: () => server.stop() };
+  },
+};
+
+const platform = bunPlatform();
+const rate = { jobs: 1, per: "1d" } as const;
+const backoff = () => 50;
+let serial = 0;
+const newQueue = () => queue(`runs-${++serial}`);
+
+describe.each(Object.keys(STORES))("%s", (name) => {
+  let store: Store;
+  let broker: Broker;
+  let jobs: Producer;
+  beforeAll(async () => {
+    store = await STORES[name]!();
+    broker = store.connect();
+    jobs = new Producer({ broker, platform });
+  });
+  afterAll(async () => {
+    await broker.close();
+    await store.stop();
+  });
+
+  async function working(...queues: HandledQueue[]) {
+    const own = store.connect();
+    const worker = await startWorker(defineWorker({ queues, log: () => {} }), { broker: own, platform });
+    return { [Symbol.asyncDispose]: () => worker.stop().then(() => own.close()) };
+  }
+  const statusOf = async (runs: { name: string }, id: string) =>
+    (await jobs.find(queue(runs.name), id))?.run?.status;
+  const reaches = (runs: { name: string }, id: string, status: string) =>
+    until(`${id} is ${status}`, async () => (await statusOf(runs, id)) === status);
+
+  /** Holds a seat, whose undo fails once. */
+  const booking = (seen: string[], wait: (run: Run) => Promise<unknown>) => async (run: Run) => {
+    const undo = () => {
+      if (seen.push("undo") === 2) throw new Error("busy");
+    };
+    await run.step("hold", () => seen.push("hold"), { undo });
+    await wait(run);
+    await run.step("pay", () => seen.push("pay"));
+  };
+
+  describe.each(name === "nats" ? ["queue"] : ["queue", "key"])("behind the rate of a %s", (kind) => {
+    const limits = kind === "key" ? { perKey: { rate, running: 1 } } : { rate };
+    const keyed = kind === "key" ? { key: "k" } : {};
+
+    test("a cancel ends a run that waits, and one that has not begun", async () => {
+      const seen: string[] = [];
+      const runs = newQueue().workflow(
+        booking(seen, (run) => run.waitFor("go")),
+        { limits, backoff },
+      );
+      await using _ = await working(runs);
+      for (const id of ["a", "other", "b"]) await jobs.enqueue(runs, null, { id, ...keyed });
+      await reaches(runs, "a", "waiting");
+      for (const id of ["b", "a"]) {
+        await jobs.cancel(runs, id);
+        await reaches(runs, id, "cancelled");
+      }
+      expect(seen).toEqual(["hold", "undo", "undo"]);
+    });
+
+    test("a deadline ends a run that woke earlier", async () => {
+      const seen: string[] = [];
+      const runs = newQueue().workflow(
+        booking(seen, (run) => run.waitFor("go")),
+        { limits, backoff, deadline: "1s" },
+      );
+      await using _ = await working(runs);
+      await jobs.enqueue(runs, null, { id: "a", ...keyed });
+      await until("it waits", async () => ["waiting", "failed"].includes(`${await statusOf(runs, "a")}`));
+      await jobs.signal(runs, "a", "other", 1);
+      await reaches(runs, "a", "failed");
+      expect(seen.at(-1)).toBe(seen.includes("hold") ? "undo" : undefined);
+    });
+
+    test("a cancelled parent ends its children, and hears their answers", async () => {
+      const seen: string[] = [];
+      const children = newQueue().workflow(
+        booking(seen, (run) => run.waitFor("go")),
+        { limits, backoff },
+      );
+      const parents = newQueue().workflow(
+        (run) => Promise.all(["x", "y"].map((call) => run.invoke(call, children, null, keyed))),
+        { limits, backoff },
+      );
+      await using _ = await working(parents, children);
+      await jobs.enqueue(parents, null, { id: "p", ...keyed });
+      await until("a child has begun", () => seen.length > 0);
+      await jobs.cancel(parents, "p");
+      await reaches(parents, "p", "cancelled");
+      expect(seen).toEqual(["hold", "undo", "undo"]);
+    });
+  });
+
+  test("a restarted run holds its id, and calls reach it", async () => {
+    const runs = newQueue().workflow((run) => run.waitFor("go"));
+    await using _ = await working(runs);
+    await jobs.enqueue(runs, null, { id: "a" });
+    for (const value of [1, 2, 3]) {
+      if (value > 1) await jobs.restart(runs, "a");
+      await reaches(runs, "a", "waiting");
+      expect(await jobs.enqueue(runs, null, { id: "a" })).toMatchObject({ duplicate: true });
+      await jobs.signal(runs, "a", "go", value);
+      expect(await jobs.result(runs, "a")).toBe(value);
+    }
+  });
+
+  test.each([false, true])(
+    "a cancel beats an ack in flight. The drain stops meanwhile: %p",
+    async (stops) => {
+      const seen: string[] = [];
+      const runs = newQueue().workflow((run) => run.step("hold", () => 1, { undo: () => seen.push("undo") }));
+      const own = store.connect();
+      const stop = new AbortController();
+      let cancelling: Promise<unknown> | undefined;
+      const before = async (settle: readonly Settlement[]) => {
+        if (!settle.some(({ verdict }) => verdict.kind === "ack")) return;
+        cancelling ??= jobs.cancel(runs, "a");
+        await cancelling;
+        if (stops) stop.abort();
+      };
+      const open = own.queue.bind(own);
+      own.queue = (...args) =>
+        wrapQueue(open(...args), (real) => ({
+          settle: (settle) => before(settle).then(() => real.settle(settle)),
+          exchange: (request) => before(request.settle).then(() => real.exchange(request)),
+        }));
+      await jobs.enqueue(runs, null, { id: "a" });
+      await drain(defineWorker({ queues: [runs], log: () => {} }), {
+        broker: own,
+        platform,
+        signal: stop.signal,
+        on: (event) => void ("verdict" in event && event.verdict === "ack" && seen.push(event.type)),
+      });
+      await own.close();
+      expect(seen).toEqual(stops ? [] : ["undo", "finished", "settled"]);
+      expect((await jobs.find(runs, "a"))?.state).toBe(stops ? "ready" : "done");
+    },
+  );
+});
