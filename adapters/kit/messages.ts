@@ -58,8 +58,14 @@ export function messagesOfDeleted(
 }
 
 /** Returns the result of `signal` for a job with these signals. */
-export function resultOfSignal(signals: readonly Signal[], added: Signal, reserve = 0): SignalResult {
+export function resultOfSignal(
+  signals: readonly Signal[],
+  added: Signal,
+  reserve = 0,
+  isRefused = false,
+): SignalResult {
   if (signals.some(([name]) => name === added[0])) return "repeated";
+  if (isRefused) return "dead";
   return lengthOf([...signals, added]) > MOST_SIGNALS_LENGTH - reserve ? "full" : "delivered";
 }
 

@@ -170,8 +170,16 @@ export class MemoryQueue implements BrokerQueue {
     return this.#changePending(id, "runNow") ?? this.#store.runNow(id, this.#connection.at().now);
   }
 
-  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
-    return this.#groupHolding(id) ? "unknown" : this.#store.signals.signal(id, [name, value], reserve);
+  async signal(
+    id: string,
+    name: string,
+    value: string,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult> {
+    return this.#groupHolding(id)
+      ? "unknown"
+      : this.#store.signals.signal(id, [name, value], reserve, unlessDead);
   }
 
   async readRecords(query: RecordQuery): Promise<RecordPage> {

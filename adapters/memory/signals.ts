@@ -66,11 +66,11 @@ export class MemorySignals {
     };
   }
 
-  signal(id: string, signal: Signal, reserve?: number): SignalResult {
+  signal(id: string, signal: Signal, reserve?: number, unlessDead?: boolean): SignalResult {
     const job = this.#deps.find(id);
     if (job === undefined)
       return this.#deps.isKept(id) || this.#acked.get(id, this.#deps.now()) ? "ended" : "unknown";
-    const result = resultOfSignal(job.signals ?? [], signal, reserve);
+    const result = resultOfSignal(job.signals ?? [], signal, reserve, unlessDead && job.place === "dead");
     if (result === "delivered") this.#add(job, signal);
     return result;
   }

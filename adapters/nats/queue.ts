@@ -180,8 +180,20 @@ export class NatsQueue implements BrokerQueue {
     return this.#parts.tracking.singleJobs.runNow(await this.#api("runNow"), id);
   }
 
-  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
-    return this.#parts.tracking.singleJobs.signal(await this.#api("signal"), id, [name, value], reserve);
+  async signal(
+    id: string,
+    name: string,
+    value: string,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult> {
+    return this.#parts.tracking.singleJobs.signal(
+      await this.#api("signal"),
+      id,
+      [name, value],
+      reserve,
+      unlessDead,
+    );
   }
 
   async groups(query: GroupQuery): Promise<readonly StoredGroup[]> {

@@ -239,9 +239,15 @@ export class PostgresQueue implements BrokerQueue {
     return (await this.#call<JobState | null>("runNow", { id }, { name: "run_now" })).reply ?? undefined;
   }
 
-  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
+  async signal(
+    id: string,
+    name: string,
+    value: string,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult> {
     await this.#assertStoresSignals("signal");
-    return (await this.#call<SignalResult>("signal", { id, name, value, reserve })).reply;
+    return (await this.#call<SignalResult>("signal", { id, name, value, reserve, unlessDead })).reply;
   }
 
   async redrive({

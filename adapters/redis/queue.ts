@@ -327,8 +327,19 @@ export class RedisQueue implements BrokerQueue {
     return (await this.#run("forget", FORGET, [id]))[1] === 1;
   }
 
-  async signal(id: string, name: string, value: string, reserve = 0): Promise<SignalResult> {
-    const { details } = await this.#search("signal", id, ALL_STATES, [name, value, String(reserve)]);
+  async signal(
+    id: string,
+    name: string,
+    value: string,
+    reserve = 0,
+    unlessDead = false,
+  ): Promise<SignalResult> {
+    const { details } = await this.#search("signal", id, ALL_STATES, [
+      name,
+      value,
+      String(reserve),
+      unlessDead ? "dead" : "",
+    ]);
     return (details[0] ?? "unknown") as SignalResult;
   }
 

@@ -294,11 +294,17 @@ export class SqliteQueue implements BrokerQueue {
     return found?.state;
   }
 
-  async signal(id: string, name: string, value: string, reserve?: number): Promise<SignalResult> {
+  async signal(
+    id: string,
+    name: string,
+    value: string,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult> {
     const add = (tables: Tables, now: number): SignalResult =>
       groupHolding(tables, this.name, id, now)
         ? "unknown"
-        : signalJob(tables, id, [name, value], now, reserve);
+        : signalJob(tables, id, [name, value], now, reserve, unlessDead);
     return this.#write("signal", add, true);
   }
 

@@ -27,12 +27,18 @@ export function signalJob(
   signal: Signal,
   now: number,
   reserve?: number,
+  unlessDead?: boolean,
 ): SignalResult {
   const { sql, queue } = tables;
   const found = findJob(tables, id, ALL_STATES, now);
   if (found === undefined) return Number(sql.seen.get(queue, "ended", id)?.until) > now ? "ended" : "unknown";
   if (found.state === "done") return "ended";
-  const result = resultOfSignal(sql.mailboxes.signalsOf(found.row), signal, reserve);
+  const result = resultOfSignal(
+    sql.mailboxes.signalsOf(found.row),
+    signal,
+    reserve,
+    unlessDead && found.state === "dead",
+  );
   if (result === "delivered") addSignal(tables, found, signal, now);
   return result;
 }

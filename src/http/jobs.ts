@@ -10,6 +10,7 @@ import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../broker.ts";
 import { RunRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
+import { current } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Producer } from "../producer/producer.ts";
 import { RESTART } from "../producer/single_jobs.ts";
@@ -145,7 +146,8 @@ function mustChange(changed: ChangedJob): ChangedJob {
 }
 
 async function find({ queue }: ControlTarget, c: Context): Promise<PeekedJob> {
-  const found = await supported(queue, "looking up single jobs", queue.find)(storedId(idOf(c)));
+  const find = supported(queue, "looking up single jobs", queue.find);
+  const found = await current((states) => find(storedId(idOf(c)), states));
   if (found === undefined) throw unknownJob();
   return found;
 }

@@ -79,9 +79,10 @@ export type JobMessage = JobRef &
  * - `repeated`: it had one of this name, and keeps that.
  * - `full`: it has no room. See {@linkcode MOST_SIGNALS_LENGTH}.
  * - `ended`: it is kept as done, or it had signals and was acked within {@linkcode ENDED_KNOWN_MS}.
+ * - `dead`: it is a dead letter, and the call has `unlessDead`.
  * - `unknown`: there is no such job, it is in a batch of `moveOut`, or it still waits for its group.
  */
-export type SignalResult = "delivered" | "repeated" | "full" | "ended" | "unknown";
+export type SignalResult = "delivered" | "repeated" | "full" | "ended" | "dead" | "unknown";
 
 export interface SignalMethods {
   /**
@@ -90,6 +91,13 @@ export interface SignalMethods {
    *
    * @param reserve lowers {@linkcode MOST_SIGNALS_LENGTH} by this many characters for this call. Needs
    * `commit`.
+   * @param unlessDead is true to add nothing to a dead letter with a saved text. Needs `unseenSignals`.
    */
-  signal?(id: string, name: string, value: string, reserve?: number): Promise<SignalResult>;
+  signal?(
+    id: string,
+    name: string,
+    value: string,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult>;
 }

@@ -29,7 +29,7 @@ import { hasJobSteps, type JobNote, readSaved } from "../job/saved.ts";
 import type { Entry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
-import { waitForEnd } from "../job/waits/wait_for_end.ts";
+import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
@@ -129,7 +129,7 @@ export class SingleJobs {
   }
 
   async find(queue: QueueName, id: string): Promise<JobDetails | undefined> {
-    const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
+    const found = await current((states) => this.#find(queue, id, states));
     return found && wholeDetailsOf(await this.#openQueue(queue), found, isWorkflow(queue));
   }
 
@@ -144,7 +144,7 @@ export class SingleJobs {
   }
 
   async journal(queue: QueueName, id: string): Promise<SavedJournal | undefined> {
-    const found = await this.#call(queue, "find", (opened) => opened.find?.(storedId(id)));
+    const found = await current((states) => this.#find(queue, id, states));
     return found && journalOf(await this.#openQueue(queue), found).catch(refuseLost(id, "read"));
   }
 
@@ -167,6 +167,10 @@ export class SingleJobs {
   async restart(queue: QueueName, id: string, given: RestartOptions): Promise<RunStatus> {
     const checked = validate(RESTART, given, `to restart run ${id}`);
     return await this.#control(queue, "restart", (target) => restartRun(target, id, checked));
+  }
+
+  #find(queue: QueueName, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
+    return this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states));
   }
 
   #control<T>(queue: QueueName, verb: string, act: (target: ControlTarget) => Promise<T>): Promise<T> {
@@ -219,7 +223,7 @@ export class SingleJobs {
     const watchesFirst = this.#platform.now() - this.enqueuedAt < NEW_MS;
     const job = await waitForEnd(
       { broker: this.#broker, platform: this.#platform, id, timeoutMs, watch, watchesFirst, signal },
-      (states) => this.#call(queue, "find", (opened) => opened.find?.(storedId(id), states)),
+      (states) => this.#find(queue, id, states),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);
     const brief = detailsOf(queue.name, job);

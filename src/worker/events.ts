@@ -62,6 +62,8 @@ export type QueueEvent =
       readonly waiting?: boolean;
       /** True if the waiting job's handler may have gone on outside of steps, as after a race. False for a run. */
       readonly mayBeBusy?: boolean;
+      /** Why a run has become blocked. Later deliveries that find the same reason leave it out. */
+      readonly blocked?: string;
       /** In how many milliseconds the job runs again, if it is retried. At the latest, if it waits. */
       readonly retryInMs?: number;
     }

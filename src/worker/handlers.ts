@@ -331,6 +331,7 @@ export class HandlerRunner {
     };
     if (outcome?.kind === "waiting" && (outcome.mayBeBusy || outcome.isFinal))
       event.mayBeBusy = outcome.mayBeBusy;
+    if (outcome?.kind === "waiting" && outcome.blocked) event.blocked = outcome.blocked;
     if (outcome?.kind === "waiting") event.waiting = true;
     else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);

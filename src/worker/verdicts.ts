@@ -4,7 +4,14 @@
  * @module
  */
 
-import { type Delivery, type FollowUp, MEMBER_HEADER, type MemberAck, type Verdict } from "../broker.ts";
+import {
+  type Delivery,
+  type FollowUp,
+  type JobMessage,
+  MEMBER_HEADER,
+  type MemberAck,
+  type Verdict,
+} from "../broker.ts";
 import { NO_UNIQUE_RUNS, UNIQUE_HEADER } from "../define/checked.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
 import { writeResult } from "../define/result.ts";
@@ -29,6 +36,7 @@ import {
   failureMessage,
   parentOf,
   resultMessage,
+  stamped,
   whyOnlyByParent,
   withMessages,
 } from "../job/waits/answers.ts";
@@ -188,15 +196,17 @@ function withAnswer(
 ): Verdict {
   const parent = parentOf(job.delivery);
   if (parent === undefined || verdict.kind === "retry" || verdict.kind === "release") return verdict;
+  const at = platform.wallNow();
+  const mayHaveRun = outcome.kind !== "interrupted" || job.attempt > 1 || job.delivery.saved !== undefined;
+  const answered = (answer: JobMessage): Verdict =>
+    withMessages(verdict, [stamped(answer, job.delivery, at, mayHaveRun ? "work" : "nothing")]);
   if (verdict.kind === "ack" && outcome.kind === "returned")
-    return withMessages(verdict, [resultMessage(parent, writeResult(job, outcome.value))]);
+    return answered(resultMessage(parent, writeResult(job, outcome.value)));
   const why =
     verdict.kind === "dead"
       ? ({ reason: "failed", message: verdict.error, error } as const)
       : ({ reason: "expired" } as const);
-  return withMessages(verdict, [
-    failureMessage(parent, { ...why, attempt: job.attempt, at: platform.wallNow() }),
-  ]);
+  return answered(failureMessage(parent, { ...why, attempt: job.attempt, at }));
 }
 
 /** Returns the jobs that the handler enqueued, and how the job counts in its group. */

@@ -17,7 +17,7 @@ import type { ControlTarget } from "../job/control_target.ts";
 import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
 import { withoutTies } from "../job/groups/headers.ts";
 import { deletePages, JournalLostError, lateWritesMs, pagesOfRun } from "../job/pages.ts";
-import { changeSaved, hasJobSteps, isRun, readSaved, type Saved } from "../job/saved.ts";
+import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
 import { statusOf } from "../job/status.ts";
 import { type Signalled, sendSignal } from "../job/waits/signal.ts";
@@ -48,7 +48,8 @@ export interface ChangedJob {
   readonly run?: RunStatus | undefined;
 }
 
-const WAITING: readonly RunStatus[] = ["sleeping", "waiting", "retrying"];
+/** A sleeping run is ready for a moment after each signal. */
+const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 
 /** Deletes a plain job, and asks a run to end. A run that has ended stays as it is. */
 export async function cancelJob(target: ControlTarget, id: string): Promise<ChangedJob> {
@@ -74,7 +75,7 @@ export async function runJobNow(target: ControlTarget, id: string): Promise<Chan
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
   if (run?.status === "failed" && run.reason !== undefined) throw notResumable(id, run.job, run.reason);
   if (run?.status === "failed") return { was: await redrive(target, run.job), run: run.status };
-  if (run === undefined || !WAITING.includes(run.status))
+  if (run === undefined || !hasBegun(run) || !WAITING.includes(run.status))
     return { was: await target.queue.runNow?.(storedId(id)), run: run?.status };
   await request(target, id, "now");
   return { was: run.job.state, run: run.status };
@@ -216,10 +217,7 @@ async function findRun(
   { queue, isWorkflow, assertMeant }: ControlTarget,
   id: string,
 ): Promise<FoundRun | undefined> {
-  let job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
-  // A store may show the earlier end of a run that was restarted without holding its id.
-  if (job?.state === "done" && isRun(job))
-    job = (await queue.find?.(job.id, ["held", "ready", "delayed"])) ?? job;
+  const job = queue.signal && (await newest(async (states) => queue.find?.(storedId(id), states), undefined));
   if (job !== undefined) assertMeant?.(job);
   if (job === undefined || hasJobSteps(job)) return undefined;
   const saved = readSaved(job.saved);

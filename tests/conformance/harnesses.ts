@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 343,
-  sqlite: 357,
-  redis: 357,
-  postgres: 357,
-  nats: 250,
+  memory: 344,
+  sqlite: 358,
+  redis: 358,
+  postgres: 358,
+  nats: 251,
   rabbitmq: 97,
 } as const;
 

@@ -38,6 +38,14 @@ describe.each(
   });
 });
 
+test("runNow ends the sleep of a run that a message has just woken", async () => {
+  const one = await app("worker", (run) => run.sleep("wait", "1d"));
+  await one.after();
+  await one.jobs.send(one.runs, "r", "note");
+  await one.jobs.runNow(one.runs, "r");
+  expect((await one.after()).state).toBe("done");
+});
+
 test("find shows a request until a worker has stored it", async () => {
   const one = await app("worker", (run) => run.waitFor("go"));
   for (const verb of ["pause", "cancel"] as const) {

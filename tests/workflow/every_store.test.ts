@@ -24,6 +24,7 @@ import {
 import { startNats } from "../support/nats_server.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRedis } from "../support/redis_server.ts";
+import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
 
 interface Store {
@@ -196,4 +197,32 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       expect((await jobs.find(runs, "a"))?.state).toBe(stops ? "ready" : "done");
     },
   );
+
+  test("a digest with again mails each message once", async () => {
+    const [users, each] = [25, sized(20, 200)];
+    const mails = new Map<string, number[]>();
+    const digests = newQueue().workflow(async (run) => {
+      const items = [await run.receive<number>("item")];
+      for (;;) {
+        const item = await run.receive<number>("item", { timeout: 20 });
+        if (item === undefined) break;
+        items.push(item);
+      }
+      await run.step("mail", ({ idempotencyKey }) =>
+        Bun.sleep(10).then(() => void mails.set(idempotencyKey, items)),
+      );
+    });
+    await using _ = await working(digests);
+    // Two senders share each run, and pause for about as long as it takes to end.
+    const senders = Array.from({ length: 2 * users }, async (_, sender) => {
+      for (let n = sender; n < users * each; n += 2 * users) {
+        await jobs.send(digests, `user-${sender % users}`, "item", n, { start: { body: null, again: true } });
+        await Bun.sleep((n * 7_919) % 401);
+      }
+    });
+    await Promise.all(senders);
+    for (let user = 0; user < users; user += 1) await reaches(digests, `user-${user}`, "done");
+    console.log(`${name}: ${users * each} messages in ${mails.size} mails`);
+    expect([...mails.values()].flat().sort((a, b) => a - b)).toEqual([...Array(users * each).keys()]);
+  });
 });

@@ -145,7 +145,8 @@ describe.each([...HOSTS])("in a %s", (host) => {
       withKids((run) => run.step("pay", () => 1).then(() => run.waitFor("never"))),
     );
     await one.after();
-    expect((await cancelAt(one, 0)).run?.notUndone).toEqual([{ step: "pay", reason: "unfinished" }]);
+    await one.jobs.cancel(one.runs, "r");
+    expect((await one.after()).run?.notUndone).toEqual([{ step: "pay", reason: "unfinished" }]);
   });
 
   test("a running plain child with an undo may finish, and is undone", async () => {
@@ -163,7 +164,8 @@ describe.each([...HOSTS])("in a %s", (host) => {
       withKids((run, tools) => book(run, tools, "x")),
     );
     await one.after();
-    const { run } = await cancelAt(one, 0);
+    await one.jobs.cancel(one.runs, "r");
+    const { run } = await one.after();
     await one.after("8d");
     expect([run?.status, run?.notUndone, one.seen]).toEqual(["cancelled", undefined, []]);
   });

@@ -13,6 +13,18 @@ const KEEP: Verdict = { kind: "ack", keep: { forMs: LONG_MS, most: 100 } };
 
 export const unseenSignalCases: readonly ConformanceCase[] = [
   {
+    name: "unseen signals: with unlessDead, a dead letter takes no new signal",
+    needs: ["unseenSignals", "find"],
+    async run({ queue, other }) {
+      const signal = (name: string, unlessDead: boolean) => other.signal?.("a", name, "1", 0, unlessDead);
+      await put(queue, job("a", { saved: "1" }));
+      same(await signal("x", true), "delivered", "while it lives");
+      await settle(queue, [await takeOne(queue)], DEAD);
+      const results = [await signal("x", true), await signal("y", true), await signal("y", false)];
+      same(results, ["repeated", "dead", "delivered"], "afterwards");
+    },
+  },
+  {
     name: "unseen signals: a save takes effect, and reports them",
     needs: ["unseenSignals", "find"],
     async run({ broker, queue, other }) {

@@ -129,7 +129,13 @@ export class SingleJobs {
     return found?.state;
   }
 
-  async signal(api: Api, id: string, signal: Signal, reserve?: number): Promise<SignalResult> {
+  async signal(
+    api: Api,
+    id: string,
+    signal: Signal,
+    reserve?: number,
+    unlessDead?: boolean,
+  ): Promise<SignalResult> {
     const { queue, lookup, records } = this.#deps;
     const found = await lookup.find(api, id);
     if (found === undefined) return (await this.#hasEndedWithSignals(api, id)) ? "ended" : "unknown";
@@ -141,7 +147,8 @@ export class SingleJobs {
     const add = async (record: JobRecord = first): Promise<JobRecord | undefined> => {
       if (hasEnded(record)) result = record.state === "done" ? "ended" : "unknown";
       else if (record.leavingUntil && record.leavingUntil > (await queue.serverNow(api))) result = "unknown";
-      else result = resultOfSignal(record.signals ?? [], signal, reserve);
+      else
+        result = resultOfSignal(record.signals ?? [], signal, reserve, unlessDead && record.state === "dead");
       return result === "delivered" ? withSignal(record, signal) : undefined;
     };
     await this.#signals.add(keyOf(first), add, async (addAll) => {

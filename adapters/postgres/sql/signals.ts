@@ -137,6 +137,7 @@ begin
   select coalesce(_job.signals, '[]')::jsonb || coalesce(jsonb_agg(jsonb_build_array(name, value)), '[]')
   into _signals from unnest(_posted) m where eddy.is_for(m, _job);
   if _args->>'name' = any (eddy.names_of(_signals)) then reply := '"repeated"';
+  elsif _job.state = 'dead' and _args->'unlessDead' = 'true' then reply := '"dead"';
   elsif eddy.length_of(_signals || _new) > ${MOST_SIGNALS_LENGTH} - coalesce((_args->>'reserve')::int, 0)
   then reply := '"full"';
   else

@@ -88,8 +88,9 @@ export const SEARCH = script(
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
 
-local function signal(job, name, value, reserve)
+local function signal(job, name, value, reserve, is_refused)
   if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end
+  if is_refused then return 'dead' end
   if not add_signal(job, name, value, ${MOST_SIGNALS_LENGTH} - reserve) then return 'full' end
   save_jobs({job})
   conclude()
@@ -99,7 +100,7 @@ end
 -- Does the deed to a job that is not done, and returns the reply. A find returns the text.
 local function act(where, job, text, due)
   if deed == 'find' then return found(where, text, due) end
-  if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg())) end
+  if deed == 'signal' then return found(where, signal(job, arg(), arg(), arg(), arg() == where)) end
   if deed == 'cancel' then
     cancel_job(job)
     update_groups()

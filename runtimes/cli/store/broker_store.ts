@@ -16,6 +16,7 @@ import type { ControlTarget } from "../../../src/job/control_target.ts";
 import { mustSupport } from "../../../src/job/enqueue/new_jobs.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../../src/job/groups/lookup.ts";
 import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
+import { current } from "../../../src/job/waits/wait_for_end.ts";
 import { storedId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { peekJobs } from "../../../src/producer/peek.ts";
@@ -151,7 +152,9 @@ export function managedQueue(
       return jobs.map((job) => shown(job, options.withBodies === true) as ListEntry);
     },
     async job(id, withBody) {
-      const found = await able("looking up single jobs", queue.find)(storedId(id));
+      const found = await current((states) =>
+        able("looking up single jobs", queue.find)(storedId(id), states),
+      );
       return found && (shownWithBody(await shownJob(target, found, true), withBody) as ShownJob);
     },
     journal: (id) => single.journal(definition, id),

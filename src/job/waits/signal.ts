@@ -71,6 +71,8 @@ export async function sendSignal(
   );
 }
 
+type Accepted = Exclude<SignalResult, "dead">;
+
 /** Adds a signal to a job. A failed run that will never read it counts as ended. */
 export async function signalUnlessOver(
   queue: BrokerQueue,
@@ -78,14 +80,14 @@ export async function signalUnlessOver(
   name: string,
   value: string,
   reserve?: number,
-): Promise<SignalResult> {
+): Promise<Accepted> {
   const result = await queue.signal?.(id, name, value, reserve, true);
-  if (result !== "dead") return result as SignalResult;
+  if (result !== "dead") return result as Accepted;
   const job = await queue.find?.(id, ["dead"]);
   const { status, reason, hasFailedUndo } = readSaved(job?.saved);
   if (job && status === "failed" && (hasFailedUndo || (reason && reason !== whyOnlyByParent(job))))
     return "ended";
-  return (await queue.signal?.(id, name, value, reserve)) as SignalResult;
+  return (await queue.signal?.(id, name, value, reserve)) as Accepted;
 }
 
 export function unknownReceiver(queue: string, id: string): UnknownJobError {

@@ -7,6 +7,7 @@ import type { Broker, JobState, PeekedJob } from "../../broker.ts";
 import { BrokerError, BrokerRefusedError, ResultTimeoutError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { withDeadline } from "../../util/async.ts";
+import { isRun } from "../saved.ts";
 import { JobChanges, type JobChangesOptions } from "./job_changes.ts";
 
 /** The first and the longest pause between two polls, in milliseconds. */
@@ -95,9 +96,19 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
   }
 }
 
+/** Returns the job with the id. A run that 0.4.0 has restarted does not hold that, so a store may show its earlier end. */
+export async function current(find: Find): Promise<PeekedJob | undefined> {
+  const job = await find();
+  const isOfOldRun =
+    job?.state === "done" &&
+    isRun(job) &&
+    /"type":"begin","at":\d+(?:\}|,"body"|,"received")/.test(job.saved as string);
+  return (isOfOldRun && (await find(["held", "ready", "delayed"]))) || job;
+}
+
 /** Returns the newest job with the id. Leaves out one that had ended before `seen` was enqueued. */
 export async function newest(find: Find, seen: PeekedJob | undefined): Promise<PeekedJob | undefined> {
-  let job = await find();
+  let job = await current(find);
   // `find` prefers a job that has not ended, then a dead letter.
   if (job?.state === "dead") {
     const done = await find(["done"]);

@@ -26,7 +26,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   dfa0cc12: { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "81e61edd": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "2f20e1ae": { sqlite: 31, objects: 30, redis: 31, nats: 26, postgres: 31, rabbitmq: 6 },
-  "87c04888": { sqlite: 66, objects: 66, redis: 65, nats: 61, postgres: 66, rabbitmq: 6 },
+  "87c04888": { sqlite: 66, objects: 66, redis: 66, nats: 61, postgres: 66, rabbitmq: 6 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */

@@ -257,22 +257,18 @@ export const RUN_CASES: Readonly<Record<string, StoredCase>> = {
   "run-restarted-from": restarted("charge", true, ["charge A-1-1", "charge#2 A-1-1, ship A-1-2"]),
   "run-restart-unseen": restarted(undefined, false, ["", "check new, charge new, ship new"]),
   "run-restart-from-unseen": restarted("charge", false, ["", "charge A-1-1, ship A-1-2"]),
-  "run-restarted-asleep": {
-    // Redis finds the earlier record of such a run, so nothing can wake it.
-    except: "redis",
-    ...runCase({
-      workflow: order,
-      isRestarted: true,
-      async begin(side) {
-        await asleep(side);
-        await side.act("runNow", "done");
-        await side.act("restart");
-        await side.drainUntil(() => side.attempts.length === 3);
-      },
-      finish: (side) => side.returns(SHIPPED, "runNow"),
-      ran: ["charge A-0-0, ship A-0-2, charge B-0-0", "ship B-0-2"],
-    }),
-  },
+  "run-restarted-asleep": runCase({
+    workflow: order,
+    isRestarted: true,
+    async begin(side) {
+      await asleep(side);
+      await side.act("runNow", "done");
+      await side.act("restart");
+      await side.drainUntil(() => side.attempts.length === 3);
+    },
+    finish: (side) => side.returns(SHIPPED, "runNow"),
+    ran: ["charge A-0-0, ship A-0-2, charge B-0-0", "ship B-0-2"],
+  }),
   // A dead letter gets its restart as a signal.
   "run-failed-restart-unseen": runCase({
     workflow: async (run, side) => [
