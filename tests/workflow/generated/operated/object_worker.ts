@@ -1,0 +1,28 @@
+/** Plays stories on Durable Objects. They share the books, because workerd runs them in this Worker's isolate. */
+import {
+  DurableObjectBroker,
+  type ObjectNamespace,
+  queueObject,
+  workersPlatform,
+} from "../../../../runtimes/workers/mod.ts";
+import { Producer } from "../../../../src/mod.ts";
+import { workerOf } from "./app.ts";
+import { Crowd } from "./crowd.ts";
+import type { Story } from "./story.ts";
+
+const crowd = new Crowd();
+const io = (ms: number, signal?: AbortSignal): Promise<void> =>
+  new Promise((resolve, reject) => {
+    setTimeout(resolve, ms);
+    signal?.addEventListener("abort", () => reject(signal.reason));
+  });
+
+export class Queues extends queueObject({ definition: workerOf({ isDead: false, io }, crowd.setup) }) {}
+
+export default {
+  async fetch(request: Request, env: { QUEUES: ObjectNamespace }, ctx: never): Promise<Response> {
+    const broker = new DurableObjectBroker({ namespace: env.QUEUES });
+    const jobs = new Producer({ broker, platform: workersPlatform({ ctx, plan: "paid" }) });
+    return Response.json(await crowd.play((await request.json()) as Story[], jobs));
+  },
+};
