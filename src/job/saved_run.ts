@@ -45,6 +45,8 @@ export interface Control {
   readonly action: ControlAction;
   /** The number of the call that a restart begins with. Default: an empty journal. */
   readonly from?: number | undefined;
+  /** The version of the saved text that the sender of a cancel has seen. */
+  readonly version?: number | undefined;
   /** The time at which a restarted run is listed. */
   readonly listedAt?: number | undefined;
 }
@@ -114,7 +116,13 @@ export type Entry =
           readonly step?: number | undefined;
         }
       /** An attempt is about to begin, or a child is enqueued. */
-      | { readonly type: "start"; readonly call: number; readonly id?: string }
+      | {
+          readonly type: "start";
+          readonly call: number;
+          readonly id?: string;
+          /** For a step with an undo: the version of the saved text before this entry. */
+          readonly version?: number | undefined;
+        }
       /** An attempt has ended without an outcome. It counts if it has an error. */
       | {
           readonly type: "stop";

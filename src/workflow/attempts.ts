@@ -43,8 +43,8 @@ export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
   wake(): void;
 }
 
-/** Why an attempt has failed without an answer. One that was cut off has lost its worker. */
-type Unanswered = "timeout" | "cut";
+/** Why an attempt has failed without an answer. Only one that was cut off runs again once it is closed. */
+type Unanswered = "silent" | "cut";
 
 /** An attempt that was interrupted has neither a value nor an error. */
 type End =
@@ -104,10 +104,15 @@ export class Attempts {
   }
 
   /** Records the start. The function is called once that is stored, so that a crash counts as an attempt. */
-  start(call: Call, { work, settings }: StepWork): void {
+  start(call: Call, { work, settings }: StepWork, version: number): void {
     const attempt = new Attempt(this, call, settings);
     this.running.set(call, attempt);
-    this.#deps.journal.add({ type: "start", at: this.#now, call: call.number });
+    this.#deps.journal.add({
+      type: "start",
+      at: this.#now,
+      call: call.number,
+      version: call.hasUndo && version,
+    });
     void this.#run(attempt, work).then((end) => this.#end(attempt, end));
   }
 
@@ -144,7 +149,7 @@ export class Attempts {
         `The step ran longer than its timeout of ${settings.timeoutMs} ms`,
         "TimeoutError",
       );
-      this.#end(attempt, { error, why: "timeout" });
+      this.#end(attempt, { error, why: "silent" });
       if (call.hasUndo && this.#interruption === undefined) {
         this.#late.add(attempt);
         attempt.cancelTimer = platform.setTimer(MAX_LATE_MS, () => this.#end(attempt, INTERRUPTED));

@@ -57,7 +57,7 @@ export async function cancelJob(target: ControlTarget, id: string): Promise<Chan
   if (run !== undefined) {
     const changed = { was: run.job.state, run: run.status };
     if (changed.was === "done" || changed.was === "dead") return changed;
-    const result = await request(target, id, "cancel");
+    const result = await request(target, id, "cancel", run.saved.version ?? 0);
     if (result === "ended") return { was: "done" };
     if (result === "dead") return { was: "dead", run: "failed" };
     // No signal ends the delay that a run was enqueued with.
@@ -246,8 +246,9 @@ async function request(
   { queue, platform }: ControlTarget,
   id: string,
   action: ControlAction,
+  version?: number,
 ): Promise<string | undefined> {
-  const result = await send(queue, id, { id: `~${platform.randomId()}`, action });
+  const result = await send(queue, id, { id: `~${platform.randomId()}`, action, version });
   return result === "repeated" ? "delivered" : result;
 }
 

@@ -24,7 +24,7 @@ import { Attempts, backoffMs, type StepWork } from "./attempts.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
 import { type Call, isStep, isValueLost, Journal } from "./journal/journal.ts";
-import { controlValue } from "./journal/signals.ts";
+import { controlsIn, controlValue } from "./journal/signals.ts";
 import { beginning, jobIdOf, seedOf } from "./keys.ts";
 import { summaryOf } from "./list/summary.ts";
 import { PAUSE_MS } from "./lookups.ts";
@@ -174,7 +174,16 @@ export class Execution implements RunEngine {
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
       if (!call.isStarted || !isStep(call)) continue;
-      const outcome = this.#attempts.fail(call, this.#stepOf(call).settings, CRASHED, "cut");
+      // A step whose start may be newer than a cancel may never have begun, and must not do so now.
+      const isNewer = controlsIn(this.work.lookups.signals).some(
+        ({ version = Infinity }) => version <= (call.startVersion ?? -1),
+      );
+      const outcome = this.#attempts.fail(
+        call,
+        this.#stepOf(call).settings,
+        CRASHED,
+        isNewer ? "silent" : "cut",
+      );
       if (outcome !== undefined) await this.#settle(call, outcome);
     }
   }
@@ -415,7 +424,7 @@ export class Execution implements RunEngine {
     const attempts = this.#attempts;
     if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as PlannedJob);
     if (this.#interruption !== undefined || outbox.needsVerdict || this.work.lookups.isBehind) return false;
-    attempts.start(call, this.#stepOf(call));
+    attempts.start(call, this.#stepOf(call), this.work.text.version);
     return true;
   }
 

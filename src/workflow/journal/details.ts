@@ -175,7 +175,7 @@ export function looseEndsOf(
   return {
     ...(inbox.length > 0 && { inbox }),
     ...(notUndone.length > 0 && { notUndone }),
-    ...(pending && { pending }),
+    ...(pending && !hasEnded && { pending }),
   };
 }
 

@@ -18,6 +18,7 @@ export interface Call extends CallEntry {
   isStarted: boolean;
   /** True if a crash or an interruption has ended one of its attempts, and it has no outcome yet. */
   isCut: boolean;
+  startVersion?: number | undefined;
   isClosed: boolean;
   closedAt?: number | undefined;
   /** See the entry `close`. */
@@ -154,6 +155,11 @@ export class Journal {
       (call) => call.id && call.isClosed && !hasFailed(call) && !hasLost(call, line),
     );
     if (child !== undefined) return `its child "${child.label}" was cancelled`;
+    // A new child would take its place, and nothing would name that work any more.
+    const replaced = this.#lastFailures().find(
+      ({ id, outcome, number }) => id && outcome?.failure?.reason !== "failed" && this.#remains.has(number),
+    );
+    if (replaced !== undefined) return `its child "${replaced.label}" has left work that was not undone`;
     if (this.#lastFailures().length > 0) return undefined;
     const failed = this.script.findLastIndex(({ type, call }) => type === "end" && hasFailed(call));
     const next = failed < 0 ? undefined : this.script.slice(failed).find(({ type }) => type === "call");
@@ -205,6 +211,7 @@ export class Journal {
       case "start":
         call.isStarted = true;
         call.id = entry.id;
+        call.startVersion = entry.version;
         if (entry.id !== undefined) this.childIds.add(entry.id);
         else if (call.hasUndo) this.unsure.add(call);
         return;
@@ -271,7 +278,7 @@ export class Journal {
       this.undoable.add(call);
       if (hasUndo) this.#remains.set(number, isLost ? "value-lost" : "crashed");
       else if (left === "undos") this.#remains.set(number, "no-undo");
-      else if (this.#remains.get(number) !== "no-undo") this.#remains.delete(number);
+      else this.#remains.delete(number);
     } else if (left === "undos" || left === "failed-undo") this.#doubt(call, "in-child");
     else if (left !== undefined) this.#doubt(call, hasUndo && left === "work" && "unfinished");
     else if (failure?.reason !== "timeout")
