@@ -4,20 +4,23 @@
  * @module
  */
 import { cutErrorText, describeThrown, type PlainError } from "../errors.ts";
+import { isSecretField } from "./secret_fields.ts";
 
 /** Deep enough for `error.response.data.code`. */
 const MOST_DEPTH = 3;
 /** The most characters of names and values that are saved of an error. */
 const MOST_LENGTH = 2_000;
-/** HTTP and database clients attach these to their errors. They hold credentials, or are large. */
+/** The fields that `job.step` leaves out. Its handlers must see the same errors as in earlier releases. */
 const LEFT_OUT =
   /^(_.*|stack|config|options|request|req|client|socket|.*headers?)$|token|secret|password|auth|cookie/i;
 
 /** Returns the fields of whatever was thrown, always with a name and a message. Never throws. */
 export function plainError(thrown: unknown): PlainError {
+  const isLeftOut = (name: string): boolean => name === "stack" || isSecretField(name);
   let fields: Partial<PlainError> = {};
   try {
-    if (typeof thrown === "object") fields = JSON.parse(JSON.stringify({ ...(plainCopy(thrown) as object) }));
+    if (typeof thrown === "object")
+      fields = JSON.parse(JSON.stringify({ ...(plainCopy(thrown, undefined, isLeftOut) as object) }));
   } catch {
     // Handlers can throw anything, also objects whose getters throw.
   }
@@ -34,12 +37,17 @@ export function plainError(thrown: unknown): PlainError {
  *
  * @param fieldsOf returns the fields with which the copy of an error begins.
  */
-export function plainCopy(thrown: unknown, fieldsOf: (error: Error) => object = () => ({})): unknown {
+export function plainCopy(
+  thrown: unknown,
+  fieldsOf: (error: Error) => object = () => ({}),
+  isLeftOut: (name: string) => boolean = (name) => LEFT_OUT.test(name),
+): unknown {
   const top: Record<string, unknown> = {};
   const pending = [{ from: { thrown } as object, to: top, depth: 0 }];
   let length = 0;
   for (const { from, to, depth } of pending) {
     for (const name of fieldNames(from)) {
+      if (isLeftOut(name)) continue;
       if (length > MOST_LENGTH) return top.thrown;
       const value: unknown = Reflect.get(from, name);
       if (typeof value === "string") to[name] = cutErrorText(value);
@@ -69,5 +77,5 @@ function fieldNames(value: object): string[] {
   const inherited =
     value instanceof Error ? Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value)) : {};
   const getters = Object.keys(inherited).filter((name) => inherited[name]?.get);
-  return [...new Set([...usual, ...Object.keys(value), ...getters])].filter((name) => !LEFT_OUT.test(name));
+  return [...new Set([...usual, ...Object.keys(value), ...getters])];
 }
