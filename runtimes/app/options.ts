@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
+import { registerClasses, type StoredClass } from "../../src/define/value_classes.ts";
 import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
@@ -44,6 +45,8 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
   readonly partitions?: Readonly<Record<string, JobsOptions["broker"]>> | undefined;
   /** Receives the events of every worker and drain of these jobs, also in a Durable Object. */
   readonly on?: EventListener | undefined;
+  /** Classes whose instances workflows store whole, by the names to store. They hold for the whole process. */
+  readonly classes?: Readonly<Record<string, StoredClass>> | undefined;
   /** Signs the tokens of streams. Default: `EDDY_HTTP_TOKEN` or `EDDY_TOKEN`. */
   readonly streamSecret?: string | undefined;
   /** The plan of your Cloudflare account. Default `"free"`. */
@@ -91,6 +94,13 @@ export function resolveSettings(given: JobsOptions): Settings {
     hashed: v.optional(v.array(v.string("a partition's name"), "a list of partitions")),
     place: v.optional(callable()),
     on: v.optional(callable()),
+    classes: v.optional(
+      v.record(
+        v.string(),
+        options({ type: callable(), encode: callable(), decode: callable() }),
+        "classes by their names",
+      ),
+    ),
     streamSecret: v.optional(v.string("a text")),
     plan: v.optional(oneOf(["free", "paid"])),
     budget: v.optional(options(JOB_COSTS)),
@@ -108,6 +118,7 @@ export function resolveSettings(given: JobsOptions): Settings {
     hashed: _hashed,
     place: _place,
     on,
+    classes = {},
     streamSecret,
     plan = "free",
     budget = {},
@@ -117,6 +128,7 @@ export function resolveSettings(given: JobsOptions): Settings {
     queues,
     ...workerOptions
   } = given;
+  registerClasses(classes);
   const source = queues === undefined ? worker : defineWorker({ queues, ...workerOptions });
   return {
     broker: broker || undefined,

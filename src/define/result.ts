@@ -8,7 +8,7 @@ import { InvalidOptionError } from "../errors.ts";
 import type { Job } from "./job.ts";
 import { whyNotJson } from "./json.ts";
 import { lossesOf } from "./json_losses.ts";
-import { decodeValue } from "./values.ts";
+import { decodeValue, type ValueUse } from "./values.ts";
 
 /** The longest result that is kept, in characters of JSON. */
 export const MOST_RESULT_LENGTH = 250_000;
@@ -56,8 +56,11 @@ export function keepableJson(value: unknown): { readonly json?: string | undefin
 }
 
 /** Returns a stored result, or why it was not kept. */
-export function readResult(json: string): { readonly result?: unknown; readonly resultLost?: string } {
-  const result = decodeValue(json);
+export function readResult(
+  json: string,
+  use?: ValueUse,
+): { readonly result?: unknown; readonly resultLost?: string } {
+  const result = decodeValue(json, use);
   const resultLost = json.startsWith(`{"${LOST}":`) && (result as Record<string, unknown>)[LOST];
   return typeof resultLost === "string" ? { resultLost } : { result };
 }

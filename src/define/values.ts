@@ -7,7 +7,10 @@
 import { DevalueError, type StringifyOperations, stringify, unflatten } from "devalue";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { byteLength } from "./body.ts";
-import { builtInClassOf } from "./json_losses.ts";
+import { dataOf, reducers, revivers } from "./value_copies.ts";
+
+/** In a value that is only shown, the parts that were not stored are absent and do not throw. */
+export type ValueUse = "used" | "shown";
 
 const TAG = "eddy:value";
 const MOST_VALUE_BYTES = 1024 * 1024;
@@ -18,20 +21,25 @@ const WRAPPING_BYTES = 100;
  * Returns a value as JSON.
  *
  * @param what begins the error's message, such as `The value of step "charge"`.
- * @throws {InvalidOptionError} if the value would not come back as it is.
+ * @param source begins the error for the use of a part that was not stored.
+ * @throws {InvalidOptionError} for a function, a symbol, or promises that nobody has awaited.
  * @throws {TooLargeError} if it has over 1 MiB.
  */
-export function encodeValue(value: unknown, what: string, mostBytes: number = MOST_VALUE_BYTES): string {
+export function encodeValue(
+  value: unknown,
+  what: string,
+  mostBytes: number = MOST_VALUE_BYTES,
+  source: string = what,
+): string {
   let binaryBytes = 0;
-  const check = (part: unknown): void => {
+  const count = (part: unknown): void => {
     if (part instanceof ArrayBuffer) binaryBytes += part.byteLength;
-    if (hasFields(part)) throw new TypeError("it has an array with named fields");
-    const name = subclassOf(part);
-    if (name !== undefined) throw new TypeError(`it has an instance of ${name}`);
   };
   let json = exactJson(value);
   try {
-    json ??= JSON.stringify({ [TAG]: JSON.parse(stringify(value, { check }, { operations: { viewInfo } })) });
+    if (typeof value === "function") throw new TypeError("it is a function");
+    if (json === undefined && hasPromise(value)) throw new TypeError("it has a promise that was not awaited");
+    json ??= taggedJson(value, { count, ...reducers(source) });
   } catch (error) {
     const why = error instanceof DevalueError ? whyRefused(error) : (error as Error).message;
     throw new InvalidOptionError(
@@ -46,11 +54,22 @@ export function encodeValue(value: unknown, what: string, mostBytes: number = MO
   );
 }
 
-/** The reverse of {@linkcode encodeValue}. Any other JSON is returned as it is parsed. */
-export function decodeValue(json: string): unknown {
+/** Returns a value of any size as JSON, or undefined if it would not come back whole. */
+export function encodeExactly(value: unknown): string | undefined {
+  try {
+    return exactJson(value) ?? taggedJson(value, reducers(undefined));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * The reverse of {@linkcode encodeValue}. Any other JSON is returned as it is parsed.
+ */
+export function decodeValue(json: string, use: ValueUse = "used"): unknown {
   const parsed = JSON.parse(json);
   try {
-    return json.startsWith(`{"${TAG}":`) ? unflatten(parsed[TAG]) : parsed;
+    return json.startsWith(`{"${TAG}":`) ? unflatten(parsed[TAG], revivers(use === "shown")) : parsed;
   } catch {
     // A plain job's result or a signal may have a field of that name.
     return parsed;
@@ -58,42 +77,63 @@ export function decodeValue(json: string): unknown {
 }
 
 /** Returns a copy of any value that `JSON.stringify` can write, for people to read. */
-export function shownValue(value: unknown, outer: readonly unknown[] = []): unknown {
+export function shownValue(given: unknown, outer: readonly unknown[] = []): unknown {
+  if (outer.includes(given)) return "[circular]";
+  const shown = (part: unknown): unknown => shownValue(part, [...outer, given]);
+  const value = dataOf(given);
+  if (!Object.is(value, given)) return shown(value);
   if (typeof value === "bigint" || value instanceof RegExp) return String(value);
-  if (typeof value !== "object" || value === null || "toJSON" in value) return value;
-  if (outer.includes(value)) return "[circular]";
-  const shown = (part: unknown): unknown => shownValue(part, [...outer, value]);
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`;
+  if (typeof value !== "object" || value === null) return value;
+  if ("toJSON" in value && typeof dataOf(value.toJSON) === "function") return value;
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, shown);
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, shown(part)]));
+}
+
+function taggedJson(value: unknown, custom: ReturnType<typeof reducers>): string {
+  return JSON.stringify({
+    [TAG]: JSON.parse(stringify(value, custom, { operations: { viewInfo, isThenable: () => false } })),
+  });
 }
 
 /** Returns undefined if JSON would change the value. */
 function exactJson(value: unknown): string | undefined {
   try {
-    return JSON.stringify(value, function (this: Record<string, unknown>, name: string, part: unknown) {
-      if (part === this[name] && isJson(part) && !name.startsWith("eddy:")) return part;
-      throw new TypeError();
-    });
+    return isJson(value, []) ? JSON.stringify(value) : undefined;
   } catch {
     return undefined;
   }
 }
 
-function isJson(part: unknown): boolean {
+function isJson(part: unknown, outer: object[]): boolean {
   if (typeof part === "number") return Number.isFinite(part) && !Object.is(part, -0);
   if (typeof part !== "object" || part === null)
     return part === null || typeof part === "string" || typeof part === "boolean";
-  const prototype = Object.getPrototypeOf(part);
-  return (
-    (prototype === Array.prototype && !hasFields(part)) ||
-    (prototype === Object.prototype && Object.getOwnPropertySymbols(part).length === 0)
-  );
+  const isArray = Array.isArray(part);
+  if (Object.getPrototypeOf(part) !== (isArray ? Array : Object).prototype || outer.includes(part))
+    return false;
+  const names = Object.keys(part);
+  if (isArray && (names.length !== part.length || part.includes(undefined))) return false;
+  if (
+    Object.getOwnPropertyNames(part).length !== names.length + Number(isArray) ||
+    Object.getOwnPropertySymbols(part).length > 0
+  )
+    return false;
+  outer.push(part);
+  const isExact = isArray
+    ? part.every((one) => isJson(one, outer))
+    : names.every(
+        (name) => !name.startsWith("eddy:") && isJson((part as Record<string, unknown>)[name], outer),
+      );
+  outer.pop();
+  return isExact;
 }
 
-/** True for an array like the match of a regular expression. Its named fields come last. */
-function hasFields(part: unknown): boolean {
-  return Array.isArray(part) && !/^\d*$/.test(Object.keys(part).at(-1) ?? "");
+/** True for a promise, and for a plain array or object of them, such as `items.map(async …)` returns. */
+function hasPromise(value: unknown): boolean {
+  const isPlain = [Array.prototype, Object.prototype].includes(Object.getPrototypeOf(value ?? 0));
+  const parts = isPlain ? Object.values(value as object) : [];
+  return [value, ...parts].some((part) => typeof part?.then === "function");
 }
 
 /** Describes a copy of a view, so that the rest of its buffer is not stored. */
@@ -101,14 +141,6 @@ function viewInfo(view: Uint8Array): ReturnType<StringifyOperations["viewInfo"]>
   const { byteOffset, byteLength, length } = view;
   const buffer = view.buffer.slice(byteOffset, byteOffset + byteLength);
   return { buffer, byteOffset: 0, byteLength, length, bufferByteLength: byteLength };
-}
-
-/** Returns the class of an object that would come back as its base class, such as a `Buffer`. */
-function subclassOf(part: unknown): string | undefined {
-  if (typeof part !== "object" || part === null) return undefined;
-  const tag = builtInClassOf(part);
-  const name: unknown = Object.getPrototypeOf(part)?.constructor?.name;
-  return tag === "Object" || tag.split(".").at(-1) === name ? undefined : String(name);
 }
 
 function whyRefused({ value, path }: DevalueError): string {
