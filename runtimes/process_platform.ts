@@ -7,6 +7,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import process from "node:process";
 import { setImmediate } from "node:timers";
 import type { Platform, PlatformLimits } from "../src/platform.ts";
+import { registerBuffer } from "./buffer_class.ts";
 import { consoleLog } from "./console_log.ts";
 import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
 
@@ -38,6 +39,7 @@ export interface ProcessPlatformOptions {
  * once, with exit code 143 or 130. Without a registered function, signals keep their default effect.
  */
 export function processPlatform(options: ProcessPlatformOptions): Platform {
+  registerBuffer();
   const stops = new StopSignals();
   const kept = new KeptAlive();
   return Object.freeze<Platform>({

@@ -7,6 +7,7 @@
 
 import type { CancelTimer, Platform, PlatformLimits } from "../src/platform.ts";
 import { asyncContext } from "./async_context.ts";
+import { registerBuffer } from "./buffer_class.ts";
 
 /** Returns a generator of numbers in [0, 1). The algorithm is mulberry32. */
 export function seededRandom(seed: number): () => number {
@@ -68,6 +69,7 @@ export class SimulatedPlatform implements Platform {
   #livelock: Error | undefined;
 
   constructor(options: SimulatedOptions = {}) {
+    registerBuffer();
     this.#random = seededRandom(options.seed ?? 1);
     this.#wallStart = options.wallStart ?? 1_800_000_000_000;
     this.#fetch =

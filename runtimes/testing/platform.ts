@@ -5,12 +5,14 @@
  */
 import type { Platform } from "../../src/platform.ts";
 import { asyncContext } from "../async_context.ts";
+import { registerBuffer } from "../buffer_class.ts";
 import { setTimer } from "../long_timer.ts";
 
 /** Not every runtime has it. */
 const { setImmediate } = globalThis as { setImmediate?: (fn: () => void) => unknown };
 
 export function testPlatform(skippedMs: () => number, wallStart: number = Date.now()): Platform {
+  registerBuffer();
   const endless = Number.POSITIVE_INFINITY;
   // The two clocks move together, so that differences between their times are exact.
   const startedAt = wallStart - performance.now();

@@ -5,6 +5,7 @@
  */
 
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
+import { registerBuffer } from "../buffer_class.ts";
 import { setTimer } from "../long_timer.ts";
 import { consoleLog } from "./console_log.ts";
 import { envContext } from "./env_context.ts";
@@ -32,6 +33,7 @@ export interface WorkersPlatformOptions {
  * @throws {RangeError} if a limit is not a whole number above 0.
  */
 export function workersPlatform(options: WorkersPlatformOptions): Platform {
+  registerBuffer();
   const { ctx, plan = "free", trigger = "request" } = options;
   return Object.freeze<Platform>({
     name: "workers",

@@ -33,12 +33,10 @@ export function registerClasses(classes: Readonly<Record<string, StoredClass>>):
 }
 
 export function classNamed(name: string): StoredClass | undefined {
-  if (name !== "Buffer") return registered.get(name);
-  const type: Own = Reflect.get(globalThis, name);
-  return type && { type, encode: (bytes) => new Uint8Array(bytes), decode: (bytes) => type.from(bytes) };
+  return registered.get(name);
 }
 
 export function registeredNameOf(value: object): string | undefined {
   const prototype = Object.getPrototypeOf(value);
-  return ["Buffer", ...registered.keys()].find((name) => classNamed(name)?.type.prototype === prototype);
+  return [...registered.keys()].find((name) => classNamed(name)?.type.prototype === prototype);
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { inspect } from "node:util";
 import { createJobs } from "../../runtimes/app/mod.ts";
+import { registerBuffer } from "../../runtimes/buffer_class.ts";
 import { decodeValue, encodeExactly, encodeValue, shownValue } from "../../src/define/values.ts";
 import { plainError } from "../../src/util/plain_error.ts";
 import { app } from "./app.ts";
@@ -40,6 +41,7 @@ test("subclasses keep the methods of arrays, maps and errors", () => {
 });
 
 test("plain rows are whole, and keep their stored form", () => {
+  registerBuffer();
   const row = { password: "a", config: { token: 1n }, client: new Date(0), secret: Buffer.from("a") };
   expect(decodeValue(encodeExactly(row)!)).toStrictEqual(row);
   expect(encodeExactly(new Set([1n]))).toBe('{"eddy:value":[["Set",1],["BigInt","1"]]}');
