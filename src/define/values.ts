@@ -148,11 +148,3 @@ function whyRefused({ value, path }: DevalueError): string {
   // A key of the path may be a user's data.
   return `it has ${what}${/^[\w.[\]]{1,80}$/.test(path) ? ` at ${path}` : ""}`;
 }
-
-export function encodeExactly(value: unknown): string | undefined {
-  try {
-    return encodeValue(value, "", Infinity);
-  } catch {
-    return undefined;
-  }
-}

@@ -11,7 +11,7 @@ import type { QueueName } from "../define/enqueue_options.ts";
 import { isWorkflow } from "../define/handler_kinds.ts";
 import { queue as defineQueue } from "../define/queue.ts";
 import { readResult } from "../define/result.ts";
-import { decodeValue } from "../define/values.ts";
+import { decodeValue, type ValueUse } from "../define/values.ts";
 import {
   JobCancelledError,
   JobFailedError,
@@ -226,10 +226,12 @@ export class SingleJobs {
       (states) => this.#find(queue, id, states),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);
-    const brief = detailsOf(queue.name, job);
+    const brief = detailsOf(queue.name, job, "used");
     // A run's large result is in its journal.
     const { failure, result, resultLost, run } =
-      brief.run && brief.resultLost ? await wholeDetailsOf(await this.#openQueue(queue), job) : brief;
+      brief.run && brief.resultLost
+        ? await wholeDetailsOf(await this.#openQueue(queue), job, true, "used")
+        : brief;
     if (run?.status === "cancelled") throw new JobCancelledError(id);
     if (job.state === "dead") throw new JobFailedError(id, failure);
     if (resultLost !== undefined) throw new ResultLostError(id, resultLost);
@@ -254,8 +256,13 @@ export class SingleJobs {
  *
  * @param isRun true if the queue is known to have a workflow.
  */
-export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun = false): Promise<JobDetails> {
-  const brief = detailsOf(queue.name, job);
+export async function wholeDetailsOf(
+  queue: BrokerQueue,
+  job: PeekedJob,
+  isRun = false,
+  use: ValueUse = "shown",
+): Promise<JobDetails> {
+  const brief = detailsOf(queue.name, job, use);
   const { resultLost: _, ...details } = brief;
   const run =
     details.run ?? ((isRun || RUN_HEADER in job.headers) && !hasJobSteps(job) ? unbegun(job) : undefined);
@@ -283,12 +290,12 @@ export async function wholeDetailsOf(queue: BrokerQueue, job: PeekedJob, isRun =
       waitingFor: waitsOf(journal, details.waitingFor[0]?.name === OUTSIDE_STEPS),
     }),
     ...(children.length > 0 && { children }),
-    ...(last?.type === "finish" && last.value !== undefined && { result: decodeValue(last.value) }),
+    ...(last?.type === "finish" && last.value !== undefined && { result: decodeValue(last.value, use) }),
   };
 }
 
 /** Returns a job with what its handler saved, but a run only with its status. */
-export function detailsOf(queue: string, job: PeekedJob): JobDetails {
+export function detailsOf(queue: string, job: PeekedJob, use: ValueUse = "shown"): JobDetails {
   const { error, result, saved, signals: _, ...rest } = withShownIds(job);
   const fields = readSaved(saved);
   const { steps = {}, notes = [], progress, failures: earlier = [] } = fields;
@@ -317,6 +324,6 @@ export function detailsOf(queue: string, job: PeekedJob): JobDetails {
     ...(progress === undefined ? {} : { progress }),
     ...(known === undefined || isDone ? {} : { failure: known }),
     ...(failures.length === 0 ? {} : { failures }),
-    ...(result === undefined ? {} : readResult(result)),
+    ...(result === undefined ? {} : readResult(result, use)),
   };
 }

@@ -132,7 +132,8 @@ export class Attempts {
     if (this.#interruption !== undefined && attempt.isExposed) return INTERRUPTED;
     if (value === undefined || call.kind === "undo") return { success: {} };
     try {
-      return { success: { value: encodeValue(value, `Step "${call.label}" has run, but its value`) } };
+      const what = `Step "${call.label}" has run, but its value`;
+      return { success: { value: encodeValue(value, what, undefined, `The value of step "${call.label}"`) } };
     } catch (error) {
       this.#deps.log.error(FAILED, { step: call.label, error: describeThrown(error) });
       this.#deps.keep(call, value);

@@ -119,7 +119,7 @@ export async function sendMessage(
     throw new NotSupportedError(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
-  const json = encodeValue(value, `${what}: its value`, Infinity);
+  const json = encodeValue(value, `${what}: its value`, Infinity, `Message "${name}"`);
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
       `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,

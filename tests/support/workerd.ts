@@ -22,6 +22,8 @@ export interface WorkerdOptions {
   readonly queues?: Readonly<Record<string, string>>;
   /** The queues that the Worker consumes, with their settings. */
   readonly consumes?: Readonly<Record<string, QueueConsumerSettings>>;
+  /** The bindings of R2 buckets. */
+  readonly buckets?: readonly string[];
   /** The database of each Hyperdrive binding. */
   readonly hyperdrives?: Readonly<Record<string, string>>;
   /** The Worker's static assets, as in wrangler.jsonc. */
@@ -98,6 +100,7 @@ export class Workerd {
         ),
         queueProducers: { ...options.queues },
         queueConsumers: { ...options.consumes },
+        r2Buckets: [...(options.buckets ?? [])],
         hyperdrives: { ...options.hyperdrives },
         ...(options.assets && { assets: { ...options.assets, routerConfig: { has_user_worker: true } } }),
         resourcePersistencePath: join(folder, "objects"),

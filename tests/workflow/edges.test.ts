@@ -104,9 +104,12 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect((await one.after()).result).toBe(3);
   });
 
-  test("an array with named fields is refused", async () => {
-    const one = await app(host, (run) => run.step("match", () => "ab".match(/(?<first>a)/)));
-    expect((await one.after()).failure?.message).toContain("an array with named fields");
+  test("an array keeps its named fields", async () => {
+    const one = await app(
+      host,
+      async (run) => (await run.step("match", () => "ab".match(/(?<first>a)/)))?.groups?.first,
+    );
+    expect((await one.after()).result).toBe("a");
   });
 
   test("a caller without the workflow cancels a run that has not begun, and leaves a record", async () => {

@@ -309,10 +309,9 @@ describe.each([...HOSTS])("in a %s", (host) => {
     });
 
     test.each([
-      [{ user: new (class User {})() }, "an instance of User at .user"],
-      [Buffer.from("a"), "an instance of Buffer"],
-      [new (class p extends Map {})(), "an instance of p"],
-      [[() => {}], "a function at [0]"],
+      [() => {}, "it is a function"],
+      [Symbol(), "a symbol"],
+      [[Promise.resolve()], "not awaited"],
       ["x".repeat(1_100_000), "has 1100002 bytes"],
       ["€".repeat(400_000), "has 1200002 bytes"],
     ])("another value fails its step at once (%#)", async (value, message) => {

@@ -57,7 +57,9 @@ export async function sendSignal(
   if (!offers(queue, "signal"))
     throw new NotSupportedError(`${what}: this broker does not support signals. Use another broker`);
   const isRun = sentAt !== undefined;
-  const json = isRun ? encodeValue(value, `${what}: its value`, Infinity) : plainJson(value, what);
+  const json = isRun
+    ? encodeValue(value, `${what}: its value`, Infinity, `Signal "${name}"`)
+    : plainJson(value, what);
   const advice = "Store the data elsewhere and send a reference to it";
   if (json.length > MOST_SIGNAL_LENGTH)
     throw new TooLargeError(
@@ -110,5 +112,7 @@ export function isUsersSignal([, text]: Signal): boolean {
 
 /** Returns the names and values of the signals that users have sent. */
 export function usersSignals(signals: readonly Signal[]): [string, unknown][] {
-  return signals.filter(isUsersSignal).map((one) => [shownId(one[0]), signalValue(one)]);
+  return signals
+    .filter(isUsersSignal)
+    .map((one) => [shownId(one[0]), decodeValue(readSignal(one).json, "shown")]);
 }

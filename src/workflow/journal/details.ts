@@ -164,7 +164,7 @@ export function looseEndsOf(
 ): Pick<RunDetails, "inbox" | "notUndone" | "pending"> {
   const inbox = unreadIn(journal, withEarly(saved, signals))
     .map(readMessage)
-    .map(({ name, json, sentAt }) => ({ name: shownId(name), value: decodeValue(json), sentAt }));
+    .map(({ name, json, sentAt }) => ({ name: shownId(name), value: decodeValue(json, "shown"), sentAt }));
   const hasEnded = state === "done" || state === "dead";
   const inherited = saved.run === undefined ? (saved.inherits?.notUndone ?? []) : journal.inherited;
   const notUndone = hasEnded ? journal.notUndone(state === "done" && !journal.halt) : inherited;
@@ -195,7 +195,9 @@ function callOf(call: Call, history: readonly AttemptDetails[] | undefined): Cal
     ...(state === "open" &&
       !(isStep(call) && call.isStarted) &&
       call.dueAt !== undefined && { until: call.dueAt }),
-    ...(isHidden ? { isHidden } : outcome?.value !== undefined && { value: decodeValue(outcome.value) }),
+    ...(isHidden
+      ? { isHidden }
+      : outcome?.value !== undefined && { value: decodeValue(outcome.value, "shown") }),
     ...(error && { error }),
     ...(outcome?.stack && { stack: outcome.stack }),
     ...(id !== undefined && { child: { queue, id } }),
