@@ -90,8 +90,7 @@ describe("without the optional packages", () => {
   });
 
   test("Vite", () => expectViteBuilds(ALL_MISSING));
-  test("wrangler, with a Durable Object", () =>
-    expectWorkerRuns({ objects: { EDDY_QUEUE: "EddyQueue" }, hasMissingImports: true }));
+  test("wrangler, with a Durable Object", () => expectWorkerRuns({ objects: { EDDY_QUEUE: "EddyQueue" } }));
 });
 
 describe("with the optional packages", () => {

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { Dice } from "../simulation/dice.ts";
 import { sized } from "../support/sized.ts";
 import { Workerd } from "../support/workerd.ts";
-import { killWorkerd } from "../support/workerd_process.ts";
 
 const TOKEN = "test-token";
 const HEADERS = { authorization: `Bearer ${TOKEN}` };
@@ -100,7 +99,7 @@ test("kills at any moment lose no job, and only the job that causes kills become
   const accepted = new Set<string>();
   for (let kill = 1; kill <= KILLS; kill += 1) {
     const from = notes.length;
-    const middle = noted("start", "chaos", dice.whole(5, JOBS_A_KILL - 10), from).then(killWorkerd);
+    const middle = noted("start", "chaos", dice.whole(5, JOBS_A_KILL - 10), from).then(() => workerd.kill());
     let unanswered: string[] = [];
     await Promise.all([
       middle,
@@ -124,7 +123,7 @@ test("kills at any moment lose no job, and only the job that causes kills become
   expect(await enqueue("poison", "bad")).toBe(true);
   for (let attempt = 1; attempt <= 3; attempt += 1) {
     await noted("start", "poison", attempt, 0);
-    await killWorkerd();
+    await workerd.kill();
     // The object continues on its own, without a request.
     await workerd.restart();
   }

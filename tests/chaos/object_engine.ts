@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { freePort } from "../support/kept_server.ts";
 import { Workerd } from "../support/workerd.ts";
-import { freezeWorkerd, killWorkerd } from "../support/workerd_process.ts";
+import { freezeWorkerd } from "../support/workerd_process.ts";
 import type { ChaosEngine, EngineOptions } from "./engines.ts";
 import type { Eye } from "./eye.ts";
 import { HttpLinks } from "./http_links.ts";
@@ -49,7 +49,7 @@ export async function startObject({ directory, seed, troubles }: EngineOptions):
   async function killAndStart(downMs: number): Promise<void> {
     // Its last notes may be read after its end.
     const [up, gone] = [troubles.begin(KILLED, "server"), troubles.begin(KILLED, name())];
-    await killWorkerd();
+    await workerd.kill();
     await Bun.sleep(downMs);
     gone();
     starts += 1;

@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { BunPlugin } from "bun";
 import { convertV4MiniflareOptions, Miniflare, type MiniflareOptions } from "miniflare";
+import { killWorkerd } from "./workerd_process.ts";
 import type { InvocationRecord, Rules } from "./workerd_rules.ts";
 
 export interface WorkerdOptions {
@@ -28,8 +29,6 @@ export interface WorkerdOptions {
   readonly hyperdrives?: Readonly<Record<string, string>>;
   /** The Worker's static assets, as in wrangler.jsonc. */
   readonly assets?: { readonly directory: string; readonly binding: string };
-  /** True to leave imports to workerd, as wrangler does. Miniflare would refuse optional ones. */
-  readonly hasMissingImports?: boolean;
   readonly rules?: Rules;
   /** Plugins for bundling the module. */
   readonly plugins?: readonly BunPlugin[];
@@ -68,12 +67,15 @@ export class Workerd {
   readonly #folder: string;
   readonly #ownFolder: boolean;
   #miniflare: Miniflare;
+  #url: Promise<URL>;
+  #disposed: Promise<void> | undefined;
 
   private constructor(options: MiniflareOptions, folder: string, ownFolder: boolean) {
     this.#options = options;
     this.#folder = folder;
     this.#ownFolder = ownFolder;
     this.#miniflare = new Miniflare(options);
+    this.#url = this.#miniflare.ready;
   }
 
   /** Bundles the module and starts workerd with it. */
@@ -84,9 +86,8 @@ export class Workerd {
       convertV4MiniflareOptions({
         // Miniflare would download the values of `request.cf` otherwise.
         cf: false,
-        ...(options.hasMissingImports
-          ? { modules: [{ type: "ESModule", path: "main.js", contents: bundle }] }
-          : { modules: true, script: bundle }),
+        telemetry: { enabled: false },
+        modules: [{ type: "ESModule", path: "main.js", contents: bundle }],
         ...(options.port === undefined ? {} : { port: options.port }),
         compatibilityDate: COMPATIBILITY_DATE,
         // Tells the rules which invocation a request belongs to.
@@ -110,13 +111,13 @@ export class Workerd {
       folder,
       options.folder === undefined,
     );
-    await workerd.#miniflare.ready;
+    await workerd.#url;
     return workerd;
   }
 
   /** Returns the address at which other programs reach the Worker. */
   url(): Promise<URL> {
-    return this.#miniflare.ready;
+    return this.#url;
   }
 
   /** Sends a request to the Worker. */
@@ -162,15 +163,28 @@ export class Workerd {
     await this.json("/__rules", { method: "POST", body: JSON.stringify(limits) });
   }
 
+  /** Ends workerd with SIGKILL. It stays down until {@linkcode restart}. */
+  async kill(): Promise<void> {
+    // Miniflare starts a new workerd unless it is disposed of before it sees the exit.
+    await Promise.all([killWorkerd(), this.#dispose()]);
+  }
+
+  #dispose(): Promise<void> {
+    this.#disposed ??= this.#miniflare.dispose();
+    return this.#disposed;
+  }
+
   /** Restarts workerd with the same objects. */
   async restart(): Promise<void> {
-    await this.#miniflare.dispose();
+    await this.#dispose();
     this.#miniflare = new Miniflare(this.#options);
-    await this.#miniflare.ready;
+    this.#disposed = undefined;
+    this.#url = this.#miniflare.ready;
+    await this.#url;
   }
 
   async stop(): Promise<void> {
-    await this.#miniflare.dispose();
+    await this.#dispose();
     if (this.#ownFolder) rmSync(this.#folder, { recursive: true, force: true });
   }
 }

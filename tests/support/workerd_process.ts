@@ -24,12 +24,12 @@ function isOwn(pid: string): boolean {
   }
 }
 
-/** Kills the one that this process started. Resolves when it has ended. */
+/** Kills the one that this process started. Tests call `Workerd.kill`, which also keeps it down. */
 export async function killWorkerd(): Promise<void> {
   const found = ownWorkerds();
   if (found.length !== 1) throw new Error(`Cannot kill workerd: there are ${found.length} of this process`);
   signal(found, "SIGKILL");
-  while (ownWorkerds().length > 0) await Bun.sleep(5);
+  while (ownWorkerds().some((pid) => found.includes(pid))) await Bun.sleep(5);
 }
 
 /** Stops it for a while. Resolves when it continues or has ended. */

@@ -8,7 +8,6 @@ import { bunPlatform, chooseBroker, openBroker } from "../../../runtimes/bun/mod
 import { Producer } from "../../../src/mod.ts";
 import type { Dice } from "../../simulation/dice.ts";
 import { Workerd } from "../../support/workerd.ts";
-import { killWorkerd } from "../../support/workerd_process.ts";
 import { type Counts, disturb } from "../disturb.ts";
 import { startEngine } from "../engines.ts";
 import { Member } from "../member.ts";
@@ -80,7 +79,7 @@ async function startObjects(stack: AsyncDisposableStack, options: SiteOptions): 
         kills += 1
       ) {
         await Bun.sleep(dice.whole(500, 4_000));
-        await killWorkerd();
+        await workerd.kill();
         await workerd.restart();
         url = await workerd.url();
       }

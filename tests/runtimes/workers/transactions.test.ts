@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { Workerd } from "../../support/workerd.ts";
-import { killWorkerd } from "../../support/workerd_process.ts";
 
 let workerd: Workerd;
 beforeAll(async () => {
@@ -44,7 +43,7 @@ test("jobs exist exactly if their transaction does, also when workerd is killed"
     const before = (await rows("orders", 1)).length;
     const ordering = workerd.json(`/order?from=${round * 1_000_000}&count=1000000`).catch(() => {});
     await rows("orders", before + 25);
-    await killWorkerd();
+    await workerd.kill();
     await ordering;
     await workerd.restart();
   }
