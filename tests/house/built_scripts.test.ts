@@ -1,4 +1,4 @@
-/** Tests that the build changes the meaning of no Lua script, no SQL and no constant. */
+/** Tests that the build removes the comments of Lua and SQL, and changes nothing else. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 import { PGlite } from "@electric-sql/pglite";
 import { VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
-import { buildPackage } from "../support/build_package.ts";
+import { buildPackage, compile } from "../support/build_package.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
@@ -56,28 +56,17 @@ test("Postgres accepts that SQL", async () => {
   }
 }, 120_000);
 
-test("each constant that the build moves keeps its value", async () => {
-  const numbers = await import(join(built, "src/numbers.js"));
-  const moved: [found: number, expected: number][] = [];
-  for (const path of new Bun.Glob("{src,adapters,runtimes}/**/*.js").scanSync(built)) {
-    const imports = readFileSync(join(built, path), "utf8").matchAll(/^import \{ (\$\w+) as (\w+) \}/gm);
-    for (const [, shared = "", name] of imports) {
-      const source = readFileSync(join(ROOT, path.replace(/js$/, "ts")), "utf8");
-      const value = new RegExp(`^(?:export )?const ${name}\\b[^=]*= (.*);$`, "m").exec(source)?.[1];
-      moved.push([numbers[shared], new Function(`return ${value}`)()]);
-    }
+test("all other code is the output of tsc", async () => {
+  const plain = join(built, "plain");
+  await compile(plain);
+  const modulesIn = (root: string): string[] =>
+    [...new Bun.Glob("{src,adapters,runtimes}/**").scanSync(root)].sort();
+  expect(modulesIn(built)).toEqual(modulesIn(plain));
+  expect(modulesIn(built)).toContain("src/mod.js");
+  for (const path of modulesIn(built)) {
+    const hasScripts = /^adapters\/(redis\/scripts|postgres\/sql)\//.test(path);
+    const lines = readFileSync(join(plain, path), "utf8").split("\n");
+    const kept = lines.filter((line) => !(hasScripts && /^ *--( |$)/.test(line)));
+    expect(readFileSync(join(built, path), "utf8"), path).toBe(kept.join("\n"));
   }
-  expect(moved.length).toBeGreaterThan(100);
-  expect(moved.filter(([found, expected]) => found !== expected)).toEqual([]);
-});
-
-test("an object has the same fields without their declarations", async () => {
-  const fieldsIn = async (path: string): Promise<object> => {
-    const { BrokerRefusedError } = await import(path);
-    return { ...new BrokerRefusedError("redis", "open", "No") };
-  };
-  expect(readFileSync(join(built, "src/errors.js"), "utf8")).not.toMatch(/^ +verb;$/m);
-  expect(await fieldsIn(join(built, "src/errors.js"))).toStrictEqual(
-    await fieldsIn(join(ROOT, "src/errors.ts")),
-  );
-});
+}, 120_000);

@@ -298,10 +298,19 @@ describe("errors", () => {
   });
 });
 
-test("its bundle is small and has nothing of the other modules", async () => {
+test("its bundle has only four helpers of the other modules", async () => {
   const entry = new URL("../../src/http/clients/client.ts", import.meta.url).pathname;
-  const { outputs } = await Bun.build({ entrypoints: [entry], minify: true });
+  const { outputs, metafile } = await Bun.build({ entrypoints: [entry], minify: true, metafile: true });
   const code = await outputs[0]!.text();
   expect(code).not.toMatch(/\bimport\b/);
-  expect(code.length).toBeLessThan(6_000);
+  expect(
+    Object.keys(metafile!.inputs)
+      .filter((path) => !path.includes("src/http/clients/"))
+      .sort(),
+  ).toEqual([
+    "src/define/json.ts",
+    "src/define/json_losses.ts",
+    "src/util/id_paths.ts",
+    "src/util/parse_duration.ts",
+  ]);
 });

@@ -8,11 +8,16 @@ import { join, resolve } from "node:path";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
-/** Fills an empty folder with the modules of `dist`, and lets them find their dependencies. */
-export async function buildPackage(folder: string): Promise<void> {
+/** Writes the modules as tsc emits them. */
+export async function compile(folder: string): Promise<void> {
   const tsc = join(ROOT, "node_modules/.bin/tsc");
   await Bun.$`${tsc} -p tsconfig.build.json --declaration false --outDir ${folder}`.cwd(ROOT);
-  await Bun.$`${process.execPath} tools/compact_scripts.ts ${folder}`.cwd(ROOT);
+}
+
+/** Fills an empty folder with the modules of `dist`, and lets them find their dependencies. */
+export async function buildPackage(folder: string): Promise<void> {
+  await compile(folder);
+  await Bun.$`${process.execPath} tools/strip_script_comments.ts ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   copyFileSync(join(ROOT, "package.json"), join(folder, "package.json"));
   symlinkSync(join(ROOT, "node_modules"), join(folder, "node_modules"));
