@@ -1,12 +1,12 @@
 // needs: redis, nats, linux
 /** Runs a mutant of the core, of an adapter and of the HTTP API. A release runs all mutants. */
 import { expect, test } from "bun:test";
-import { sized } from "../support/sized.ts";
+import { isInSlice, sized } from "../support/sized.ts";
 import { MUTANTS } from "./list.ts";
 
 const NAMES = sized(
   ["lease-margin", "redis-sends-once", "http-whole-token"],
-  MUTANTS.map(({ name }) => name),
+  MUTANTS.map(({ name }) => name).filter((_, index) => isInSlice(index)),
 );
 
 test(

@@ -27,7 +27,7 @@ const PARTS = [
 ] as const;
 
 /** Some mutants die only in the long size of a test. */
-const ENV = { ...process.env, FORCE_COLOR: "0", TEST_RELEASE: "1" };
+const ENV = { ...process.env, FORCE_COLOR: "0", TEST_RELEASE: "1", TEST_SLICE: undefined };
 
 /** The result of a test run. */
 export interface TestRun {

@@ -9,17 +9,19 @@ import { parseArgs } from "node:util";
 import { PACKAGES } from "../programs/packages.ts";
 import { program } from "../programs/program.ts";
 import { NEEDS, needsOf } from "./needs.ts";
+import { describePart, PARTS, printRecords, recordPart, stepsOfPart, testedCommit } from "./release.ts";
 import { printLeftOut, printResult, printSummary } from "./report.ts";
 import { type Result, runStep, type Step } from "./step.ts";
 import { loadOf, longestFirst, recordTimes, shardOf } from "./times.ts";
 
 const HELP = `Usage: npm test -- [PART_OF_A_PATH ...] [flags]
 
-  --all        Also run the files that need more than Node and npm
+  --all        Also run the files that are slow or need more than Node and npm
   --rest       Run only those files
   --release    Run all files in their long size, also those with the need "release"
+  --part NAME  With --release, run only this part: ${PARTS.join(", ")}
   --need NAME  Run only the files with this need and no other broker: ${NEEDS.join(", ")}
-  --shard I/N  Run only part I of N. Each file is in exactly one part
+  --shard I/N  Run only shard I of N. Each file is in exactly one shard
   --jobs N     Files that run at the same time. Default: enough to keep the cores busy
   --record     Write how long the files took to tests/runner/times.json
   --list       Print the files and their needs, and run nothing`;
@@ -29,6 +31,7 @@ const FLAGS = {
   rest: { type: "boolean" },
   need: { type: "string" },
   release: { type: "boolean", default: false },
+  part: { type: "string" },
   shard: { type: "string", default: "1/1" },
   jobs: { type: "string" },
   record: { type: "boolean" },
@@ -36,12 +39,21 @@ const FLAGS = {
   help: { type: "boolean" },
 } as const;
 
-const CHECKS: readonly Step[] = ["check", "check:deno", "lint"].map((name) => ({ name, needs: [] }));
+const CHECKS: readonly Step[] = [
+  { name: "check", needs: [] },
+  { name: "check:deno", needs: ["slow"] },
+  { name: "lint", needs: [] },
+];
 const BROKERS: readonly string[] = ["postgres", "redis", "nats", "rabbitmq"];
 
-function isChosen({ needs }: Step, flags: { all?: boolean; rest?: boolean; need?: string }): boolean {
+function isChosen(
+  { needs }: Step,
+  flags: { all?: boolean; rest?: boolean; need?: string },
+  isNamed: boolean,
+): boolean {
   const { all = false, rest = false, need } = flags;
-  if (need === undefined) return rest ? needs.length > 0 : all || needs.length === 0;
+  const isDefault = needs.every((one) => one === "slow" && isNamed);
+  if (need === undefined) return rest ? !isDefault : all || isDefault;
   return needs.includes(need) && needs.every((one) => one === need || !BROKERS.includes(one));
 }
 
@@ -80,10 +92,37 @@ function fitsCores(steps: readonly Step[]): boolean {
   return steps.reduce((sum, step) => sum + loadOf(step), 0) <= availableParallelism() + 1;
 }
 
+/** Runs the chosen steps of a release, part by part. Only a part that runs whole is recorded. */
+async function runParts(
+  parts: readonly string[],
+  chosen: readonly Step[],
+  all: readonly Step[],
+  run: (steps: readonly Step[]) => Promise<Result[]>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const part of parts) {
+    const steps = stepsOfPart(chosen, part);
+    if (steps.length === 0) continue;
+    const isWhole = steps.length === stepsOfPart(all, part).length;
+    const commit = testedCommit();
+    if (isWhole) recordPart(part, `started at ${commit}, and not finished`);
+    const startedAt = performance.now();
+    const ofPart = await run(steps);
+    const text = describePart(ofPart, (performance.now() - startedAt) / 60_000, commit);
+    console.log(`${isWhole ? "Part" : "Some files of part"} ${part}: ${text}\n`);
+    if (isWhole) recordPart(part, text);
+    results.push(...ofPart);
+  }
+  printRecords();
+  return results;
+}
+
 async function main(): Promise<void> {
-  const { values: flags, positionals: parts } = parseArgs({ options: FLAGS, allowPositionals: true });
+  const { values: flags, positionals: paths } = parseArgs({ options: FLAGS, allowPositionals: true });
   if (flags.help) return console.log(HELP);
-  const { jobs, release } = flags;
+  const { jobs, release, part } = flags;
+  if (part !== undefined && !(release && PARTS.includes(part)))
+    throw new Error(`Invalid --part "${part}": expected --release and one of ${PARTS.join(", ")}`);
   if (jobs !== undefined && !/^[1-9]\d*$/.test(jobs))
     throw new Error(`Invalid --jobs "${jobs}": expected 1 or more`);
 
@@ -92,22 +131,27 @@ async function main(): Promise<void> {
     .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }))
     .filter(({ needs }) => release || !needs.includes("release"));
   const named = [...CHECKS, ...files].filter(
-    ({ name }) => parts.length === 0 || parts.some((part) => name.includes(part)),
+    ({ name }) => paths.length === 0 || paths.some((path) => name.includes(path)),
   );
-  const chosen = named.filter((step) => isChosen(step, { ...flags, all: flags.all || release }));
-  if (chosen.length === 0) throw new Error(`No test file matches.\n${HELP}`);
-  const steps = shardOf(chosen, flags.shard);
+  const chosen = named.filter((step) =>
+    isChosen(step, { ...flags, all: flags.all || release }, paths.length > 0),
+  );
+  const inPart = chosen.filter((step) => part === undefined || stepsOfPart([step], part).length > 0);
+  if (inPart.length === 0) throw new Error(`No test file matches.\n${HELP}`);
+  const steps = shardOf(inPart, flags.shard);
   if (flags.list) return console.log(steps.map(({ name, needs }) => [name, ...needs].join(" ")).join("\n"));
 
   preparePrograms(steps);
-  const { solo = [], shared = [] } = Object.groupBy(longestFirst(steps), ({ needs }) =>
-    needs.includes("solo") ? "solo" : "shared",
-  );
   const fits = jobs === undefined ? fitsCores : ({ length }: readonly Step[]) => length <= Number(jobs);
-  const results = [
-    ...(await runSteps(shared, fits, release)),
-    ...(await runSteps(solo, () => false, release)),
-  ];
+  const run = async (some: readonly Step[]): Promise<Result[]> => {
+    const { solo = [], shared = [] } = Object.groupBy(longestFirst(some), ({ needs }) =>
+      needs.includes("solo") ? "solo" : "shared",
+    );
+    return [...(await runSteps(shared, fits, release)), ...(await runSteps(solo, () => false, release))];
+  };
+  const results = release
+    ? await runParts(part === undefined ? PARTS : [part], steps, [...CHECKS, ...files], run)
+    : await run(steps);
   if (flags.record) recordTimes(results);
   const leftOut = named.filter((step) => !chosen.includes(step));
   if (leftOut.length > 0 && !flags.rest && flags.need === undefined) printLeftOut(leftOut);

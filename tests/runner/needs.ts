@@ -3,15 +3,35 @@
  *
  * @module
  */
+import { matchesGlob } from "node:path";
 import { PACKAGES } from "../programs/packages.ts";
 
 const PROGRAM_NEEDS: readonly string[] = [...new Set(Object.values(PACKAGES).map(({ need }) => need))];
 
 /** CONTRIBUTING.md explains those that are not programs. */
-export const NEEDS: readonly string[] = [...PROGRAM_NEEDS, "history", "linux", "registry", "solo", "release"];
+export const NEEDS: readonly string[] = [
+  ...PROGRAM_NEEDS,
+  "history",
+  "linux",
+  "registry",
+  "solo",
+  "slow",
+  "release",
+];
+
+/** The files of `npm test`. Any other file that declares nothing has the need `slow`. */
+const QUICK: readonly string[] = [
+  "tests/{unit,workflow,smoke}/*",
+  "tests/conformance/{memory,sqlite}.test.ts",
+];
+
+export function needsOf(path: string, text: string): string[] {
+  const needs = declaredNeeds(path, text);
+  return needs.length > 0 || QUICK.some((glob) => matchesGlob(path, glob)) ? needs : ["slow"];
+}
 
 /** Returns the needs in a file's `// needs:` line. Without that line, returns the servers in its path. */
-export function needsOf(path: string, text: string): string[] {
+function declaredNeeds(path: string, text: string): string[] {
   const [, line] = /^\/\/ needs: (.+)$/m.exec(text) ?? [];
   if (line === undefined) return PROGRAM_NEEDS.filter((need) => path.split(/[/_.]/).includes(need));
   const needs = line === "nothing" ? [] : line.split(/, */);
@@ -24,6 +44,6 @@ export function needsOf(path: string, text: string): string[] {
 export function assertDeclared(need: string): void {
   const declared = process.env.TEST_NEEDS?.split(",").filter(Boolean);
   if (declared === undefined || declared.includes(need)) return;
-  const line = `// needs: ${[...declared, need].join(", ")}`;
+  const line = `// needs: ${[...declared.filter((one) => one !== "slow"), need].join(", ")}`;
   throw new Error(`This test file uses ${need} without declaring it. Begin the file with "${line}"`);
 }

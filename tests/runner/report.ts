@@ -11,8 +11,8 @@ const LINES_SHOWN = 300;
 /** Passed tests and the logs of workers, which would hide the failures. */
 const NOISE = /^(\(pass\)|\{"level":)/;
 
-function timed({ name, seconds }: Result): string {
-  return `${seconds.toFixed(1).padStart(6)} s  ${name}`;
+function timed({ name, seconds, cpuSeconds }: Result): string {
+  return `${seconds.toFixed(1).padStart(6)} s ${cpuSeconds.toFixed(1).padStart(6)} s CPU  ${name}`;
 }
 
 export function printResult(result: Result): void {

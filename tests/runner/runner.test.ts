@@ -2,14 +2,20 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { RunningCommand, scratch } from "../cli/process.ts";
+import { describePart } from "./release.ts";
 
 const PASSES = 'test("adds", () => expect(1 + 1).toBe(2));';
 
-async function run(files: Record<string, string>, ...flags: string[]) {
+/** Names the files, which leaves out the checks. */
+function run(files: Record<string, string>, ...flags: string[]) {
+  return runWith(files, "tests/", ...flags);
+}
+
+async function runWith(files: Record<string, string>, ...flags: string[]) {
   await using folder = await scratch();
   for (const [name, text] of Object.entries(files))
     await Bun.write(folder.file(`tests/${name}.test.ts`), text);
-  const command = [process.execPath, join(import.meta.dir, "main.ts"), "tests/", ...flags];
+  const command = [process.execPath, join(import.meta.dir, "main.ts"), ...flags];
   await using runner = new RunningCommand(command, { cwd: folder.path });
   return await runner.ended();
 }
@@ -27,6 +33,37 @@ test("each file is in exactly one tier, and the fast one names what it left out"
   expect(code).toBe(0);
   const rest = await run(files, "--rest", "--list");
   expect(rest.out).toBe("tests/b.test.ts nats linux\ntests/c_redis.test.ts redis\n");
+});
+
+test("a file is slow by its folder or its first line, and runs all the same when it is named", async () => {
+  const files = { "cli/a": PASSES, "unit/b": PASSES, "unit/c": `// needs: slow\n${PASSES}` };
+  expect((await runWith(files, "--list")).out).toBe("check\nlint\ntests/unit/b.test.ts\n");
+  expect((await runWith(files, "--all", "--rest", "--list")).out).toBe(
+    "check:deno slow\ntests/cli/a.test.ts slow\ntests/unit/c.test.ts slow\n",
+  );
+  expect((await runWith(files, "cli/a")).out).toEndWith("\n1 passed, 0 failed\n");
+});
+
+test("a part of a release runs alone, and is recorded only if it ran whole", async () => {
+  const files = { "chaos/a": PASSES, "chaos/b": "throw new Error();", "cli/c": PASSES };
+  const { code, out } = await runWith(files, "--release", "--part", "chaos");
+  expect([code, out]).toEqual([1, expect.stringMatching(/^chaos +FAIL at .+: 1 passed, 1 failed/m)]);
+  expect(out).toMatch(/^commands +not run$/m);
+  expect((await runWith(files, "--release", "chaos/a")).out).toMatch(/^chaos +not run$/m);
+  expect((await runWith(files, "--release", "--part", "caos")).err).toContain('Invalid --part "caos"');
+});
+
+test("the slices of a long file run each case once", async () => {
+  const text = `import { isInSlice } from "${join(import.meta.dir, "../support/sized.ts")}";
+    test.each([...Array(19).keys()].filter(isInSlice))("case %d;", (n) => expect(n).toBe(-1));`;
+  const { out } = await run({ "mutants/run": text }, "--release");
+  expect(new Set(out.match(/case \d+;/g)).size).toBe(19);
+  expect(out).toEndWith("\n0 passed, 19 failed\n");
+});
+
+test("a part that took over 20 minutes says so", () => {
+  expect(describePart([], 20, "abc")).not.toContain("TOO SLOW");
+  expect(describePart([], 20.1, "abc")).toContain("TOO SLOW");
 });
 
 test("an undeclared server, a file that throws and a file that exits early are failures", async () => {
@@ -59,9 +96,9 @@ test("each file is in exactly one shard, and a slow one gets a shard to itself",
     async (shard) => (await run(files, "--list", "--shard", shard)).out,
   );
   expect(await Promise.all(lists)).toEqual([
-    "tests/chaos/chaos.test.ts\n",
-    "tests/a.test.ts\ntests/c.test.ts\n",
-    "tests/b.test.ts\ntests/d.test.ts\n",
+    "tests/chaos/chaos.test.ts slow\n",
+    "tests/a.test.ts slow\ntests/c.test.ts slow\n",
+    "tests/b.test.ts slow\ntests/d.test.ts slow\n",
   ]);
   expect((await run(files, "--shard", "2/3")).out).toEndWith("\n2 passed, 0 failed\n");
   expect(await run(files, "--shard", "6/6")).toMatchObject({

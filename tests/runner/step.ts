@@ -1,6 +1,9 @@
 /**
  * Runs one test file or check in a process of its own, and reads its results.
  *
+ * `bun test --parallel` cannot replace this. Its files share processes, a file without a test passes, and
+ * nothing ends an endless loop.
+ *
  * @module
  */
 import { closeSync, mkdirSync, openSync, readFileSync } from "node:fs";
@@ -19,6 +22,8 @@ export interface Step {
   /** The path of a test file, or the name of a script in package.json. */
   readonly name: string;
   readonly needs: readonly string[];
+  /** The share of the file's cases to run, such as `2/8`. Default: all. */
+  readonly slice?: string;
 }
 
 export interface Result {
@@ -33,13 +38,14 @@ export interface Result {
 }
 
 /** With `isRelease`, tests have their long size. */
-export async function runStep({ name, needs }: Step, isRelease: boolean): Promise<Result> {
+export async function runStep({ name, needs, slice }: Step, isRelease: boolean): Promise<Result> {
   const isTestFile = /\.tsx?$/.test(name);
   const command = isTestFile
     ? [process.execPath, "test", `--timeout=${TEST_TIMEOUT_MS}`, `./${name}`]
     : ["npm", "run", "-s", name];
+  const title = slice === undefined ? name : `${name}.${slice.replace("/", "of")}`;
   // A pipe would stay open for as long as any process that the test left behind.
-  const log = join(LOGS, `${name}.log`);
+  const log = join(LOGS, `${title}.log`);
   mkdirSync(dirname(log), { recursive: true });
   const file = openSync(log, "w");
   const startedAt = performance.now();
@@ -49,6 +55,7 @@ export async function runStep({ name, needs }: Step, isRelease: boolean): Promis
       FORCE_COLOR: undefined,
       NODE_COMPILE_CACHE,
       TEST_NEEDS: needs.join(","),
+      TEST_SLICE: slice,
       TEST_RELEASE: isRelease ? "1" : "",
     },
     stdio: ["ignore", file, file],
@@ -66,5 +73,5 @@ export async function runStep({ name, needs }: Step, isRelease: boolean): Promis
   if (failures.length === 0 && isTestFile && passed === 0) failures.push("ran no test");
   const seconds = (performance.now() - startedAt) / 1000;
   const cpuSeconds = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1e6;
-  return { name, passed, failures, output, seconds, cpuSeconds };
+  return { name: title, passed, failures, output, seconds, cpuSeconds };
 }

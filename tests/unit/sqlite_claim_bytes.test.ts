@@ -1,3 +1,4 @@
+// needs: slow
 /** Tests the limits in bytes of a claim: for jobs that it returns, takes back, or moves when they are due. */
 
 import { Database } from "bun:sqlite";
