@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { scratch } from "../cli/process.ts";
 import { ROOT } from "../runtimes/inside/process.ts";
+import { isInSlice } from "../support/sized.ts";
 import { OLDEST, sh } from "./oldest.ts";
 
 setDefaultTimeout(900_000);
@@ -29,6 +30,7 @@ const SUITES: Readonly<Record<string, string[]>> = {
   hono: [bun("http/")],
 };
 
+let suites = 0;
 describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
   "set $index",
   ({ libraries, index }) => {
@@ -54,6 +56,8 @@ describe.each(OLDEST.map((libraries, index) => ({ libraries, index })))(
 
     for (const library of libraries.filter((one) => !OLDEST[index - 1]?.includes(one))) {
       for (const command of SUITES[library.replace(/@[\d.]+$/, "")] ?? []) {
+        suites += 1;
+        if (!isInSlice(suites)) continue;
         test(`${library}: ${command}`, async () => {
           expect(await sh(command, folder.path)).toMatch(/\b[1-9]\d* pass/);
         });

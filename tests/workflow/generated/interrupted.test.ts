@@ -1,6 +1,6 @@
 /** Generated workflows end as their model says, however they are disturbed. A fault names its seed. */
 import { expect, test } from "bun:test";
-import { sized } from "../../support/sized.ts";
+import { isInSlice, sized } from "../../support/sized.ts";
 import { CHANGES } from "./program.ts";
 import { deploy, oneByOne, recover, storm, Tally } from "./scenarios.ts";
 import { GENTLE, HARSH } from "./world.ts";
@@ -21,7 +21,8 @@ test.each([
   "workflows %s keep the rules",
   async (name, scenario, seeds, covered) => {
     const tally = new Tally();
-    for (let seed = 1; seed <= seeds && tally.faults.length < 10; seed += 1) await scenario(seed, tally);
+    for (let seed = 1; seed <= seeds && tally.faults.length < 10; seed += 1)
+      if (isInSlice(seed)) await scenario(seed, tally);
     console.log(`${seeds} workflows ${name}: ${JSON.stringify(tally.counts)}`);
     expect(tally.faults).toEqual([]);
     expect(Object.keys(tally.counts)).toEqual(expect.arrayContaining([...covered]));
