@@ -1,3 +1,4 @@
+// needs: slow
 /** Oversized headers and deeply nested bodies are refused on every way in, with their limit. */
 import { expect, test } from "bun:test";
 import { job, put } from "../../adapters/conformance/steps.ts";

@@ -1,3 +1,4 @@
+// needs: slow
 /** Tests the buffer of a Durable Object at its limits, and with rollbacks and evictions. */
 import { beforeEach, expect, test } from "bun:test";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";

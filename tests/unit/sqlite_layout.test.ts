@@ -1,3 +1,4 @@
+// needs: slow
 /**
  * Tests the tables: what other programs can insert, what is stored and forgotten, and which indexes are used.
  */
