@@ -96,6 +96,8 @@ export interface Saved extends SavedRun {
   readonly diedAfterSignals?: number;
   /** The deliveries that the broker counted, but whose drain was killed after it had saved a step. */
   readonly freeAttempts?: number | undefined;
+  /** The numbers of a run's open steps that lost their worker and have few attempts left. */
+  readonly aloneFor?: readonly number[] | undefined;
   /** For how long the handler had run when a drain's time ended and it went on, in milliseconds. */
   readonly overranAfterMs?: number | undefined;
   /** How often the job used half a budget or more in vain, since its last finished step. */
@@ -146,6 +148,16 @@ function readLine(text: string): Saved {
 export function attemptOf({ attempt, saved }: Delivery): number {
   if (attempt === 1 || saved === undefined) return attempt;
   return Math.max(1, attempt - (readSaved(saved).freeAttempts ?? 0));
+}
+
+/** True for the attempts of a job or step that run alone after a crash. See last_chances.ts. */
+export function isNearLastAttempt(attempt: number, maxAttempts: number): boolean {
+  return attempt === maxAttempts || (attempt === maxAttempts - 1 && attempt > 2);
+}
+
+/** True if a run has asked to be delivered alone. */
+export function runsAlone({ saved }: Pick<Delivery, "saved">): boolean {
+  return saved?.includes('"aloneFor":') === true && Boolean(readSaved(saved).aloneFor?.length);
 }
 
 /** True if the job has called a wait in an earlier run. */

@@ -7,6 +7,9 @@
  * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a
  * healthy one would otherwise die of a single crash that it did not cause.
  *
+ * A run charges a crash to its steps, so the same rule counts their attempts. The run saves such steps in
+ * `aloneFor`, and is a last chance until they have ended.
+ *
  * A queue that claims a last chance joins a line, and the first queue in the line has the worker to itself.
  * Other queues release the jobs that wait, and claim nothing. A last chance that has other jobs beside it is
  * released. When the worker holds nothing any more, the queue claims it again, alone. The queue leaves the
