@@ -4,14 +4,19 @@
  * @module
  */
 import type { AsyncContext } from "../src/platform.ts";
+import type { ResourceClass } from "./empty_context.ts";
 
 interface Globals {
   readonly process?: {
-    getBuiltinModule?(name: "node:async_hooks"): { AsyncLocalStorage: new () => AsyncContext } | undefined;
+    getBuiltinModule?(
+      name: "node:async_hooks",
+    ): { AsyncLocalStorage: new () => AsyncContext; AsyncResource: ResourceClass } | undefined;
   };
 }
 
 const hooks = (globalThis as Globals).process?.getBuiltinModule?.("node:async_hooks");
+
+export const AsyncResource: ResourceClass | undefined = hooks?.AsyncResource;
 
 /** Shared, because each instance that is in use slows down promises on Node 22. */
 export const asyncContext: AsyncContext | undefined = hooks && new hooks.AsyncLocalStorage();

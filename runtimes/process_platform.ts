@@ -3,12 +3,14 @@
  *
  * @module
  */
-import { AsyncLocalStorage } from "node:async_hooks";
+import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import process from "node:process";
 import { setImmediate } from "node:timers";
 import type { Platform, PlatformLimits } from "../src/platform.ts";
 import { registerBuffer } from "./buffer_class.ts";
 import { consoleLog } from "./console_log.ts";
+import { containRejections } from "./contain_rejections.ts";
+import { emptyContext } from "./empty_context.ts";
 import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
 
 /**
@@ -64,6 +66,8 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
     }),
     asyncContext,
+    emptyContext: () => emptyContext(AsyncResource),
+    containRejections: containRejections(setImmediate),
     clockStopsDuringCpu: false,
   });
 }

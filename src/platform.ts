@@ -43,6 +43,9 @@ export interface AsyncContext {
   getStore(): unknown;
 }
 
+/** Calls `run` in another async context: at once, or else in a microtask. */
+export type InContext = <T>(run: () => T | Promise<T>) => T | Promise<T>;
+
 export interface Platform {
   /** `"bun"`, `"deno"`, `"node"`, `"workers"` or `"simulated"`. */
   readonly name: string;
@@ -79,6 +82,18 @@ export interface Platform {
   readonly requestMeter?: RequestMeter | undefined;
   /** Tells parallel and nested steps apart. Without it, a follow-up belongs to the step that started last. */
   readonly asyncContext?: AsyncContext | undefined;
+  /**
+   * Returns a context in which no `AsyncLocalStorage` has a value. Each worker and drain asks once, and calls
+   * its handlers and listeners there.
+   */
+  readonly emptyContext?: (() => Promise<InContext>) | undefined;
+  /**
+   * Calls `run` in a task of its own, and resolves after that task's microtasks. The rejections that they
+   * leave unhandled go to `report`, and not to the process.
+   */
+  readonly containRejections?:
+    | ((run: () => void, report: (reason: unknown) => void) => Promise<void>)
+    | undefined;
   /** True where the clock stands still while code computes and moves only at I/O (Workers in production). */
   readonly clockStopsDuringCpu: boolean;
 }

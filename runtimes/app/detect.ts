@@ -80,6 +80,9 @@ export function hostWithoutDisk(): string | undefined {
   return Object.entries(HOSTS).find(([variable]) => hostVariable(variable))?.[1];
 }
 
+/** The invocations that wait for a drain. Its jobs have no request's context, so they use one of these. */
+const waiting = new Map<Promise<unknown>, Invocation>();
+
 /** Asks a serverless host not to freeze the instance before the work is done. A server needs nothing. */
 export function waitUntil(work: Promise<unknown>): void {
   const invocations = [
@@ -88,5 +91,10 @@ export function waitUntil(work: Promise<unknown>): void {
     globals.Netlify?.context,
     globals.EdgeRuntime,
   ];
-  invocations.find((one) => one?.waitUntil)?.waitUntil?.(work);
+  const current = invocations.find((one) => one?.waitUntil) ?? [...waiting.values()].at(-1);
+  if (current === undefined) return;
+  const forget = (): boolean => waiting.delete(work);
+  waiting.set(work, current);
+  work.then(forget, forget);
+  current.waitUntil?.(work);
 }

@@ -6,6 +6,9 @@
 import type { Platform } from "../../src/platform.ts";
 import { asyncContext } from "../async_context.ts";
 import { registerBuffer } from "../buffer_class.ts";
+import { AsyncResource, asyncContext } from "../async_context.ts";
+import { containRejections } from "../contain_rejections.ts";
+import { emptyContext } from "../empty_context.ts";
 import { setTimer } from "../long_timer.ts";
 
 /** Not every runtime has it. */
@@ -30,6 +33,8 @@ export function testPlatform(skippedMs: () => number, wallStart: number = Date.n
     onStop: () => () => {},
     limits: { wallMs: endless, cpuMs: endless, requests: endless, connections: endless },
     asyncContext,
+    emptyContext: () => emptyContext(AsyncResource),
+    containRejections: setImmediate && containRejections(setImmediate),
     clockStopsDuringCpu: false,
   };
 }

@@ -5,12 +5,21 @@
  * @module
  */
 import * as cloudflare from "cloudflare:workers";
-import type { AsyncContext } from "../../src/platform.ts";
+import type { AsyncContext, InContext } from "../../src/platform.ts";
+import { captureContext } from "../../src/util/capture_context.ts";
+import { outsideRequests } from "../empty_context.ts";
 
 const VALUES = Symbol("eddy.context");
 
 function currentValues(): Readonly<Record<string, unknown>> | undefined {
   return Reflect.get(cloudflare.env, VALUES);
+}
+
+/** Returns a context that has nothing but the caller's bindings. */
+export function onlyBindings(): Promise<InContext> {
+  if (!("withEnv" in cloudflare)) return outsideRequests(captureContext);
+  const bindings = { ...cloudflare.env };
+  return outsideRequests(() => cloudflare.withEnv(bindings, captureContext) as InContext);
 }
 
 /** Returns undefined under a test's stand-in for the module that lacks `withEnv`. */

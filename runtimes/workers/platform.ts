@@ -8,7 +8,7 @@ import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { registerBuffer } from "../buffer_class.ts";
 import { setTimer } from "../long_timer.ts";
 import { consoleLog } from "./console_log.ts";
-import { envContext } from "./env_context.ts";
+import { envContext, onlyBindings } from "./env_context.ts";
 import { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
 import { requestMeter } from "./request_meter.ts";
 import type { InvocationContext } from "./types.ts";
@@ -51,6 +51,7 @@ export function workersPlatform(options: WorkersPlatformOptions): Platform {
     limits: workersLimits(plan, trigger, options.limits),
     requestMeter,
     asyncContext: envContext("step"),
+    emptyContext: onlyBindings,
     clockStopsDuringCpu: true,
   });
 }

@@ -12,7 +12,7 @@ import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
-import { eventsOf } from "./listeners.ts";
+import { eventsOf, listenerIn } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
 import type { QueueState } from "./state.ts";
 import { WorkWatch } from "./work_watch.ts";
@@ -66,7 +66,8 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
   validateValue("worker", DEFINITION, definition, "to start a worker");
   validate(DEPS, deps, "to start a worker");
   const { broker, platform } = deps;
-  const events = eventsOf(definition, deps.on);
+  const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
+  const events = eventsOf(definition, deps.on, inEmptyContext);
   const done = Promise.withResolvers<void>();
   // If the caller ignores `done`, its rejection must not end the process.
   done.promise.catch(() => {});
@@ -90,6 +91,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
       platform.keepAlive(stop(`refused by the broker: ${error.message}`));
     },
   });
+  loop.state.inEmptyContext = inEmptyContext;
   const stop = (reason = "stop was called"): Promise<void> => {
     stopping ??= (async () => {
       events.emit({ type: "stopping", reason, running: loop.running, graceMs });
@@ -109,7 +111,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     stop,
     done: done.promise,
     stats: () => statsOf(loop),
-    on: (listener) => events.on(listener),
+    on: (listener) => events.on(listenerIn(inEmptyContext, listener)),
   };
 }
 

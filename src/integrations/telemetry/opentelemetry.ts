@@ -66,12 +66,12 @@ export const traceHandlers: Around = (run, jobs) => {
   const parent = isSingle ? sentBy(job) : context.active();
   const links = isSingle ? [] : jobs.flatMap(linkTo);
   return inSpan("process", job.queue, { kind: SpanKind.CONSUMER, attributes, links }, parent, () => {
-    wrapSteps(job, stepSpans(job, context.active()));
+    wrapSteps(job, stepSpans(job));
     return run();
   });
 };
 
-function stepSpans({ queue, id }: Job, parent: Context): StepWrapper {
+function stepSpans({ queue, id }: Job): StepWrapper {
   return (run, { name, isUndo, attempt }) => {
     const attributes = {
       "messaging.destination.name": queue,
@@ -79,7 +79,7 @@ function stepSpans({ queue, id }: Job, parent: Context): StepWrapper {
       "eddy.step.name": name,
       "eddy.step.attempt": attempt,
     };
-    return traced(`${isUndo ? "undo" : "step"} ${name}`, { attributes }, parent, run);
+    return traced(`${isUndo ? "undo" : "step"} ${name}`, { attributes }, context.active(), run);
   };
 }
 

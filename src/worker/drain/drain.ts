@@ -62,7 +62,8 @@ export async function hostedDrain(
   const { queues, limits } = resolveOptions(definition, deps, spent);
   const { broker, platform, signal } = deps;
   const budget = new DrainBudget(platform, broker, limits, spent);
-  const events = eventsOf(definition, deps.on);
+  const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
+  const events = eventsOf(definition, deps.on, inEmptyContext);
   let failure: Error | undefined;
   let failures = 0;
   const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
@@ -95,6 +96,7 @@ export async function hostedDrain(
     budget,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
+  loop.state.inEmptyContext = inEmptyContext;
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
   const turns = new Turns(loopDeps, loop, idle.wanted);
