@@ -5,8 +5,10 @@ import { readFileSync } from "node:fs";
 import { mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
+import { RunningCommand } from "../cli/process.ts";
 import { NODE } from "../runtimes/node/process.ts";
 import { pageAt } from "../support/pages.ts";
+import { until } from "../support/until.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 const { blocks } = pageAt("README.md");
@@ -15,7 +17,7 @@ const shells = blocks.filter(({ language }) => language === "sh").map(({ body })
 const isOwnProject = (body: string) => body.includes("/eddy");
 const commands = shells
   .filter((body) => !isOwnProject(body))
-  .flatMap((body) => body.replace(/ +#.*/g, "").split("\n"));
+  .flatMap((body) => body.replace(/ +#.*/g, "").split(/\n| && /));
 const ownProjects = shells.filter(isOwnProject);
 
 let scratch: string;
@@ -45,11 +47,10 @@ describe("commands", () => {
 
   test("that install and test are what CI runs", () => {
     const steps = readFileSync(join(ROOT, ".ci/run"), "utf8").match(/^npm (run )?\S+/gm);
-    expect([...(steps ?? [])]).toEqual(commands.filter(isInCi));
+    expect([...(steps ?? [])]).toEqual([...new Set(commands.filter(isInCi))]);
   });
 
-  // That command runs this file.
-  for (const command of commands.filter((one) => !isInCi(one) && one !== "npm run test:release")) {
+  for (const command of commands.filter((one) => !isInCi(one) && one !== "bun run worker")) {
     test(command, async () => {
       const { code, output } = await run(["bash", "-c", command]);
       expect(output).not.toContain("rror:");
@@ -59,6 +60,15 @@ describe("commands", () => {
         expect(output).toContain(`cd .. && npx ./${basename(ROOT)} init my-app --template node\n`);
     });
   }
+
+  test("bun run worker runs the job that was enqueued", async () => {
+    expect(commands).toContain("bun run worker");
+    const env = { EDDY_BROKER: `sqlite:${join(scratch, "eddy.sqlite")}` };
+    await using worker = new RunningCommand([process.execPath, "run", "worker"], { cwd: ROOT, env });
+    await until("the mail is sent", () => (worker.out + worker.err).includes("E-mail sent"));
+    worker.signal("SIGTERM");
+    await worker.ended();
+  });
 });
 
 test("projects beside the checkout", async () => {
