@@ -4,9 +4,8 @@
  * @module
  */
 import type { Platform } from "../../src/platform.ts";
-import { asyncContext } from "../async_context.ts";
-import { registerBuffer } from "../buffer_class.ts";
 import { AsyncResource, asyncContext } from "../async_context.ts";
+import { registerBuffer } from "../buffer_class.ts";
 import { containRejections } from "../contain_rejections.ts";
 import { emptyContext } from "../empty_context.ts";
 import { setTimer } from "../long_timer.ts";

@@ -99,6 +99,7 @@ export type Entry =
   | ({ readonly at: number } & (
       | (Inheritance & {
           readonly type: "begin";
+          readonly received?: readonly string[] | undefined;
           /** The idempotency keys follow from it. Journals of 0.4.0 have none. */
           readonly seed?: string | undefined;
           /** Without a seed, this is `nextBody`. With one, see `workflow/keys.ts`. */

@@ -97,7 +97,8 @@ export class HandlerRunner {
     state.batchWaitsUntil = now + state.options.batchWaitMs;
     state.addRun(run);
     state.worker.budget?.started(state, run);
-    const ended = this.#call(run);
+    const { inEmptyContext } = state.worker;
+    const ended = inEmptyContext ? inEmptyContext(() => this.#call(run)) : this.#call(run);
     const later = platform.now();
     state.worker.isComputing = later - now >= COMPUTES_MS;
     if (isPromise(ended)) void ended.then((outcome) => this.#handlerEnded(run, outcome, platform.now()));

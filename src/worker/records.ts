@@ -10,7 +10,7 @@ import type { BodyFault } from "../define/body.ts";
 import { isSchedule } from "../define/schedule.ts";
 import { jobSize } from "../job/enqueue/new_jobs.ts";
 import type { PendingSave } from "../job/running/engine.ts";
-import { attemptOf } from "../job/saved.ts";
+import { attemptOf, isNearLastAttempt, runsAlone } from "../job/saved.ts";
 import { Chained } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
 
@@ -64,8 +64,8 @@ export interface PendingEnd {
 
 /** True for a job that lost its worker before and has few attempts left. See last_chances.ts. */
 export function isLastChance(delivery: Delivery, maxAttempts: number): boolean {
-  const attempt = attemptOf(delivery);
-  const isNearEnd = attempt === maxAttempts || (attempt === maxAttempts - 1 && attempt > 2);
+  if (runsAlone(delivery)) return true;
+  const isNearEnd = isNearLastAttempt(attemptOf(delivery), maxAttempts);
   return delivery.suspect && isNearEnd && !isSchedule(delivery);
 }
 

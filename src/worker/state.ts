@@ -9,6 +9,7 @@ import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts"
 import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
 import type { BudgetEnd, JobBudget, Resource } from "../job/running/job_budget.ts";
+import type { InContext } from "../platform.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "../util/lease_times.ts";
 import { Chain } from "../util/linked_list.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -78,6 +79,8 @@ export class WorkerState {
   readonly aloneLine: QueueState[] = [];
   /** The number of last chances in hand that do not run. Nothing else may start: it could kill the worker. */
   idleLastChances = 0;
+  /** Handlers start in it. The loop itself has the context of the request or job that last woke it. */
+  inEmptyContext: InContext | undefined;
   readonly blocks = new BlockWatch();
   /** How long the event loop was blocked, if no event has reported it yet. */
   blockedMs = 0;

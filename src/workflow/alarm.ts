@@ -21,7 +21,7 @@ interface AlarmedRun {
   readonly journal: Journal;
   readonly text: RunText;
   readonly signals: readonly Signal[];
-  readonly deadlineMs: number | undefined;
+  readonly workflow: { readonly deadlineMs: number | undefined };
   readonly now: number;
 }
 
@@ -32,7 +32,7 @@ export function setAlarm({
   journal,
   text,
   signals,
-  deadlineMs,
+  workflow: { deadlineMs },
   now,
 }: AlarmedRun): string[] {
   if (!hasRate(context.options.settings.rules) || !supports(context.broker, "urgentSignals")) return [];

@@ -14,6 +14,7 @@ import { isPermanent } from "../job/running/permanent_errors.ts";
 import type { CallOutcome } from "../job/saved_run.ts";
 import type { Log } from "../log.ts";
 import type { Platform } from "../platform.ts";
+import type { CapturedContext } from "../util/capture_context.ts";
 import { plainError } from "../util/plain_error.ts";
 import type { Call, Journal } from "./journal/journal.ts";
 import { keyOf } from "./keys.ts";
@@ -23,6 +24,8 @@ import type { StepWrapper } from "./step_wrappers.ts";
 export interface StepWork {
   readonly work: (step: Step) => unknown;
   readonly settings: StepSettings;
+  /** The context of the line that declared the step. */
+  readonly inContext: CapturedContext;
 }
 
 export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
@@ -104,7 +107,7 @@ export class Attempts {
   }
 
   /** Records the start. The function is called once that is stored, so that a crash counts as an attempt. */
-  start(call: Call, { work, settings }: StepWork, version: number): void {
+  start(call: Call, { work, settings, inContext }: StepWork, version: number): void {
     const attempt = new Attempt(this, call, settings);
     this.running.set(call, attempt);
     this.#deps.journal.add({
@@ -113,15 +116,16 @@ export class Attempts {
       call: call.number,
       version: call.hasUndo && version,
     });
-    void this.#run(attempt, work).then((end) => this.#end(attempt, end));
+    const stored = this.#deps.stored();
+    void inContext(() => this.#run(attempt, work, stored).then((end) => this.#end(attempt, end)));
   }
 
-  async #run(attempt: Attempt, work: StepWork["work"]): Promise<End> {
-    const { spending, stored } = this.#deps;
+  async #run(attempt: Attempt, work: StepWork["work"], stored: Promise<void>): Promise<End> {
+    const { spending } = this.#deps;
     const { call } = attempt;
     let value: unknown;
     try {
-      await stored();
+      await stored;
       if (attempt.controller.signal.aborted) return INTERRUPTED;
       const begin = (): unknown => this.#begin(attempt, work);
       value = await (spending ? spending.step(begin) : begin());

@@ -68,7 +68,7 @@ export interface Misfit {
 export async function misfitOf(
   { workflow, queue }: Pick<QueueHandler, "workflow" | "queue">,
   saved: SavedJournal,
-  platform: Pick<Platform, "setTimer" | "defer" | "randomId">,
+  platform: Pick<Platform, "setTimer" | "defer" | "containRejections" | "randomId">,
   at?: number,
 ): Promise<Misfit | undefined> {
   if (workflow === undefined)
@@ -84,6 +84,7 @@ export async function misfitOf(
     workflow,
     platform,
     onRead: ignore,
+    onRejection: ignore,
     isInStep: () => false,
     bytes: () => 0,
     late: ignore,

@@ -8,31 +8,32 @@ import type { Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { decodeValue } from "../define/values.ts";
 import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
-import { cutErrorText, describeThrown, PermanentError } from "../errors.ts";
+import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, readJournal } from "../job/pages.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
-import { attemptOf, readSaved } from "../job/saved.ts";
+import { attemptOf, readSaved, runsAlone } from "../job/saved.ts";
 import type { CallOutcome, Entry } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
-import { hashOf } from "../util/hash.ts";
 import { plainError } from "../util/plain_error.ts";
 import { setAlarm } from "./alarm.ts";
-import { Attempts, backoffMs, type StepWork } from "./attempts.ts";
+import { Attempts } from "./attempts.ts";
+import { chargeCrash, mustRunAlone } from "./crashes.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
-import { type Call, isStep, isValueLost, Journal } from "./journal/journal.ts";
-import { controlsIn, controlValue } from "./journal/signals.ts";
+import { type Call, isStep, Journal } from "./journal/journal.ts";
+import { controlValue } from "./journal/signals.ts";
 import { beginning, jobIdOf, seedOf } from "./keys.ts";
 import { summaryOf } from "./list/summary.ts";
 import { PAUSE_MS } from "./lookups.ts";
 import { reserveMemory } from "./memory.ts";
 import { isRepeatable, type PlannedJob } from "./outbox.ts";
-import { type Command, EXPIRED, plan, STUCK } from "./plan.ts";
+import { type Command, EXPIRED, plan } from "./plan.ts";
 import { Replay } from "./replay.ts";
 import { endOutput, reporting } from "./reporting.ts";
+import { allowReplay, isHeldBack, stalled } from "./stalls.ts";
 import { startFunction } from "./start.ts";
 import { stepWrapperOf } from "./step_wrappers.ts";
 import { RunStore } from "./store.ts";
@@ -47,7 +48,6 @@ import {
   waiting,
 } from "./suspension.ts";
 
-const CRASHED = new Error("The worker vanished during the attempt");
 const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
 
 export class Execution implements RunEngine {
@@ -59,6 +59,7 @@ export class Execution implements RunEngine {
   #journal = new Journal([]);
   #replay: Replay;
   #attempts: Attempts;
+  readonly #isAlone: boolean;
   #wasCalled = false;
   #hasPausedKey = false;
   #interruption: Error | undefined;
@@ -71,6 +72,7 @@ export class Execution implements RunEngine {
     this.#job = job;
     this.#context = context;
     this.#workflow = workflow;
+    this.#isAlone = runsAlone(job.delivery);
     this.work = new RunStore(context, job, this.#wake, (state) =>
       summaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
     );
@@ -92,7 +94,7 @@ export class Execution implements RunEngine {
       text,
       outbox,
       signals: this.work.lookups.signals,
-      deadlineMs: this.#workflow.deadlineMs,
+      workflow: this.#workflow,
       now: this.#now,
     };
   }
@@ -143,18 +145,8 @@ export class Execution implements RunEngine {
     if (this.#journal.isFinished) return;
     if (isNew) setAlarm(this.#run);
     if (attemptOf(delivery) > MOST_CRASHES) this.#ending = crashed(this.#run, MOST_CRASHES);
-    else if (this.#isHeldBack) this.#replay.blocked = saved.reason ?? "";
+    else if (isHeldBack(this.#run)) this.#replay.blocked = saved.reason ?? "";
     else await this.#callFunction();
-  }
-
-  /** True if the function must not be called: it is in a backoff, or has broken a rule and is unchanged. */
-  get #isHeldBack(): boolean {
-    const { brokenBy } = this.work.text.fields;
-    return brokenBy ? brokenBy === this.#codeHash : (this.#journal.retries.at(-1)?.until ?? 0) > this.#now;
-  }
-
-  get #codeHash(): string {
-    return hashOf(`${this.#workflow.allowsReads} ${this.#workflow.fn}`);
   }
 
   async #callFunction(): Promise<void> {
@@ -164,7 +156,7 @@ export class Execution implements RunEngine {
     const isFirstTime = isEmpty && round + retries.length === 0 && !this.work.text.fields.hasWritten;
     this.#wasCalled = true;
     this.#replay.blocked = undefined;
-    this.#allowReplay();
+    allowReplay(this.work.text);
     const host = {
       queue: queue as QueueRef,
       target: { broker, platform, log },
@@ -174,16 +166,7 @@ export class Execution implements RunEngine {
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
       if (!call.isStarted || !isStep(call)) continue;
-      // A step whose start may be newer than a cancel may never have begun, and must not do so now.
-      const isNewer = controlsIn(this.work.lookups.signals).some(
-        ({ version = Infinity }) => version <= (call.startVersion ?? -1),
-      );
-      const outcome = this.#attempts.fail(
-        call,
-        this.#stepOf(call).settings,
-        CRASHED,
-        isNewer ? "silent" : "cut",
-      );
+      const outcome = chargeCrash(this.#run, this.#attempts, call, this.#replay.stepOf(call).settings);
       if (outcome !== undefined) await this.#settle(call, outcome);
     }
   }
@@ -216,6 +199,10 @@ export class Execution implements RunEngine {
       workflow: this.#workflow,
       platform,
       onRead: () => this.#save(),
+      onRejection: (reason) =>
+        log.warn("A promise of the run has failed, and is not awaited yet", {
+          error: describeThrown(reason),
+        }),
       isInStep: () => attempts.current !== undefined,
       bytes: () => work.text.bytes,
       late: (reason) => {
@@ -241,32 +228,6 @@ export class Execution implements RunEngine {
     const later = (_: RunState, delayMs = PAUSE_MS): Verdict => ({ kind: "retry", delayMs, isFree: true });
     if (reason !== undefined) this.#ending = blocked(this.#run, reason, later);
     else this.#ending = this.#interruption ? RELEASED : goingOn(later);
-  }
-
-  #allowReplay(): void {
-    if (this.work.text.fields.brokenBy) this.work.text.set({ brokenBy: "" });
-  }
-
-  /** Concludes a delivery in which the function cannot go on. */
-  #stalled(reason: string, until: number): Conclusion {
-    const { journal, text, log, now } = this.#run;
-    const { failedRead, hasBrokenRule } = this.#replay;
-    if (failedRead !== undefined) {
-      this.#job.spending?.noticeLimit(failedRead.error);
-      if (this.#interruption) return RELEASED;
-      const [attempt, error] = [journal.retries.length + 1, cutErrorText(describeThrown(failedRead.error))];
-      const retryInMs = backoffMs(this.#workflow.steps, failedRead.error, this.#context.platform, {
-        attempt,
-        log,
-      });
-      log.warn("The code outside steps has failed, and runs again", { attempt, error, retryInMs });
-      journal.add({ type: "retry", at: now, error, until: now + retryInMs });
-    }
-    const retryAt = journal.retries.at(-1)?.until ?? 0;
-    if (failedRead || retryAt > now) return goingOn((run) => waiting(run, Math.min(until, retryAt)));
-    if (hasBrokenRule || reason === STUCK) text.set({ brokenBy: this.#codeHash });
-    const why = this.#wasCalled ? reason : (this.#replay.blocked as string);
-    return blocked(this.#run, why, (run, delayMs) => suspended(run, Math.min(until, now + delayMs)));
   }
 
   // --- the loop ---
@@ -306,6 +267,15 @@ export class Execution implements RunEngine {
     };
     const commands = plan(this.#journal, situation);
     const type = commands[0]?.type;
+    // The run has to be delivered again: alone, or no longer alone.
+    if (
+      mustRunAlone(work.text, this.#journal) !== this.#isAlone &&
+      type === "start" &&
+      running.size + late.length === 0
+    ) {
+      this.#ending = RELEASED;
+      return;
+    }
     const goesOn = type === "start" || type === "wait";
     if (goesOn && this.#now >= lookups.dueAt) return void (await lookups.refresh());
     if (goesOn && lookups.isBehind) this.#attempts.withdraw();
@@ -330,12 +300,12 @@ export class Execution implements RunEngine {
       case "control":
         journal.add({ type: "control", at, ...command.control });
         if (journal.isPaused && journal.halt === undefined) this.#attempts.withdraw();
-        if (command.control.action === "resume") this.#allowReplay();
+        if (command.control.action === "resume") allowReplay(text);
         break;
       case "halt":
         journal.add({ ...command.halt, type: "halt", at });
         // Only a replay can find the undos.
-        this.#allowReplay();
+        allowReplay(text);
         break;
       case "close":
         this.#close(command.call);
@@ -362,11 +332,10 @@ export class Execution implements RunEngine {
         this.#ending = goingOn((run) => waiting(run, command.until));
         break;
       case "block":
-        if (this.#wasCalled || this.#isHeldBack) this.#ending = this.#stalled(command.reason, command.until);
-        else await this.#callFunction();
+        await this.#stall(command.reason, command.until);
         break;
       case "restart":
-        this.#allowReplay();
+        allowReplay(text);
         this.#ending = goingOn((run) => {
           this.work.restartedAt = command.control.listedAt;
           return restarted(run, command.control);
@@ -379,6 +348,14 @@ export class Execution implements RunEngine {
         this.#ending = await finished(this.#run, this.#replay.returned);
     }
     return true;
+  }
+
+  async #stall(reason: string, until: number): Promise<void> {
+    const [run, replay] = [this.#run, this.#replay];
+    if (!this.#wasCalled && !isHeldBack(run)) return this.#callFunction();
+    if (replay.failedRead) this.#job.spending?.noticeLimit(replay.failedRead.error);
+    if (replay.failedRead && this.#interruption) this.#ending = RELEASED;
+    else this.#ending = stalled(run, replay, this.#wasCalled ? reason : (replay.blocked as string), until);
   }
 
   readonly #wake = (): void => {
@@ -404,27 +381,12 @@ export class Execution implements RunEngine {
 
   // --- calls ---
 
-  #stepOf(call: Call): StepWork {
-    if (call.of === undefined) return this.#replay.workOf(call).step as StepWork;
-    const done = this.#journal.calls[call.of] as Call;
-    const { unstored } = this.#replay;
-    const { undo } = this.#replay.workOf(done);
-    const work: StepWork["work"] = (attempt) => {
-      const { value } = done.success as CallOutcome;
-      if (!isValueLost(done.success))
-        return undo?.(value === undefined ? undefined : decodeValue(value), attempt);
-      if (unstored.has(done)) return undo?.(unstored.get(done), attempt);
-      throw new PermanentError("Its value could not be stored, and the worker that had it has left the run");
-    };
-    return { work, settings: this.#workflow.steps };
-  }
-
   async #start(call: Call): Promise<boolean> {
     const { outbox } = this.work;
     const attempts = this.#attempts;
     if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as PlannedJob);
     if (this.#interruption !== undefined || outbox.needsVerdict || this.work.lookups.isBehind) return false;
-    attempts.start(call, this.#stepOf(call), this.work.text.version);
+    attempts.start(call, this.#replay.stepOf(call), this.work.text.version);
     return true;
   }
 
@@ -515,7 +477,7 @@ export class Execution implements RunEngine {
     let ending = this.#ending ?? RELEASED;
     if (ending === RELEASED && doesNotFit !== undefined) {
       for (const call of attempts.cutOff) {
-        const last = attempts.fail(call, this.#stepOf(call).settings, new Error(doesNotFit), "cut");
+        const last = attempts.fail(call, this.#replay.stepOf(call).settings, new Error(doesNotFit), "cut");
         if (last !== undefined) this.#hold(call, last);
       }
       // The next drain must not begin with this run again.

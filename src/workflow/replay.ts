@@ -12,6 +12,7 @@ import {
   describeThrown,
   InvalidOptionError,
   NotSupportedError,
+  PermanentError,
   StepError,
   stackOf,
   TooLargeError,
@@ -33,9 +34,11 @@ export interface ReplayHost {
   /** Unix milliseconds. */
   now(): number;
   readonly workflow: Workflow;
-  readonly platform: Pick<Platform, "setTimer" | "defer">;
+  readonly platform: Pick<Platform, "setTimer" | "defer" | "containRejections">;
   /** Called before the replay waits for code outside steps. */
   onRead(): void;
+  /** Reports a rejection that the function has not handled yet, after it was given a failure. */
+  onRejection(reason: unknown): void;
   isInStep(): boolean;
   /** The size of the stored journal. */
   bytes(): number;
@@ -45,7 +48,8 @@ export interface ReplayHost {
 
 /** The work that the function has given with a call. */
 export interface CallWork {
-  readonly step?: StepWork;
+  readonly step?: Omit<StepWork, "inContext">;
+  readonly inContext?: StepWork["inContext"] | undefined;
   readonly job?: PlannedJob;
   readonly undo?: RunStepOptions["undo"];
 }
@@ -87,6 +91,8 @@ export class Replay implements FunctionState {
   /** The number of the journal's lines that the function has repeated or added. */
   #position = 0;
   #isInTurn = false;
+  /** A helper may throw a failure again in any later turn. */
+  #hadFailure = false;
   /** The calls that the function can await. */
   readonly #open = new Set<Call>();
   /** The names of its steps and children, under `allowReads`. */
@@ -115,6 +121,21 @@ export class Replay implements FunctionState {
 
   workOf(call: Call): CallWork {
     return this.#made.get(call) ?? {};
+  }
+
+  /** Returns the work of a step or an undo. */
+  stepOf(call: Call): StepWork {
+    const declared = this.#journal.calls[call.of ?? call.number] as Call;
+    const { step, undo, inContext } = this.workOf(declared);
+    if (declared === call) return { ...step, inContext } as StepWork;
+    const work: StepWork["work"] = (attempt) => {
+      const { value } = declared.success as CallOutcome;
+      if (!isValueLost(declared.success))
+        return undo?.(value === undefined ? undefined : decodeValue(value), attempt);
+      if (this.unstored.has(declared)) return undo?.(this.unstored.get(declared), attempt);
+      throw new PermanentError("Its value could not be stored, and the worker that had it has left the run");
+    };
+    return { work, settings: this.#host.workflow.steps, inContext } as StepWork;
   }
 
   canUndo(call: Call): boolean {
@@ -159,6 +180,7 @@ export class Replay implements FunctionState {
     this.#open.delete(call);
     for (const loser of made.races.flat()) if (loser !== call) this.#lose(loser);
     this.isRepeating = isRepeat;
+    this.#hadFailure ||= Boolean(error ?? failure);
     await this.#turn(() => {
       const thrown = failure
         ? errorOfChild({ queue: call.queue as string, id: call.id as string }, failure)
@@ -171,10 +193,18 @@ export class Replay implements FunctionState {
   }
 
   async #turn(begin: () => void): Promise<void> {
-    this.#isInTurn = true;
-    this.turns += 1;
-    begin();
-    await this.#quiet();
+    const { platform, onRejection } = this.#host;
+    const enter = (): void => {
+      this.#isInTurn = true;
+      this.turns += 1;
+      begin();
+    };
+    if (this.#hadFailure && platform.containRejections)
+      await platform.containRejections(enter, this.isRepeating ? () => {} : onRejection);
+    else {
+      enter();
+      await this.#quiet();
+    }
     // A run that has halted needs its function only as far as the journal goes.
     while (this.#host.workflow.allowsReads && this.#awaitsOther && (this.#next || !this.#journal.halt)) {
       await this.#read();

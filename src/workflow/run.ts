@@ -14,6 +14,7 @@ import { type Target, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import type { Log, LogLevel } from "../log.ts";
 import { storedId } from "../names.ts";
 import { ignoreRejection } from "../util/async.ts";
+import { captureContext } from "../util/capture_context.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import type { Call } from "./journal/journal.ts";
@@ -86,7 +87,10 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
         throw invalid("work", work, purpose, "expected a function, such as () => send()");
       const settings = options === undefined ? workflow.steps : resolveStep(options, workflow.steps, purpose);
       const undo = options?.undo;
-      return replay.call({ kind: "step", name, hasUndo: undo && true }, { step: { work, settings }, undo });
+      return replay.call(
+        { kind: "step", name, hasUndo: undo && true },
+        { step: { work, settings }, undo, inContext: captureContext() },
+      );
     },
     sleep(name: string, duration: Duration | Date): Promise<unknown> {
       return replay.call({
@@ -135,7 +139,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
       const job = planJob(queue, body, options);
       return replay.call(
         { kind: "child", name, queue: queue.name, until: timeoutOf(timeout, purpose), hasUndo: undo && true },
-        { job, undo },
+        { job, undo, inContext: undo && captureContext() },
       );
     },
     enqueue(queue: QueueRef, body: unknown, options: EnqueueOptions = {}): Promise<unknown> {

@@ -4,6 +4,7 @@
  * @module
  */
 import { ANY_SIGNAL, type Delivery, isJobId, type Signal, type Verdict } from "../broker.ts";
+import type { Workflow } from "../define/workflow.ts";
 import { cutErrorText } from "../errors.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -38,7 +39,7 @@ export interface RunState {
   readonly text: RunText;
   readonly outbox: Outbox;
   readonly signals: readonly Signal[];
-  readonly deadlineMs: number | undefined;
+  readonly workflow: Workflow;
   /** Unix milliseconds. */
   readonly now: number;
 }

@@ -48,6 +48,16 @@ interface Invocation {
 }
 
 const current = new AsyncLocalStorage<Invocation>();
+// Eddy leaves a request's context through such a signal. Production's limits still apply there.
+const timeoutSignal = AbortSignal.timeout.bind(AbortSignal);
+AbortSignal.timeout = (ms) => {
+  const signal = timeoutSignal(ms);
+  const invocation = current.getStore();
+  if (ms > 0 || invocation === undefined) return signal;
+  const inner = new AbortController();
+  signal.addEventListener("abort", () => current.run(invocation, () => inner.abort(signal.reason)));
+  return inner.signal;
+};
 const records: InvocationRecord[] = [];
 const never = new Promise<never>(() => {});
 

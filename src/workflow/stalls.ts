@@ -1,0 +1,47 @@
+/**
+ * Runs whose function cannot go on: it does not fit the journal, has broken a rule, or has failed outside its steps.
+ *
+ * @module
+ */
+import type { Workflow } from "../define/workflow.ts";
+import { cutErrorText, describeThrown } from "../errors.ts";
+import { hashOf } from "../util/hash.ts";
+import { backoffMs } from "./attempts.ts";
+import { STUCK } from "./plan.ts";
+import type { Replay } from "./replay.ts";
+import { blocked, type Conclusion, goingOn, type RunState, suspended, waiting } from "./suspension.ts";
+import type { RunText } from "./text.ts";
+
+/** True if the function must not be called: it is in a backoff, or has broken a rule and is unchanged. */
+export function isHeldBack({ text, journal, workflow, now }: RunState): boolean {
+  const { brokenBy } = text.fields;
+  return brokenBy ? brokenBy === hashOfCode(workflow) : (journal.retries.at(-1)?.until ?? 0) > now;
+}
+
+export function allowReplay(text: RunText): void {
+  if (text.fields.brokenBy) text.set({ brokenBy: "" });
+}
+
+/** Concludes the delivery. The next one begins at `until`, or sooner. */
+export function stalled(
+  run: RunState,
+  { failedRead, hasBrokenRule }: Replay,
+  reason: string,
+  until: number,
+): Conclusion {
+  const { journal, text, workflow, context, log, now } = run;
+  if (failedRead !== undefined) {
+    const [attempt, error] = [journal.retries.length + 1, cutErrorText(describeThrown(failedRead.error))];
+    const retryInMs = backoffMs(workflow.steps, failedRead.error, context.platform, { attempt, log });
+    log.warn("The code outside steps has failed, and runs again", { attempt, error, retryInMs });
+    journal.add({ type: "retry", at: now, error, until: now + retryInMs });
+  }
+  const retryAt = journal.retries.at(-1)?.until ?? 0;
+  if (failedRead || retryAt > now) return goingOn((last) => waiting(last, Math.min(until, retryAt)));
+  if (hasBrokenRule || reason === STUCK) text.set({ brokenBy: hashOfCode(workflow) });
+  return blocked(run, reason, (last, delayMs) => suspended(last, Math.min(until, now + delayMs)));
+}
+
+function hashOfCode({ allowsReads, fn }: Workflow): string {
+  return hashOf(`${allowsReads} ${fn}`);
+}
