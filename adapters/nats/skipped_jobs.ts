@@ -47,3 +47,21 @@ export async function stillStored(api: Api, helds: readonly Held[]): Promise<Hel
   const isStored = await allEnded(checks);
   return helds.filter((_, at) => isStored[at]);
 }
+
+/**
+ * True if deleting this message could make the consumer skip another. Before 2.10.26, the server may go on
+ * taking a deleted message for its subject's newest, and then jumps there when only one other is left.
+ */
+export async function guardsOthers(
+  api: Api,
+  consumer: Consumer | undefined,
+  sequence: number,
+): Promise<boolean> {
+  if (consumer === undefined || !api.session.isOlderThan("2.10.26")) return false;
+  const { stream, subject } = consumer;
+  const [[newest], counts] = await Promise.all([
+    api.newest(stream, [subject]),
+    api.subjects(stream, subject),
+  ]);
+  return newest?.sequence === sequence && (counts.get(subject) ?? 0) > 2;
+}

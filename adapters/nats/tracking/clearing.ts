@@ -23,7 +23,7 @@ interface ClearingDeps {
  * Cancels the tracked jobs in these states, and calls `purge` to remove the messages. The effects come last,
  * because they may make other jobs ready.
  *
- * @returns the result of `purge`.
+ * @returns how many jobs `purge` has removed.
  */
 export async function clearJobs(
   api: Api,
@@ -32,8 +32,17 @@ export async function clearJobs(
   purge: () => Promise<number>,
 ): Promise<number> {
   const { queue, records } = deps;
-  const before = await cancelEach(api, deps, (entry) => cancelInStates(api, deps, states, entry));
-  const removed = await purge();
+  // The message of a cancelled job may have stayed. See `guardsOthers`.
+  const stayed: JobRecord[] = [];
+  const before = await cancelEach(api, deps, async (entry) => {
+    const { value } = entry;
+    if (value.state === "cancelled" && !isPending(value) && (await records.load(api, value, value.message)))
+      stayed.push(value);
+    return cancelInStates(api, deps, states, entry);
+  });
+  let removed = await purge();
+  for (const record of stayed)
+    if (removed > 0 && !(await records.load(api, record, record.message))) removed -= 1;
   // Jobs that moved meanwhile may have lost their messages too.
   const after = await cancelEach(api, deps, (entry) => cancelIfPurged(api, deps, states, entry));
   for (const page of [...before, ...after]) {

@@ -4,6 +4,7 @@
  *
  * @module
  */
+
 import type { RawBody } from "../../../src/broker.ts";
 import { isUrgent } from "../../kit/messages.ts";
 import type { Api, StoredMessage } from "../api.ts";
@@ -15,6 +16,7 @@ import { parseLater } from "../names.ts";
 import { readyCopy } from "../parked.ts";
 import type { Publication } from "../publish.ts";
 import type { QueueState } from "../queue_state.ts";
+import { guardsOthers } from "../skipped_jobs.ts";
 import type { Entry } from "../state/store.ts";
 import { type CarryOut, withoutEffects } from "./outbox.ts";
 import {
@@ -119,7 +121,9 @@ export class JobRecords {
         return stored.isWoken ? woken(arrived(next, copy)) : arrived(next, copy);
       };
       entry = await store.update(api, key, finished, entry);
-      if (move === "ready" && record.message)
+      // The old message of an urgent job may be a ready one.
+      if (move === "ready" && isUrgent(record.signals)) await this.discard(api, record, record.message);
+      else if (move === "ready" && record.message)
         await removeMessage(api, record.message.stream, record.message.sequence);
     }
     if (entry?.value.state === "cancelled" && !entry.value.wasHeld)
@@ -158,13 +162,16 @@ export class JobRecords {
     return stream === this.#queue.names.jobs || stream === this.#queue.names.dead;
   }
 
-  /** Removes a message of the job, if it exists. */
-  async discard(api: Api, record: JobRecord, location: Location | undefined): Promise<void> {
-    if (location === undefined || !this.isOwn(location)) return;
+  /** Removes a message of the job, if it exists. Returns false if it has to stay until a worker drops it. */
+  async discard(api: Api, record: JobRecord, location: Location | undefined): Promise<boolean> {
+    if (location === undefined || !this.isOwn(location)) return true;
     const stored = await this.load(api, record, location);
-    if (stored === undefined) return;
+    if (stored === undefined) return true;
+    if (await guardsOthers(api, this.#queue.consumers.bySubject(stored.subject), stored.sequence))
+      return false;
     await removeMessage(api, location.stream, location.sequence);
     this.#queue.delayed.remove(stored.subject);
+    return true;
   }
 
   /** Publishes the message of a record's turn. Returns undefined if the one before it is missing. */

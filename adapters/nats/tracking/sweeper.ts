@@ -132,13 +132,17 @@ export class Sweeper {
     const { queue, records, results, lookup } = this.#deps;
     const record = entry.value;
     const { message, former = [] } = record;
+    const discard = async (location: JobRecord["message"]): Promise<void> => {
+      if (!(await records.discard(api, record, location)) && hasEnded(record))
+        throw new Error("The record must outlast its message");
+    };
     if (!wasVisited) {
-      await Promise.all(former.map((location) => records.discard(api, record, location)));
+      await Promise.all(former.map(discard));
       await records.finish(api, entry);
     }
     if (hasEnded(record)) {
       // A killed server may have forgotten the ack. Without the tombstone, the job would begin again.
-      await records.discard(api, record, message);
+      await discard(message);
       return true;
     }
     if (message !== undefined && !(await records.lacksMessage(api, record))) return false;
