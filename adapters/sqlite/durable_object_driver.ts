@@ -23,7 +23,7 @@ export interface ObjectStorage {
 /** The largest body. It leaves about half of a row to the job's saved work. */
 export const MAX_VALUE_BYTES = 1_150_000;
 
-/** Cloudflare's "2 MB" for a row are 2,200,000 bytes in workerd. The rest is for an error and numbers. */
+/** Cloudflare's "2 MB" for a row are 2,200,000 bytes or more in workerd. The rest is for other columns. */
 export const MAX_JOB_BYTES = 2_196_000;
 
 /** The name of the broker in its errors. */

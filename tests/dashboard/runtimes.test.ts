@@ -9,7 +9,7 @@ import { Workerd } from "../support/workerd.ts";
 import { TOKEN } from "./tokens.ts";
 
 const PROGRAM = `
-import { dashboard } from "./dashboard/mod.ts";
+import { dashboard } from "./src/http/dashboard/mod.ts";
 const response = await dashboard.request("http://localhost/dashboard/");
 console.log(response.status, (await response.text()).slice(0, 15));`;
 

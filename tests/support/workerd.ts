@@ -123,7 +123,10 @@ export class Workerd {
   /** Sends a request to the Worker. */
   async fetch(path: string, init: RequestInit = {}): Promise<Response> {
     // On Bun, Miniflare's `dispatchFetch` cannot redirect a request to workerd.
-    return await fetch((await this.url()).origin + path, init);
+    const response = await fetch((await this.url()).origin + path, init);
+    // The body is decoded, and tests may pass it on.
+    response.headers.delete("content-encoding");
+    return response;
   }
 
   /** Sends a request and returns its JSON response. Fails unless the status is 2xx. */

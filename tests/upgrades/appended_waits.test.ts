@@ -1,17 +1,17 @@
-// needs: history
+// needs: history, redis
 /** During a deploy, today's workers and those of 2f20e1ae take turns with a job that waits. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { scratch } from "../cli/process.ts";
+import { startRedis } from "../support/redis_server.ts";
 import { load, ROOT, unpack } from "./stored/releases.ts";
 
 test("each reads the text that the other has stored", async () => {
-  await using folder = await scratch();
+  await using stack = new AsyncDisposableStack();
+  const { url } = stack.adopt(await startRedis(), (server) => server.stop());
   using release = unpack("2f20e1ae");
   const open = async (root: string) => {
-    const { SqliteBroker } = await import(join(root, "adapters/sqlite/mod.ts"));
-    const { bunSqlite } = await import(join(root, "adapters/sqlite/bun_driver.ts"));
-    return load(root, new SqliteBroker({ database: bunSqlite({ file: folder.file("jobs.sqlite") }) }));
+    const { RedisTcpBroker } = await import(join(root, "adapters/redis/tcp/mod.ts"));
+    return load(root, new RedisTcpBroker({ url, onWarning: () => {} }));
   };
   await using old = await open(release.root);
   await using today = await open(ROOT);

@@ -79,7 +79,30 @@ function definition() {
   });
 }
 
-export class Queues extends queueObject<Env>({ definition }) {}
+const BaseQueues = queueObject<Env>({ definition });
+
+/** Enforces the 2 MB that Cloudflare promises for a row. Local workerd allows more. */
+export class Queues extends BaseQueues {
+  constructor(...args: ConstructorParameters<typeof BaseQueues>) {
+    const { sql } = args[0].storage;
+    const exec = sql.exec.bind(sql);
+    const limit = (table: string, ...columns: string[]) => {
+      const bytes = columns.map((name) => `ifnull(length(CAST(NEW.${name} AS BLOB)), 0)`).join(" + ");
+      for (const verb of ["INSERT", "UPDATE"])
+        exec(`CREATE TRIGGER IF NOT EXISTS limit_${table}_${verb} BEFORE ${verb} ON ${table}
+          WHEN ${bytes} > 2200000 BEGIN SELECT RAISE(ABORT, 'string or blob too big'); END`);
+    };
+    sql.exec = (text, ...values) => {
+      const cursor = exec(text, ...values);
+      if (text.includes("CREATE TABLE IF NOT EXISTS eddy_done")) {
+        limit("eddy_jobs", "body", "saved", "headers", "error");
+        limit("eddy_done", "body", "saved", "headers", "result");
+      }
+      return cursor;
+    };
+    super(...args);
+  }
+}
 
 const brokerOf = (env: Env) => new DurableObjectBroker({ namespace: env.QUEUES });
 const handler = createCronHandler<Env>({ definition, broker: brokerOf });
