@@ -250,7 +250,12 @@ class Operator {
     this.#messages = [];
     for (const [name, race] of books.replays.get(this.#id)?.races ?? []) {
       const others = run.calls?.some((call) => call.name.startsWith("undo ") && call.name !== `undo ${name}`);
-      if (race === "lost" && !others && books.accounts.get(name)?.isUndone && /undo/.test(run.reason ?? ""))
+      if (
+        race === "lost" &&
+        !others &&
+        books.accounts.get(name)?.isUndone &&
+        run.reason?.includes(`"${name}"`)
+      )
         books.violate("obstacle", `${run.reason}`);
     }
     books.isRepaired = true;
