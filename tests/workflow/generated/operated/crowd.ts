@@ -12,6 +12,9 @@ import { QUEUES, type Story } from "./story.ts";
 
 export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
+/** Each one polls. Hundreds would make their own requests time out on two cores. */
+const OPERATORS = 40;
+
 export class Crowd {
   readonly #library = new Map<number, Books>();
   readonly setup: Setup = {
@@ -22,13 +25,17 @@ export class Crowd {
     requestTimeoutMs: 1_500,
   };
 
-  play(stories: readonly Story[], jobs: Producer): Promise<Played[]> {
-    return Promise.all(
-      stories.map((story) => {
+  async play(stories: readonly Story[], jobs: Producer): Promise<Played[]> {
+    const played: Played[] = [];
+    const left = stories.values();
+    const operators = Array.from({ length: OPERATORS }, async () => {
+      for (const story of left) {
         const books = new Books(story.seed, Date.now);
         this.#library.set(story.seed, books);
-        return play(story, books, { jobs, sleep, patienceMs: 120_000 });
-      }),
-    );
+        played.push(await play(story, books, { jobs, sleep, patienceMs: 120_000 }));
+      }
+    });
+    await Promise.all(operators);
+    return played;
   }
 }

@@ -1,5 +1,5 @@
-// needs: postgres, redis, nats
-/** The stories of `memory.test.ts`, all at once on each real store. */
+// needs: postgres, redis, nats, solo
+/** The stories of `memory.test.ts`, many at once on each real store. */
 import { test } from "bun:test";
 import postgres from "postgres";
 import { NatsBroker } from "../../../../adapters/nats/mod.ts";
