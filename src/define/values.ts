@@ -7,6 +7,7 @@
 import { DevalueError, type StringifyOperations, stringify, unflatten } from "devalue";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { byteLength } from "./body.ts";
+import { classNamed, registeredNameOf } from "./value_classes.ts";
 import { dataOf, reducers, revivers } from "./value_copies.ts";
 
 /** In a value that is only shown, the parts that were not stored are absent and do not throw. */
@@ -86,6 +87,8 @@ export function shownValue(given: unknown, outer: readonly unknown[] = []): unkn
   if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`;
   if (typeof value !== "object" || value === null) return value;
   if ("toJSON" in value && typeof dataOf(value.toJSON) === "function") return value;
+  const registered = classNamed(registeredNameOf(value) ?? "");
+  if (registered !== undefined) return shown(registered.encode(value));
   if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, shown);
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, shown(part)]));
 }

@@ -16,13 +16,16 @@ import type { Control, Halt, Inheritance, Leftover } from "../job/saved_run.ts";
 import { failureMessage, parentOf, resultMessage, stamped, whyOnlyByParent } from "../job/waits/answers.ts";
 import { shownId } from "../names.ts";
 import { plainError } from "../util/plain_error.ts";
-import { inheritanceOf, MAX_NAMED, readMessage, starterIn, unreadIn, withEarly } from "./journal/inbox.ts";
+import { inheritanceOf, readMessage, starterIn, unreadIn, withEarly } from "./journal/inbox.ts";
 import { Journal } from "./journal/journal.ts";
 import { newControls, receivedBy, unreadSignals, usedSignals } from "./journal/signals.ts";
 import { beginning, derive } from "./keys.ts";
 import { undoError } from "./plan.ts";
 import type { Returned } from "./replay.ts";
 import { type Conclusion, goingOn, type RunState, setStatus, suspended } from "./suspension.ts";
+
+/** An alert names this many calls, and as many signals. */
+const MAX_NAMED = 100;
 
 /** Concludes a run that has nothing left to do. If its result is refused, the run halts instead. */
 export async function finished(

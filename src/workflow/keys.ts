@@ -37,7 +37,8 @@ export function beginning(at: number, seed: string, inherited?: Inheritance): En
 export function keyOf(journal: Journal, call: Call, runId: string): string {
   const { kind, name, count, round = 0, number, of } = call;
   if (journal.seed === undefined) return `${runId}-${round}-${number}`;
-  if (of !== undefined) return `${keyOf(journal, journal.calls[of] as Call, runId)}-undo`;
+  const undone = of === undefined ? undefined : journal.calls[of];
+  if (undone !== undefined) return `${undone.id ?? keyOf(journal, undone, runId)}-undo`;
   return derive([journal.seed, round, kind, name, count]);
 }
 

@@ -205,8 +205,7 @@ export class Replay implements FunctionState {
       enter();
       await this.#quiet();
     }
-    // A run that has halted needs its function only as far as the journal goes.
-    while (this.#host.workflow.allowsReads && this.#awaitsOther && (this.#next || !this.#journal.halt)) {
+    while (this.#host.workflow.allowsReads && this.#awaitsOther && this.#neededForMs > 0) {
       await this.#read();
       await this.#quiet();
     }
@@ -226,14 +225,22 @@ export class Replay implements FunctionState {
     return this.#open.size === 0 && (this.returned ?? this.halt ?? this.blocked) === undefined;
   }
 
+  /** After a halt or its deadline, a run needs its function only as far as the journal goes. */
+  get #neededForMs(): number {
+    const { halt, hasReturned, since } = this.#journal;
+    if (this.#next !== undefined || (hasReturned && !halt)) return Infinity;
+    return halt ? 0 : since + (this.#host.workflow.deadlineMs ?? Infinity) - this.#host.now();
+  }
+
   /** Waits for the function's next move. */
   async #read(): Promise<void> {
     if (this.#interruption) return this.#threw(this.#interruption);
     const { timeoutMs } = this.#host.workflow.steps;
     const { promise, resolve } = Promise.withResolvers<void>();
     const message = `The code outside steps ran longer than the timeout of ${timeoutMs} ms`;
-    const cancel = this.#host.platform.setTimer(timeoutMs, () =>
-      this.#threw(new DOMException(message, "TimeoutError")),
+    const ms = Math.min(timeoutMs, this.#neededForMs);
+    const cancel = this.#host.platform.setTimer(ms, () =>
+      ms < timeoutMs ? resolve() : this.#threw(new DOMException(message, "TimeoutError")),
     );
     this.#endRead = resolve;
     this.#host.onRead();

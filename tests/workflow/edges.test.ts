@@ -1,4 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { registerClasses } from "../../src/define/value_classes.ts";
+import { shownValue } from "../../src/define/values.ts";
 import { type Around, defineWorker, drain, PermanentError, queue, type Run } from "../../src/mod.ts";
 import { app, fail, HOSTS, type Tools } from "./app.ts";
 
@@ -164,4 +166,13 @@ test("the process survives a failure in run.race that is awaited after a sleep",
     console.log((await one.after()).result);`;
   const { exitCode, stdout } = Bun.spawnSync([process.execPath, "-e", program]);
   expect([exitCode, String(stdout).trim()]).toEqual([0, "caught"]);
+});
+
+test("a registered instance is shown as its stored data", () => {
+  class Cents {
+    #amount = 15;
+    valueOf = () => this.#amount;
+  }
+  registerClasses({ Cents: { type: Cents, encode: Number, decode: () => new Cents() } });
+  expect(shownValue({ price: new Cents() })).toEqual({ price: 15 });
 });

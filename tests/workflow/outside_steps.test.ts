@@ -118,6 +118,22 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect([(await one.after("1h")).run?.status, one.seen]).toEqual(["done", [1, 1, 1]]);
   });
 
+  test.each(["is slow", "is in its backoff"])(
+    "the deadline undoes a run whose last read %s",
+    async (state) => {
+      const one = await app(
+        host,
+        async (run, { io, see }) => {
+          await run.step("a", () => 1, { undo: () => see("undo") });
+          await (state === "is slow" ? io(30_000) : io(1).then(() => fail()));
+        },
+        { ...READS, deadline: 5_000, backoff: () => 600_000 },
+      );
+      await one.after();
+      expect([(await one.after()).run?.status, one.seen]).toEqual(["failed", ["undo"]]);
+    },
+  );
+
   test("a stop during a read uses no attempt", async () => {
     const one = await app(host, (_, { io }) => io(5_000), { ...READS, maxAttempts: 1 });
     await one.work(100);

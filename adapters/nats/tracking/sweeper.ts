@@ -132,7 +132,7 @@ export class Sweeper {
     const { queue, records, results, lookup } = this.#deps;
     const record = entry.value;
     const { message, former = [] } = record;
-    const discard = async (location: JobRecord["message"]): Promise<void> => {
+    const discard = async (location: typeof message): Promise<void> => {
       if (!(await records.discard(api, record, location)) && hasEnded(record))
         throw new Error("The record must outlast its message");
     };

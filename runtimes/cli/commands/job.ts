@@ -93,7 +93,7 @@ export function rowsOf(
     ["parent", ...(parent === undefined ? [] : [shownJobRef(parent)])],
     ["waits for", ...group(job.waitsFor), ...shownWaits(job)],
     ["pending", ...(run?.pending ? [run.pending] : [])],
-    ["not undone", ...(run?.notUndone ?? []).map(describeNotUndone)],
+    ["remains", ...(run?.notUndone ?? []).map(describeNotUndone)],
     ["signals", ...byName(signals)],
     [
       "inbox",

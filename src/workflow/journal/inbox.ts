@@ -17,8 +17,6 @@ export const MOST_INBOX_LENGTH = 200_000;
 /** `run.continue` keeps the ids of this many received messages. */
 const MOST_REMEMBERED = 10_000;
 const MAX_REMEMBERED_BY_NEXT = 1_000;
-/** An alert or a next journal names this many calls that were not undone. */
-export const MAX_NAMED = 100;
 
 export interface Message {
   /** The name as brokers store it. */
@@ -78,7 +76,7 @@ export function starterIn(journal: Journal, unread: readonly Signal[]): Signal |
 export function inheritanceOf(journal: Journal, unread: readonly Signal[], starter?: Signal): Inheritance {
   const some = <T>(items: T[]): T[] | undefined => (items.length > 0 ? items : undefined);
   const starters = new Set([...journal.starters, starter?.[0]]);
-  const notUndone = journal.notUndone().slice(0, MAX_NAMED);
+  const notUndone = journal.notUndone();
   return {
     received: some([...journal.received].slice(starter ? -MAX_REMEMBERED_BY_NEXT : -MOST_REMEMBERED)),
     starters: some(unread.flatMap(([name]) => (starters.has(name) ? name : []))),

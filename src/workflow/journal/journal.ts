@@ -258,6 +258,7 @@ export class Journal {
         return;
       case "halt":
         this.halt = entry;
+        this.retries = [];
         return;
       case "finish":
         this.isFinished = true;
