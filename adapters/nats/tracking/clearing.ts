@@ -34,9 +34,13 @@ export async function clearJobs(
   const { queue, records } = deps;
   // The message of a cancelled job may have stayed. See `guardsOthers`.
   const stayed: JobRecord[] = [];
+  const seen = new Set<string>();
   const before = await cancelEach(api, deps, async (entry) => {
-    const { value } = entry;
-    if (value.state === "cancelled" && !isPending(value) && (await records.load(api, value, value.message)))
+    const { key, value } = entry;
+    // The scan meets a record again after it has cancelled it.
+    const wasCancelled = value.state === "cancelled" && !seen.has(key);
+    seen.add(key);
+    if (wasCancelled && !isPending(value) && (await records.load(api, value, value.message)))
       stayed.push(value);
     return cancelInStates(api, deps, states, entry);
   });
