@@ -127,6 +127,12 @@ export interface Broker extends SurveyMethods {
    * roll back. Left out if the engine has no such transactions.
    */
   within?(transaction: object): Broker;
+  /**
+   * Calls `send`, which calls `enqueue` or `exchange`, and then `exchange` with a claim, perhaps of another
+   * queue. The two take effect in that order, and share one round trip. The first neither waits for a lock nor
+   * fails because of the second. With this, a job can start in the process that enqueues it.
+   */
+  readonly together?: ((send: () => void) => void) | undefined;
   /** Returns the access that `eddy doctor` needs. Without it, the doctor creates no scratch queue. */
   diagnostics?(requestTimeoutMs: number): Diagnostics;
   /**
@@ -421,6 +427,11 @@ export interface ExchangeReply extends HistoryReply {
   readonly renewed: readonly RenewResult[];
   /** Present if the request had a claim. */
   readonly claimed?: ClaimReply | undefined;
+  /**
+   * True if this call has stored the result of each ack with `keep`. Callers in the worker's process then need
+   * not read it. May be left out, and must be if such a job was cancelled or settled before.
+   */
+  readonly hasKept?: boolean | undefined;
   /** Messages about data that the engine could not keep, such as a job's result. The worker logs them. */
   readonly warnings?: readonly { readonly jobId: string; readonly message: string }[] | undefined;
 }

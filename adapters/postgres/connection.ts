@@ -3,6 +3,7 @@ import { JobSubscription } from "../kit/job_subscription.ts";
 import { isDirect, type Params, type PostgresListen, type Query, withNames } from "./client.ts";
 import { brokerError, sqlState } from "./errors.ts";
 import { Notifications, type Watcher } from "./notifications.ts";
+import type { HeldCall } from "./pair.ts";
 import { VERSION } from "./sql/constants.ts";
 import { MIGRATION } from "./sql/migration.ts";
 
@@ -72,6 +73,8 @@ export class Connection {
   isBeforeVersion6: boolean | undefined;
   /** The same for version 7. */
   isBeforeVersion7: boolean | undefined;
+  /** Set while `together` collects calls. */
+  heldCalls: HeldCall[] | undefined;
   readonly isHttp: boolean;
   /** Undefined if the client cannot listen. */
   readonly notifications: Notifications | undefined;

@@ -61,6 +61,7 @@ import { Connection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
 import { hasSpareConnection, listenOf } from "./listen.ts";
 import { Opener } from "./opener.ts";
+import { sendTogether } from "./pair.ts";
 import { PostgresQueue } from "./queue.ts";
 import { surveyQueues } from "./survey.ts";
 
@@ -160,6 +161,12 @@ export class PostgresBroker implements Broker {
       isOutdated && "groups",
     ];
     return new Set([...this.#capabilities].filter((one) => !lacking.includes(one)));
+  }
+
+  /** Left out if a statement may end up in its caller's transaction. */
+  get together(): Broker["together"] {
+    const canPair = this.#capabilities.has("sharing") && this.#connection.isBeforeVersion7 === false;
+    return canPair ? (send) => sendTogether(this.#connection, send) : undefined;
   }
 
   get requests(): number {

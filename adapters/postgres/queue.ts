@@ -41,6 +41,7 @@ import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
 import type { Opener } from "./opener.ts";
+import type { Row } from "./pair.ts";
 import { type Acks, addAck, appendsOf, seenOf, storable, verdictOf } from "./verdicts.ts";
 
 /** The largest body. SQLite has the same limit. */
@@ -65,13 +66,6 @@ interface Reply<T> {
   readonly bodies: Uint8Array | null;
 }
 
-/** The row that a function of the database returns. */
-interface Row {
-  readonly reply: string | null;
-  readonly jobs?: string | null;
-  readonly bodies?: Uint8Array | null;
-}
-
 /** The columns of the functions that return more than `reply`. */
 const COLUMNS: Readonly<Record<string, readonly (keyof Row)[]>> = {
   exchange: ["reply", "jobs", "bodies"],
@@ -88,6 +82,8 @@ interface Exchanged {
   readonly settled: readonly boolean[] | null;
   /** The indices of those whose jobs have unseen signals. */
   readonly unseen?: readonly number[] | null;
+  /** True if each of those settlements took effect in this call. Left out before version 7. */
+  readonly isWhole?: boolean;
   readonly renewed: readonly RenewResult[] | null;
   readonly nextMs: number | null;
   readonly history: readonly string[] | null;
@@ -408,6 +404,7 @@ export class PostgresQueue implements BrokerQueue {
     const done = {
       settled: joinResults(request.settle, results),
       renewed: renewed ?? [],
+      hasKept: reply.isWhole,
       ...(reply.history && { history: reply.history }),
     };
     if (claim === undefined) return done;
@@ -470,13 +467,12 @@ export class PostgresQueue implements BrokerQueue {
     const call = `eddy.${name}($1::text, $2::text::jsonb${bodies ? ", $3::bytea" : ""})`;
     const sent = this.#connection.isWithin && !Array.isArray(args) ? { ...args, isWithin: true } : args;
     const params = [this.name, JSON.stringify(sent), ...(bodies ? [bodies.bytes()] : [])];
-    const row = await this.#connection.run<Row>(
-      verb,
-      this.#settings.requestTimeoutMs,
-      call,
-      params,
-      COLUMNS[name],
-    );
+    const timeoutMs = this.#settings.requestTimeoutMs;
+    const sendAlone = (): Promise<Row> => this.#connection.run(verb, timeoutMs, call, params, COLUMNS[name]);
+    const { heldCalls } = this.#connection;
+    const row = await (heldCalls && (name === "enqueue" || name === "exchange")
+      ? new Promise<Row>((resolve) => heldCalls.push({ name, timeoutMs, params, sendAlone, resolve }))
+      : sendAlone());
     const [reply, jobs] = [row.reply, row.jobs].map((json) => JSON.parse(json ?? "null"));
     return { reply, jobs, bodies: row.bodies ?? null };
   }

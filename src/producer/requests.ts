@@ -5,6 +5,7 @@
  */
 import { type Broker, type BrokerQueue, type Enqueued, type NewJob, supports } from "../broker.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
+import { takerOf } from "../job/takers.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
 
@@ -44,7 +45,10 @@ export async function sendOnce(
 ): Promise<Sent> {
   const { broker, platform, queue, requestTimeoutMs } = to;
   try {
-    const sending = isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
+    const send = (): Promise<readonly Enqueued[]> =>
+      isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
+    const taker = takerOf(broker, queue.name);
+    const sending = taker && jobs.some(({ delayMs }) => delayMs === 0) ? taker.claimWith(jobs, send) : send();
     return await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", sending);
   } catch (error) {
     // Adapters throw a RangeError for a job that they cannot take, before they send anything.

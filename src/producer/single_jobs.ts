@@ -27,13 +27,14 @@ import { tagsOf } from "../job/list/entries.ts";
 import { JournalLostError } from "../job/pages.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
 import type { Entry } from "../job/saved_run.ts";
+import { takerOf } from "../job/takers.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import { withDeadline } from "../util/async.ts";
+import { sleep, withDeadline } from "../util/async.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
 import { milliseconds, options, SIGNAL, validate } from "../util/validate.ts";
 import { journalOf, type SavedJournal } from "../workflow/check.ts";
@@ -109,6 +110,8 @@ const RESULT = options({
 
 /** A wait that begins this soon after an enqueue is probably for that job, in milliseconds. */
 const NEW_MS = 1;
+/** How long a wait relies on a worker in this process alone, in milliseconds. That may learn late of a cancel. */
+const HERE_MS = 1_000;
 
 export const RESTART = options({ from: v.optional(v.string("the name of a call")) });
 
@@ -224,9 +227,21 @@ export class SingleJobs {
     if (!supports(this.#broker, "keepDone")) throw notSupported(this.#broker, "result");
     const watch = async (listener: JobListener): Promise<JobWatch | undefined> =>
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
-    const watchesFirst = this.#platform.now() - this.enqueuedAt < NEW_MS;
+    const [broker, platform] = [this.#broker, this.#platform];
+    const startedAt = platform.now();
+    const here = takerOf(broker, queue.name)?.resultOf(storedId(id));
+    if (here) {
+      let json: string | undefined;
+      await sleep(platform, Math.min(HERE_MS, timeoutMs / 2), signal, async (end) => {
+        json = await here;
+        end();
+      });
+      const kept = json === undefined ? undefined : readResult(json, "used");
+      if (kept && kept.resultLost === undefined) return kept.result;
+    }
+    const watchesFirst = platform.now() - this.enqueuedAt < NEW_MS;
     const job = await waitForEnd(
-      { broker: this.#broker, platform: this.#platform, id, timeoutMs, watch, watchesFirst, signal },
+      { broker, platform, id, startedAt, timeoutMs, watch, watchesFirst, signal },
       (states) => this.#find(queue, id, states),
     );
     if (job === undefined) throw new UnknownJobError(queue.name, id);

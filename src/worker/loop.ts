@@ -109,6 +109,7 @@ export class WorkerLoop implements JobRunner {
   async start(): Promise<void> {
     // Lets a producer warn if it enqueues the id of a job that is running here.
     this.#removeRunner = addRunner(this);
+    for (const { handOver } of this.#consumers) handOver?.start();
     this.#pass();
     await Promise.all(this.#watches.map((watch) => watch.start()));
   }
@@ -341,6 +342,8 @@ export class WorkerLoop implements JobRunner {
     // Claims that wait at the broker bring new jobs themselves.
     if (deps.watch && supports(broker, "wake") && !waits)
       this.#watches.push(new deps.watch(consumer, consumerDeps));
+    if (deps.handOver && broker.together && state.can.exchanges)
+      consumer.handOver = new deps.handOver(broker, consumer, consumerDeps);
     return consumer;
   }
 

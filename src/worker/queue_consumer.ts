@@ -25,6 +25,7 @@ import { NumberedIds } from "../util/numbered_ids.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Action, PlannedClaim } from "./decide.ts";
 import { reportedAs } from "./events.ts";
+import type { HandOver } from "./hand_over.ts";
 import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
 import type { HistoryRecorder } from "./history_recorder.ts";
 import { KeyGate } from "./key_gate.ts";
@@ -67,6 +68,7 @@ export class QueueConsumer {
   #endClaimWait: AbortController | undefined;
   /** True while the broker reports new work, so that polling is only a safety net. */
   isWatched = false;
+  handOver: HandOver | undefined;
 
   constructor(deps: QueueConsumerDeps) {
     this.#deps = deps;
@@ -192,16 +194,15 @@ export class QueueConsumer {
     const canRide = this.#failures === 0 && abandon === undefined;
     const history = canRide ? this.#deps.recorder?.sendWith(request, now) : undefined;
     const fail = (error: unknown): void => this.#failed(request, asError(error));
-    sendRequest(queue, broker, history ? "exchange" : verb, request, signal, memo, history?.write).then(
-      (reply) => {
-        history?.confirm(reply.history);
-        const reading = reply.claimed && this.keys.refresh(reply.claimed);
-        // If the paused keys cannot be read, the request is repeated and brings the same jobs.
-        if (reading) reading.then(() => this.#answered(request, reply), fail);
-        else this.#answered(request, reply);
-      },
-      fail,
-    );
+    const send = (): Promise<ExchangeReply> =>
+      sendRequest(queue, broker, history ? "exchange" : verb, request, signal, memo, history?.write);
+    (this.handOver?.claimAfter(request, send) ?? send()).then((reply) => {
+      history?.confirm(reply.history);
+      const reading = reply.claimed && this.keys.refresh(reply.claimed);
+      // If the paused keys cannot be read, the request is repeated and brings the same jobs.
+      if (reading) reading.then(() => this.#answered(request, reply), fail);
+      else this.#answered(request, reply);
+    }, fail);
   }
 
   #answered(request: Request, reply: ExchangeReply): void {
@@ -213,12 +214,16 @@ export class QueueConsumer {
     for (const [index, { job, save }] of saves.entries()) {
       if (reply.settled[index] !== "lost") {
         job.stored.confirm(save, reply.settled[index] === "unseen");
-        this.#pollTargets(save.verdict);
+        this.#pollTargets(save.verdict, request);
       } else if (job.canSave) this.#saveWasLost(job);
     }
     if (verdicts.length + saves.length > 0 || claim !== undefined) this.#failures = 0;
-    for (const [index, entry] of verdicts.entries())
-      this.#settled(entry, reply.settled[saves.length + index] as SettleResult, now);
+    for (const [index, entry] of verdicts.entries()) {
+      const result = reply.settled[saves.length + index] as SettleResult;
+      const kept = result === "done" && reply.hasKept && entry.verdict.kind === "ack" && entry.verdict.keep;
+      if (result !== "unseen") this.handOver?.left(entry.delivery.id, kept ? kept.result : undefined);
+      this.#settled(entry, result, request, now);
+    }
     this.#renewed(renew, reply.renewed, sentAt);
     // A claim that waits for jobs does not show how fast the link is.
     const isMeasure = claim === undefined ? verdicts.length > 0 && !state.can.exchanges : claim.waitMs === 0;
@@ -239,7 +244,7 @@ export class QueueConsumer {
     }
   }
 
-  #settled({ job, verdict }: OutgoingVerdict, result: SettleResult, now: number): void {
+  #settled({ job, verdict }: OutgoingVerdict, result: SettleResult, request: Request, now: number): void {
     const { state } = this;
     if (result === "unseen" && !job.lease.isLost) return job.pendingEnd?.conclude(true);
     if (result === "unseen") job.pendingEnd = undefined;
@@ -256,7 +261,7 @@ export class QueueConsumer {
         leaseId,
         verdict: reportedAs(verdict),
       });
-    this.#pollTargets(verdict);
+    this.#pollTargets(verdict, request);
     const membership = job.delivery.headers[MEMBER_HEADER];
     if (membership !== undefined && (verdict.kind === "ack" || verdict.kind === "dead"))
       state.worker.pollAgain(readMembership(membership).target);
@@ -269,10 +274,10 @@ export class QueueConsumer {
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }
 
-  #pollTargets({ enqueue, messages }: Settlement["verdict"]): void {
+  #pollTargets({ enqueue, messages }: Settlement["verdict"], { followedBy }: Request): void {
     const { worker } = this.state;
-    if (enqueue) for (const { queue } of enqueue) worker.pollAgain(queue);
-    if (messages) for (const { queue } of messages) worker.pollAgain(queue);
+    if (enqueue) for (const { queue } of enqueue) if (queue !== followedBy) worker.pollAgain(queue);
+    if (messages) for (const { queue } of messages) if (queue !== followedBy) worker.pollAgain(queue);
   }
 
   #renewed(leases: readonly Lease[], results: readonly RenewResult[], sentAt: number): void {
@@ -300,6 +305,7 @@ export class QueueConsumer {
     const { leaseId, max, slots, isResent } = claim;
     const got = deliveries.length;
     state.unansweredClaim = undefined;
+    this.handOver?.claimed(deliveries);
     const schedules = deliveries.filter(isSchedule).length;
     const isKnown = got === 0 || nextDueMs === 0 || (nextDueMs ?? 0) > state.limits.leaseMs;
     events.emit({
@@ -434,6 +440,7 @@ export class QueueConsumer {
     const job = state.findUnfinished(jobId).find((one) => one.lease === lease);
     if (job === undefined) return;
     job.isCancelled = true;
+    this.handOver?.left(jobId);
     if (!job.isStarted) state.taken -= 1;
     const run = state.runs.all().find(({ held }) => held.includes(job));
     if (run === undefined) {
@@ -484,6 +491,7 @@ export class QueueConsumer {
   #loseJob(job: HeldJob): void {
     const { state } = this;
     job.pendingEnd?.conclude(false);
+    this.handOver?.left(job.delivery.id);
     if (!state.forgetJob(job) || job.isCancelled || isSchedule(job.delivery)) return;
     const { id: jobId, leaseId } = job.delivery;
     this.#deps.events.emit({ type: "lost", queue: state.name, jobId, leaseId, started: job.isStarted });
@@ -494,6 +502,7 @@ export class QueueConsumer {
     const { state } = this;
     const { unansweredClaim, worker } = state;
     state.schedules?.close?.();
+    this.handOver?.close();
     this.#loseAll("the worker has stopped");
     if (unansweredClaim === undefined || state.isRefused || !worker.canAfford("verdicts", state)) return;
     try {

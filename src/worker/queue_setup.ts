@@ -19,6 +19,7 @@ import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { ClaimSize } from "./claim_size.ts";
 import type { Events, QueueEvents } from "./events.ts";
+import type { HandOver } from "./hand_over.ts";
 import type { QueueConsumer } from "./queue_consumer.ts";
 import { RecordKeeper } from "./record_keeper.ts";
 import { type Budget, NEVER, type QueueState } from "./state.ts";
@@ -39,6 +40,8 @@ export interface WorkerLoopDeps {
   readonly refused: (error: BrokerRefusedError) => void;
   /** Pass `WorkWatch` to have the broker report new work, if it can. */
   readonly watch?: typeof WorkWatch | undefined;
+  /** Pass `HandOver` to claim in the requests that bring work, if the broker can. */
+  readonly handOver?: typeof HandOver | undefined;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */

@@ -146,6 +146,8 @@ export interface Request {
   /** The id of a lease to give up, known to the worker or not. */
   readonly abandon: string | undefined;
   readonly sentAt: number;
+  /** The queue whose claim was sent along with this request. */
+  followedBy?: string;
   /** When the worker stops waiting for the reply. */
   deadline: number;
 }

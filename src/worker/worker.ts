@@ -12,6 +12,7 @@ import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
+import { HandOver } from "./hand_over.ts";
 import { eventsOf, listenerIn } from "./listeners.ts";
 import { WorkerLoop } from "./loop.ts";
 import type { QueueState } from "./state.ts";
@@ -87,6 +88,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
     watch: WorkWatch,
+    handOver: HandOver,
     claimSize: WorkerClaimSize,
     refused: (error) => {
       refusal ??= error;

@@ -11,6 +11,7 @@ import { KEPT } from "./kept.ts";
 import { MANAGE } from "./manage.ts";
 import { MESSAGE_TABLE, MESSAGES } from "./messages.ts";
 import { MOVING } from "./moving.ts";
+import { PAIR } from "./pair.ts";
 import { RECORD_TABLE, RECORDS } from "./records.ts";
 import { SAVED } from "./saved.ts";
 import { SETTLE } from "./settle.ts";
@@ -129,6 +130,7 @@ begin
     ${SAVED}
     ${KEPT}
     ${SETTLE}
+    ${PAIR}
     ${TIDY}
     ${MANAGE}
     ${MOVING}

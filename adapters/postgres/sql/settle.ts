@@ -281,6 +281,7 @@ declare
   _are_plain boolean;
   _together text[] := '{}';
   _unseen bigint[];
+  _is_whole boolean := true;
 begin
   if _verdicts is not null then
     select min((v->'keep'->>'most')::bigint), array_agg(distinct v->>'lease'),
@@ -316,8 +317,9 @@ begin
     if _together @> _leases and not _has_writes then
       _settled := to_json(array_fill(true, array[jsonb_array_length(_verdicts)]));
     else
-      select json_agg(is_applied is not false), jsonb_agg(writes) filter (where is_applied and writes is not null)
-      into _settled, _writes from (
+      select json_agg(is_applied is not false), jsonb_agg(writes) filter (where is_applied and writes is not null),
+        bool_and(is_applied is true)
+      into _settled, _writes, _is_whole from (
         select v->'writes',
           case when v->>'lease' = any (_together) then true when v ? 'ends' and n - 1 = any (_unseen) then null
             else eddy.settle(_queue, v, _sent, _now) end
@@ -380,7 +382,7 @@ begin
   end if;
   reply := json_build_object('lost', _lost, 'settled', _settled, 'renewed', _renewed, 'nextMs', _next,
     'records', case when _queue.has_records then eddy.record_summary(_queue, _now) end,
-    'unseen', _unseen, 'random', random(),
+    'unseen', _unseen, 'isWhole', _is_whole, 'random', random(),
     'history', case when _request->'history' is not null
       then eddy.write_history(_queue.n, _request->'history') end);
 end $$;

@@ -27,6 +27,8 @@ interface Wait {
   readonly id: string;
   /** True to begin with the watch instead of a poll, because the job has hardly ended yet. */
   readonly watchesFirst: boolean;
+  /** When the timeout has begun, on the platform's clock. */
+  readonly startedAt: number;
   readonly timeoutMs: number;
   readonly watch: JobChangesOptions["watch"];
   readonly signal?: AbortSignal | undefined;
@@ -38,13 +40,13 @@ interface Wait {
  * @throws {ResultTimeoutError} if it does not end in time.
  */
 export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | undefined> {
-  const { platform, watch, timeoutMs, signal } = wait;
+  const { platform, watch, startedAt, timeoutMs, signal } = wait;
   const changes = new JobChanges({
     platform,
     watch,
     signal,
     endsOnly: true,
-    until: platform.now() + timeoutMs,
+    until: startedAt + timeoutMs,
   });
   try {
     if (wait.watchesFirst) await changes.wait(Math.min(PAUSE_MS.first, timeoutMs));
@@ -55,8 +57,7 @@ export async function waitForEnd(wait: Wait, find: Find): Promise<PeekedJob | un
 }
 
 async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<PeekedJob | undefined> {
-  const { broker, platform, id, timeoutMs, signal } = wait;
-  const startedAt = platform.now();
+  const { broker, platform, id, startedAt, timeoutMs, signal } = wait;
   const leftMs = () => startedAt + timeoutMs - platform.now();
   const requestsBefore = broker.requests;
   let seen: PeekedJob | undefined;

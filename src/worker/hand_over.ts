@@ -1,0 +1,105 @@
+/**
+ * Sends a queue's claim in the request that gives the queue work, and passes results to callers in this process.
+ * The claim is an ordinary one, so order, priorities, limits and pauses hold.
+ *
+ * The loop receives this class from its host, so that a bundle with only drains leaves it out.
+ *
+ * @module
+ */
+import type { Broker, Delivery, NewJob } from "../broker.ts";
+import { outsideHandlers } from "../job/running/job_budget.ts";
+import { addTaker, type Taker, takerOf } from "../job/takers.ts";
+import { decide } from "./decide.ts";
+import type { QueueConsumer, QueueConsumerDeps } from "./queue_consumer.ts";
+import type { Request } from "./records.ts";
+import { AT_ONCE } from "./state.ts";
+
+type Result = PromiseWithResolvers<string | undefined>;
+
+/** True while a claim is sent along with another request. Only one can be. */
+let isPairing = false;
+
+export class HandOver implements Taker {
+  readonly #broker: Broker;
+  readonly #consumer: QueueConsumer;
+  readonly #deps: QueueConsumerDeps;
+  /** The ids of the jobs that were handed over, each with what its callers await. */
+  readonly #results = new Map<string, Result | undefined>();
+  /** Those of the claim in flight. */
+  #expected: readonly string[] = [];
+  #remove: (() => void) | undefined;
+
+  constructor(broker: Broker, consumer: QueueConsumer, deps: QueueConsumerDeps) {
+    this.#broker = broker;
+    this.#consumer = consumer;
+    this.#deps = deps;
+  }
+
+  start(): void {
+    this.#remove = addTaker(this.#broker, this.#deps.state.name, this);
+  }
+
+  close(): void {
+    this.#remove?.();
+    this.claimed([]);
+  }
+
+  claimWith<T>(jobs: readonly NewJob[], send: () => T, leading?: Request): T {
+    const { state, platform, changed } = this.#deps;
+    if (isPairing || state.freeSlots === 0 || state.unansweredClaim !== undefined) return send();
+    const { pollAt } = state;
+    const now = platform.now();
+    state.pollAt = AT_ONCE;
+    const action = decide(state, now);
+    state.pollAt = pollAt;
+    if (action.kind !== "send" || action.claim === undefined) return send();
+    let sent: T | undefined;
+    isPairing = true;
+    try {
+      this.#broker.together?.(() => {
+        sent = send();
+        outsideHandlers(platform, () => this.#consumer.perform(action, now));
+      });
+    } finally {
+      isPairing = false;
+    }
+    // A `unique` id may name two jobs at once, and only the broker knows which one a caller means.
+    if (state.options.keepDone)
+      this.#expected = jobs.flatMap(({ id, unique }) => (unique || this.#results.has(id) ? [] : id));
+    for (const id of this.#expected) this.#results.set(id, undefined);
+    if (leading) leading.followedBy = state.name;
+    changed();
+    return sent as T;
+  }
+
+  /** Calls `send`, which sends this request. A claim goes along for the first queue that gets work from it. */
+  claimAfter<T>(request: Request, send: () => T): T {
+    for (const { verdict } of [...request.saves.map(({ save }) => save), ...request.verdicts]) {
+      const work = verdict.enqueue?.find(({ job }) => job.delayMs === 0) ?? verdict.messages?.[0];
+      const taker = work && takerOf(this.#broker, work.queue);
+      if (taker instanceof HandOver) return taker.claimWith([], send, request);
+    }
+    return send();
+  }
+
+  resultOf(id: string): Promise<string | undefined> | undefined {
+    if (!this.#results.has(id)) return undefined;
+    const result: Result = this.#results.get(id) ?? Promise.withResolvers();
+    this.#results.set(id, result);
+    return result.promise;
+  }
+
+  /** Call with the jobs of each claim. */
+  claimed(deliveries: readonly Delivery[]): void {
+    if (this.#expected.length === 0) return;
+    const ids = new Set(deliveries.map(({ id }) => id));
+    for (const id of this.#expected) if (!ids.has(id)) this.left(id);
+    this.#expected = [];
+  }
+
+  /** Call when a job is settled, lost or cancelled. */
+  left(id: string, storedResult?: string): void {
+    this.#results.get(id)?.resolve(storedResult);
+    this.#results.delete(id);
+  }
+}

@@ -1,0 +1,212 @@
+// needs: postgres, redis
+/** A job starts in the process that enqueues it, and its result comes without another request. */
+import { afterAll, describe, expect, test } from "bun:test";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { UnknownJobError } from "../../src/errors.ts";
+import { startPostgres } from "../support/postgres_server.ts";
+import { until } from "../support/until.ts";
+
+const postgres = await startPostgres();
+afterAll(() => postgres.stop());
+
+const STORES = { Postgres: () => postgres.connect() };
+let queues = 0;
+const newName = () => `q${++queues}`;
+
+/** Starts an app that hears of no new work, so only a claim that goes along with a request starts a job. */
+async function deafApp(connect, handlers) {
+  const broker = connect();
+  const calls: string[] = [];
+  let inFlight = 0;
+  const open = broker.queue.bind(broker);
+  broker.queue = (name, settings) => {
+    const opened = open(name, settings);
+    opened.watch = async () => ({ close: async () => {} });
+    for (const verb of ["enqueue", "exchange", "find", "watchJob"]) {
+      const call = opened[verb].bind(opened);
+      opened[verb] = (...args) => {
+        calls.push(verb);
+        inFlight++;
+        return call(...args).finally(() => inFlight--);
+      };
+    }
+    return opened;
+  };
+  const errors: unknown[] = [];
+  const jobs = createJobs({ broker: () => broker, queues: handlers, history: false, log() {}, onError: (e) => void errors.push(e) });
+  const worker = await jobs.start();
+  const idle = () =>
+    until("the worker is idle", async () => {
+      await Bun.sleep(1);
+      return inFlight === 0 && worker.stats().every(({ held }) => held === 0);
+    });
+  // The first job loads scripts and opens the producer's queue.
+  for (const one of handlers) await jobs.counts(one);
+  await idle();
+  calls.length = 0;
+  const other = createJobs({ broker: connect, log() {} });
+  return {
+    jobs,
+    other,
+    broker,
+    calls,
+    errors,
+    idle,
+    async [Symbol.asyncDispose]() {
+      await Promise.all([jobs.close(), other.close()]);
+    },
+  };
+}
+
+/** No poll comes within a test. */
+const RARE = { safetyPollMs: 600_000, keepDone: {} };
+
+describe.each(Object.entries(STORES))("%s", (_, connect) => {
+  test("an enqueue takes a claim along, and the ack brings the result", async () => {
+    const double = queue(newName()).handle((job) => ({ n: job.body * 2 }), RARE);
+    await using app = await deafApp(connect, [double]);
+    const { id } = await app.jobs.enqueue(double, 21);
+    expect(app.calls.slice(0, 2)).toEqual(["enqueue", "exchange"]);
+    expect(await app.jobs.result(double, id)).toEqual({ n: 42 });
+    expect(app.calls).not.toContain("find");
+    expect(await app.other.result(double, id)).toEqual({ n: 42 });
+  });
+
+  test("a run's result keeps its types, and a failure is read from the store", async () => {
+    const dated = queue(newName()).workflow((run) => {
+      if (run.body === "fail") throw new Error("No such day");
+      return run.step("day", () => new Date(5));
+    }, RARE);
+    await using app = await deafApp(connect, [dated]);
+    const resultOf = async (body) => app.jobs.result(dated, (await app.jobs.enqueue(dated, body)).id);
+    expect(await resultOf("work")).toEqual(new Date(5));
+    await app.idle();
+    await expect(resultOf("fail")).rejects.toThrow("No such day");
+  });
+
+  test("a child and its answer each take the other queue's claim along", async () => {
+    const child = queue(newName()).workflow((run) => run.step("add", () => run.body + 1), RARE);
+    const parent = queue(newName()).workflow(async (run) => {
+      let sum = 0;
+      for (let n = 0; n < 3; n++) sum = await run.invoke(`child ${n}`, child, sum);
+      return sum;
+    }, RARE);
+    await using app = await deafApp(connect, [parent, child]);
+    let pairs = 0;
+    const { together } = app.broker;
+    Object.defineProperty(app.broker, "together", {
+      value: (send) => {
+        pairs++;
+        together(send);
+      },
+    });
+    const { id } = await app.jobs.enqueue(parent, null);
+    expect(await app.other.result(parent, id)).toBe(3);
+    expect(pairs).toBe(1 + 2 * 3);
+  });
+
+  test("older and more urgent jobs go first, and a pause holds", async () => {
+    const ran: string[] = [];
+    const line = queue(newName()).handle((job) => ran.push(job.body), { ...RARE, concurrency: 1 });
+    await using app = await deafApp(connect, [line]);
+    await app.other.pauseQueue(line);
+    await app.jobs.enqueue(line, "while paused");
+    await app.idle();
+    expect(ran).toEqual([]);
+    await app.other.resumeQueue(line);
+    await app.other.enqueue(line, "urgent", { priority: "high" });
+    const { id } = await app.jobs.enqueue(line, "last");
+    expect(await app.jobs.result(line, id)).toBe(3);
+    expect(ran).toEqual(["urgent", "while paused", "last"]);
+  });
+
+  test("a limit holds", async () => {
+    const gate = Promise.withResolvers<void>();
+    const options = { ...RARE, concurrency: 4, limits: { running: 1 } };
+    const limited = queue(newName()).handle(() => gate.promise, options);
+    await using app = await deafApp(connect, [limited]);
+    for (const n of [1, 2, 3]) await app.jobs.enqueue(limited, n);
+    await until("a job runs", async () => (await app.other.counts(limited)).running > 0);
+    expect(await app.other.counts(limited)).toMatchObject({ running: 1, ready: 2 });
+    gate.resolve();
+  });
+
+  test("a job that was cancelled behind its worker's back has no result", async () => {
+    const gate = Promise.withResolvers<string>();
+    const slow = queue(newName()).handle(() => gate.promise, RARE);
+    await using app = await deafApp(connect, [slow]);
+    const { id } = await app.jobs.enqueue(slow, null);
+    const result = app.jobs.result(slow, id).catch((error) => error);
+    expect(await app.other.cancel(slow, id)).toBe("held");
+    gate.resolve("too late");
+    expect(await result).toBeInstanceOf(UnknownJobError);
+  });
+
+  test("a caller gets the result of the newer job with a unique id", async () => {
+    const gate = Promise.withResolvers<void>();
+    const sync = queue(newName()).handle((job) => gate.promise.then(() => job.body), { ...RARE, concurrency: 1 });
+    await using app = await deafApp(connect, [sync]);
+    for (const body of ["first", "second"]) await app.jobs.enqueue(sync, body, { id: "x", unique: "untilStarted" });
+    const result = app.jobs.result(sync, "x");
+    gate.resolve();
+    expect(await result).toBe("second");
+  });
+
+  test("a wait for a job that runs here obeys its timeout and its signal", async () => {
+    const gate = Promise.withResolvers<void>();
+    const slow = queue(newName()).handle(() => gate.promise, RARE);
+    await using app = await deafApp(connect, [slow]);
+    const { id } = await app.jobs.enqueue(slow, null);
+    await expect(app.jobs.result(slow, id, { timeout: 30 })).rejects.toThrow("30 ms");
+    const signal = AbortSignal.abort(new Error("The visitor has left"));
+    await expect(app.jobs.result(slow, id, { signal })).rejects.toThrow("The visitor has left");
+    gate.resolve();
+  });
+});
+
+describe("a pair of calls on Postgres", () => {
+  test("the enqueue does not wait for a lock that the claim needs", async () => {
+    const name = newName();
+    const limited = queue(name).handle(() => "ran", { ...RARE, limits: { running: 5 } });
+    await using app = await deafApp(STORES.Postgres, [limited]);
+    const sql = postgres.client(1);
+    const { id } = await sql.begin(async (locking) => {
+      await locking`select from eddy.queues where name = ${name} for no key update`;
+      return await app.jobs.enqueue(limited, null);
+    });
+    await sql.end();
+    expect(await app.jobs.result(limited, id)).toBe("ran");
+    expect(app.errors).toEqual([]);
+  });
+
+  test("an enqueue that Postgres rejects does not harm the worker", async () => {
+    const strict = queue(newName()).handle((job) => job.body, RARE);
+    await using app = await deafApp(STORES.Postgres, [strict]);
+    const sql = postgres.client(1);
+    await sql`alter table eddy.jobs add check (id <> 'forbidden')`;
+    await sql.end();
+    await expect(app.jobs.enqueue(strict, 1, { id: "forbidden" })).rejects.toThrow();
+    await app.idle();
+    expect(await app.jobs.result(strict, (await app.jobs.enqueue(strict, 2)).id)).toBe(2);
+    expect(app.errors).toEqual([]);
+  });
+
+  test.each([
+    ["off", "on"],
+    ["remote_apply", "remote_apply"],
+  ])("with synchronous_commit = %s, the enqueue still waits for the disk", async (usual, expected) => {
+    const name = newName();
+    await using _ = await deafApp(STORES.Postgres, [queue(name).handle(() => {}, RARE)]);
+    const sql = postgres.client(1);
+    const enqueue = { request: usual, rememberMs: 1, commitsNow: true, jobs: [] };
+    const claim = { claim: { lease: usual, max: 1, maxBytes: 1, leaseMs: 1 } };
+    const settings = await sql.begin(async (tx) => {
+      await tx`select set_config('synchronous_commit', ${usual}, true)`;
+      const [{ next_reply }] = await tx`select * from eddy.pair('enqueue', ${name}, ${enqueue}, '', ${name}, ${claim}, '')`;
+      expect(next_reply).toBeString();
+      return await tx`select current_setting('synchronous_commit') as commit, current_setting('lock_timeout') as wait`;
+    });
+    await sql.end();
+    expect(settings[0]).toEqual({ commit: expected, wait: "0" });
+  });
+});
