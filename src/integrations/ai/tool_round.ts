@@ -35,7 +35,7 @@ const STOPPED: ToolOutput = {
 
 /** The methods return false if a stop has ended them. */
 export class ToolRound {
-  readonly outputs = new Map<string, ToolOutput>();
+  readonly outputs: Map<string, ToolOutput> = new Map();
   /** The results and approvals, as parts of the SDK's stream. `recordedStep` adds the tool call's fields. */
   readonly parts: (Partial<Part> & { readonly toolCallId: string })[] = [];
   readonly #run: AnyRun;
