@@ -87,7 +87,7 @@ export const BROKER_FLAG = {
 export const URL_FLAG = {
   kind: "text",
   value: "URL",
-  help: "use this HTTP API, with the token $EDDY_HTTP_TOKEN",
+  help: "use this HTTP API, with the token $EDDY_TOKEN",
 } as const;
 
 /** `--json`. */

@@ -81,7 +81,7 @@ function routeOf(address: string, partition: Context["partition"]): URL {
     throw new UsageError("Invalid --url: expected the address of the HTTP API, such as https://HOST");
   const url = new URL(address);
   if (url.username !== "" || url.password !== "")
-    throw new UsageError("Invalid --url: it contains credentials. Put the token into EDDY_HTTP_TOKEN");
+    throw new UsageError("Invalid --url: it contains credentials. Put the token into EDDY_TOKEN");
   url.pathname = `${urlIn(partition, url).pathname.replace(/\/+$/, "")}/v1/doctor`;
   return url;
 }

@@ -29,7 +29,7 @@ If the store keeps a history, it also shows the rates of all workers, and warns 
 ±/s is the change of the number before it, over the last ten seconds.
 
 With --url it asks the HTTP API of a worker instead of the broker. It then also shows what this worker does. The token
-is EDDY_HTTP_TOKEN or EDDY_HTTP_READ_TOKEN.
+is EDDY_TOKEN or EDDY_HTTP_READ_TOKEN.
 
 If the output is no terminal, it prints a table each time, or with --json a line.`,
   exits: { 0: "ended by q, a signal or --count", 1: FAILED_HELP },

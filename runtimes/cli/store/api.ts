@@ -53,7 +53,7 @@ export function chosenApi(flags: TargetFlags, { env, platform, shell, partition 
   }
   if (url.username !== "" || url.password !== "") {
     throw new UsageError(
-      "Invalid --url: it contains credentials. Put the token into EDDY_HTTP_TOKEN instead",
+      "Invalid --url: it contains credentials. Put the token into EDDY_TOKEN instead",
     );
   }
   const variable = ["EDDY_HTTP_TOKEN", "EDDY_HTTP_READ_TOKEN", "EDDY_TOKEN"].find(

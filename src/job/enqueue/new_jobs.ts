@@ -230,14 +230,14 @@ export function toNewJobs(
     if (maxDelayMs !== undefined) {
       if (unique !== "latest" || (dueAt ?? delayMs) === 0 || delayMs > maxDelayMs)
         throw invalid(
-          "maxDelayMs",
+          "maxDelay",
           maxDelayMs,
           purpose,
           'it needs unique: "latest", and a delay that is no longer',
         );
       if (!findsJobs)
         throw invalid(
-          "maxDelayMs",
+          "maxDelay",
           maxDelayMs,
           purpose,
           "only a producer can find the job that waits. Use its enqueue",
