@@ -213,10 +213,13 @@ function nextClaimAt(queue: QueueState, now: number): number {
     return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
-  if (queue.can.exchanges && verdictsAt(queue) <= now) return AT_ONCE;
+  const comesLater = queue.lateClaimAt !== NEVER && !queue.wasEmpty;
+  if (queue.can.exchanges && !comesLater && verdictsAt(queue) <= now) return AT_ONCE;
   // A drain claims again when all is done, until the queue is empty.
   if (worker.isDrain && queue.holdsNoLease && !queue.foundEmpty) return AT_ONCE;
-  return Math.min(queue.pollAt, queue.retryAt);
+  // The late claim has to see what those verdicts change.
+  const lateAt = queue.lateClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.lateClaimAt;
+  return Math.min(queue.pollAt, queue.retryAt, lateAt);
 }
 
 /** Returns the claim to send, or undefined if there is no room for more jobs. */

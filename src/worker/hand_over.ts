@@ -16,6 +16,9 @@ import { AT_ONCE } from "./state.ts";
 
 type Result = PromiseWithResolvers<string | undefined>;
 
+/** How long the next claim waits for another hand-over, besides two round trips, in milliseconds. */
+const LATE_CLAIM_MS = 25;
+
 /** True while a claim is sent along with another request. Only one can be. */
 let isPairing = false;
 
@@ -63,6 +66,8 @@ export class HandOver implements Taker {
     } finally {
       isPairing = false;
     }
+    state.lateClaimAt = now + LATE_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
+    state.expectsWake = true;
     // A `unique` id may name two jobs at once, and only the broker knows which one a caller means.
     if (state.options.keepDone)
       this.#expected = jobs.flatMap(({ id, unique }) => (unique || this.#results.has(id) ? [] : id));

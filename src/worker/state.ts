@@ -212,6 +212,13 @@ export class QueueState {
   pollAt = AT_ONCE;
   /** When a job comes due that this worker sent back for a retry. */
   retryAt = NEVER;
+  /**
+   * Set after a hand-over, whose claim has probably emptied the queue. Until this time verdicts take no claim
+   * along, so that the next hand-over can save one.
+   */
+  lateClaimAt = NEVER;
+  /** True until the broker has reported the work that was handed over. */
+  expectsWake = false;
   /** The number of last chances that were released, to be claimed again with nothing beside them. */
   releasedLastChances = 0;
   /** How many other jobs were claimed alone instead. */
@@ -488,6 +495,8 @@ export class QueueState {
   beginClaim(claim: Claim, sentAt: number): void {
     this.unansweredClaim = claim;
     this.pollAt = NEVER;
+    this.lateClaimAt = NEVER;
+    this.expectsWake = false;
     this.foundEmpty = false;
     if (this.retryAt <= sentAt) this.retryAt = NEVER;
   }

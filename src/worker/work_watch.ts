@@ -39,7 +39,9 @@ export class WorkWatch {
       this.#retry(error);
     };
     const onWake = () => {
-      if (!isOver && !this.#isClosed) this.#claimSoon(true);
+      // If this is news of other work after all, the late claim finds that.
+      if (state.expectsWake) state.expectsWake = false;
+      else if (!isOver && !this.#isClosed) this.#claimSoon(true);
     };
     const onEnd = (error: Error) => {
       const wasOver = isOver;
