@@ -204,11 +204,11 @@ export default createWorkersHandler<Bindings>({
 test("a project with CommonJS modules imports the queues of worker.mts, with their types", async () => {
   const project = await mkdtemp(join(folder, "commonjs-"));
   const enqueue = (name: string) => `
-import { testWorker } from "eddy/testing";
-import worker, { greetings } from "./worker.mts";
+import { testJobs } from "eddy/testing";
+import { greetings, jobs } from "./worker.mts";
 
-const jobs = testWorker(worker);
-void jobs.enqueue(greetings, { name: ${name} }).then(() => jobs.run()).then(console.log);`;
+const app = testJobs(jobs);
+void jobs.enqueue(greetings, { name: ${name} }).then(() => app.run()).then(console.log);`;
   const files = {
     "package.json": '{ "type": "commonjs" }',
     "worker.mts": await readFile(join(ROOT, "templates/node/worker.ts"), "utf8"),
