@@ -13,6 +13,7 @@ export const ERRORS = {
   "partition-required": [400, "the app has partitions, and the path names none. `partitions` lists them"],
   unauthorized: [401, "the token is missing or wrong"],
   "not-loopback": [403, "the API has no token, and the request names another host than this machine"],
+  forbidden: [403, "the `authorize` of the app's dashboard has not let the caller in"],
   "read-only": [403, "the read token does not allow this"],
   "other-origin": [403, "the API has no token, and the request is from a web page of another origin"],
   "not-found": [404, "the API does not have this path"],
