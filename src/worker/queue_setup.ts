@@ -42,6 +42,8 @@ export interface WorkerLoopDeps {
   readonly watch?: typeof WorkWatch | undefined;
   /** Pass `HandOver` to claim in the requests that bring work, if the broker can. */
   readonly handOver?: typeof HandOver | undefined;
+  /** For a drain: a host that outlasts it, and in which promises still work after its end. */
+  readonly functionOwner?: object | undefined;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
@@ -121,7 +123,8 @@ export function contextOf(
     options,
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
-    keepsFunctions: !(budget ?? deps.around ?? options.createContext),
+    // A function would go on with the context, or inside the `around`, of an earlier delivery.
+    functionOwner: (deps.around ?? options.createContext) ? undefined : budget ? deps.functionOwner : state,
     hasSpareSlots: () => !budget && !hasLimits && state.runs.size <= options.concurrency / 2,
     Engine: Execution,
     isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),

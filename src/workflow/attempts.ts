@@ -121,14 +121,18 @@ export class Attempts {
   }
 
   async #run(attempt: Attempt, work: StepWork["work"], stored: Promise<void>): Promise<End> {
-    const { spending } = this.#deps;
+    const { spending, platform } = this.#deps;
     const { call } = attempt;
     let value: unknown;
     try {
       await stored;
       if (attempt.controller.signal.aborted) return INTERRUPTED;
       const begin = (): unknown => this.#begin(attempt, work);
-      value = await (spending ? spending.step(begin) : begin());
+      // The line that declared the step may have the request counter of an earlier drain.
+      const { requestMeter } = platform;
+      const counted = (): unknown =>
+        requestMeter ? requestMeter.intercept(spending?.request, begin) : begin();
+      value = await (spending ? spending.step(counted) : begin());
     } catch (error) {
       spending?.noticeLimit(error);
       return this.#interruption === undefined ? { error } : INTERRUPTED;

@@ -42,14 +42,18 @@ interface Item {
 /** Oldest first. */
 const items = new Map<string, Item>();
 let usedBytes = 0;
-/** Pages outlast a drain, but functions go with the worker that has called them. Oldest first. */
-const functions = new WeakMap<JobContext, Functions>();
+/** Pages outlast a drain, but functions go with their owner. Oldest first. */
+const functions = new WeakMap<object, Functions>();
 const brokers = new WeakMap<object, number>();
 let lastBroker = 0;
 
 function keyOf({ broker }: JobContext, run = ""): string {
   if (!brokers.has(broker)) brokers.set(broker, ++lastBroker);
   return `${brokers.get(broker)} ${run}`;
+}
+
+function ownerOf(context: JobContext): object {
+  return context.functionOwner ?? context;
 }
 
 function remove(key: string): void {
@@ -62,7 +66,7 @@ function remove(key: string): void {
 /** Takes a run out of the cache. An outdated function is dropped, and `readJournal` checks the pages. */
 export function takeCached(context: JobContext, { run, keptBy, version }: Saved): Cached {
   const key = keyOf(context, run);
-  const [pages, fn] = [items.get(key)?.pages, functions.get(context)?.get(key)];
+  const [pages, fn] = [items.get(key)?.pages, functions.get(ownerOf(context))?.get(key)];
   remove(key);
   const isCurrent = fn !== undefined && fn.text.fields.keptBy === keptBy && fn.text.version === version;
   return isCurrent && fn.replay.blocked === undefined ? { pages, fn } : { pages };
@@ -83,8 +87,8 @@ export function cache(context: JobContext, text: RunText, { pages, fn }: Cached)
 
 /** A function's variables cannot be measured. So a worker keeps only as many as it may run at once. */
 function keepFunction(context: JobContext, key: string, fn: KeptFunction): Functions {
-  const kept: Functions = functions.get(context) ?? new Map();
-  functions.set(context, kept.set(key, fn));
+  const kept: Functions = functions.get(ownerOf(context)) ?? new Map();
+  functions.set(ownerOf(context), kept.set(key, fn));
   if (kept.size > context.options.concurrency) kept.delete(kept.keys().next().value as string);
   return kept;
 }

@@ -216,12 +216,12 @@ export class Execution implements RunEngine {
 
   /** Leaves the function or the pages for the next delivery. Call just before a verdict that waits. */
   #keep(): void {
-    const { keepsFunctions, platform } = this.#context;
+    const { functionOwner, platform } = this.#context;
     const [journal, replay, host, { text }] = [this.#journal, this.#replay, this.#host, this.work];
     const pages = text.fields.pages ? this.#pages : undefined;
     const isWell = this.#isAsleep && !(this.#interruption ?? journal.halt ?? replay.blocked);
     // With `allowReads`, the function expects to read again at each wake.
-    if (host && isWell && keepsFunctions && !this.#workflow.allowsReads && journal.wakesOften) {
+    if (host && isWell && functionOwner && !this.#workflow.allowsReads && journal.wakesOften) {
       text.set({ keptBy: platform.randomId() });
       cache(this.#context, text, { pages, fn: { journal, replay, host, text } });
     } else if (pages) cache(this.#context, text, { pages });

@@ -22,8 +22,8 @@ export interface JobContext<Job = never> {
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
   readonly isWorkflow: boolean;
-  /** True if a run's function may outlive its delivery: no budget, context or `around` is bound to that. */
-  readonly keepsFunctions: boolean;
+  /** The worker or host with which the functions of waiting runs may stay. Undefined if each wake replays. */
+  readonly functionOwner: object | undefined;
   /** True in a long-lived worker with half of its slots free, if the queue has no rate or running limit. */
   hasSpareSlots(): boolean;
   readonly Engine: new (job: RunJob, context: JobContext, workflow: Workflow) => RunEngine;

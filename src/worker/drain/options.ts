@@ -100,6 +100,8 @@ export interface HostOptions {
   readonly readerFor?: WorkerLoopDeps["readerFor"];
   /** Begins the ids of the drain's leases, so that the host can tell them from others. */
   readonly leasePrefix?: string;
+  /** Lets the functions of waiting runs stay in memory between drains, for as long as this object lives. */
+  readonly functionOwner?: WorkerLoopDeps["functionOwner"];
   /** Pass `WorkWatch` to have the broker report new jobs. */
   readonly watch?: WorkerLoopDeps["watch"];
   /** False to never give one job the whole budget. Default true. */
