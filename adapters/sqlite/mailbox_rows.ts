@@ -96,9 +96,9 @@ export class MailboxRows {
       : NO_WAIT;
   }
 
-  /** Returns how many characters a job's signals would have with one more. */
-  charactersWith(job: SqlRow, signal: Signal): number {
-    return Number(this.#run("characters", job)?.characters ?? 0) + charactersIn([signal]);
+  /** Returns how many characters a job's signals have, together with `more`. */
+  charactersOf(job: SqlRow, ...more: Signal[]): number {
+    return Number(this.#run("characters", job)?.characters ?? 0) + charactersIn(more);
   }
 
   /** Deletes a job's mailbox. Returns undefined if it has none. */

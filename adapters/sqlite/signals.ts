@@ -45,7 +45,7 @@ export function signalJob(
 
 /** Adds a child's answer. It does not read the earlier ones, because a thousand may arrive together. */
 export function addAnswer(tables: Tables, found: Found, answer: Signal, now: number): void {
-  const fits = tables.sql.mailboxes.charactersWith(found.row, answer) <= 2 * MOST_SIGNALS_LENGTH;
+  const fits = tables.sql.mailboxes.charactersOf(found.row, answer) <= 2 * MOST_SIGNALS_LENGTH;
   addSignal(tables, found, fits ? answer : [answer[0], TOO_LARGE], now);
 }
 

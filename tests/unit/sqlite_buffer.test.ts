@@ -1,6 +1,7 @@
 // needs: slow
 /** Tests the buffer of a Durable Object at its limits, and with rollbacks and evictions. */
 import { beforeEach, expect, test } from "bun:test";
+import { waitFor } from "../../adapters/conformance/signal_steps.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { durableObjectSqlite } from "../../adapters/sqlite/durable_object_driver.ts";
 import { enqueueSync, SqliteBroker } from "../../adapters/sqlite/mod.ts";
@@ -121,4 +122,54 @@ test("a job that the application inserts runs beside buffered ones", async () =>
   await put(queue, job("later", { delayMs: 5000 }));
   expect(ids(await drain(queue))).toEqual(["inserted", "buffered"]);
   expect(await queue.sizes!()).toMatchObject({ ready: 0, delayed: 1, held: 0 });
+});
+
+/** Lets the job `a` wait for a signal after a failure, and sends it. */
+async function wake(sent = job("a")) {
+  await put(queue, sent);
+  await settle(queue, await take(queue), { ...waitFor(["go"]), error: "late", saved: "1" });
+  await queue.signal!("a", "go", "2");
+}
+
+test("a woken job returns to the buffer, and keeps all that it has, also through a spill", async () => {
+  const sent = job("a", { body: new Uint8Array([0, 255]), priority: "low", dedupe: true });
+  await wake(sent);
+  await restart();
+  expect(value("SELECT count(*) FROM eddy_jobs")).toBe(0);
+  expect(await queue.sizes!()).toMatchObject({ ready: 1, delayed: 0 });
+  expect(await put(queue, sent)).toMatchObject([{ duplicate: true }]);
+  const whole = { body: sent.body, priority: "low", saved: "1", signals: [["go", "2"]] };
+  expect(await queue.find!("a")).toMatchObject(whole);
+  await put(queue, job("later", { delayMs: 5000 }));
+  expect(value("SELECT error FROM eddy_jobs WHERE id = 'a'")).toBe("late");
+  expect(await take(queue)).toMatchObject([whole]);
+});
+
+test("a woken job keeps its signals over its next wait", async () => {
+  await wake();
+  await settle(queue, await take(queue), waitFor(["next"]));
+  await queue.signal!("a", "next", "3");
+  expect((await take(queue))[0]?.signals?.map(([name]) => name)).toEqual(["go", "next"]);
+  expect(value("SELECT count(*) FROM eddy_mailboxes")).toBe(1);
+});
+
+test("a watch reports the next signal of a woken job that runs", async () => {
+  await wake();
+  await take(queue);
+  const reported: string[] = [];
+  const ignore = () => {};
+  const watch = await queue.watch!(ignore, ignore, (id) => reported.push(id));
+  await queue.signal!("a", "next", "3");
+  await new Promise(setImmediate);
+  await watch.close();
+  expect(reported).toEqual(["a"]);
+});
+
+test("due jobs keep their order if only some of them fit into the buffer", async () => {
+  const bodies = ["1", "2".repeat(70_000), "3"];
+  await put(queue, ...bodies.map((body, n) => job(`due${n}`, { body, delayMs: 1 + n })));
+  await put(queue, "ready");
+  nowMs += 3;
+  expect(ids(await drain(queue))).toEqual(["ready", "due0", "due1", "due2"]);
+  expect(await queue.sizes!()).toMatchObject({ ready: 0, delayed: 0, held: 0 });
 });

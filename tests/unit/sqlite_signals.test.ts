@@ -39,7 +39,8 @@ beforeEach(async () => {
 });
 
 afterEach(() => {
-  expect(rowsIn("eddy_mailboxes")).toBe(rowsIn("eddy_jobs WHERE mailbox IS NOT NULL"));
+  const buffered = rowsIn("eddy_buffer, json_each(contents, '$.jobs') WHERE value ->> 'mailbox' IS NOT NULL");
+  expect(rowsIn("eddy_mailboxes")).toBe(rowsIn("eddy_jobs WHERE mailbox IS NOT NULL") + buffered);
 });
 
 test("a wait without names or children needs no mailbox", async () => {

@@ -16,7 +16,7 @@ export interface Contents {
   counts: Record<number, Counts>;
 }
 
-/** The columns of `eddy_jobs` that are not NULL for such a job. */
+/** The columns of `eddy_jobs` that can have a value for such a job. */
 export type BufferedJob = {
   seq: number;
   queue: number;
@@ -30,6 +30,8 @@ export type BufferedJob = {
   isBase64: boolean;
   dedupe_ms: number | null;
   saved: string | null;
+  error?: string | null;
+  mailbox?: number | null | undefined;
 };
 
 /** A row of `eddy_leases`. */

@@ -1,13 +1,14 @@
 /**
- * Buffers ready and held jobs without a key or a mailbox, while they are few and small.
+ * Buffers ready and held jobs without a key, while they are few and small.
  *
  * @module
  */
 
 import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
 import type { SqlRow, SqlValue } from "../driver.ts";
+import { bodyOf as storedBodyOf } from "../rows.ts";
 import type { Statements } from "../statements.ts";
-import { ADDS, JOBS, NOTHING_BUFFERED, type Using } from "../uses.ts";
+import { ADDS, DELETES, JOBS, NOTHING_BUFFERED, type Using } from "../uses.ts";
 import type { BufferedJob } from "./contents.ts";
 import type { JobCounts } from "./counts.ts";
 import type { BufferPart, Rows, StatementName } from "./part.ts";
@@ -29,6 +30,8 @@ type NewRow = [
   turn: number | null,
 ];
 
+type Unbuffered = Omit<BufferedJob, "seq" | "state" | "body" | "isBase64"> & { body: string | Uint8Array };
+
 type Text = string | null;
 /** The first parameters of `keepDone` and of `retryLater`. */
 type Done = [until: number, now: number, saved: Text, added: Text, result: Text];
@@ -39,7 +42,7 @@ type Retry = [
   retryAt: number,
   saved: Text,
   added: Text,
-  mailbox: SqlValue,
+  mailbox: number | null,
 ];
 
 /** The columns that `eddy_jobs` and `eddy_done` share. */
@@ -64,6 +67,11 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
         (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = ?))
       RETURNING place`,
   );
+  const smallJob = using(JOBS)(
+    `SELECT queue, dedupe_ms, error, mailbox, ${SHARED} FROM eddy_jobs WHERE seq = ?
+      AND key IS NULL AND urgent IS NULL AND length(body) + coalesce(length(saved), 0) <= ${MOST_CHARACTERS}`,
+  );
+  const remove = using(JOBS | DELETES)("DELETE FROM eddy_jobs WHERE seq = ?");
   const jobs = () => row.read().jobs;
   const jobAt = (seq: unknown) => jobs().find((job) => job.seq === seq);
   const ready = (queue: number, level?: number) =>
@@ -74,25 +82,51 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
   const hasRoom = (characters: number) =>
     jobs().reduce((sum, job) => sum + lengthOf(job), characters) <= MOST_CHARACTERS;
 
+  /** Returns a job's row with the bytes that it adds to a claim. */
+  function measured(job: BufferedJob): SqlRow {
+    const bytes = bytesIn(bodyOf(job)) + bytesIn(job.saved ?? "") + table.mailboxes.charactersOf(job);
+    return { ...job, bytes };
+  }
+
+  function store(job: BufferedJob, dueAt: number | null = null, retryAt: number | null = null): void {
+    const { queue, state, seq, dedupe_ms, error = null, mailbox = null } = job;
+    insert.run(queue, state, seq, dedupe_ms, ...valuesOf(job), error, dueAt, retryAt, mailbox);
+  }
+
   function spill(): void {
     if (jobs().length === 0) return;
-    for (const job of row.edit().jobs.splice(0))
-      insert.run(job.queue, job.state, job.seq, job.dedupe_ms, ...valuesOf(job), null, null, null, null);
+    for (const job of row.edit().jobs.splice(0)) store(job);
+  }
+
+  /** Puts a ready job behind all others. Returns undefined if it belongs in the table. */
+  function push(job: Unbuffered): BufferedJob | undefined {
+    // Behind a backlog a job would stay for long, and be written again with each transaction.
+    if (counts.of(job.queue).ready > 0 || jobs().length >= MOST_JOBS || !hasRoom(lengthOf(job))) return;
+    const seq = (jobs().at(-1)?.seq ?? Number(table.lastSeq.get()?.seq) + SEQ_GAP) + 1;
+    const { body } = job;
+    const isBase64 = typeof body !== "string";
+    row.edit().jobs.push({ ...job, seq, state: "ready", body: isBase64 ? toBase64(body) : body, isBase64 });
+    return jobs().at(-1);
   }
 
   function addJob(...params: NewRow): void {
     const [queue, state, level, enqueued_at, , id, headers, body, dedupe_ms, saved, key] = params;
-    // Behind a backlog a job would stay for long, and be written again with each transaction.
-    const isShortLived = counts.of(queue).ready === 0 && state === "ready" && key === null;
-    if (isShortLived && jobs().length < MOST_JOBS && hasRoom(lengthOf({ body, headers, saved }))) {
-      const seq = (jobs().at(-1)?.seq ?? Number(table.lastSeq.get()?.seq) + SEQ_GAP) + 1;
-      const isBase64 = typeof body !== "string";
-      const columns = { seq, queue, state, level, attempts: 0, enqueued_at, id, headers, dedupe_ms, saved };
-      row.edit().jobs.push({ ...columns, body: isBase64 ? toBase64(body) : body, isBase64 });
-    } else {
+    const job = { queue, level, attempts: 0, enqueued_at, id, headers, body, dedupe_ms, saved };
+    if (state === "ready" && key === null && push(job)) return;
+    spill();
+    table.addJob.run(...params);
+  }
+
+  /** Takes a delayed job back into the buffer. That writes one row, and an update with its indexes three. */
+  function becomeReady(seq: number): Rows {
+    const stored = smallJob.get(seq);
+    const job = stored && push({ ...stored, body: storedBodyOf(stored.body) } as Unbuffered);
+    if (job === undefined) {
       spill();
-      table.addJob.run(...params);
+      return table.becomeReady.all(seq);
     }
+    remove.run(seq);
+    return measured(job);
   }
 
   function save(job: BufferedJob, saved: string): void {
@@ -112,20 +146,21 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
   }
 
   /** Returns the first rows of a list that begins in the table. */
-  const firstOf = (stored: readonly SqlRow[], buffered: BufferedJob[], most: number) => [
+  const firstOf = (stored: readonly SqlRow[], buffered: BufferedJob[], most: number, show = rowOf) => [
     ...stored,
-    ...buffered.slice(0, most - stored.length).map(rowOf),
+    ...buffered.slice(0, most - stored.length).map(show),
   ];
   const firstReady = (name: StatementName) => (queue: number, level: number, most: number) =>
     firstOf(table[name].all(queue, level, most), ready(queue, level), most);
 
   const statements: BufferPart["statements"] = {
     addJob,
+    becomeReady,
     firstReady: firstReady("firstReady"),
     peekReady: firstReady("peekReady"),
     readyOf(queue: number, level: number, after: number, most: number) {
       const later = ready(queue, level).filter(({ seq }) => seq > after);
-      return firstOf(table.readyOf.all(queue, level, after, most), later, most);
+      return firstOf(table.readyOf.all(queue, level, after, most), later, most, measured);
     },
     anyReady: (queue: number) => ready(queue)[0] ?? table.anyReady.get(queue),
     nextReady: (queue: number, most: number) =>
@@ -165,10 +200,10 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
     // The job enters the table as delayed, which saves the rows of an update.
     retryLater: bySeq("retryLater", (job, ...[free, error, dueAt, retryAt, saved, added, mailbox]: Retry) => {
       const seq = (jobs().at(-1) as BufferedJob).seq + 1;
-      const values = valuesOf({ ...withText(job, saved, added), attempts: job.attempts - free });
+      const changes = { seq, state: "delayed", attempts: job.attempts - free, error };
       row.edit().jobs.splice(jobs().indexOf(job), 1);
       spill();
-      insert.run(job.queue, "delayed", seq, job.dedupe_ms, ...values, error, dueAt, retryAt, mailbox);
+      store({ ...withText(job, saved, added), ...changes, mailbox: mailbox ?? job.mailbox }, dueAt, retryAt);
     }),
 
     withChosenId: (queue: number, id: string) => [
@@ -201,10 +236,9 @@ function bodyOf({ body, isBase64 }: BufferedJob): string | Uint8Array {
   return isBase64 ? fromBase64(body) : body;
 }
 
-/** Returns a job with every column that a statement may select. */
+/** Returns a job with the columns that statements select. */
 function rowOf(job: BufferedJob): SqlRow {
-  const body = bodyOf(job);
-  return { ...job, body, bytes: bytesIn(body) + bytesIn(job.saved ?? "") };
+  return { ...job, body: bodyOf(job) };
 }
 
 function bytesIn(value: string | Uint8Array): number {

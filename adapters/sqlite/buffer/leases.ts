@@ -1,5 +1,5 @@
 /**
- * Buffers the newest leases, unless they have cancelled jobs. Their jobs may be in the table.
+ * Buffers the newest leases, unless their jobs were cancelled or got a signal. Their jobs may be in the table.
  *
  * @module
  */
@@ -17,7 +17,12 @@ const MOST_LEASES = 96;
 
 const byDeadline = (a: SqlRow, b: SqlRow): number => Number(a.until) - Number(b.until);
 
-export function bufferedLeases(row: BufferRow, table: Statements, prepare: Prepare): BufferPart {
+export function bufferedLeases(
+  row: BufferRow,
+  table: Statements,
+  prepare: Prepare,
+  spillJobs: () => void,
+): BufferPart {
   const last = prepare("SELECT max(n) AS n FROM eddy_leases");
   const insert = prepare(
     "INSERT INTO eddy_leases (n, queue, id, ended, until, held) VALUES (?, ?, ?, ?, ?, ?)",
@@ -63,6 +68,12 @@ export function bufferedLeases(row: BufferRow, table: Statements, prepare: Prepa
     extendLease(until: number, queue: number, id: string) {
       const found = live(queue).find((lease) => lease.id === id);
       return found ? row.update(found, { until }) : table.extendLease.get(until, queue, id);
+    },
+    // The statement `watched` looks for signals only in the tables.
+    markSignalled(queue: number, seq: string) {
+      spillJobs();
+      spill();
+      table.markSignalled.run(queue, seq);
     },
     runOut: (queue: number, now: number, most: number) =>
       [...table.runOut.all(queue, now, most), ...live(queue).filter(({ until }) => until <= now)]

@@ -30,9 +30,10 @@ export function withBuffer(driver: Pick<SqlDriver, "prepare" | "transaction">): 
   const counts = new JobCounts(row, prepare);
   const using: Using = (uses) => (text) => counts.counting(prepare(text), uses);
   const table = prepareStatements({ prepare, using });
+  const jobs = bufferedJobs(row, table, counts, using);
   const parts = [
-    bufferedJobs(row, table, counts, using),
-    bufferedLeases(row, table, prepare),
+    jobs,
+    bufferedLeases(row, table, prepare, jobs.spill),
     bufferedSeen(row, table, prepare),
     bufferedQueues(row, table),
   ];
