@@ -15,7 +15,7 @@ import { OBJECT_BROKER } from "../../adapters/sqlite/durable_object_driver.ts";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
 
 /** Resolves in the next turn of the event loop. The timer counts as I/O, so the clock moves. */
-function turn(): Promise<void> {
+export function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
 

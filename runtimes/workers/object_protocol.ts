@@ -12,7 +12,7 @@ import {
   OBJECT_BROKER,
 } from "../../adapters/sqlite/durable_object_driver.ts";
 import type { OutboxBatch } from "../../adapters/sqlite/outbox.ts";
-import type { BrokerLimits, QueueSettings } from "../../src/broker.ts";
+import type { BrokerLimits, NewJob, QueueSettings } from "../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 
 /** The verbs that an object accepts. It does not offer the watch of a whole queue. */
@@ -38,6 +38,12 @@ export interface ObjectCall extends Nested {
   readonly settings: QueueSettings;
   readonly verb: ObjectVerb | keyof typeof NEWER_VERBS | "deleteScratch";
   readonly args: readonly unknown[];
+}
+
+/** True if a call usually makes a job ready. */
+export function mayAddWork({ verb, args }: ObjectCall): boolean {
+  if (verb !== "enqueue" && verb !== "replacesDone") return verb === "signal";
+  return Array.isArray(args?.[1]) && args[1].some((job?: NewJob) => job?.delayMs === 0);
 }
 
 export interface ObjectFailure {

@@ -28,6 +28,7 @@ import type {
   RecordSummary,
 } from "../../src/broker.ts";
 import { PARENT_HEADER } from "../../src/broker.ts";
+import { JoiningConnection } from "./joining_connection.ts";
 import {
   failureOf,
   NEWER_VERBS,
@@ -53,6 +54,7 @@ export const OWN_LEASE = "own.";
 
 export class ObjectQueues {
   readonly broker: Broker;
+  readonly connection: JoiningConnection;
   readonly outbox: Outbox;
   /** How many messages and children were added to the outbox. Their callers wait for them to arrive. */
   awaitedEntries = 0;
@@ -89,7 +91,8 @@ export class ObjectQueues {
       },
     };
     forwardings.set(storage, this.#database);
-    this.broker = bareBroker(this.#database, wallNow);
+    this.connection = new JoiningConnection(this.#database);
+    this.broker = bareBroker(this.connection, wallNow);
   }
 
   /** Carries out a call from a `DurableObjectBroker`. Never rejects. */

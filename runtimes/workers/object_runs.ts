@@ -42,6 +42,8 @@ export class ObjectRuns {
   /** When a call last began a run that was short, in Unix milliseconds. So a crash loop never shares. */
   #shortRunAt = Number.NEGATIVE_INFINITY;
   #isSharing = false;
+  /** The queues of the last drain, if it found jobs. */
+  #busyQueues: readonly string[] = [];
 
   constructor(options: ObjectRunsOptions) {
     this.#options = options;
@@ -65,12 +67,29 @@ export class ObjectRuns {
       failed(error, soonest);
     }
     if (soonest === Number.POSITIVE_INFINITY) return;
-    if (soonest > 0) return alarm.setBy(now + soonest);
+    if (soonest > 0) alarm.setBy(now + soonest);
+    else this.#beginForCall(now);
+  }
+
+  /**
+   * Call before a job of this queue is made ready. If short runs of it follow each other, starts the next one
+   * now and returns true. Its first claim can then share the call's transaction.
+   */
+  beginAhead(queue: string): boolean {
+    const now = this.#options.wallNow();
+    const isBusy = now - this.#shortRunAt < SHARED_ALARM_MS && this.#busyQueues.includes(queue);
+    if (this.#running !== undefined || this.#failures > 0 || !isBusy) return false;
+    this.#beginForCall(now, queue);
+    return true;
+  }
+
+  #beginForCall(now: number, expected?: string): void {
+    const { alarm, wallNow } = this.#options;
     this.#isSharing = now - this.#shortRunAt < SHARED_ALARM_MS;
     this.#shortRunAt = now;
     if (!this.#isSharing) return void this.#begin();
     const timer = setTimeout(() => alarm.setBy(wallNow()), BACKSTOP_MS);
-    void this.#begin().finally(() => clearTimeout(timer));
+    void this.#begin(expected).finally(() => clearTimeout(timer));
   }
 
   /**
@@ -93,18 +112,18 @@ export class ObjectRuns {
     else alarm.set(wallNow() + BACKSTOP_MS);
   }
 
-  #begin(): Promise<void> {
-    this.#running ??= this.#run().finally(() => {
+  #begin(expected?: string): Promise<void> {
+    this.#running ??= this.#run(expected).finally(() => {
       this.#running = undefined;
     });
     return this.#running;
   }
 
-  async #run(): Promise<void> {
+  async #run(expected: string | undefined): Promise<void> {
     const { alarm, wallNow, failed } = this.#options;
     let at: number | undefined;
     try {
-      at = await this.#work();
+      at = await this.#work(expected);
       this.#failures = 0;
     } catch (error) {
       this.#failures += 1;
@@ -119,18 +138,23 @@ export class ObjectRuns {
   /**
    * Drains once, because an alarm has time for one drain. Returns the Unix time at which the next event has to
    * continue, if at all.
+   *
+   * @param expected is a queue to drain although it is not due yet.
    */
-  async #work(): Promise<number | undefined> {
+  async #work(expected: string | undefined): Promise<number | undefined> {
     const { dueMs, drain, wallNow } = this.#options;
     let readAt = wallNow();
     let due = dueMs(readAt);
     const now = [...due].filter(([, ms]) => ms === 0).map(([name]) => name);
+    const queues = expected === undefined || now.includes(expected) ? now : [...now, expected];
     let foundNothing = false;
-    if (now.length > 0) {
+    if (queues.length > 0) {
       this.#setBackstop();
-      const report = await drain(now);
+      const report = await drain(queues);
+      const hasFound = report.jobs + report.acked + report.dead + report.released > 0;
+      this.#busyQueues = hasFound ? queues : [];
       if (goesOn(report)) return wallNow();
-      foundNothing = report.jobs + report.acked + report.dead + report.released === 0;
+      foundNothing = !hasFound && now.length > 0;
       readAt = wallNow();
       due = dueMs(readAt);
     }

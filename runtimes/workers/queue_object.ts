@@ -33,7 +33,7 @@ import type { WithListeners } from "../../src/worker/listeners.ts";
 import { WorkWatch } from "../../src/worker/work_watch.ts";
 import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
-import { DrainingBroker } from "./draining_broker.ts";
+import { DrainingBroker, turn } from "./draining_broker.ts";
 import { DueRecords } from "./due_records.ts";
 import { onlyBindings } from "./env_context.ts";
 import type { WorkersPlan } from "./limits.ts";
@@ -42,6 +42,7 @@ import { DurableObjectBroker } from "./object_broker.ts";
 import { ObjectEvents, objectContext } from "./object_events.ts";
 import {
   type FollowUpReceiver,
+  mayAddWork,
   type Nested,
   type ObjectAnswer,
   type ObjectCall,
@@ -171,6 +172,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         return { ok: true, value: undefined };
       }
       this.#relay.eventBegan();
+      if (mayAddWork(call) && this.#runs?.beginAhead(call.queue)) this.#queues.connection.expectClaim();
       const { awaitedEntries } = this.#queues;
       const answer = await this.#queues.answer(call);
       // Watches and texts make no job due, so they need not read what is.
@@ -219,7 +221,12 @@ function makeRuns<Env>(
   };
   const broker = new DrainingBroker(
     queues.broker,
-    () => ctx.storage.sync(),
+    async () => {
+      const { hasJoined } = queues.connection;
+      await ctx.storage.sync();
+      // The answer to an enqueue leaves before its job can block or crash the object.
+      if (hasJoined) await turn();
+    },
     () => runs.touched(),
   );
   const names = definition.queues.map((one) => one.handler.queue.name);

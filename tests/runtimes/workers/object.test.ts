@@ -191,6 +191,18 @@ describe("a queue in an object", () => {
     await untilEmpty("one");
   });
 
+  test("answers the enqueue of a job that ends a busy object at once, and counts that attempt", async () => {
+    noted = [];
+    for (let round = 0; round < 3; round++) {
+      await enqueue("one", {});
+      await untilEmpty("one");
+    }
+    const killer = await enqueue("one", { killsOnce: true });
+    await until("it ran again", () => runsOf(killer).length === 2);
+    expect(runsOf(killer).map(({ attempt }) => attempt)).toEqual([1, 2]);
+    await untilEmpty("one");
+  });
+
   test("makes a dead letter of a job that ends its object each time, and of no other job", async () => {
     noted = [];
     // Claims grow with these jobs, so that the next four share one.

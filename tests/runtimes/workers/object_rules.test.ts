@@ -140,6 +140,33 @@ describe("a queue's object", () => {
     expect(sets).toEqual([soon, null, world.now + 10_000, world.now, soon, null, soon, null]);
   });
 
+  test("begins a run ahead of a call only while short runs of that queue find jobs", async () => {
+    const { runs, world, sets } = worldOf();
+    const ahead = async (queue: string) => {
+      const hasBegun = runs.beginAhead(queue);
+      expect(runs.beginAhead(queue)).toBe(false);
+      await new Promise(setImmediate);
+      return hasBegun;
+    };
+    expect(await ahead("a")).toBe(false);
+    world.due.set("a", 0);
+    runs.touched();
+    await new Promise(setImmediate);
+    expect([await ahead("b"), await ahead("a")]).toEqual([false, true]);
+    expect(sets.at(-1)).toBe(world.now + 10_000);
+    world.now += 10_000;
+    expect(await ahead("a")).toBe(false);
+    world.now -= 1;
+    // This run finds nothing, and a job comes as it ends. That job must not wait.
+    world.report = async () => {
+      world.due.set("a", 0);
+      return { ...REPORT, jobs: 0, acked: 0 };
+    };
+    expect([await ahead("a"), await ahead("a")]).toEqual([true, false]);
+    expect(sets.at(-1)).toBe(world.now);
+    expect(world.drained).toEqual([["a"], ["a"], ["a"]]);
+  });
+
   test("never runs two drains at the same time", async () => {
     const { runs, world } = worldOf();
     const gate = Promise.withResolvers<void>();

@@ -34,6 +34,8 @@ interface Body {
   readonly fails?: number;
   /** True to end the object while the job runs. */
   readonly kills?: boolean;
+  /** The same for the first attempt only. */
+  readonly killsOnce?: boolean;
   /** True to save as much with the job as is allowed. */
   readonly saves?: boolean;
 }
@@ -44,8 +46,9 @@ const holding = new Set<string>();
 let enders: (() => void)[] = [];
 
 async function handle(job: Job<Body>): Promise<void> {
-  const { holds = false, fails = 0, kills = false, saves = false } = job.body ?? {};
+  const { holds = false, fails = 0, saves = false } = job.body ?? {};
   const { id, enqueuedAt, attempt, suspect } = job;
+  const kills = job.body?.kills || (job.body?.killsOnce && attempt === 1);
   noted.push({ queue: job.queue, id, at: Date.now(), enqueuedAt, attempt, suspect });
   if (kills) for (const end of enders.splice(0)) end();
   if (kills) await new Promise((resolve) => setTimeout(resolve, 60_000));
