@@ -31,6 +31,8 @@ const STATEMENTS = {
   due: `SELECT name FROM eddy_records INDEXED BY eddy_records_due WHERE queue = ? AND due_at <= ?
     ORDER BY due_at LIMIT ${MOST_RECORDS + 1}`,
   put: "INSERT OR REPLACE INTO eddy_records (queue, name, version, due_at, value) VALUES (?, ?, ?, ?, ?)",
+  replace: `UPDATE OR REPLACE eddy_records SET name = ?, version = ?, due_at = ?, value = ?
+    WHERE queue = ? AND name = ? AND value = '' RETURNING 1`,
   delete: "DELETE FROM eddy_records WHERE queue = ? AND name = ?",
   // Claims read the queue's row anyway.
   summarize: `UPDATE eddy_queues SET records = ${SUMMARY} WHERE n = ? AND records IS NOT ${SUMMARY} RETURNING n`,

@@ -40,9 +40,17 @@ export function putRecords(
   now: number,
 ): void {
   const { sql, queue } = tables;
-  for (const { name, version, value, dueInMs } of writes) {
-    if (value === undefined) sql.records.delete.run(queue, name);
-    else sql.records.put.run(queue, name, version, dueInMs === undefined ? null : now + dueInMs, value);
+  for (const [index, { name, version, value, dueInMs }] of writes.entries()) {
+    if (value === undefined) {
+      sql.records.delete.run(queue, name);
+      continue;
+    }
+    const columns = [name, version, dueInMs === undefined ? null : now + dueInMs, value];
+    const next = writes[index + 1];
+    // A record takes the row of an empty one that is deleted next. A Durable Object then pays for one write.
+    const takesRow =
+      next && next.value === undefined && sql.records.replace.get(...columns, queue, next.name);
+    if (!takesRow) sql.records.put.run(queue, ...columns);
   }
   if (sql.records.summarize.get(queue) === undefined) return;
   tables.reread();
