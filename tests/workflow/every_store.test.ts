@@ -110,6 +110,23 @@ describe.each(Object.keys(STORES))("%s", (name) => {
     });
   });
 
+  test("the filter for running runs finds one as soon as its step begins", async () => {
+    const began = Promise.withResolvers<void>();
+    const work = ({ signal }: { signal: AbortSignal }) =>
+      new Promise<void>((resolve) => {
+        signal.addEventListener("abort", () => resolve());
+        began.resolve();
+      });
+    const runs = newQueue().workflow((run) => run.step("work", work));
+    await using _ = await working(runs);
+    await jobs.enqueue(runs, null, { id: "a", tags: ["t"] });
+    await began.promise;
+    const filter = { queue: runs, state: "running", tag: "t" } as const;
+    expect((await jobs.list(filter)).runs).toMatchObject([{ id: "a", state: "running" }]);
+    expect(await jobs.bulk("cancel", filter)).toEqual({ changed: 1, refused: [] });
+    await reaches(runs, "a", "cancelled");
+  });
+
   test("a restarted run holds its id, and calls reach it", async () => {
     const runs = newQueue().workflow((run) => run.waitFor("go"));
     await using _ = await working(runs);

@@ -93,6 +93,41 @@ describe.each([...HOSTS])("in a %s", (host) => {
     await one.fits();
   });
 
+  test("the filter for running runs finds those in their first second, each once", async () => {
+    const step = (run: Run, { io }: Tools) => run.step("work", ({ signal }) => io(90_000, signal));
+    const one = await app(host, (run, tools) => run.waitFor("go").then(() => step(run, tools)), {
+      concurrency: 8,
+    });
+    const pages = async (query: ListOptions, cursor?: string): Promise<string[]> => {
+      const page = await one.jobs.list({ ...query, state: "running", limit: 1, cursor });
+      const rest = page.cursor ? await pages(query, page.cursor) : [];
+      return [...page.runs.map(({ id, state }) => `${id} ${state}`), ...rest];
+    };
+    await one.jobs.enqueue(one.runs, null, { id: "woken", tags: ["a"] });
+    await one.jobs.enqueue(one.runs, null, { id: "waits", tags: ["a"] });
+    await one.jobs.signal(one.runs, "r", "go");
+    await one.work(20_000, async () => {
+      await one.platform.sleep(5_000);
+      await one.jobs.signal(one.runs, "woken", "go");
+      while ((await one.jobs.find(one.runs, "woken"))?.state !== "held") await one.platform.sleep(10);
+      expect(await pages({})).toEqual(["woken running", "r running"]);
+      expect(await pages({ tag: "a" })).toEqual(["woken running"]);
+      expect(await one.jobs.bulk("cancel", { state: "running" })).toEqual({ changed: 2, refused: [] });
+    });
+    const { runs } = await one.jobs.list();
+    expect(runs.map(({ state }) => state)).toEqual(["waiting", "cancelled", "cancelled"]);
+    await assertIndexFits(one.broker, "runs");
+  });
+
+  test("cancelling the running runs reaches one that has saved nothing yet", async () => {
+    const one = await app(host, (run, { io }) => run.step("work", ({ signal }) => io(90_000, signal)));
+    await one.work(20_000, async () => {
+      await one.platform.sleep(500);
+      expect(await one.jobs.bulk("cancel", { state: "running" })).toEqual({ changed: 1, refused: [] });
+    });
+    expect((await one.jobs.list()).runs).toMatchObject([{ state: "cancelled" }]);
+  });
+
   test("a loop of short steps and short sleeps is listed as running", async () => {
     const one = await app(host, async (run, { io }) => {
       for (let round = 0; round < 8; round++) {

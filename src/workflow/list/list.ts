@@ -21,6 +21,7 @@ import { STATUSES } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";
 import { errorLine } from "../../root_cause.ts";
 import { oneOf, whole } from "../../util/validate.ts";
+import { runningRuns } from "./running.ts";
 
 const TEXT_HELP = "a text of 1 to 1,000 characters";
 const TEXT = v.optional(
@@ -103,20 +104,23 @@ export async function findRuns(
   let requests = (first?.platform.limits.requests ?? Infinity) / 4;
   let after: string | undefined = cursor !== undefined && cursor > start ? cursor : start;
   const found: Found[] = [];
+  const running = filter.state === "running" ? await Promise.all(targets.map(runningRuns)) : [];
   for (let size = limit; after !== undefined && found.length < limit && requests > 0; size = MOST_RECORDS) {
     const range: Range = { after, before, limit: size };
     const scans = await Promise.all(sources.map(({ target, facets }) => scan(target.queue, facets, range)));
     // Beyond this place, the runs of some queue are still unknown.
     const [reach] = scans.flatMap((one) => one.reach ?? []).sort();
     const next = sources
-      .flatMap(({ target, wanted }, n) =>
-        (scans[n] as Scan).entries.flatMap((entry) => (matches(entry, wanted, now) ? { target, entry } : [])),
-      )
+      .flatMap(({ target, wanted }, n) => {
+        const held = running[n]?.filter(({ place }) => place > range.after && place < before) ?? [];
+        const entries = [...held, ...(scans[n] as Scan).entries].filter((one) => matches(one, wanted, now));
+        return [...new Map(entries.map((entry) => [entry.place, { target, entry }])).values()];
+      })
       .filter(({ entry }) => entry.place <= (reach ?? LAST) && isWanted(entry))
       .sort((a, b) => (a.entry.place < b.entry.place ? -1 : 1));
     found.push(...next.splice(0, limit - found.length));
     after = next.length > 0 ? found.at(-1)?.entry.place : reach;
-    for (const { facets } of sources) requests -= facets.length + 1;
+    for (const { facets } of sources) requests -= facets.length + (running.length > 0 ? 2 : 1);
   }
   return { found, cursor: after };
 }
