@@ -197,7 +197,7 @@ describe("a queue in an object", () => {
       await enqueue("one", {});
       await untilEmpty("one");
     }
-    const killer = await enqueue("one", { killsOnce: true });
+    const killer = await workerd.json<string>("/test/killer", { method: "POST" });
     await until("it ran again", () => runsOf(killer).length === 2);
     expect(runsOf(killer).map(({ attempt }) => attempt)).toEqual([1, 2]);
     await untilEmpty("one");

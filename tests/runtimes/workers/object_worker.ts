@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { job as newJob, put } from "../../../adapters/conformance/steps.ts";
 import {
   createWorkersHandler,
   DurableObjectBroker,
@@ -124,6 +125,14 @@ export default {
         await claimed.open();
         const { deliveries } = await claimed.claim({ leaseId: crypto.randomUUID(), max: 10, waitMs: 0 });
         return Response.json(deliveries.map(({ id }) => id));
+      }
+      case "/test/killer": {
+        // A producer would send the enqueue again if it got no answer.
+        const settings = { leaseMs: 1_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
+        const opened = new DurableObjectBroker({ namespace: env.EDDY_QUEUE }).queue(name, settings);
+        await opened.open();
+        const [added] = await put(opened, newJob(crypto.randomUUID(), { body: '{"killsOnce":true}' }));
+        return Response.json(added?.id);
       }
       case "/test/latency": {
         // Enqueues jobs one by one, each after the last one has run. Returns the time until each handler
