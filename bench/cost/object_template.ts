@@ -51,7 +51,7 @@ async function jobs(app: Deployment): Promise<Figure[]> {
     figures.push({ name: `written ${name}`, value: rowsWritten, most });
   const read = (name: string, { rowsRead }: Rows, most?: number) =>
     figures.push({ name: `read ${name}`, value: rowsRead, most });
-  written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 5);
+  written("per job, at 23 a minute", await meter.perJob(20, 1, WAITS), 3);
   written("per job, at four an hour", await meter.perJob(3, 1, WAITS, LONG_GAP_MS));
   written("per job, in batches of 16", await meter.perJob(4, 16, {}), 1.2);
   written("per job with five steps", await meter.perJob(4, 1, { ...WAITS, steps: 5 }));
