@@ -3,9 +3,10 @@
  *
  * @module
  */
-import type { Delivery, KeepDone } from "../../src/broker.ts";
+import { type Delivery, ENDED_KNOWN_MS, type KeepDone } from "../../src/broker.ts";
 import { dueTime } from "./clock.ts";
-import { holdsId } from "./ids.ts";
+import type { SqlRow } from "./driver.ts";
+import { forgetSeen, holdsId } from "./ids.ts";
 import { inSlice } from "./slices.ts";
 import type { Tables } from "./statements.ts";
 
@@ -14,6 +15,9 @@ const TRIM_PER_REQUEST = 8;
 
 /** The text that replaces a job's saved one, or else the text to add to it. */
 export type LastText = readonly [saved: string | null, added: string | null];
+
+/** An acked job that had signals. Until that time, a further signal must get the result `ended`. */
+export type Ended = { readonly id: string; readonly known_until: number };
 
 /** The finished jobs that a request has added. */
 export interface KeptDone {
@@ -26,17 +30,36 @@ export interface KeptDone {
 /**
  * Copies a job to the finished ones, where it replaces an earlier one with its id. Call it before the job's
  * row is removed.
+ *
+ * @param ended is the result of `closeMailbox`.
  */
 export function keepDone(
-  { sql }: Tables,
+  tables: Tables,
   seq: number,
   { forMs, most, result }: KeepDone,
   text: LastText,
+  ended: Ended | undefined,
   now: number,
   before: KeptDone | undefined,
 ): KeptDone {
-  const row = sql.keepDone.get(dueTime(now, forMs), now, ...text, result ?? null, seq);
+  // A kept job shows that it has ended, so its id needs rows of its own only if the job goes sooner.
+  if (forMs < ENDED_KNOWN_MS) rememberEnded(tables, ended, now);
+  const knownUntil = ended && forMs >= ENDED_KNOWN_MS ? ended.known_until : null;
+  const row = tables.sql.keepDone.get(dueTime(now, forMs), now, ...text, result ?? null, knownUntil, seq);
   return { added: (before?.added ?? 0) + 1, last: Number(row?.place), most };
+}
+
+/** Lets signals learn that a job has ended, until its `known_until`. Returns the job. */
+export function rememberEnded(
+  { sql, queue }: Tables,
+  job: SqlRow | undefined,
+  now: number,
+): SqlRow | undefined {
+  if (typeof job?.known_until !== "number" || job.known_until <= now) return job;
+  // One more than is added, so that they cannot pile up.
+  forgetSeen(sql, now, 2);
+  sql.see.run(queue, "ended", String(job.id), job.known_until, null);
+  return job;
 }
 
 /** Forgets the job that is done and has this id, so that it is not taken for a newer one. */
@@ -52,8 +75,9 @@ export function forgetIfFollowed(tables: Tables, delivery: Delivery): void {
 }
 
 /** Deletes the oldest jobs that are past their time, or more than `most` places behind. */
-export function trimDone({ sql, queue }: Tables, { added, last, most }: KeptDone, now: number): void {
-  sql.trimDone.run(last - most, now, queue, added + TRIM_PER_REQUEST);
+export function trimDone(tables: Tables, { added, last, most }: KeptDone, now: number): void {
+  for (const row of tables.sql.trimDone.all(last - most, now, tables.queue, added + TRIM_PER_REQUEST))
+    rememberEnded(tables, row, now);
 }
 
 /** The finished jobs that a `clear` deletes: those up to the place `last`. */
@@ -63,6 +87,8 @@ export function countDone({ sql, queue }: Tables, now: number): { count: number;
 }
 
 /** Deletes up to `rows` finished jobs. Returns how many, or 0 if none are left. */
-export function clearDone({ sql, queue }: Tables, last: number, rows: number): number {
-  return inSlice(sql.doneUpTo.all(queue, last, rows), sql.clearDone);
+export function clearDone(tables: Tables, last: number, now: number, rows: number): number {
+  const { sql, queue } = tables;
+  const get = (n: number) => rememberEnded(tables, sql.clearDone.get(n), now);
+  return inSlice(sql.doneUpTo.all(queue, last, rows), { get });
 }

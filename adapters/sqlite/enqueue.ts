@@ -5,7 +5,7 @@ import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS } from "../kit/remembered.ts";
 import { dueTime } from "./clock.ts";
 import { forgetDone } from "./done.ts";
 import { ALL_STATES, jobsWithId } from "./find.ts";
-import { isTaken, UNTIL_STARTED } from "./ids.ts";
+import { forgetSeen, isTaken, UNTIL_STARTED } from "./ids.ts";
 import { placeOfNew } from "./keys.ts";
 import { storedBody, storedHeaders } from "./rows.ts";
 import { type Statements, Tables } from "./statements.ts";
@@ -60,12 +60,6 @@ export function enqueueJobs(
 /** Returns how many rows of `eddy_seen` a job may leave: one for its id, and one for its key's rate. */
 export function seenRowsOf({ dedupe, key }: Pick<NewJob, "dedupe" | "key">): number {
   return (dedupe ? 1 : 0) + (key === undefined ? 0 : 1);
-}
-
-export function forgetSeen(sql: Statements, now: number, most: number): void {
-  for (const row of sql.oldSeen.all(now, most)) {
-    sql.forgetSeen.run(Number(row.queue), String(row.kind), String(row.key));
-  }
 }
 
 /** Adds a job. Returns false if its id is taken. */

@@ -7,7 +7,7 @@
 import type { Delivery } from "../../src/broker.ts";
 import { dueTime } from "./clock.ts";
 import type { SqlRow } from "./driver.ts";
-import type { Tables } from "./statements.ts";
+import type { Statements, Tables } from "./statements.ts";
 
 /** The column `dedupe_ms` of a job that holds its id only while it waits or is delayed. */
 export const UNTIL_STARTED = -1;
@@ -49,4 +49,10 @@ export function startWindow({ sql, queue }: Tables, seq: number, now: number, le
   const windowMs = Number(row.dedupe_ms);
   if (leastMs > windowMs) sql.keepId.run(queue, String(row.id), dueTime(now, leastMs));
   else sql.see.run(queue, "job", String(row.id), now + windowMs, null);
+}
+
+export function forgetSeen(sql: Statements, now: number, most: number): void {
+  for (const row of sql.oldSeen.all(now, most)) {
+    sql.forgetSeen.run(Number(row.queue), String(row.kind), String(row.key));
+  }
 }

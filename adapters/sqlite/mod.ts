@@ -42,7 +42,8 @@
  *
  * `eddy_done` has the finished jobs that are kept, each until `until`. `place` counts them in the order in
  * which they finished, for each queue. A newer job replaces an older one with the same id, but the limit of
- * kept jobs counts both. Old rows are deleted a few at a time, when others are added.
+ * kept jobs counts both. Old rows are deleted a few at a time, when others are added. If a job with signals
+ * is deleted before its `known_until`, its id moves to `eddy_seen`.
  *
  * `eddy_leases` has a row for each claim. `until` is the lease's deadline, and `held` a JSON list of the
  * `seq`s under it. `stopping` lists its cancelled jobs that have no verdict yet, and `cancelled` their ids.

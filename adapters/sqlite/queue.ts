@@ -233,7 +233,7 @@ export class SqliteQueue implements BrokerQueue {
 
   async #clearDone(slices: Slices): Promise<number> {
     const { count, last } = await slices.next(Infinity, countDone);
-    await slices.all(Infinity, (tables, _now, rows) => clearDone(tables, last, rows));
+    await slices.all(Infinity, (tables, now, rows) => clearDone(tables, last, now, rows));
     return count;
   }
 

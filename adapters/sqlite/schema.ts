@@ -118,6 +118,7 @@ CREATE TABLE IF NOT EXISTS eddy_done (
   result TEXT,
   body ANY NOT NULL,
   key TEXT,
+  known_until INTEGER,
   UNIQUE (queue, id)
 ) STRICT;
 
@@ -210,6 +211,7 @@ export function prepareSchema(driver: SqlDriver): void {
     if (version < 7) driver.exec("ALTER TABLE eddy_jobs ADD COLUMN urgent INTEGER");
     // Before version 3, this table did not exist.
     if (version === 3) driver.exec("ALTER TABLE eddy_done ADD COLUMN key TEXT");
+    if (version >= 3 && version < 7) driver.exec("ALTER TABLE eddy_done ADD COLUMN known_until INTEGER");
     driver.exec(TABLES);
     driver.exec(GROUP_TABLES);
     // Earlier versions forgot the counter of a group after 30 days.

@@ -3,7 +3,7 @@ import { hasUnseen } from "../kit/messages.ts";
 import { append, takeAppended } from "./appends.ts";
 import { endCancelled, setStopping } from "./cancel.ts";
 import { dueTime } from "./clock.ts";
-import { forgetIfFollowed, type KeptDone, keepDone, type LastText, trimDone } from "./done.ts";
+import { forgetIfFollowed, type KeptDone, keepDone, type LastText, rememberEnded, trimDone } from "./done.ts";
 import { hadMailbox, holdsId, seqOf, startWindow } from "./ids.ts";
 import { callAfterAck, callNext } from "./keys.ts";
 import { endLease, findLease, keepHeld } from "./leases.ts";
@@ -107,8 +107,9 @@ export function settleAll(
     switch (verdict.kind) {
       case "ack": {
         const { keep } = verdict;
-        if (keep !== undefined) done = keepDone(tables, seq, keep, text, now, done);
-        if (mayHaveMailbox) closeMailbox(tables, seq, now);
+        const ended = mayHaveMailbox ? closeMailbox(tables, seq, now) : undefined;
+        if (keep === undefined) rememberEnded(tables, ended, now);
+        else done = keepDone(tables, seq, keep, text, ended, now, done);
         sql.remove.run(seq);
         if (keep !== undefined || mayHaveMailbox) forgetIfFollowed(tables, delivery);
         if (delivery.key !== undefined) callAfterAck(tables, delivery.key, now);

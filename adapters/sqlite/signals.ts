@@ -14,8 +14,8 @@ import {
 } from "../../src/broker.ts";
 import { hasRate } from "../../src/port/rules.ts";
 import { isAwaited, isOverAlready, isUrgent, resultOfSignal, signalsAfter } from "../kit/messages.ts";
+import type { Ended } from "./done.ts";
 import type { SqlRow } from "./driver.ts";
-import { forgetSeen } from "./enqueue.ts";
 import { ALL_STATES, type Found, findJob } from "./find.ts";
 import type { StoredWait } from "./mailbox_rows.ts";
 import type { Tables } from "./statements.ts";
@@ -108,13 +108,11 @@ function isEmpty({ names, children }: StoredWait): boolean {
   return names.length + children.length === 0;
 }
 
-/** Deletes the mailbox of an acked job. Call it before the job's row is removed. */
-export function closeMailbox({ sql, queue }: Tables, seq: number, now: number): void {
+/** Deletes the mailbox of an acked job, whose row must still exist. Returns undefined if it had no signals. */
+export function closeMailbox({ sql }: Tables, seq: number, now: number): Ended | undefined {
   const row = sql.mailboxOf.get(seq);
-  if (row === undefined || !sql.mailboxes.delete(row)?.hadSignals) return;
-  // One more than is added, so that they cannot pile up.
-  forgetSeen(sql, now, 2);
-  sql.see.run(queue, "ended", String(row.id), now + ENDED_KNOWN_MS, null);
+  if (row === undefined || !sql.mailboxes.delete(row)?.hadSignals) return undefined;
+  return { id: String(row.id), known_until: now + ENDED_KNOWN_MS };
 }
 
 /** Notes the messages of a job's verdict. */

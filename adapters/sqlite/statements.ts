@@ -314,15 +314,16 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
 
     keepDone: onJobs(
       `INSERT OR REPLACE INTO eddy_done
-          (queue, place, until, done_at, level, attempts, enqueued_at, id, headers, saved, result, body, key)
+          (queue, place, until, done_at, level, attempts, enqueued_at, id, headers, saved, result, body, key,
+            known_until)
         SELECT queue, (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = eddy_jobs.queue),
-          ?, ?, level, attempts, enqueued_at, id, headers, ${TEXT}, ?, body, key
+          ?, ?, level, attempts, enqueued_at, id, headers, ${TEXT}, ?, body, key, ?
         FROM eddy_jobs WHERE seq = ? RETURNING place`,
     ),
     trimDone: plain(
       `DELETE FROM eddy_done WHERE (place <= ? OR until <= ?) AND n IN (
         SELECT n FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? ORDER BY place LIMIT ?
-      )`,
+      ) RETURNING id, known_until`,
     ),
     doneJob: plain(`SELECT ${LOOK_DONE} FROM eddy_done WHERE queue = ? AND id = ? AND until > ?`),
     forgetDone: plain("DELETE FROM eddy_done WHERE queue = ? AND id = ?"),
@@ -338,7 +339,9 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     doneUpTo: plain(
       "SELECT n AS seq FROM eddy_done INDEXED BY eddy_done_places WHERE queue = ? AND place <= ? ORDER BY place LIMIT ?",
     ),
-    clearDone: plain("DELETE FROM eddy_done WHERE n = ? RETURNING length(CAST(body AS BLOB)) AS bytes"),
+    clearDone: plain(
+      "DELETE FROM eddy_done WHERE n = ? RETURNING id, known_until, length(CAST(body AS BLOB)) AS bytes",
+    ),
 
     counts: onJobs(
       `SELECT ${count("eddy_ready", "state = 'ready'")} AS ready,

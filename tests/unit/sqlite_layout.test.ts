@@ -360,6 +360,7 @@ function toVersion4(): void {
   db.run("DROP TABLE eddy_records; ALTER TABLE eddy_queues DROP COLUMN records");
   db.run("UPDATE eddy_seen SET answer = CAST(answer AS REAL) WHERE kind = 'key'");
   db.run("DROP INDEX eddy_urgent; ALTER TABLE eddy_jobs DROP COLUMN urgent");
+  db.run("ALTER TABLE eddy_done DROP COLUMN known_until");
   db.run("UPDATE eddy_meta SET value = '4' WHERE key = 'schema'");
 }
 

@@ -65,6 +65,26 @@ test("signals leave no row, however their job ends", async () => {
   expect(rowsIn("eddy_seen WHERE kind = 'ended'")).toBe(0);
 });
 
+test.each(["stays", "is cleared", "is dropped for a newer one", "expires"])(
+  "a kept job with signals is known as ended for a day, if it %s",
+  async (fate) => {
+    const keep = { forMs: fate === "expires" ? 1 : ENDED_KNOWN_MS, most: 1 };
+    await put(queue, "a");
+    await queue.signal!("a", "go", "1");
+    await settle(queue, await take(queue), { kind: "ack", keep });
+    if (fate === "is cleared") await queue.clear!(["done"]);
+    if (fate === "is dropped for a newer one") {
+      await put(queue, "b");
+      await settle(queue, await take(queue), { kind: "ack", keep });
+    }
+    expect(rowsIn("eddy_seen WHERE kind = 'ended'")).toBe(fate === "stays" ? 0 : 1);
+    nowMs += ENDED_KNOWN_MS - 1;
+    expect(await queue.signal!("a", "go", "1")).toBe("ended");
+    nowMs += 1;
+    expect(await queue.signal!("a", "go", "1")).toBe("unknown");
+  },
+);
+
 test("a cancel reaches the last of 3,000 generations", async () => {
   await put(queue, "root");
   for (const id of idsOf("child", 3_000)) await spawn(id);

@@ -34,7 +34,7 @@ type Unbuffered = Omit<BufferedJob, "seq" | "state" | "body" | "isBase64"> & { b
 
 type Text = string | null;
 /** The first parameters of `keepDone` and of `retryLater`. */
-type Done = [until: number, now: number, saved: Text, added: Text, result: Text];
+type Done = [until: number, now: number, saved: Text, added: Text, result: Text, knownUntil: number | null];
 type Retry = [
   free: number,
   error: Text,
@@ -62,8 +62,8 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
       VALUES (?, ?, ?, ?, ${SHARED_VALUES}, ?, ?, ?, ?)`,
   );
   const keep = using(NOTHING_BUFFERED)(
-    `INSERT OR REPLACE INTO eddy_done (queue, until, done_at, result, ${SHARED}, place)
-      VALUES (?, ?, ?, ?, ${SHARED_VALUES},
+    `INSERT OR REPLACE INTO eddy_done (queue, until, done_at, result, known_until, ${SHARED}, place)
+      VALUES (?, ?, ?, ?, ?, ${SHARED_VALUES},
         (SELECT coalesce(max(place), 0) + 1 FROM eddy_done WHERE queue = ?))
       RETURNING place`,
   );
@@ -194,8 +194,16 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
       if (job !== undefined) spill();
       table.append.run(seq, part, text);
     },
-    keepDone: bySeq("keepDone", (job, ...[until, now, saved, added, result]: Done) =>
-      keep.get(job.queue, until, now, result, ...valuesOf(withText(job, saved, added)), job.queue),
+    keepDone: bySeq("keepDone", (job, ...[until, now, saved, added, result, knownUntil]: Done) =>
+      keep.get(
+        job.queue,
+        until,
+        now,
+        result,
+        knownUntil,
+        ...valuesOf(withText(job, saved, added)),
+        job.queue,
+      ),
     ),
     // The job enters the table as delayed, which saves the rows of an update.
     retryLater: bySeq("retryLater", (job, ...[free, error, dueAt, retryAt, saved, added, mailbox]: Retry) => {
