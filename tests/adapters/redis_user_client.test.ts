@@ -130,11 +130,13 @@ describe.each(Object.keys(CLIENTS))("%s", (name) => {
 test("a client without an address or a token is refused with the variables to set", () => {
   const requester = { request: async () => ({}) };
   for (const client of [
-    new Redis(requester),
-    withEnvironment(undefined, undefined, () => Redis.fromEnv()),
-    withEnvironment("https://host", undefined, () => Redis.fromEnv()),
-    withEnvironment(undefined, "token", () => Redis.fromEnv()),
+    () => new Redis(requester),
+    () => withEnvironment(undefined, undefined, () => Redis.fromEnv()),
+    () => withEnvironment("https://host", undefined, () => Redis.fromEnv()),
+    () => withEnvironment(undefined, "token", () => Redis.fromEnv()),
   ]) {
-    expect(() => new RedisBroker({ redis: client })).toThrow("set UPSTASH_REDIS_REST_URL and");
+    // Old versions of the library refuse that themselves.
+    const refusal = /set UPSTASH_REDIS_REST_URL and|find environment variable: `UPSTASH_REDIS_REST_/;
+    expect(() => new RedisBroker({ redis: client() })).toThrow(refusal);
   }
 });
