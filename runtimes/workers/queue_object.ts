@@ -248,6 +248,8 @@ function makeRuns<Env>(
       return hostedDrain(once.of(definition), deps, {
         watch: WorkWatch,
         leasePrefix: OWN_LEASE,
+        // Older compatibility dates have no WeakRef, which the cache needs.
+        functionOwner: typeof WeakRef === "undefined" ? undefined : broker,
         countsLeft: false,
         onStart: (wake) => (events.onGranted = wake),
         readerFor: (source) =>

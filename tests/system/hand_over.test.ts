@@ -2,9 +2,11 @@
 /** A job starts in the process that enqueues it, and its result comes without another request. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
-import { UnknownJobError } from "../../src/errors.ts";
+import { type Broker, type BrokerQueue, type QueueHandler, UnknownJobError } from "../../src/mod.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { until } from "../support/until.ts";
+
+type Verb = (...args: unknown[]) => Promise<unknown>;
 
 const postgres = await startPostgres();
 afterAll(() => postgres.stop());
@@ -14,16 +16,16 @@ let queues = 0;
 const newName = () => `q${++queues}`;
 
 /** Starts an app that hears of no new work, so only a claim that goes along with a request starts a job. */
-async function deafApp(connect, handlers) {
+async function deafApp(connect: () => Broker, handlers: QueueHandler[]) {
   const broker = connect();
   const calls: string[] = [];
   let inFlight = 0;
   const open = broker.queue.bind(broker);
   broker.queue = (name, settings) => {
-    const opened = open(name, settings);
+    const opened = open(name, settings) as BrokerQueue & Record<string, Verb>;
     opened.watch = async () => ({ close: async () => {} });
     for (const verb of ["enqueue", "exchange", "find", "watchJob"]) {
-      const call = opened[verb].bind(opened);
+      const call = (opened[verb] as Verb).bind(opened);
       opened[verb] = (...args) => {
         calls.push(verb);
         inFlight++;
@@ -41,7 +43,7 @@ async function deafApp(connect, handlers) {
       return inFlight === 0 && worker.stats().every(({ held }) => held === 0);
     });
   // The first job loads scripts and opens the producer's queue.
-  for (const one of handlers) await jobs.counts(one);
+  for (const one of handlers) await jobs.counts(one.queue);
   await idle();
   calls.length = 0;
   const other = createJobs({ broker: connect, log() {} });
@@ -63,7 +65,7 @@ const RARE = { safetyPollMs: 600_000, keepDone: {} };
 
 describe.each(Object.entries(STORES))("%s", (_, connect) => {
   test("an enqueue takes a claim along, and the ack brings the result", async () => {
-    const double = queue(newName()).handle((job) => ({ n: job.body * 2 }), RARE);
+    const double = queue<number>(newName()).handle((job) => ({ n: job.body * 2 }), RARE);
     await using app = await deafApp(connect, [double]);
     const { id } = await app.jobs.enqueue(double, 21);
     expect(app.calls.slice(0, 2)).toEqual(["enqueue", "exchange"]);
@@ -78,14 +80,14 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
       return run.step("day", () => new Date(5));
     }, RARE);
     await using app = await deafApp(connect, [dated]);
-    const resultOf = async (body) => app.jobs.result(dated, (await app.jobs.enqueue(dated, body)).id);
+    const resultOf = async (body: string) => app.jobs.result(dated, (await app.jobs.enqueue(dated, body)).id);
     expect(await resultOf("work")).toEqual(new Date(5));
     await app.idle();
     await expect(resultOf("fail")).rejects.toThrow("No such day");
   });
 
   test("a child and its answer each take the other queue's claim along", async () => {
-    const child = queue(newName()).workflow((run) => run.step("add", () => run.body + 1), RARE);
+    const child = queue<number>(newName()).workflow((run) => run.step("add", () => run.body + 1), RARE);
     const parent = queue(newName()).workflow(async (run) => {
       let sum = 0;
       for (let n = 0; n < 3; n++) sum = await run.invoke(`child ${n}`, child, sum);
@@ -95,9 +97,9 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
     let pairs = 0;
     const { together } = app.broker;
     Object.defineProperty(app.broker, "together", {
-      value: (send) => {
+      value: (send: () => void) => {
         pairs++;
-        together(send);
+        together?.(send);
       },
     });
     const { id } = await app.jobs.enqueue(parent, null);
@@ -107,7 +109,7 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
 
   test("older and more urgent jobs go first, and a pause holds", async () => {
     const ran: string[] = [];
-    const line = queue(newName()).handle((job) => ran.push(job.body), { ...RARE, concurrency: 1 });
+    const line = queue<string>(newName()).handle((job) => ran.push(job.body), { ...RARE, concurrency: 1 });
     await using app = await deafApp(connect, [line]);
     await app.other.pauseQueue(line);
     await app.jobs.enqueue(line, "while paused");
@@ -202,8 +204,8 @@ describe("a pair of calls on Postgres", () => {
     const claim = { claim: { lease: usual, max: 1, maxBytes: 1, leaseMs: 1 } };
     const settings = await sql.begin(async (tx) => {
       await tx`select set_config('synchronous_commit', ${usual}, true)`;
-      const [{ next_reply }] = await tx`select * from eddy.pair('enqueue', ${name}, ${enqueue}, '', ${name}, ${claim}, '')`;
-      expect(next_reply).toBeString();
+      const [row] = await tx`select * from eddy.pair('enqueue', ${name}, ${tx.json(enqueue)}, '', ${name}, ${tx.json(claim)}, '')`;
+      expect(row?.next_reply).toBeString();
       return await tx`select current_setting('synchronous_commit') as commit, current_setting('lock_timeout') as wait`;
     });
     await sql.end();
