@@ -74,6 +74,10 @@ export class Connection {
     const client = new this.#Client(this.#url);
     try {
       await client.connect();
+      // Version 3 of the client leaves its channels open, and their calls unanswered.
+      client.socket?.once("close", () => {
+        for (const channel of client.channels) channel?.setClosed(new Error("the connection was lost"));
+      });
       return client;
     } catch (error) {
       client.socket?.destroy();
