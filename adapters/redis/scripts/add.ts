@@ -115,7 +115,7 @@ end
 
 -- Returns a digit for each job, 1 for a duplicate. For may_jump see to_ready.
 local function add(q, jobs, window, may_jump)
-  local number, at = places(q, #jobs / 2), whole(now)
+  local number, at = places(q, #jobs / 2), whole(now())
   local lists, later, digits, chosen, largest = {{}, {}, {}}, {}, {}, {}, 0
   local function flush()
     for i, list in ipairs(lists) do to_ready(q, i - 1, list, may_jump) end
@@ -145,7 +145,7 @@ local function add(q, jobs, window, may_jump)
       end
       largest = math.max(largest, #record)
       if delay ~= '0' then
-        add_pair(later, whole(now + delay), record)
+        add_pair(later, whole(now() + delay), record)
         track(q, record)
       elseif keyed == '' or admit(q, record) then
         table.insert(lists[string.sub(jobs[i + 1], 5, 5) + 1], record)

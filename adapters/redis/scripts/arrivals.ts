@@ -33,7 +33,7 @@ local function move_inbox(limit, most_bytes)
   if #bodies == 0 then return false end
   local number = places(state, #bodies)
   for i, body in ipairs(bodies) do
-    bodies[i] = adopt(body, number, 'inbox:' .. whole(now) .. ':' .. whole(number), false)
+    bodies[i] = adopt(body, number, 'inbox:' .. whole(now()) .. ':' .. whole(number), false)
     number = number + 1
   end
   push(ready(1), bodies)
@@ -48,7 +48,7 @@ local function open_envelope(element)
     '^{"pid":"([^"]*)","queue":"[^"]*","timestamp":(%d+),"payload":()')
   if not start or string.sub(element, -1) ~= '}' then return end
   local id = #pid <= 200 and not string.find(pid, '[^!-~]') and string.match(pid, '^[^|\\]+$') or nil
-  return string.sub(element, start, -2), id, whole(math.min((tonumber(seconds) or now) * 1000, now))
+  return string.sub(element, start, -2), id, whole(math.min((tonumber(seconds) or now()) * 1000, now()))
 end
 
 -- Turns elements of the source into jobs, at least one. True if some are left.
@@ -63,7 +63,7 @@ local function move_source(limit)
     local element = elements[pop == 'LPOP' and i or #elements + 1 - i]
     local body, id, at = element, nil, nil
     if format == 'utopia' then body, id, at = open_envelope(element) end
-    id = id or 'source:' .. whole(now) .. ':' .. whole(number)
+    id = id or 'source:' .. whole(now()) .. ':' .. whole(number)
     records[i] = adopt(body or element, number, id, not body, at)
     number = number + 1
   end

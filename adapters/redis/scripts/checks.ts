@@ -55,9 +55,9 @@ end
 -- Does the same, unless the name is '' or its check has passed lately.
 local function check_permissions(name)
   if name == '' then return '' end
-  local checks = {' ' .. name .. ':' .. whole(now)}
+  local checks = {' ' .. name .. ':' .. whole(now())}
   for check, other, time in string.gmatch(state.checked or '', '( (%x+):(%d+))') do
-    if now - time < ${REMEMBER_CHECK_MS} then
+    if now() - time < ${REMEMBER_CHECK_MS} then
       if other == name then return '' end
       if #checks < ${MOST_CHECKS} then checks[#checks + 1] = check end
     end

@@ -6,7 +6,7 @@ export const CLAIM = lua`
 -- Asks Redis in how many milliseconds more jobs may be ready. Returns -1 for never.
 local function in_sight()
   if state.paused == '1' then return -1 end
-  local time = now
+  local time = now()
   if call('EXISTS', INBOX, RETURNED, ready(0), ready(1), ready(2), unpack(KEYS, 2)) == 0 then
     local _, deadline = timed(LEASES, 0)
     local _, due = timed(DELAYED, 0)
@@ -19,8 +19,8 @@ end
 
 -- Returns the jobs of expired leases to the queue, as suspects, from this one on. Returns the next deadline.
 local function take_back_expired(id, limit)
-  local leases, jobs, bytes, deadline = 0, 0, 0, now
-  while deadline <= now and jobs < limit and bytes < MOST_MOVED do
+  local leases, jobs, bytes, deadline = 0, 0, 0, now()
+  while deadline <= now() and jobs < limit and bytes < MOST_MOVED do
     local count, size = take_back(id, true)
     leases = leases + 1
     jobs = jobs + count
@@ -32,8 +32,8 @@ end
 
 -- Makes delayed jobs ready, from this one on. Returns when the next one is due, and true if all were plain.
 local function move_due(record, limit)
-  local records, bytes, due, is_plain = {}, 0, now, not state.keys
-  while due <= now and #records < limit and bytes < MOST_MOVED do
+  local records, bytes, due, is_plain = {}, 0, now(), not state.keys
+  while due <= now() and #records < limit and bytes < MOST_MOVED do
     records[#records + 1] = record
     bytes = bytes + #record
     is_plain = is_plain and level_of(record) == '1'
@@ -53,18 +53,18 @@ local function gather(max, found)
     local refusal = optional(work)
     result.is_plain = false
     result.refusal = result.refusal or refusal
-    if refusal then expect(now) end
+    if refusal then expect(now()) end
   end
   if not found.is_plain then
     move(function()
-      if move_inbox(limit, MOST_MOVED) then expect(now) end
-      if move_source(max) then expect(now) end
+      if move_inbox(limit, MOST_MOVED) then expect(now()) end
+      if move_source(max) then expect(now()) end
     end)
   end
-  if found.deadline > now then expect(found.deadline)
+  if found.deadline > now() then expect(found.deadline)
   else move(function() expect(take_back_expired(found.lease, limit)) end) end
   local was_plain, due, adds_plain = result.is_plain, found.due, true
-  if due <= now then move(function() due, adds_plain = move_due(found.delayed, limit) end) end
+  if due <= now() then move(function() due, adds_plain = move_due(found.delayed, limit) end) end
   expect(due)
   result.is_plain = was_plain and adds_plain
   return result

@@ -17,7 +17,7 @@ end
 -- given as had. The id is for a malformed record. For least_ms see end_id.
 local function bury(record, id, why, had, least_ms)
   local number, at, attempts, suspect, level, rest = read(record, id)
-  add_dead(whole(now) .. '|' .. why, record_of(number, at, had or attempts + 1, suspect, level, rest))
+  add_dead(whole(now()) .. '|' .. why, record_of(number, at, had or attempts + 1, suspect, level, rest))
   end_id(held_id(record), least_ms)
 end
 

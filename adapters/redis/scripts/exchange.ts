@@ -32,7 +32,7 @@ import { SIGNAL_NAMES } from "./waits.ts";
  *
  * Reply: `ok`, the results of each settled lease, those of the renewals, the sections `stats` and `memory` of
  * INFO, the milliseconds until more jobs may be ready, the records, the field `cancelled` if leases were
- * renewed, and the results of `record_summary` and `write_history`.
+ * renewed, the result of `record_summary` after a claim, and that of `write_history`.
  */
 export const EXCHANGE = script(
   [
@@ -64,7 +64,7 @@ local renewed = ''
 for _ = 1, tonumber(arg()) do
   local id = arg()
   local is_held = call('ZSCORE', LEASES, id)
-  if is_held then must({'ZADD', LEASES, deadline, id}) end
+  if is_held then must({'ZADD', LEASES, now() + lease_ms, id}) end
   renewed = renewed .. (is_held and 'h' or 'l')
 end
 
@@ -76,17 +76,20 @@ local stats, memory = verify and info('stats') or '', verify and info('memory') 
 
 local request = {
   max = tonumber(arg()), id = arg(), most_bytes = tonumber(arg()), most_record = tonumber(arg()),
-  deadline = deadline,
 }
 local records, next_due = {}, -1
-if request.max > 0 then records, next_due = claim(request) end
+if request.max > 0 then
+  request.deadline = now() + lease_ms
+  records, next_due = claim(request)
+end
 -- The claim may have buried a member.
 update_groups()
 if state.has_messages and not state.refusal then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()
-return exchange_reply(records, next_due, renewed, stats, memory, write_history())
+local summary = request.max > 0 and record_summary() or ''
+return exchange_reply(records, next_due, renewed, stats, memory, summary, write_history())
 `,
   FAST_PATH,
 );

@@ -14,7 +14,7 @@ import { lua } from "./lua.ts";
 
 /** The part that the rest of the script uses too. */
 const SHARED = lua`
-local deadline, memo, to_settle = now + arg(), arg(), tonumber(arg())
+local lease_ms, memo, to_settle = tonumber(arg()), arg(), tonumber(arg())
 memo = memo ~= '' and string.sub(memo, 2) ~= state.memo and string.sub(memo, 2)
 -- The results of the leases so far, and the result of inspect_queue while it holds.
 local settled, inspected = {}, nil
@@ -25,7 +25,7 @@ local function timed(key, rank)
   return found[1], tonumber(found[2]) or math.huge
 end
 
-local function ms_until(time) return time == math.huge and -1 or math.max(0, time - now) end
+local function ms_until(time) return time == math.huge and -1 or math.max(0, time - now()) end
 
 -- Returns the first lease and its deadline, the first delayed job and when it is due, and is_plain: true if
 -- the claim is new, and only the list of normal priority has ready jobs.
@@ -43,13 +43,13 @@ local function record_summary()
   if not state.records then return '|' end
   local due, version = string.match(state.records, '^([^|]*)|([^|]*)')
   if due == '' or state.paused == '1' then return '|' .. version end
-  return whole(math.max(tonumber(due), tonumber(state.paused) or 0) - now) .. '|' .. version
+  return whole(math.max(tonumber(due), tonumber(state.paused) or 0) - now()) .. '|' .. version
 end
 
 -- Returns the reply that exchange.ts describes.
-local function exchange_reply(records, next_due, renewed, stats, memory, history)
+local function exchange_reply(records, next_due, renewed, stats, memory, summary, history)
   local cancelled = renewed ~= '' and state.cancelled or ''
-  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, record_summary(), history}
+  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, summary, history}
 end
 `;
 
@@ -77,10 +77,10 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
     if wanted * state.largest > tonumber(most_bytes) then return end
     inspected = inspect_queue(id)
     local next_time = math.min(inspected.deadline, inspected.due)
-    if not inspected.is_plain or next_time <= now then return end
+    if not inspected.is_plain or next_time <= now() then return end
     inspected = nil
 
-    local key, list = lease_key(id), ready('1')
+    local key, list, deadline = lease_key(id), ready('1'), now() + lease_ms
     local records = call('LRANGE', list, '0', wanted - 1)
     for i = 1, #records do
       -- Another program has written it.
@@ -100,7 +100,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
       next_time = #records < tonumber(wanted) and math.min(next_time, deadline) or math.huge
     end
     if memo then try('HSET', QUEUE, 'memo', memo) end
-    return exchange_reply(records, ms_until(next_time), '', '', '', 0)
+    return exchange_reply(records, ms_until(next_time), '', '', '', record_summary(), 0)
   end
 
   local is_done, reply = pcall(function()

@@ -59,7 +59,7 @@ local function open_group(q, text)
   if read_group(q.prefix, id) then return end
   local key = q.prefix .. 'members:' .. id
   must({'HSET', key, 'counts', counts, 'moving', moving, 'head', head, 'json', json,
-    'record', string.sub(text, from), 'at', whole(now)})
+    'record', string.sub(text, from), 'at', whole(now())})
   on_undo({'UNLINK', key})
   zadd(q.prefix .. 'groups', {0, id})
   mark_grouped(q)
@@ -68,7 +68,7 @@ local function open_group(q, text)
   -- A producer may lack the rights for that queue. The job is added all the same, but cannot be found before.
   local target = reach(group.target)
   if not target then return end
-  create(target, whole(now) .. ':' .. id)
+  create(target, whole(now()) .. ':' .. id)
   mark_grouped(target)
   zadd(target.prefix .. 'pending', {0, group.entry})
 end

@@ -64,8 +64,15 @@ local SETTLED = '\0settled'
 local SPAN = ${LEVEL_SPAN}
 local MOST_MOVED = ${MOST_MOVED_BYTES}
 
-local clock = call('TIME')
-local now = clock[1] * 1000 + math.floor(clock[2] / 1000)
+-- Returns the same time throughout a script. Scripts that need none save the command.
+local now_ms
+local function now()
+  if not now_ms then
+    local clock = call('TIME')
+    now_ms = clock[1] * 1000 + math.floor(clock[2] / 1000)
+  end
+  return now_ms
+end
 
 local cursor = SOURCE and 3 or 1
 local function arg()
@@ -123,7 +130,7 @@ local function read_state(prefix)
     format = format,
     generation = fields[2],
     -- '1' for a pause with no end, or the time when it ends.
-    paused = paused and (paused == '1' or tonumber(paused) > now) and paused,
+    paused = paused and (paused == '1' or tonumber(paused) > now()) and paused,
     memo = fields[5],
     -- How often claims have passed over jobs of normal and of low priority.
     normal_passed = tonumber(fields[6]) or 0,
@@ -156,7 +163,7 @@ local function read_state(prefix)
     -- See ids.ts.
     kept = fields[23],
     -- See watched.ts.
-    watched = fields[24] and tonumber(string.match(fields[24], '^%d+')) > now and fields[24],
+    watched = fields[24] and tonumber(string.match(fields[24], '^%d+')) > now() and fields[24],
     -- See urgent.ts.
     urged = fields[25],
     -- The rest is not stored. How many more jobs have left leases than entered them:

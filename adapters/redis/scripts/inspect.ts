@@ -126,16 +126,16 @@ if where == 'ready' then
       move_source(math.min(limit, ${MOST_PEEKED_SOURCE}))
     end)
   end
-  local due = searches and {} or call('ZRANGEBYSCORE', DELAYED, '-inf', whole(now), 'LIMIT', 0, skip + limit)
+  local due = searches and {} or call('ZRANGEBYSCORE', DELAYED, '-inf', whole(now()), 'LIMIT', 0, skip + limit)
   for i, list in ipairs(by_level(due)) do
     look_at_scores(RETURNED, scores_of(i - 1))
     look_at_list(ready(i - 1))
     look(#list, function(at) return {list[at + 1]} end)
   end
-  if searches then look_at_scores(DELAYED, '-inf', whole(now)) end
+  if searches then look_at_scores(DELAYED, '-inf', whole(now())) end
   look(state.keys and call('ZCARD', WAITING) or 0, function(at, n) return in_line(state, at, at + n - 1) end)
 elseif where == 'delayed' then
-  look_at_scores(DELAYED, '(' .. whole(now), '+inf')
+  look_at_scores(DELAYED, '(' .. whole(now()), '+inf')
 elseif where == 'held' then
   for _, id in ipairs(call('ZRANGE', LEASES, 0, -1)) do
     look_at_lease(id)

@@ -27,7 +27,7 @@ local function pick_rounds(q, most, is_claim)
     local round = {}
     for _, key in ipairs(q.touched) do
       local line = q.lines[key]
-      if has_next(q, line) and not (is_claim and line.starts > now) then round[#round + 1] = key end
+      if has_next(q, line) and not (is_claim and line.starts > now()) then round[#round + 1] = key end
     end
     -- A round that does not fit is left out as a whole, so that all keys get the same number of jobs.
     if #picks + #round > most then break end
@@ -78,7 +78,7 @@ local function call_next(q)
   local records, starts = next_jobs(q, math.huge)
   local due, later = {}, {}
   for i, record in ipairs(records) do
-    if starts[i] > now then
+    if starts[i] > now() then
       record = signed(record, '>')
       track(q, record)
       add_pair(later, whole(math.ceil(starts[i])), record)
@@ -97,7 +97,7 @@ local function admit(q, record)
   if not key then return record end
   if in_turn then return signed(record, '=') end
   local line = line_of(q, key)
-  if line.up == 0 and line.turn < q.most and length_of(line) == 0 and line.starts <= now then
+  if line.up == 0 and line.turn < q.most and length_of(line) == 0 and line.starts <= now() then
     line.turn = line.turn + 1
     line.up = 1
     return record

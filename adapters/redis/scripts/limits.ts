@@ -25,7 +25,7 @@ end
 -- Sets when the next job of a key may be ready. Call it for each delivery.
 local function next_of_key(rate, line)
   local interval = rate.perMs * ${PERIOD_FACTOR} / rate.jobs
-  line.starts = math.max(line.starts, now - rate.perMs * ${KEY_SLACK}) + interval
+  line.starts = math.max(line.starts, now() - rate.perMs * ${KEY_SLACK}) + interval
 end
 
 local function count_held(with_stopping)
@@ -47,7 +47,7 @@ end
 local function recent()
   local periods, counted = {}, 0
   for ends, jobs in string.gmatch(state.recent or '', '(%d+):(%d+)') do
-    if tonumber(ends) > now then
+    if tonumber(ends) > now() then
       periods[#periods + 1] = {ends = tonumber(ends), jobs = tonumber(jobs)}
       counted = counted + jobs
     end
@@ -57,10 +57,10 @@ end
 
 -- Returns how many more jobs the rules allow now, and if none, when they allow the next one.
 local function room()
-  local rules, free, opens = rules_of(state), math.huge, now
+  local rules, free, opens = rules_of(state), math.huge, now()
   if rules.running then
     free = rules.running - state.held + state.freed
-    if free <= 0 then return 0, tonumber(call('ZRANGE', LEASES, 0, 0, 'WITHSCORES')[2]) or now end
+    if free <= 0 then return 0, tonumber(call('ZRANGE', LEASES, 0, 0, 'WITHSCORES')[2]) or now() end
   end
   if rules.rate then
     local periods, counted = recent()
@@ -80,7 +80,7 @@ local function delivered(count)
   if not rate or count == 0 then return end
   local periods = recent()
   local grain = math.max(1, math.ceil(rate.perMs * ${GRAIN}))
-  local ends = math.ceil((now + rate.perMs * ${PERIOD_FACTOR}) / grain) * grain
+  local ends = math.ceil((now() + rate.perMs * ${PERIOD_FACTOR}) / grain) * grain
   local last = periods[#periods]
   if last and last.ends == ends then last.jobs = last.jobs + count
   else periods[#periods + 1] = {ends = ends, jobs = count} end

@@ -134,7 +134,7 @@ local function leave_line(q, field, record)
 end
 
 local function save_paces(q)
-  local key, items, forgotten = q.prefix .. 'paces', {}, now - q.key_rate.perMs * ${KEY_SLACK}
+  local key, items, forgotten = q.prefix .. 'paces', {}, now() - q.key_rate.perMs * ${KEY_SLACK}
   for _, name in ipairs(q.touched) do
     local line = q.lines[name]
     if line.starts ~= line.stored_starts then add_pair(items, string.format('%.3f', line.starts), name) end

@@ -111,11 +111,11 @@ if is_complete and wanted.ready then
   for _, key in ipairs(lists) do removed = removed + call('LLEN', key) end
   removed = removed + call('ZCARD', RETURNED)
   call('UNLINK', RETURNED, unpack(lists))
-  removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '-inf', whole(now))
+  removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '-inf', whole(now()))
 end
 if is_complete and wanted.delayed then
   forget_outlook(DELAYED)
-  removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '(' .. whole(now), '+inf')
+  removed = removed + call('ZREMRANGEBYSCORE', DELAYED, '(' .. whole(now()), '+inf')
 end
 if is_complete and wanted.dead then
   removed = removed + call('HLEN', DEAD)
@@ -177,8 +177,8 @@ if pause_ms == '0' then
   call('PUBLISH', PREFIX .. 'wake', '1')
 elseif pause_ms == '' then
   set_field(state, 'paused', '1')
-elseif state.paused ~= '1' and (tonumber(state.paused) or 0) < now + pause_ms then
-  set_field(state, 'paused', whole(now + pause_ms))
+elseif state.paused ~= '1' and (tonumber(state.paused) or 0) < now() + pause_ms then
+  set_field(state, 'paused', whole(now() + pause_ms))
 end
 return {'ok'}
 `,

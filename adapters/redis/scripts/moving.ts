@@ -33,7 +33,7 @@ local sweep = {jobs = tonumber(arg()), bytes = tonumber(arg()), taken = {}}
 local arrived, name = arg(), arg()
 local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
-local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now), 'LIMIT', 0, ${MOST_LEASES})
+local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now()), 'LIMIT', 0, ${MOST_LEASES})
 local function end_expired()
   for _, id in ipairs(expired) do take_back(id, true) end
 end
@@ -96,7 +96,7 @@ for time in arg do
     end
     if is_dead then
       add_dead(time, record)
-    elseif time ~= '' and tonumber(time) > now then
+    elseif time ~= '' and tonumber(time) > now() then
       record = detach(renumber(state, {record})[1])
       zadd(DELAYED, {time, record})
       track(state, record)

@@ -6,7 +6,7 @@ export const NEW_RATES = lua`
 -- See underNewRate in kit/rate.ts.
 local function under_new_rate(rate)
   if not rate or not state.recent then return end
-  local latest = math.ceil(now + rate.perMs * ${PERIOD_FACTOR})
+  local latest = math.ceil(now() + rate.perMs * ${PERIOD_FACTOR})
   local function shorten(ends) return whole(math.min(tonumber(ends), latest)) .. ':' end
   set_field(state, 'recent', (string.gsub(state.recent, '(%d+):', shorten)))
 end
@@ -30,7 +30,7 @@ end
 
 -- Lets no key wait for more than one interval of the rate, or at all if there is no rate.
 local function under_new_key_rate(rate)
-  local latest = whole(math.ceil(now + (rate and rate.perMs * ${PERIOD_FACTOR} / rate.jobs or 0)))
+  local latest = whole(math.ceil(now() + (rate and rate.perMs * ${PERIOD_FACTOR} / rate.jobs or 0)))
   local found = call('ZRANGEBYSCORE', PACES, '(' .. latest, '+inf', 'WITHSCORES')
   local starts_by_key, paces, jobs = {}, {}, {}
   for i = 1, #found, 2 do

@@ -33,7 +33,7 @@ end
 
 -- Does what add does, and wakes the queue's workers. The name makes the generation of a new queue unique.
 local function add_to(q, jobs, window, name)
-  create(q, whole(now) .. ':' .. name)
+  create(q, whole(now()) .. ':' .. name)
   local digits = add(q, jobs, window, true)
   if q == state then
     state.news = true

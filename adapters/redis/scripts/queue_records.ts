@@ -82,7 +82,7 @@ local kind = arg()
 if kind == 'named' then return read_page(other_args(), ${MOST_RECORDS}, math.huge) end
 if kind ~= 'write' then
   local most = tonumber(arg())
-  local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now), 'LIMIT', 0, most + 1)
+  local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now()), 'LIMIT', 0, most + 1)
     or names_between(arg(), arg(), most + 1)
   return read_page(names, most, ${MOST_RECORDS_LENGTH})
 end

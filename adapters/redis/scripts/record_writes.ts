@@ -52,7 +52,7 @@ end
 local function note_write(batch, name, text, delay)
   if batch.texts[name] == nil then table.insert(batch.names, name) end
   batch.texts[name] = text ~= '' and text
-  batch.times[name] = text ~= '' and delay ~= '' and whole(now + delay)
+  batch.times[name] = text ~= '' and delay ~= '' and whole(now() + delay)
 end
 
 -- Returns the records with these names, as a batch.

@@ -91,7 +91,7 @@ local function adopt(bytes, number, id, malformed, at)
     bytes = escape(bytes)
   end
   if malformed then encoding = string.upper(encoding) end
-  local record = record_of(number, at or whole(now), 0, '0', '1', encoding .. '|' .. id .. '|\n' .. bytes)
+  local record = record_of(number, at or whole(now()), 0, '0', '1', encoding .. '|' .. id .. '|\n' .. bytes)
   measure(state, #record)
   return record
 end
@@ -102,7 +102,7 @@ local function read(record, id)
     string.match(record, '^(%d+)|(%d+)|(%d+)|([01])|([012])|()[tbxTX]|[^|]+|')
   if not number then
     number = places(state, 1)
-    return read(adopt(record, number, id or ('malformed:' .. whole(now) .. ':' .. whole(number)), true))
+    return read(adopt(record, number, id or ('malformed:' .. whole(now()) .. ':' .. whole(number)), true))
   end
   return tonumber(number), at, tonumber(attempts), suspect, level, string.sub(record, rest)
 end

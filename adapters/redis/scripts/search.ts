@@ -166,8 +166,9 @@ for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
   local command, key = unpack(route[at])
   local record, is_read, field, index = seek(command, key)
   if record then
-    local due = key == DELAYED and tonumber(call('ZSCORE', key, record)) or 0
-    local where = due > now and 'delayed' or 'ready'
+    -- A signal treats delayed and ready jobs alike.
+    local due = key == DELAYED and deed ~= 'signal' and tonumber(call('ZSCORE', key, record))
+    local where = due and due > now() and 'delayed' or 'ready'
     if not wants(where) then break end
     local job = {key = key, field = field, index = command == 'LRANGE' and index, record = record}
     return act(where, job, record, where == 'delayed' and due or nil)

@@ -46,7 +46,7 @@ end
 /** The part that stores them. Needs `reach`. */
 export const POSTING = lua`
 local function post(q, batch)
-  create(q, whole(now) .. ':messages')
+  create(q, whole(now()) .. ':messages')
   mark_related(q)
   push(q.prefix .. 'messages', batch)
   q.has_messages = true

@@ -62,7 +62,7 @@ local function keep_all(finished)
     local number, at, attempts, suspect, level, rest = read(job.record)
     local record = record_of(number, at, attempts + 1, suspect, level, rest)
     local id = id_of(record)
-    set_for(job.keep.ms, PREFIX .. 'done:' .. id, whole(now) .. '|' .. job.keep.result .. '\n' .. record)
+    set_for(job.keep.ms, PREFIX .. 'done:' .. id, whole(now()) .. '|' .. job.keep.result .. '\n' .. record)
     add_pair(order, whole(first + i), id)
   end
   zadd(DONE, order)
@@ -87,7 +87,7 @@ local function retry(record, delay, is_free, keeps_turn)
   if state.keys then later = turn_of_retry(later, delay, keeps_turn) end
   if not later then return end
   track(state, later)
-  if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now + delay), later}) end
+  if delay == 0 then to_ready(state, level, {later}, true) else zadd(DELAYED, {whole(now() + delay), later}) end
 end
 
 -- Returns the signals without those that the wait forgets.

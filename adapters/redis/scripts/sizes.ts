@@ -18,7 +18,7 @@ local exists, has_rare =
 local function count(command, key, ...) return (has_rare or exists[key]) and call(command, key, ...) or 0 end
 local function first_of(key, min, max) return call('ZRANGEBYSCORE', key, min, max, 'LIMIT', 0, 1)[1] end
 
-local due, returned = count('ZCOUNT', DELAYED, '-inf', whole(now)), count('ZCARD', RETURNED)
+local due, returned = count('ZCOUNT', DELAYED, '-inf', whole(now())), count('ZCARD', RETURNED)
 local waiting = state.keys and call('ZCARD', WAITING) or 0
 local total = due + returned + waiting + count('LLEN', INBOX) + (SOURCE and count('LLEN', SOURCE) or 0)
 local first
@@ -35,9 +35,9 @@ local oldest = string.match(first or '', '^%d+|(%d+)|') or ''
 
 local held = (exists[LEASES] and count_held() or 0) + math.floor(count('LLEN', BATCH) / 2)
 local delayed, dead = count('ZCARD', DELAYED) - due, count('HLEN', DEAD)
-local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now or 0
+local pause_ms = state.paused == '1' and -1 or state.paused and tonumber(state.paused) - now() or 0
 local history = arg() == '1' and call('LRANGE', PREFIX .. 'history', 0, -1) or {}
-local function overdue(time) return time and tonumber(time) <= now and whole(now - tonumber(time)) or '' end
+local function overdue(time) return time and tonumber(time) <= now() and whole(now() - tonumber(time)) or '' end
 return {'ok', total, delayed, held, dead, pause_ms, waiting, state.rules or '', oldest,
   overdue(job_due), overdue(string.match(state.records or '', '^%d+')), history}
 `,

@@ -58,7 +58,7 @@ local function sweep_ready(sweep)
     sweep_place(sweep, 'ready', function(from, count) return call('LRANGE', key, from, from + count - 1) end,
       function(records) on_commit({'LPOP', key, #records}) end)
   end
-  sweep_scores(sweep, DELAYED, '-inf', whole(now))
+  sweep_scores(sweep, DELAYED, '-inf', whole(now()))
 end
 
 local function sweep_waiting(sweep)
@@ -69,7 +69,7 @@ local function sweep_waiting(sweep)
     end)
 end
 
-local function sweep_delayed(sweep) sweep_scores(sweep, DELAYED, '(' .. whole(now), '+inf') end
+local function sweep_delayed(sweep) sweep_scores(sweep, DELAYED, '(' .. whole(now()), '+inf') end
 
 local function sweep_dead(sweep)
   sweep_place(sweep, 'dead', function(from, count)

@@ -23,7 +23,7 @@ local function examine(job)
   local due = job.key == DELAYED and tonumber(call('ZSCORE', DELAYED, job.record))
   if due and not (in_turn and math.abs(due - line.starts) < 2) then return due end
   if job.field and state.ordered then return end
-  return line and line.turn - line.up >= state.most and now + ${RECHECK_MS} or true
+  return line and line.turn - line.up >= state.most and now() + ${RECHECK_MS} or true
 end
 
 -- Removes a job from its place. Returns its record for the lease.
@@ -49,10 +49,10 @@ end
 
 -- Takes an urgent job, if one may run. Returns its record.
 local function take_urgent()
-  if next_urgent_at() > now then return end
+  if next_urgent_at() > now() then return end
   commit()
   local key, wanted = PREFIX .. 'urgent', {}
-  for i, id in ipairs(call('ZRANGEBYSCORE', key, '-inf', whole(now), 'LIMIT', 0, ${MAX_EXAMINED})) do wanted[i] = {id = id} end
+  for i, id in ipairs(call('ZRANGEBYSCORE', key, '-inf', whole(now()), 'LIMIT', 0, ${MAX_EXAMINED})) do wanted[i] = {id = id} end
   for _, one in ipairs(locate(wanted) and wanted or {}) do
     local at = examine(one.job)
     local record = at == true and take(one.job)

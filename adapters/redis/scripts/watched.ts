@@ -24,7 +24,7 @@ const MOST_LENGTH = 4_000;
 export const WATCH_JOB =
   HEAD +
   lua`
-local id, kind, ends = arg(), arg(), now + arg()
+local id, kind, ends = arg(), arg(), now() + arg()
 if not state.generation then return {'absent'} end
 -- No end would delete this watch. Only with NewJob.unique can a newer job run beside the one that is done.
 if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) == 1 then return {'ok', 1} end
@@ -37,7 +37,7 @@ if #entries > ${MOST_LENGTH} then id = '' end
 entries = string.gsub(entries, ' ([^|]*)|(.)|(%d+)', function(other, other_kind, time)
   local is_same = other == id and other_kind == kind
   if is_same then ends = math.max(ends, tonumber(time)) end
-  return (is_same or tonumber(time) <= now) and ''
+  return (is_same or tonumber(time) <= now()) and ''
 end)
 local entry = ' ' .. id .. '|' .. kind .. '|' .. whole(ends)
 call('HSET', QUEUE, 'watched', whole(math.max(ends, tonumber(last))) .. entries .. entry)
