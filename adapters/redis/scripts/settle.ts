@@ -178,10 +178,10 @@ local function free_slots(id, slots, open)
   on_commit({'LSET', lease_key(id), 0, whole(left)})
 end
 
--- Settles a current lease job by job. It has open unsettled jobs.
-local function settle_each(id, open, verdicts)
+-- Settles a current lease job by job. It has open unsettled jobs, and begins with these records.
+local function settle_each(id, open, records, verdicts)
   local key = lease_key(id)
-  local records = #verdicts >= open and call('LRANGE', key, 1, -1) or {}
+  if #verdicts >= open and not records[1] then records = call('LRANGE', key, 1, -1) end
   local letters, slots, finished, follow_ups, has_stopped = '', {}, {}, {}, false
   if state.keys then load(state, keys_of(records)) end
   for _, verdict in ipairs(verdicts) do
@@ -244,16 +244,19 @@ end
 
 local function settle()
   local id, all, count = arg(), tonumber(arg()), tonumber(arg())
-  local names, verdicts = {}, {}
+  local names, verdicts, last = {}, {}, 0
   for i = 1, count do
     if all > 0 then names[i] = arg() else verdicts[i] = read_verdict() end
+    last = math.max(last, verdicts[i] and verdicts[i].slot or 0)
   end
-  local open = try('LINDEX', lease_key(id), 0)
-  if not open then return 'L' end
+  -- If the verdicts are for the first jobs, their records come with the lease's counter.
+  local records = try('LRANGE', lease_key(id), 0, last <= count and last or 0)
+  local open = table.remove(records, 1)
+  if not (open or records.err) then return 'L' end
   if all > 0 and open == whole(all) then return ack_all(id, all, names) end
   for slot = 1, all do verdicts[slot] = {slot = slot, kind = 'a', follow_ups = {}} end
   -- An ended lease is no list.
-  if error_in(open) then return remembered(id, verdicts) end
-  return settle_each(id, tonumber(open), verdicts)
+  if records.err then return remembered(id, verdicts) end
+  return settle_each(id, tonumber(open), records, verdicts)
 end
 `;
