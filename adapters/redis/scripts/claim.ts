@@ -44,14 +44,16 @@ local function move_due(record, limit)
 end
 
 -- Makes jobs ready that have arrived, expired or come due. Each move is limited; the next claim continues it.
--- Returns next_time, when there is more to move; is_plain, as pick takes it; and the refusal of a move.
+-- Returns next_time, when there is more to move; is_plain and is_empty, as in found; and the refusal of a move.
 local function gather(max, found)
-  local result, limit = {next_time = math.huge, is_plain = found.is_plain}, math.max(max, 100)
+  local result = {next_time = math.huge, is_plain = found.is_plain, is_empty = found.is_empty}
+  local limit = math.max(max, 100)
   local function expect(time) result.next_time = math.min(result.next_time, time) end
   -- A move may find its destination full. The claim goes on, because that makes room.
   local function move(work)
     local refusal = optional(work)
     result.is_plain = false
+    result.is_empty = false
     result.refusal = result.refusal or refusal
     if refusal then expect(now()) end
   end
@@ -119,7 +121,8 @@ local function claim(request)
   gathered.refusal = gathered.refusal or state.refusal
   local urgent = take_urgent()
   if urgent then return store_lease(request, {urgent}, true), 0 end
-  local taken, is_full = pick(request, gathered.is_plain)
+  local taken, is_full = {}, false
+  if not gathered.is_empty then taken, is_full = pick(request, gathered.is_plain) end
   -- The queue is not empty, and the worker should learn why it gets nothing.
   if #taken == 0 and gathered.refusal then
     conclude()

@@ -27,12 +27,12 @@ end
 
 local function ms_until(time) return time == math.huge and -1 or math.max(0, time - now()) end
 
--- Returns the first lease and its deadline, the first delayed job and when it is due, and is_plain: true if
--- the claim is new, and only the list of normal priority has ready jobs.
+-- Returns the first lease and its deadline, and the first delayed job and when it is due. is_plain is true if
+-- the claim is new, and only the list of normal priority has ready jobs. is_empty is true if that has none either.
 local function inspect_queue(id)
   local exists, has_rare =
-    existing({LEASES, DELAYED}, {lease_key(id), INBOX, MESSAGES, RETURNED, ready(0), ready(2), SOURCE})
-  local found = {is_plain = not has_rare, deadline = math.huge, due = math.huge}
+    existing({LEASES, DELAYED, ready(1)}, {lease_key(id), INBOX, MESSAGES, RETURNED, ready(0), ready(2), SOURCE})
+  local found = {is_plain = not has_rare, is_empty = not exists[ready(1)], deadline = math.huge, due = math.huge}
   if exists[LEASES] then found.lease, found.deadline = timed(LEASES, 0) end
   if exists[DELAYED] then found.delayed, found.due = timed(DELAYED, 0) end
   return found
@@ -78,10 +78,10 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
     inspected = inspect_queue(id)
     local next_time = math.min(inspected.deadline, inspected.due)
     if not inspected.is_plain or next_time <= now() then return end
-    inspected = nil
 
     local key, list, deadline = lease_key(id), ready('1'), now() + lease_ms
-    local records = call('LRANGE', list, '0', wanted - 1)
+    local records = inspected.is_empty and {} or call('LRANGE', list, '0', wanted - 1)
+    inspected = nil
     for i = 1, #records do
       -- Another program has written it.
       if #records[i] > state.largest then return end
