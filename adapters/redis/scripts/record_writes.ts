@@ -113,6 +113,8 @@ local function write_batch(old, new, remove)
   while first[at] and new.times[first[at]] == false do at = at + 2 end
   local version = main == nil and string.match(state.records or '|', '|([^|]*)') or version_in(main)
   local summary = (first[at + 1] or '') .. '|' .. version
-  if summary ~= state.records then set_field(state, 'records', summary) end
+  if summary == state.records then return end
+  set_field(state, 'records', summary)
+  forget_outlook(DELAYED)
 end
 `;

@@ -4,7 +4,7 @@
  * EXISTS sees ready and held jobs, whoever stored them. No command reads the due times of many queues, so
  * each queue caches its first one in the string `outlook`, as `DUE|DELAYED|RULES|DIGEST`, with `|d` if the
  * caller needs a due record. That key expires when a job or a record is due.
- * Other scripts delete it when they change delayed jobs, records or rules, and the
+ * Other scripts delete it when they change delayed jobs, rules or the field `records`, and the
  * next survey rebuilds it.
  *
  * The field `surveyed` of the queue's hash holds the digest of the worker that set the queue up, and the
@@ -29,7 +29,7 @@ export const FORGET_OUTLOOK = lua`
 -- Call after a change of this key.
 local function forget_outlook(key)
   for _, q in ipairs(queues) do
-    if q.surveyed and (key == q.prefix .. 'delayed' or key == q.prefix .. 'records') then
+    if q.surveyed and key == q.prefix .. 'delayed' then
       q.surveyed = error_in(try('UNLINK', q.prefix .. 'outlook'))
     end
   end
@@ -56,7 +56,26 @@ local function ms_until(time)
   return time - (clock[1] * 1000 + math.floor(clock[2] / 1000))
 end
 
--- Returns the reply for a queue without a usable outlook, and stores one if Redis has room.
+-- Returns the reply for a queue that is set up, and stores its outlook if Redis has room.
+local function build(q)
+  local record_due = q.record_due
+  if record_due ~= '' and ms_until(record_due) <= 1 then return 'busy' end
+  local job_due = call('ZRANGE', q.prefix .. 'delayed', 0, 0, 'WITHSCORES')[2]
+  local life_ms, due = job_due and q.upgraded and ${OUTLOOK_MS.upgraded} or ${OUTLOOK_MS.usual}, ''
+  if job_due or record_due ~= '' then
+    local ms = ms_until(math.min(tonumber(job_due or record_due), tonumber(record_due) or math.huge))
+    -- A key still exists in the millisecond in which it expires.
+    if ms <= 1 then return 'busy' end
+    life_ms = math.min(life_ms, ms - 1)
+    if q.digest ~= '' then due = whole(ARGV[1] + ms)
+    elseif job_due then due = whole(ARGV[1] + ms_until(job_due)) end
+  end
+  local reply = due .. '|' .. whole(job_due and call('ZCARD', q.prefix .. 'delayed') or 0)
+  try('SET', q.prefix .. 'outlook', reply .. q.suffix, 'PX', whole(life_ms))
+  return reply
+end
+
+-- Returns the reply for a queue without a usable outlook, or 'later' if it only gets one while it is idle.
 local function rebuild(q)
   local format, generation, rules, records, surveyed, upgraded =
     unpack(call('HMGET', q.hash, 'format', 'generation', 'rules', 'records', 'surveyed', 'upgraded'))
@@ -75,20 +94,10 @@ local function rebuild(q)
     if stored and q.digest ~= '' and stored ~= q.digest then return 'unknown' end
     if not q.is_set_up or type(try('HSET', q.hash, 'surveyed', setup)) == 'table' then return 'unknown' end
   end
-
-  local job_due = call('ZRANGE', q.prefix .. 'delayed', 0, 0, 'WITHSCORES')[2]
-  local life_ms, due = job_due and upgraded and ${OUTLOOK_MS.upgraded} or ${OUTLOOK_MS.usual}, ''
-  if job_due or record_due ~= '' then
-    local ms = ms_until(math.min(tonumber(job_due or record_due), tonumber(record_due) or math.huge))
-    -- A key still exists in the millisecond in which it expires.
-    if ms <= 1 then return 'busy' end
-    life_ms = math.min(life_ms, ms - 1)
-    if q.digest ~= '' then due = whole(ARGV[1] + ms)
-    elseif job_due then due = whole(ARGV[1] + ms_until(job_due)) end
-  end
-  local reply = due .. '|' .. whole(job_due and call('ZCARD', q.prefix .. 'delayed') or 0)
-  try('SET', q.prefix .. 'outlook', reply .. q.suffix, 'PX', whole(life_ms))
-  return reply
+  q.record_due = record_due
+  q.upgraded = upgraded
+  -- Due records without schedules are those of runs. A drain that moves runs deletes the outlook again.
+  return record_due ~= '' and q.digest == '' and not q.needs_due and 'later' or build(q)
 end
 
 local function count_work(queues, first, last)
@@ -135,7 +144,7 @@ for first = 1, total, ${MOST_QUEUES} do
     if q.reply ~= 'unknown' and q.reply ~= 'busy' then not_due[#not_due + 1] = q end
   end
   if #not_due > 0 then find_busy(not_due, 1, #not_due, count_work(not_due, 1, #not_due)) end
-  for _, q in ipairs(queues) do replies[#replies + 1] = q.reply end
+  for _, q in ipairs(queues) do replies[#replies + 1] = q.reply == 'later' and build(q) or q.reply end
 end
 return replies
 `;
