@@ -2,7 +2,7 @@
  * The beginning of the enqueue script. It adds jobs that are ready, have no key, and have one priority.
  *
  * It runs before the rest of the script is even defined, for the reason in `fast_path.ts`. If Redis refuses a
- * write, it takes back the jobs, and the rest of the script begins anew.
+ * write, or has seen the request before, it takes back the jobs, and the rest of the script begins anew.
  *
  * @module
  */
@@ -17,11 +17,13 @@ local call, args, queue = redis.call, ARGV, KEYS[1]
 -- The place of the first job. See head.ts and enqueue.ts for the arguments before it.
 local first = KEYS[2] and 10 or 8
 local level, largest = string.byte(args[first + 1], 5), 0
-local is_plain = args[first - 6] == '' and args[first - 1] == '0'
+local checks, has_marks = args[first - 6], false
+local is_plain = args[first - 5] == '' and args[first - 1] == '0'
 for i = first, #args, 2 do
   local when, record = args[i], args[i + 1]
   is_plain = is_plain and (when == '0' or when == '0u' or string.find(when, '^0u?%[')) and
     string.byte(record, 5) == level
+  has_marks = has_marks or when ~= '0'
   if #record > largest then largest = #record end
 end
 
@@ -29,6 +31,7 @@ if is_plain then
   local prefix, window = string.sub(queue, 1, -6), args[first - 2]
   local list, request = prefix .. 'ready:' .. string.char(level), prefix .. 'request:' .. args[first - 3]
   local records, ids, texts, names, scored, is_pushed = {}, {}, {}, {}, {}, false
+  local is_noted, own_generation, persistence = false, nil, ''
   local function in_parts(send, command, key, items)
     for at = 1, #items, ${MOST_ITEMS} do
       send(command, prefix .. key, unpack(items, at, math.min(at + ${MOST_ITEMS - 1}, #items)))
@@ -38,8 +41,15 @@ if is_plain then
   local is_done, answer = pcall(function()
     local format, generation, counted, known_size, known_window, kept =
       unpack(call('HMGET', queue, 'format', 'generation', 'counted', 'largest', 'window', 'kept'))
-    if format ~= '${FORMAT}' and format ~= '${SPREAD_FORMAT}' or generation ~= args[1] or not counted then return end
-    local earlier = call('GET', request)
+    if format ~= '${FORMAT}' and format ~= '${SPREAD_FORMAT}' or not counted then return end
+    if not generation or args[1] ~= '' and args[1] ~= generation then return end
+    own_generation = generation
+    if checks ~= '' then
+      if not string.find(call('INFO', 'memory'), 'maxmemory_policy:noeviction') then return end
+      persistence = call('INFO', 'persistence')
+    end
+    -- Ids and records of a repeated request cannot be taken back. Other repeats show at the SET below.
+    local earlier = has_marks and call('GET', request)
     if earlier then return earlier end
     local clock, count, added, digits = call('TIME'), (#args - first + 1) / 2, 0, {}
     local at = string.format('|%s%03d|', clock[1], math.floor(clock[2] / 1000))
@@ -71,7 +81,9 @@ if is_plain then
     in_parts(call, 'HSET', 'records', texts)
     is_pushed = added > 0 and call('RPUSH', list, unpack(records))
     digits = added < count and table.concat(digits) or ''
-    call('SET', request, digits, 'PX', tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}')
+    local keep_ms = tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}'
+    is_noted = call('SET', request, digits, 'PX', keep_ms, 'NX')
+    if not is_noted then return end
     -- See forget_done.
     if kept and ids[1] then
       local keys = {}
@@ -85,11 +97,11 @@ if is_plain then
   end)
   if is_done and answer then
     if is_pushed then call('PUBLISH', prefix .. 'wake', '1') end
-    return {'ok', args[1], answer}
+    return {'ok', own_generation, answer, persistence}
   end
   if is_pushed then call('RPOP', list, #records) end
   for _, id in ipairs(ids) do call('UNLINK', prefix .. 'id:' .. id) end
-  if is_pushed then call('UNLINK', request) end
+  if is_noted then call('UNLINK', request) end
   in_parts(redis.pcall, 'HDEL', 'records', names)
   in_parts(redis.pcall, 'ZREM', 'records:names', names)
 end
