@@ -44,17 +44,17 @@ local function move_due(record, limit)
 end
 
 -- Makes jobs ready that have arrived, expired or come due. Each move is limited; the next claim continues it.
--- Returns next_time, when there is more to move; is_plain and is_empty, as in found; and the refusal of a move.
+-- Updates found, and adds next_time, when there is more to move, and the refusal of a move.
 local function gather(max, found)
-  local result = {next_time = math.huge, is_plain = found.is_plain, is_empty = found.is_empty}
+  found.next_time = math.huge
   local limit = math.max(max, 100)
-  local function expect(time) result.next_time = math.min(result.next_time, time) end
+  local function expect(time) found.next_time = math.min(found.next_time, time) end
   -- A move may find its destination full. The claim goes on, because that makes room.
   local function move(work)
     local refusal = optional(work)
-    result.is_plain = false
-    result.is_empty = false
-    result.refusal = result.refusal or refusal
+    found.is_plain = false
+    found.is_empty = false
+    found.refusal = found.refusal or refusal
     if refusal then expect(now()) end
   end
   if not found.is_plain then
@@ -65,11 +65,10 @@ local function gather(max, found)
   end
   if found.deadline > now() then expect(found.deadline)
   else move(function() expect(take_back_expired(found.lease, limit)) end) end
-  local was_plain, due, adds_plain = result.is_plain, found.due, true
+  local was_plain, due, adds_plain = found.is_plain, found.due, true
   if due <= now() then move(function() due, adds_plain = move_due(found.delayed, limit) end) end
   expect(due)
-  result.is_plain = was_plain and adds_plain
-  return result
+  found.is_plain = was_plain and adds_plain
 end
 
 -- Returns the records of a claim that was sent before, or nil. Some may be SETTLED.
@@ -117,16 +116,16 @@ local function claim(request)
     return {}, in_sight()
   end
 
-  local gathered = gather(request.max, found)
-  gathered.refusal = gathered.refusal or state.refusal
+  gather(request.max, found)
+  found.refusal = found.refusal or state.refusal
   local urgent = take_urgent()
   if urgent then return store_lease(request, {urgent}, true), 0 end
   local taken, is_full = {}, false
-  if not gathered.is_empty then taken, is_full = pick(request, gathered.is_plain) end
+  if not found.is_empty then taken, is_full = pick(request, found.is_plain) end
   -- The queue is not empty, and the worker should learn why it gets nothing.
-  if #taken == 0 and gathered.refusal then
+  if #taken == 0 and found.refusal then
     conclude()
-    fail(gathered.refusal)
+    fail(found.refusal)
   end
   local records = store_lease(request, taken)
 
@@ -135,6 +134,6 @@ local function claim(request)
   if #records == 0 and state.lines and optional(open_up) then distrust(state) end
   if state.rules or state.keys then return records, in_sight() end
   if is_full then return records, 0 end
-  return records, ms_until(math.min(gathered.next_time, #records > 0 and request.deadline or math.huge))
+  return records, ms_until(math.min(found.next_time, #records > 0 and request.deadline or math.huge))
 end
 `;

@@ -88,8 +88,7 @@ if state.has_messages and not state.refusal then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()
-local summary = request.max > 0 and record_summary() or ''
-return exchange_reply(records, next_due, renewed, stats, memory, summary, write_history())
+return exchange_reply(records, next_due, renewed, stats, memory, request.max > 0 and record_summary() or '', write_history())
 `,
   FAST_PATH,
 );

@@ -8,6 +8,7 @@
  */
 import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { FORMAT, SPREAD_FORMAT } from "../format.ts";
+import { INFO } from "./checks.ts";
 import { lua } from "./lua.ts";
 import { MOST_ITEMS } from "./writes.ts";
 
@@ -28,6 +29,7 @@ for i = first, #args, 2 do
 end
 
 if is_plain then
+  local try = redis.pcall${INFO}
   local prefix, window = string.sub(queue, 1, -6), args[first - 2]
   local list, request = prefix .. 'ready:' .. string.char(level), prefix .. 'request:' .. args[first - 3]
   local records, ids, texts, names, scored, is_pushed = {}, {}, {}, {}, {}, false
@@ -45,8 +47,9 @@ if is_plain then
     if not generation or args[1] ~= '' and args[1] ~= generation then return end
     own_generation = generation
     if checks ~= '' then
-      if not string.find(call('INFO', 'memory'), 'maxmemory_policy:noeviction') then return end
-      persistence = call('INFO', 'persistence')
+      local policy = string.find(checks, 'eviction') and string.match(info('memory'), 'maxmemory_policy:(%S+)')
+      if policy and policy ~= 'noeviction' then return end
+      persistence = info('persistence')
     end
     -- Ids and records of a repeated request cannot be taken back. Other repeats show at the SET below.
     local earlier = has_marks and call('GET', request)
@@ -91,7 +94,7 @@ if is_plain then
         keys[2 * i - 1] = prefix .. 'done:' .. id
         keys[2 * i] = prefix .. 'ended:' .. id
       end
-      if call('UNLINK', unpack(keys)) > 0 then redis.pcall('ZREM', prefix .. 'done', unpack(ids)) end
+      if call('UNLINK', unpack(keys)) > 0 then try('ZREM', prefix .. 'done', unpack(ids)) end
     end
     return digits
   end)
@@ -102,8 +105,8 @@ if is_plain then
   if is_pushed then call('RPOP', list, #records) end
   for _, id in ipairs(ids) do call('UNLINK', prefix .. 'id:' .. id) end
   if is_noted then call('UNLINK', request) end
-  in_parts(redis.pcall, 'HDEL', 'records', names)
-  in_parts(redis.pcall, 'ZREM', 'records:names', names)
+  in_parts(try, 'HDEL', 'records', names)
+  in_parts(try, 'ZREM', 'records:names', names)
 end
 end
 `;

@@ -14,7 +14,7 @@ import { lua } from "./lua.ts";
 
 /** The part that the rest of the script uses too. */
 const SHARED = lua`
-local lease_ms, memo, to_settle = tonumber(arg()), arg(), tonumber(arg())
+local lease_ms, memo, to_settle = arg(), arg(), tonumber(arg())
 memo = memo ~= '' and string.sub(memo, 2) ~= state.memo and string.sub(memo, 2)
 -- The results of the leases so far, and the result of inspect_queue while it holds.
 local settled, inspected = {}, nil

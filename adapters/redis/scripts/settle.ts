@@ -244,13 +244,12 @@ end
 
 local function settle()
   local id, all, count = arg(), tonumber(arg()), tonumber(arg())
-  local names, verdicts, last = {}, {}, 0
+  local names, verdicts = {}, {}
   for i = 1, count do
     if all > 0 then names[i] = arg() else verdicts[i] = read_verdict() end
-    last = math.max(last, verdicts[i] and verdicts[i].slot or 0)
   end
   -- If the verdicts are for the first jobs, their records come with the lease's counter.
-  local records = try('LRANGE', lease_key(id), 0, last <= count and last or 0)
+  local records = try('LRANGE', lease_key(id), 0, all == 0 and verdicts[count].slot <= count and count or 0)
   local open = table.remove(records, 1)
   if not (open or records.err) then return 'L' end
   if all > 0 and open == whole(all) then return ack_all(id, all, names) end
