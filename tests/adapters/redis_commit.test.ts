@@ -149,7 +149,10 @@ test("keeping an id and forgetting signals cost no command, and records cost thr
   expect(await cost({ ...SAVE, writes: [write("x", "1"), write("y")] })).toBe((await cost(SAVE)) + 5);
 });
 
-test.each([0, WEEK])("the records of jobs with a delay of %d cost two commands in all", async (delayMs) => {
+test.each([
+  [0, 6, 9],
+  [WEEK, 7, 9],
+])("jobs with a delay of %d cost %d commands, and %d with records", async (delayMs, ...costs) => {
   async function cost(hasRecords: boolean): Promise<number> {
     const { queue } = await open();
     const jobs = ["b", "c"].map((id) =>
@@ -157,7 +160,7 @@ test.each([0, WEEK])("the records of jobs with a delay of %d cost two commands i
     );
     return commandsOf(() => put(queue, ...jobs));
   }
-  expect(await cost(true)).toBe((await cost(false)) + 2);
+  expect([await cost(false), await cost(true)]).toEqual(costs);
 });
 
 test.each([0, WEEK])(

@@ -157,11 +157,22 @@ test("later brokers of a process do not check the permissions again, but still r
   const handle = () => redis.connect().queue("invocations", LONG);
   await redis.fresh();
   expect(await countOf(() => put(handle(), "a"))).toBeGreaterThan(40);
-  expect(await countOf(() => put(handle(), "b"))).toBe(8);
-  expect(await countOf(() => handle().open())).toBe(3);
+  expect(await countOf(() => put(handle(), "b"))).toBe(7);
+  expect(await countOf(() => handle().open())).toBe(2);
   await redis.server.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
   await expect(put(handle(), "c")).rejects.toThrow("maxmemory-policy");
   await redis.server.command("CONFIG", "SET", "maxmemory-policy", "noeviction");
+});
+
+test("a repeated enqueue from a new broker leaves the jobs and their order as they were", async () => {
+  const queue = await redis.fresh();
+  const enqueue = (id: string) =>
+    redis
+      .connect()
+      .queue(queue.name, LONG)
+      .enqueue(`of-${id}`, [job(id)]);
+  for (const id of ["a", "b", "a", "a", "b"]) expect(await enqueue(id)).toEqual([{ id, duplicate: false }]);
+  expect((await take(queue)).map(({ id }) => id)).toEqual(["a", "b"]);
 });
 
 test("a new isolate does not check the permissions again, until a day has passed", async () => {
@@ -183,9 +194,9 @@ test("an overview only reads the keys that exist, and a history entry takes one 
   const overview = () => countOf(() => redis.connect().queue(queue.name, LONG).overview!());
   await Promise.all([overview(), take(queue)]);
   const claim = { leaseId: leaseId(), max: 16, waitMs: 0 };
-  expect(await countOf(() => take(queue))).toBe(6);
+  expect(await countOf(() => take(queue))).toBe(5);
   expect(await countOf(() => queue.exchange!({ settle: [], renew: [], claim, history: { add: "a" } }))).toBe(
-    7,
+    6,
   );
   expect(await overview()).toBe(5);
   await put(queue, "a");
@@ -194,7 +205,7 @@ test("an overview only reads the keys that exist, and a history entry takes one 
   expect(await overview()).toBe(9);
 });
 
-test("an append takes six commands, and its list ends with the lease", async () => {
+test("an append takes four commands, and its list ends with the lease", async () => {
   const queue = await redis.fresh();
   await put(queue, "a");
   for (const verdict of [RELEASE, ACK]) {
@@ -202,7 +213,7 @@ test("an append takes six commands, and its list ends with the lease", async () 
     const append = () =>
       queue.settle([{ delivery, verdict: { kind: "save", saved: "x", isAppended: true } }]);
     await append();
-    expect(await countOf(append)).toBe(6);
+    expect(await countOf(append)).toBe(4);
     await settle(queue, [delivery], verdict);
     expect(await redis.server.command("KEYS", "*:appended:*")).toEqual([]);
   }

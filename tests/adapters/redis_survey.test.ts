@@ -22,9 +22,9 @@ const claim = (queue: BrokerQueue) => queue.claim({ leaseId: uuid(), max: 100, w
 const STEP_MS = 120_000;
 const inSteps = (steps: number) => (steps + 0.5) * STEP_MS;
 
-async function setUp(allRules: QueueRules[]) {
+async function setUp(allRules: QueueRules[], digest = "a") {
   await redis.server.command("FLUSHALL");
-  const asked = allRules.map((rules, at) => ({ name: `q${at}`, rules, digest: "a", isSetUp: false }));
+  const asked = allRules.map((rules, at) => ({ name: `q${at}`, rules, digest, isSetUp: false }));
   const broker = redis.connect({ sources: { q0: { list: "foreign" } } });
   const queues: BrokerQueue[] = asked.map(({ name, rules }) => broker.queue(name, { ...LONG, rules }));
   for (const queue of queues) await queue.open();
@@ -81,8 +81,9 @@ const CHANGES: Record<string, (queue: BrokerQueue, n: number) => unknown> = {
 
 test("a queue is idle exactly if it has no ready job, no held job and no due record", async () => {
   const step = fc.tuple(fc.constantFrom(...Object.keys(CHANGES)), fc.nat(2), fc.nat(2));
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
-    const { queues, survey } = await setUp([{}, { running: 2 }, { perKey: { ordered: true } }]);
+  const history = fc.array(step, { maxLength: 80, size: "max" });
+  const property = fc.asyncProperty(history, fc.constantFrom("a", ""), async (steps, digest) => {
+    const { queues, survey } = await setUp([{}, { running: 2 }, { perKey: { ordered: true } }], digest);
     for (const [change, index, n] of steps) {
       await CHANGES[change]?.(queues[index] as BrokerQueue, n);
       const outlooks = await survey();
@@ -131,6 +132,20 @@ test("a delayed job of a producer that leaves the outlook in place shows at once
   expect((await kinds())[1]).toBe("busy");
   await passRedisTime(redis.server, OUTLOOK_MS.upgraded);
   expect(await kinds()).toEqual(["busy", "busy"]);
+});
+
+test("a queue with runs keeps its outlook until a due time changes, and gets the next one when it is idle", async () => {
+  const { first, kinds } = await setUp([{}], "");
+  const hasOutlook = async () => (await redis.server.command("EXISTS", "eddy:{q0}:outlook")) === 1;
+  await writeRecord(first, "page");
+  expect(await hasOutlook()).toBe(true);
+  await writeRecord(first, "sweep", inSteps(0));
+  await first.enqueue(uuid(), [job()]);
+  expect([await kinds(), await hasOutlook()]).toEqual([["busy"], false]);
+  await settleAll(first, () => ({ kind: "ack" }));
+  expect([await kinds(), await hasOutlook()]).toEqual([["idle"], true]);
+  await passRedisTime(redis.server, STEP_MS);
+  expect(await kinds()).toEqual(["busy"]);
 });
 
 test("one request finds the busy ones among 300 queues", async () => {
