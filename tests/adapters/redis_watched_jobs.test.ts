@@ -39,7 +39,7 @@ test("only the watched job of a batch is reported, and its end deletes the watch
   await watch.close();
 });
 
-test("a watch that has expired costs nothing", async () => {
+test("a watch that has expired only makes a script read the clock", async () => {
   const queue = await redis.fresh();
   const run = async () => {
     await put(queue, "a");
@@ -49,7 +49,7 @@ test("a watch that has expired costs nothing", async () => {
   const before = await run();
   const watch = await queue.watchJob!("a", { endsOnly: false, forMs: 1, onChange: () => {} });
   await Bun.sleep(5);
-  expect(await run()).toEqual(before);
+  expect(await run()).toEqual({ ...before, time: 1 });
   await watch.close();
 });
 

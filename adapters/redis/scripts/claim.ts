@@ -117,15 +117,15 @@ local function claim(request)
   end
 
   gather(request.max, found)
-  found.refusal = found.refusal or state.refusal
+  local refusal = found.refusal or state.refusal
   local urgent = take_urgent()
   if urgent then return store_lease(request, {urgent}, true), 0 end
   local taken, is_full = {}, false
   if not found.is_empty then taken, is_full = pick(request, found.is_plain) end
   -- The queue is not empty, and the worker should learn why it gets nothing.
-  if #taken == 0 and found.refusal then
+  if #taken == 0 and refusal then
     conclude()
-    fail(found.refusal)
+    fail(refusal)
   end
   local records = store_lease(request, taken)
 

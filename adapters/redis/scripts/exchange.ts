@@ -77,7 +77,7 @@ local stats, memory = verify and info('stats') or '', verify and info('memory') 
 local request = {
   max = tonumber(arg()), id = arg(), most_bytes = tonumber(arg()), most_record = tonumber(arg()),
 }
-local records, next_due = {}, -1
+local records, next_due = {}, nil
 if request.max > 0 then
   request.deadline = now() + lease_ms
   records, next_due = claim(request)
@@ -88,7 +88,7 @@ if state.has_messages and not state.refusal then next_due = 0 end
 
 conclude(#records, #records < request.max and next_due ~= 0)
 announce_messages()
-return exchange_reply(records, next_due, renewed, stats, memory, request.max > 0 and record_summary() or '', write_history())
+return exchange_reply(records, next_due, renewed, stats, memory, write_history())
 `,
   FAST_PATH,
 );

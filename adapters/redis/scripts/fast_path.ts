@@ -29,10 +29,11 @@ local function ms_until(time) return time == math.huge and -1 or math.max(0, tim
 
 -- Returns the first lease and its deadline, and the first delayed job and when it is due. is_plain is true if
 -- the claim is new, and only the list of normal priority has ready jobs. is_empty is true if that has none either.
-local function inspect_queue(id)
-  local exists, has_rare =
-    existing({LEASES, DELAYED, ready(1)}, {lease_key(id), INBOX, MESSAGES, RETURNED, ready(0), ready(2), SOURCE})
-  local found = {is_plain = not has_rare, is_empty = not exists[ready(1)], deadline = math.huge, due = math.huge}
+-- Finding that out takes Redis some microseconds, which a worker with a backlog saves by passing is_busy.
+local function inspect_queue(id, is_busy)
+  local exists, has_rare = existing({LEASES, DELAYED, not is_busy and ready(1) or nil},
+    {lease_key(id), INBOX, MESSAGES, RETURNED, ready(0), ready(2), SOURCE})
+  local found = {is_plain = not has_rare, is_empty = exists[ready(1)] == false, deadline = math.huge, due = math.huge}
   if exists[LEASES] then found.lease, found.deadline = timed(LEASES, 0) end
   if exists[DELAYED] then found.delayed, found.due = timed(DELAYED, 0) end
   return found
@@ -46,10 +47,11 @@ local function record_summary()
   return whole(math.max(tonumber(due), tonumber(state.paused) or 0) - now()) .. '|' .. version
 end
 
--- Returns the reply that exchange.ts describes.
-local function exchange_reply(records, next_due, renewed, stats, memory, summary, history)
+-- Returns the reply that exchange.ts describes. Without a claim, next_due is nil.
+local function exchange_reply(records, next_due, renewed, stats, memory, history)
   local cancelled = renewed ~= '' and state.cancelled or ''
-  return {'ok', settled, renewed, stats, memory, next_due, records, cancelled, summary, history}
+  return {'ok', settled, renewed, stats, memory, next_due or -1, records, cancelled,
+    next_due and record_summary() or '', history}
 end
 `;
 
@@ -75,7 +77,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
     if renewals ~= '0' or verify ~= '0' or wanted == '0' or history ~= '' then return end
     if state.paused or state.normal_passed + state.low_passed > 0 then return end
     if wanted * state.largest > tonumber(most_bytes) then return end
-    inspected = inspect_queue(id)
+    inspected = inspect_queue(id, to_settle > 0)
     local next_time = math.min(inspected.deadline, inspected.due)
     if not inspected.is_plain or next_time <= now() then return end
 
@@ -100,7 +102,7 @@ if state.counted and state.format == '${FORMAT}' and not (state.keys or state.ru
       next_time = #records < tonumber(wanted) and math.min(next_time, deadline) or math.huge
     end
     if memo then try('HSET', QUEUE, 'memo', memo) end
-    return exchange_reply(records, ms_until(next_time), '', '', '', record_summary(), 0)
+    return exchange_reply(records, ms_until(next_time), '', '', '', 0)
   end
 
   local is_done, reply = pcall(function()
