@@ -152,7 +152,7 @@ test("keeping an id and forgetting signals cost no command, and records cost thr
 test.each([
   [0, 6, 9],
   [WEEK, 7, 9],
-])("jobs with a delay of %d cost %d commands, and %d with records", async (delayMs, ...costs) => {
+])("jobs with a delay of %d cost %d commands, and %d with records", async (delayMs, plain, withRecords) => {
   async function cost(hasRecords: boolean): Promise<number> {
     const { queue } = await open();
     const jobs = ["b", "c"].map((id) =>
@@ -160,7 +160,7 @@ test.each([
     );
     return commandsOf(() => put(queue, ...jobs));
   }
-  expect([await cost(false), await cost(true)]).toEqual(costs);
+  expect([await cost(false), await cost(true)]).toEqual([plain, withRecords]);
 });
 
 test.each([0, WEEK])(
