@@ -58,9 +58,9 @@ test("Redis over HTTP, in drains", async () => {
     commands: await commandsOf(redis),
   });
   const { job, order } = await inDrains(() => redis.connect(), counters);
-  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 37 }, 15]);
+  expect([job, order?.requests]).toEqual([{ requests: 6, commands: 34 }, 15]);
   // Timing can save a command.
-  expect(order?.commands).toBeLessThanOrEqual(137);
+  expect(order?.commands).toBeLessThanOrEqual(115);
 });
 
 test("Postgres, in drains", async () => {
