@@ -129,8 +129,8 @@ export interface Broker extends SurveyMethods {
   within?(transaction: object): Broker;
   /**
    * Calls `send`, which calls `enqueue` or `exchange`, and then `exchange` with a claim, perhaps of another
-   * queue. The two take effect in that order, and share one round trip. The first neither waits for a lock nor
-   * fails because of the second. With this, a job can start in the process that enqueues it.
+   * queue. The two share one round trip. The first must neither wait for a lock nor fail because of the second.
+   * They should take effect in order. If they do not, the worker finds the job some milliseconds later.
    */
   readonly together?: ((send: () => void) => void) | undefined;
   /** Returns the access that `eddy doctor` needs. Without it, the doctor creates no scratch queue. */

@@ -42,11 +42,6 @@ export class JobSubscription {
     return { isPolling: () => this.#current !== current, close };
   }
 
-  /** Has the watches of a job poll now, because it is about to end. */
-  expectEnd(name: string): void {
-    this.#listeners.notify(name, true);
-  }
-
   close(): void {
     clearTimeout(this.#timer);
     this.#current?.then(

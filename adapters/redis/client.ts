@@ -22,8 +22,6 @@ export interface RedisClient {
   readonly origin: string;
   /** The word in messages for whoever has the permissions. */
   readonly login: "token" | "user";
-  /** True if Redis gets requests in the order of the calls, so one need not wait for the last one's reply. */
-  readonly isOrdered?: true;
   /** Returns the address of the current primary, if that can change. */
   primary?(): string | undefined;
   /** Runs a Lua script. */

@@ -6,8 +6,6 @@ import type { ResolvedRedisOptions } from "./settings.ts";
 export class Connection {
   readonly options: ResolvedRedisOptions;
   requests = 0;
-  /** Wakes the workers of this process, each with the name of its queue. */
-  readonly workers: Map<() => void, string> = new Map();
   #isClosed = false;
   readonly #transport: Transport;
   readonly #warnings = new Set<string>();
@@ -71,10 +69,6 @@ export class Connection {
       );
     this.#jobSubscriptions.set(channel, subscription);
     return subscription;
-  }
-
-  expectEnd(channel: string, id: string): void {
-    this.#jobSubscriptions.get(channel)?.expectEnd(id);
   }
 
   close(): void {

@@ -168,7 +168,7 @@ export class RedisQueue implements BrokerQueue {
       await this.#run("enqueue", STAGE, [requestId, String(at + 1), String(KEEP_PART_MS), ...part]);
     }
     const checks = this.#isChecked ? [] : this.#firstChecks();
-    const sent = this.#run("enqueue", ENQUEUE, [
+    const [, generation, digits, persistence, receivers] = await this.#run("enqueue", ENQUEUE, [
       checks.join(" "),
       checks.length > 0 ? await this.#permissions.argument() : "",
       this.#generation || crypto.randomUUID(),
@@ -177,10 +177,6 @@ export class RedisQueue implements BrokerQueue {
       String(parts.length - 1),
       ...(parts[parts.length - 1] as string[]),
     ]);
-    // A worker of this process sends its claim right behind the job, and saves a round trip.
-    if (this.#client.isOrdered && jobs.length === 1 && !jobs[0]?.delayMs)
-      for (const [wake, queue] of this.#connection.workers) if (queue === this.name) wake();
-    const [, generation, digits, persistence, receivers] = await sent;
     if (typeof generation !== "string" || typeof digits !== "string") {
       throw this.#unexpectedReply("enqueue");
     }
@@ -222,9 +218,7 @@ export class RedisQueue implements BrokerQueue {
     const options = { channel: `${this.#prefix}wake`, silenceMs, onWake: () => onWake(), onCancel, onEnd };
     const unsubscribe = await this.#client.subscribe(options);
     const unwatch = this.#source && watchSource(this.#client, this.#source.list, onWake);
-    this.#connection.workers.set(onWake, this.name);
     const close = () => {
-      this.#connection.workers.delete(onWake);
       unsubscribe();
       unwatch?.();
     };
@@ -458,10 +452,6 @@ export class RedisQueue implements BrokerQueue {
       String(largestRecord(this.#connection.options)),
       ...historyArgs(history),
     ]);
-    // Likewise, a caller in this process reads the result right behind the ack.
-    for (const { delivery, verdict } of this.#client.isOrdered ? settle : [])
-      if (verdict.kind === "ack" && verdict.keep)
-        this.#connection.expectEnd(`${this.#prefix}jobs`, delivery.id);
     const [, letters, renewals, stats, memory, nextDue, records, cancelled, summary, entries] = await sent;
     const settled = plan.results(letters);
     if (
@@ -476,6 +466,7 @@ export class RedisQueue implements BrokerQueue {
       await this.#verify(verb, await orPlainInfo(this.#client, verb, `${stats}\n${memory}`.trim()), claim);
     return {
       settled,
+      ...(settle.length > 0 && (letters as string[]).every((one) => one === "K") && { hasKept: true }),
       renewed: renew.map((id, at) => (renewals[at] === "h" ? heldLease(id, cancelled) : "lost")),
       claimed: claim && {
         deliveries: deliveriesOf(claim.leaseId, records),
@@ -506,7 +497,7 @@ export class RedisQueue implements BrokerQueue {
     const half = settle.length >> 1;
     const { settled } = await this.#exchange(verb, { settle: settle.slice(0, half), renew: [] });
     const rest = await this.#exchange(verb, { ...request, settle: settle.slice(half) });
-    return { ...rest, settled: [...settled, ...rest.settled] };
+    return { ...rest, settled: [...settled, ...rest.settled], hasKept: false };
   }
 
   async #run(verb: string, script: string, args: string[]): Promise<unknown[]> {

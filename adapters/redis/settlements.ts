@@ -198,6 +198,8 @@ function wholeMs(ms: number): string {
   return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER));
 }
 
+const RESULTS: Readonly<Record<string, SettleResult>> = { D: "done", K: "done", d: "done", u: "unseen" };
+
 /** Reads one text for each group: a letter for each settlement, or a capital for all of them. */
 function readResults(
   groups: readonly Group[],
@@ -209,13 +211,13 @@ function readResults(
   for (const [index, { positions, acksLease }] of groups.entries()) {
     const letters: unknown = reply[index];
     if (typeof letters !== "string") return undefined;
-    const isSame = letters === "D" || letters === "L";
+    const isSame = letters === "D" || letters === "K" || letters === "L";
     if (!isSame && letters.length !== positions.length) return undefined;
     for (const [nth, position] of positions.entries()) {
       // For a lease that was acked as a whole, the letters are in the order of its slots.
       const slot = acksLease ? slotOf(settlements[position] as Settlement) - 1 : nth;
       const letter = isSame ? letters : letters[slot];
-      results[position] = letter === "D" || letter === "d" ? "done" : letter === "u" ? "unseen" : "lost";
+      results[position] = RESULTS[letter ?? "l"] ?? "lost";
     }
   }
   return results;

@@ -32,6 +32,7 @@ import { lua } from "./lua.ts";
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
  *
  * The result has a letter for each verdict, `d` done, `l` lost or `u` unseen, or one capital letter for all.
+ * `K` is a `D` for which this call has kept all jobs.
  */
 export const SETTLE = lua`
 local function read_verdict()
@@ -155,8 +156,10 @@ local function carry_out(record, verdict, finished, follow_ups)
     return retry(record, delay, verdict.kind == 'f', verdict.keeps_turn)
   end
   leave(state, record, 'held')
-  if death.why then note_member(record, 'dead') end
-  if death.why then return bury(record, death.id, death.why, death.attempts, verdict.id_ms) end
+  if death.why then
+    note_member(record, 'dead')
+    return bury(record, death.id, death.why, death.attempts, verdict.id_ms)
+  end
   end_id(held_id(record), verdict.id_ms)
   if verdict.keep or contains(record, '\r') then
     -- With NewJob.unique, the next job may be waiting already.
@@ -212,7 +215,7 @@ local function settle_each(id, open, records, verdicts)
   commit()
   local surplus = #finished > 0 and call('ZCARD', DONE) - finished[#finished].keep.most or 0
   if surplus > 0 then drop_done(surplus) end
-  return letters
+  return #finished == #verdicts and 'K' or letters
 end
 
 -- Acks all jobs of a lease without reading them.

@@ -17,6 +17,9 @@ import { TcpTransport } from "./transport.ts";
 const GROUP_SILENCE_MS = 2_000;
 
 export class TcpBroker extends BaseRedisBroker {
+  /** All calls share one connection, on which they are pipelined. */
+  readonly together = (send: () => void): void => send();
+
   constructor(library: Library, options: RedisTcpOptions) {
     useLibrary(library);
     const endpoint = resolveEndpoint(options);

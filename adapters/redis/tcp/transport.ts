@@ -40,7 +40,6 @@ export class TcpTransport implements Transport {
     const client: RedisClient = {
       origin: this.#endpoint.origin,
       login: "user",
-      isOrdered: true,
       command: (verb, ...command) => request(verb, (redis) => redis.sendCommand(command)),
       run: (verb, text, keys, args) =>
         request(verb, (redis) => {
