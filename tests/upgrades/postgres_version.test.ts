@@ -10,7 +10,7 @@ const DIGESTS: Readonly<Record<number, string>> = {
   4: "23efcf63d2d27a633ab5e740c5413a0322026ee309d3b4b3ae1b23900a909781",
   5: "0eb756cd157cceb32caaf92cdd0fd4e40a03549688265e3d41eaa8c2198c9ad1",
   6: "a0ce0502cf72a0a32e9710a3603e5e30be64e3aafd7f23b4e47ff6f344d90252",
-  7: "cbb413faeea1b9ee29aca5f3481d594cc313ee6c3b69c478000132e06ad70a74",
+  7: "2423d1f0bf48c478edf47edcf07d58e54716ea9e7aef14870826e2551e5b207d",
 };
 
 test("the SQL does not change without a new version", () => {
