@@ -52,9 +52,7 @@ export function chosenApi(flags: TargetFlags, { env, platform, shell, partition 
     throw new UsageError("Invalid --url: expected the address of a worker, such as http://127.0.0.1:8787");
   }
   if (url.username !== "" || url.password !== "") {
-    throw new UsageError(
-      "Invalid --url: it contains credentials. Put the token into EDDY_TOKEN instead",
-    );
+    throw new UsageError("Invalid --url: it contains credentials. Put the token into EDDY_TOKEN instead");
   }
   const variable = ["EDDY_HTTP_TOKEN", "EDDY_HTTP_READ_TOKEN", "EDDY_TOKEN"].find(
     (name) => shell.permits?.("env", name) !== false && env[name],
