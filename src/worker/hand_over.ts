@@ -61,7 +61,8 @@ export class HandOver implements Taker {
     try {
       this.#broker.together?.(() => {
         sent = send();
-        outsideHandlers(platform, () => this.#consumer.perform(action, now));
+        // The reply must not carry the caller's context into the loop.
+        state.worker.apart(() => outsideHandlers(platform, () => this.#consumer.perform(action, now)));
       });
     } finally {
       isPairing = false;
@@ -73,7 +74,7 @@ export class HandOver implements Taker {
       this.#expected = jobs.flatMap(({ id, unique }) => (unique || this.#results.has(id) ? [] : id));
     for (const id of this.#expected) this.#results.set(id, undefined);
     if (leading) leading.followedBy = state.name;
-    changed();
+    state.worker.apart(changed);
     return sent as T;
   }
 

@@ -1,6 +1,7 @@
 // needs: postgres, redis
 /** A job starts in the process that enqueues it, and its result comes without another request. */
 import { afterAll, describe, expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { type Broker, type BrokerQueue, type QueueHandler, UnknownJobError } from "../../src/mod.ts";
@@ -169,6 +170,14 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
     const result = app.jobs.result(sync, "x");
     gate.resolve();
     expect(await result).toBe("second");
+  });
+
+  test("a result is written outside the context of any caller", async () => {
+    const tenant = new AsyncLocalStorage<string>();
+    const lazy = queue(newName()).handle(async () => ({ toJSON: () => tenant.getStore() ?? "nobody" }), RARE);
+    await using app = await deafApp(connect, [lazy]);
+    const { id } = await tenant.run("acme", () => app.jobs.enqueue(lazy, null));
+    expect<unknown>(await app.jobs.result(lazy, id)).toBe("nobody");
   });
 
   test("a wait for a job that runs here obeys its timeout and its signal", async () => {
