@@ -4,7 +4,13 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { RedisTcpBroker } from "../../adapters/redis/tcp/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
-import { type Broker, type BrokerQueue, type QueueHandler, UnknownJobError } from "../../src/mod.ts";
+import {
+  type Broker,
+  type BrokerQueue,
+  type Delivery,
+  type QueueHandler,
+  UnknownJobError,
+} from "../../src/mod.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { startRedis } from "../support/redis_server.ts";
 import { until } from "../support/until.ts";
@@ -205,6 +211,40 @@ describe("a pair of calls on Postgres", () => {
     await sql.end();
     expect(await app.jobs.result(limited, id)).toBe("ran");
     expect(app.errors).toEqual([]);
+  });
+
+  test.each([
+    ["is not told of an answer that the second call has delivered", "", 0],
+    ["is told of one that is still on its way", "no such queue", 1],
+  ])("a parent's worker %s", async (_, fault, told) => {
+    const [child, parent] = [newName(), newName()];
+    const broker = postgres.connect();
+    const settings = { leaseMs: 60_000, requestTimeoutMs: 30_000, dedupeWindowMs: 0 };
+    const [children, parents] = [broker.queue(child, settings), broker.queue(parent, settings)];
+    const job = { body: "", headers: {}, priority: "normal", delayMs: 0, dedupe: false } as const;
+    await children.open();
+    await children.enqueue("c", [{ ...job, id: "c" }]);
+    if (!fault) await parents.open();
+    if (!fault) await parents.enqueue("p", [{ ...job, id: "p", delayMs: 60_000 }]);
+    const [delivery] = (await children.claim({ leaseId: "c", max: 1, waitMs: 0 })).deliveries;
+    const heard: string[] = [];
+    const sql = postgres.client(2);
+    await sql.listen("eddy_wake", (text) => heard.push(text));
+    const messages = [{ queue: parent, id: "p", kind: "answer", value: "1" }] as const;
+    const sent: unknown[] = [];
+    broker.together?.(() => {
+      const settle = [{ delivery: delivery as Delivery, verdict: { kind: "ack", messages } }] as const;
+      const claim = { leaseId: "p", max: 1, waitMs: 0 };
+      sent.push(
+        children.exchange?.({ settle, renew: [] }),
+        parents.exchange?.({ settle: [], renew: [], claim }),
+      );
+    });
+    await Promise.allSettled(sent);
+    await sql.notify("eddy_wake", "over");
+    await until("all notifications have come", () => heard.includes("over"));
+    await Promise.all([sql.end(), broker.close()]);
+    expect(heard.filter((text) => text === `${parent} p`)).toHaveLength(told);
   });
 
   test("an enqueue that Postgres rejects does not harm the worker", async () => {

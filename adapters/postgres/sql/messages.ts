@@ -51,8 +51,8 @@ begin
   insert into eddy.messages (queue, id, kind, value, sender_queue, name)
   values (_message->>'queue', _message->>'id', _message->>'kind', _message->>'value', _queue, _id);
   perform pg_notify('eddy_wake', _message->>'queue' || ' ');
-  -- A worker that holds the job may have no room to claim, so waking it is not enough.
-  if _message->>'kind' = 'answer' then
+  -- A worker that holds the job may have no room to claim, so waking it is not enough. Also see eddy.pair.
+  if _message->>'kind' = 'answer' and _message->>'queue' is distinct from current_setting('eddy.next_queue', true) then
     perform pg_notify('eddy_wake', concat(_message->>'queue', ' ', _message->>'id'));
   end if;
 end $$;

@@ -12,6 +12,8 @@ declare
   _usual_wait text := current_setting('lock_timeout');
   _first_commit text;
 begin
+  -- The second call usually delivers the first one's answers, so their receivers need not look for them.
+  perform set_config('eddy.next_queue', _next_name, true);
   if _verb = 'enqueue' then reply := eddy.enqueue(_name, _args, _sent);
   else select * into reply, jobs, bodies from eddy.exchange(_name, _args, _sent);
   end if;
@@ -24,5 +26,6 @@ begin
     if _first_commit <> 'off' then perform set_config('synchronous_commit', _first_commit, true); end if;
   exception when others then next_reply := null;
   end;
+  perform pg_notify('eddy_wake', queue || ' ' || id) from eddy.messages where queue = _next_name and kind = 'answer';
 end $$;
 `;
