@@ -97,6 +97,21 @@ describe("a save", () => {
     const report = await drained(world, definition, { budget: { maxRequests: 6 } });
     expect(report).toMatchObject({ jobs: 1, acked: 1, released: 0 });
   });
+
+  test("that falls due after the handler has used the last request does not end the drain", async () => {
+    const world = new World();
+    await world.add(1);
+    const handler = async (job: Job) => {
+      job.progress({ done: 0 });
+      // The simulated platform has no network, but the calls count.
+      for (let call = 0; call < 8; call += 1) await job.fetch("http://127.0.0.1").catch(() => {});
+      await world.platform.sleep(5_000);
+      job.signal.throwIfAborted();
+    };
+    const definition = defineWorker({ queues: [work.handle(handler)] });
+    const report = await drained(world, definition, { budget: { maxRequests: 12 } });
+    expect(report).toMatchObject({ jobs: 1, acked: 1, released: 0 });
+  });
 });
 
 describe("a step", () => {
