@@ -8,8 +8,8 @@ import type { Broker, NewJob } from "../broker.ts";
 
 /** A worker's side of one queue. */
 export interface Taker {
-  /** Calls `send`, which stores these jobs. If the worker has a free slot, a claim goes along. */
-  claimWith<T>(jobs: readonly NewJob[], send: () => T): T;
+  /** Calls `send`, which stores this job, or other work for the queue. A free slot's claim goes along. */
+  claimWith<T>(job: NewJob | undefined, send: () => T): T;
   /**
    * Returns undefined unless the job came here through `claimWith`, and has not ended. The promise resolves when
    * the job leaves this worker: with the JSON of its result, if the broker has stored one.

@@ -47,8 +47,9 @@ export async function sendOnce(
   try {
     const send = (): Promise<readonly Enqueued[]> =>
       isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
-    const taker = takerOf(broker, queue.name);
-    const sending = taker && jobs.some(({ delayMs }) => delayMs === 0) ? taker.claimWith(jobs, send) : send();
+    // Several jobs are left to all workers. Under load, separate requests also overlap better.
+    const taker = jobs.length === 1 && jobs[0]?.delayMs === 0 ? takerOf(broker, queue.name) : undefined;
+    const sending = taker ? taker.claimWith(jobs[0], send) : send();
     return await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", sending);
   } catch (error) {
     // Adapters throw a RangeError for a job that they cannot take, before they send anything.

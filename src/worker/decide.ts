@@ -210,9 +210,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
     const inMs = queue.claimSize.aheadInMs?.(waiting.length, queue.runs.size, queue.runningForMs(now));
-    // After a hand-over, idle workers must get their chance first.
-    const earliest = queue.lateClaimAt === NEVER ? AT_ONCE : queue.lateClaimAt;
-    return inMs === undefined ? NEVER : Math.max(now + inMs, earliest);
+    return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
   const comesLater = queue.lateClaimAt !== NEVER && !queue.wasEmpty;

@@ -28,8 +28,8 @@ export class HandOver implements Taker {
   readonly #deps: QueueConsumerDeps;
   /** The ids of the jobs that were handed over, each with what its callers await. */
   readonly #results = new Map<string, Result | undefined>();
-  /** Those of the claim in flight. */
-  #expected: readonly string[] = [];
+  /** The one that the claim in flight should bring. */
+  #expected: string | undefined;
   #remove: (() => void) | undefined;
 
   constructor(broker: Broker, consumer: QueueConsumer, deps: QueueConsumerDeps) {
@@ -47,7 +47,7 @@ export class HandOver implements Taker {
     this.claimed([]);
   }
 
-  claimWith<T>(jobs: readonly NewJob[], send: () => T, leading?: Request): T {
+  claimWith<T>(job: NewJob | undefined, send: () => T, leading?: Request): T {
     const { state, platform, changed } = this.#deps;
     if (isPairing || state.freeSlots === 0 || state.unansweredClaim !== undefined) return send();
     const { pollAt } = state;
@@ -70,9 +70,10 @@ export class HandOver implements Taker {
     state.lateClaimAt = now + LATE_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
     state.expectsWake = true;
     // A `unique` id may name two jobs at once, and only the broker knows which one a caller means.
-    if (state.options.keepDone)
-      this.#expected = jobs.flatMap(({ id, unique }) => (unique || this.#results.has(id) ? [] : id));
-    for (const id of this.#expected) this.#results.set(id, undefined);
+    if (job && !job.unique && state.options.keepDone && !this.#results.has(job.id)) {
+      this.#expected = job.id;
+      this.#results.set(job.id, undefined);
+    }
     if (leading) leading.followedBy = state.name;
     state.worker.apart(changed);
     return sent as T;
@@ -83,7 +84,7 @@ export class HandOver implements Taker {
     for (const { verdict } of [...request.saves.map(({ save }) => save), ...request.verdicts]) {
       const work = verdict.enqueue?.find(({ job }) => job.delayMs === 0) ?? verdict.messages?.[0];
       const taker = work && takerOf(this.#broker, work.queue);
-      if (taker instanceof HandOver) return taker.claimWith([], send, request);
+      if (taker instanceof HandOver) return taker.claimWith(undefined, send, request);
     }
     return send();
   }
@@ -97,10 +98,9 @@ export class HandOver implements Taker {
 
   /** Call with the jobs of each claim. */
   claimed(deliveries: readonly Delivery[]): void {
-    if (this.#expected.length === 0) return;
-    const ids = new Set(deliveries.map(({ id }) => id));
-    for (const id of this.#expected) if (!ids.has(id)) this.left(id);
-    this.#expected = [];
+    const expected = this.#expected;
+    this.#expected = undefined;
+    if (expected !== undefined && !deliveries.some(({ id }) => id === expected)) this.left(expected);
   }
 
   /** Call when a job is settled, lost or cancelled. */
