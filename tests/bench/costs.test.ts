@@ -45,7 +45,7 @@ const UNSTATED: Readonly<Record<string, number>> = {
   "an order, with job.step and keepDone": 92,
   "an order, with job.step": 88,
   "a page of 50 runs, by state": 13,
-  "written per order, with job.step and keepDone": 24,
+  "written per order, with job.step and keepDone": 22,
   "written per order, with job.step": 21,
   "written per order when it expires, among 20": 3.4,
   "read per page of 50 runs, by state": 166,

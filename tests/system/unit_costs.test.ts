@@ -80,7 +80,7 @@ test("Postgres, in drains", async () => {
 
 test.each([
   ["a job", "one", 4],
-  ["an order", "workflow", 36],
+  ["an order", "workflow", 34],
 ] as const)("the rows that %s writes in a Durable Object", async (_, APP, most) => {
   await Deployment.run("workers", { APP }, async (app) => {
     let [rows, ran] = [0, 0];
