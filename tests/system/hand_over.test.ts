@@ -93,6 +93,13 @@ describe.each(Object.entries(STORES))("%s", (_, connect) => {
     expect(await app.other.result(double, id)).toEqual({ n: 42 });
   });
 
+  test("several jobs are left to all workers", async () => {
+    const work = queue(newName()).handle(() => {}, { ...RARE, concurrency: 2 });
+    await using app = await deafApp(connect, [work]);
+    await app.jobs.enqueueMany(work, [{ body: 1 }, { body: 2 }, { body: 3 }]);
+    expect(app.calls).toEqual(["enqueue"]);
+  });
+
   test("a run's result keeps its types, and a failure is read from the store", async () => {
     const dated = queue(newName()).workflow((run) => {
       if (run.body === "fail") throw new Error("No such day");
