@@ -68,7 +68,12 @@ export class Side {
       case "abandon":
         return queue[step.do]!(step.leases.map((lease) => this.#leaseId(lease)));
       case "exchange": {
-        const { claimed, ...rest } = await queue.exchange!({
+        // `hasKept` is an optional hint, which `tests/system/hand_over.test.ts` checks.
+        const {
+          claimed,
+          hasKept: _,
+          ...rest
+        } = await queue.exchange!({
           settle: this.#settlements(step.settle),
           renew: step.renew.map((lease) => this.#leaseId(lease)),
           claim: step.max === 0 ? undefined : this.#newClaim(step.over, step.max),
