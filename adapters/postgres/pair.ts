@@ -5,7 +5,6 @@
  */
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import type { Params } from "./client.ts";
-import type { Connection } from "./connection.ts";
 
 /** The row that a function of the database returns. */
 export interface Row {
@@ -23,6 +22,18 @@ export interface HeldCall {
   readonly params: Params;
   sendAlone(): Promise<Row>;
   resolve(row: Promise<Row>): void;
+}
+
+/** What this module needs of a connection. */
+interface Connection {
+  heldCalls: HeldCall[] | undefined;
+  run<T>(
+    verb: string,
+    timeoutMs: number,
+    from: string,
+    params: Params,
+    columns: readonly string[],
+  ): Promise<T>;
 }
 
 const CALL =

@@ -9,10 +9,14 @@
 import type { Broker, Delivery, NewJob } from "../broker.ts";
 import { outsideHandlers } from "../job/running/job_budget.ts";
 import { addTaker, type Taker, takerOf } from "../job/takers.ts";
-import { decide } from "./decide.ts";
-import type { QueueConsumer, QueueConsumerDeps } from "./queue_consumer.ts";
+import { type Action, decide } from "./decide.ts";
+import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { Request } from "./records.ts";
 import { AT_ONCE } from "./state.ts";
+
+interface Consumer {
+  perform(action: Extract<Action, { kind: "send" }>, now: number): number;
+}
 
 type Result = PromiseWithResolvers<string | undefined>;
 
@@ -24,15 +28,15 @@ let isPairing = false;
 
 export class HandOver implements Taker {
   readonly #broker: Broker;
-  readonly #consumer: QueueConsumer;
-  readonly #deps: QueueConsumerDeps;
+  readonly #consumer: Consumer;
+  readonly #deps: HandlerRunnerDeps;
   /** The ids of the jobs that were handed over, each with what its callers await. */
   readonly #results = new Map<string, Result | undefined>();
   /** The one that the claim in flight should bring. */
   #expected: string | undefined;
   #remove: (() => void) | undefined;
 
-  constructor(broker: Broker, consumer: QueueConsumer, deps: QueueConsumerDeps) {
+  constructor(broker: Broker, consumer: Consumer, deps: HandlerRunnerDeps) {
     this.#broker = broker;
     this.#consumer = consumer;
     this.#deps = deps;
