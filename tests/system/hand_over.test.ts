@@ -28,7 +28,7 @@ const STORES = {
 let queues = 0;
 const newName = () => `q${++queues}`;
 
-/** Starts an app that hears of no new work, so only a claim that goes along with a request starts a job. */
+/** Starts an app that hears of new work only after seconds, and never of a cancel. */
 async function deafApp(connect: () => Broker, handlers: QueueHandler[]) {
   const broker = connect();
   const calls: string[] = [];
@@ -36,7 +36,8 @@ async function deafApp(connect: () => Broker, handlers: QueueHandler[]) {
   const open = broker.queue.bind(broker);
   broker.queue = (name, settings) => {
     const opened = open(name, settings) as BrokerQueue & Record<string, Verb>;
-    opened.watch = async () => ({ close: async () => {} });
+    const watch = opened.watch?.bind(opened) as NonNullable<BrokerQueue["watch"]>;
+    opened.watch = (onWake, onEnd) => watch(() => void setTimeout(onWake, 3_000).unref(), onEnd);
     for (const verb of ["enqueue", "exchange", "find", "watchJob"]) {
       const call = (opened[verb] as Verb).bind(opened);
       opened[verb] = (...args) => {
@@ -58,8 +59,10 @@ async function deafApp(connect: () => Broker, handlers: QueueHandler[]) {
   const worker = await jobs.start();
   const idle = () =>
     until("the worker is idle", async () => {
-      await Bun.sleep(1);
-      return inFlight === 0 && worker.stats().every(({ held }) => held === 0);
+      // A worker whose timers are overdue takes no claim along.
+      const before = calls.length;
+      await Bun.sleep(150);
+      return calls.length === before && inFlight === 0 && worker.stats().every(({ held }) => held === 0);
     });
   // The first enqueue checks the broker.
   for (const one of handlers) await jobs.enqueue(one.queue, null, { delay: "1h" });
