@@ -24,7 +24,7 @@ export interface HeldCall {
   resolve(row: Promise<Row>): void;
 }
 
-/** What this module needs of a connection. */
+/** The members of the class in `connection.ts` that are used here. Importing it would make a cycle. */
 interface Connection {
   heldCalls: HeldCall[] | undefined;
   run<T>(

@@ -5,7 +5,7 @@
  */
 import { type Broker, type BrokerQueue, type Enqueued, type NewJob, supports } from "../broker.ts";
 import { BrokerError, BrokerRefusedError } from "../errors.ts";
-import { takerOf } from "../job/takers.ts";
+import { localWorkerOf } from "../job/local_workers.ts";
 import type { Platform } from "../platform.ts";
 import { asError, brokerBackoffMs, sleep, withDeadline } from "../util/async.ts";
 
@@ -48,8 +48,9 @@ export async function sendOnce(
     const send = (): Promise<readonly Enqueued[]> =>
       isShared ? queue.enqueue(id, jobs, { isShared }) : queue.enqueue(id, jobs);
     // Several jobs are left to all workers. Under load, separate requests also overlap better.
-    const taker = jobs.length === 1 && jobs[0]?.delayMs === 0 ? takerOf(broker, queue.name) : undefined;
-    const sending = taker ? taker.claimWith(jobs[0], send) : send();
+    const worker =
+      jobs.length === 1 && jobs[0]?.delayMs === 0 ? localWorkerOf(broker, queue.name) : undefined;
+    const sending = worker ? worker.claimWith(jobs[0], send) : send();
     return await withDeadline(platform, requestTimeoutMs, broker.name, "enqueue", sending);
   } catch (error) {
     // Adapters throw a RangeError for a job that they cannot take, before they send anything.

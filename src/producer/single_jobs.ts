@@ -24,10 +24,10 @@ import {
 import type { ControlTarget } from "../job/control_target.ts";
 import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { tagsOf } from "../job/list/entries.ts";
+import { localWorkerOf } from "../job/local_workers.ts";
 import { JournalLostError } from "../job/pages.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
 import type { Entry } from "../job/saved_run.ts";
-import { takerOf } from "../job/takers.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
@@ -110,7 +110,7 @@ const RESULT = options({
 
 /** A wait that begins this soon after an enqueue is probably for that job, in milliseconds. */
 const NEW_MS = 1;
-/** How long a wait relies on a worker in this process alone, in milliseconds. That may learn late of a cancel. */
+/** A wait for a job in this process also asks the broker after this many milliseconds, to notice a cancel. */
 const HERE_MS = 1_000;
 
 export const RESTART = options({ from: v.optional(v.string("the name of a call")) });
@@ -229,7 +229,7 @@ export class SingleJobs {
       (await this.#openQueue(queue)).watchJob?.(storedId(id), listener);
     const [broker, platform] = [this.#broker, this.#platform];
     const startedAt = platform.now();
-    const here = takerOf(broker, queue.name)?.resultOf(storedId(id));
+    const here = localWorkerOf(broker, queue.name)?.resultOf(storedId(id));
     if (here) {
       let json: string | undefined;
       await sleep(platform, Math.min(HERE_MS, timeoutMs / 2), signal, async (end) => {

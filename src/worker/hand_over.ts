@@ -1,5 +1,5 @@
 /**
- * Sends a queue's claim in the request that gives the queue work, and passes results to callers in this process.
+ * Sends a claim in the same round trip as an enqueue, and passes the job's result to callers in this process.
  * The claim is an ordinary one, so order, priorities, limits and pauses hold.
  *
  * The loop receives this class from its host, so that a bundle with only drains leaves it out.
@@ -7,8 +7,8 @@
  * @module
  */
 import type { Broker, Delivery, NewJob } from "../broker.ts";
+import { addLocalWorker, type LocalWorker, localWorkerOf } from "../job/local_workers.ts";
 import { outsideHandlers } from "../job/running/job_budget.ts";
-import { addTaker, type Taker, takerOf } from "../job/takers.ts";
 import { type Action, decide } from "./decide.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 import type { Request } from "./records.ts";
@@ -20,13 +20,13 @@ interface Consumer {
 
 type Result = PromiseWithResolvers<string | undefined>;
 
-/** How long the next claim waits for another hand-over, besides two round trips, in milliseconds. */
+/** After a hand-over, the next claim is delayed by two round trips and this many milliseconds. */
 const LATE_CLAIM_MS = 25;
 
-/** True while a claim is sent along with another request. Only one can be. */
+/** True during `together`, which takes only one claim. */
 let isPairing = false;
 
-export class HandOver implements Taker {
+export class HandOver implements LocalWorker {
   readonly #broker: Broker;
   readonly #consumer: Consumer;
   readonly #deps: HandlerRunnerDeps;
@@ -43,7 +43,7 @@ export class HandOver implements Taker {
   }
 
   start(): void {
-    this.#remove = addTaker(this.#broker, this.#deps.state.name, this);
+    this.#remove = addLocalWorker(this.#broker, this.#deps.state.name, this);
   }
 
   close(): void {
@@ -87,8 +87,8 @@ export class HandOver implements Taker {
   claimAfter<T>(request: Request, send: () => T): T {
     for (const { verdict } of [...request.saves.map(({ save }) => save), ...request.verdicts]) {
       const work = verdict.enqueue?.find(({ job }) => job.delayMs === 0) ?? verdict.messages?.[0];
-      const taker = work && takerOf(this.#broker, work.queue);
-      if (taker instanceof HandOver) return taker.claimWith(undefined, send, request);
+      const worker = work && localWorkerOf(this.#broker, work.queue);
+      if (worker instanceof HandOver) return worker.claimWith(undefined, send, request);
     }
     return send();
   }

@@ -155,7 +155,7 @@ class Link {
     return last?.end ? undefined : last;
   }
 
-  /** Returns the index of the question that is this message, or has it as its answer. Throws as the SDK does. */
+  /** Returns the index of the question in this message's turn. Throws as the SDK does. */
   indexOf(id: string | undefined, roles: readonly string[]): number {
     if (this.#page.messages.some((one) => one.id === id && roles.includes(one.role)))
       return this.questions.findIndex(({ message, answer }) => message?.id === id || answer?.id === id);

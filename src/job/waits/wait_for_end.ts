@@ -97,7 +97,10 @@ async function poll(wait: Wait, find: Find, changes: JobChanges): Promise<Peeked
   }
 }
 
-/** Returns the job with the id. A run that 0.4.0 has restarted does not hold that, so a store may show its earlier end. */
+/**
+ * Returns the job with the id. A run that 0.4.0 has restarted does not hold its id, so a store may show the
+ * earlier, finished run instead.
+ */
 export async function current(find: Find): Promise<PeekedJob | undefined> {
   const job = await find();
   const isOfOldRun =
