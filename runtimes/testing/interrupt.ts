@@ -8,7 +8,7 @@ import { encodeValue } from "../../src/define/values.ts";
 import { defineWorker, type WorkerDefinition } from "../../src/define/worker.ts";
 import { DERIVED } from "../../src/workflow/keys.ts";
 import { watchChance } from "./chance.ts";
-import { ID_PREFIX, type Interruption, Round } from "./round.ts";
+import { type Change, ID_PREFIX, Round } from "./round.ts";
 import type { TestOptions, TestWorker } from "./test_worker.ts";
 
 /** How the runs of a round have ended, as texts by what they describe. */
@@ -18,8 +18,8 @@ interface Outcome {
 }
 
 /**
- * Runs a test undisturbed, and then again with a stop or a crash before, during and after each step. The test
- * gets a new worker each time. It resets its fakes, enqueues, sends signals and asserts, as any test does.
+ * Runs a test undisturbed, then with a stop or a crash before, during and after each step, and last without
+ * replays. The test gets a new worker each time. It resets its fakes, enqueues, sends signals and asserts.
  *
  * @example
  * ```ts
@@ -41,8 +41,8 @@ export async function interruptEverywhere(
   if ((given.kind !== "eddy-worker" && given.workflow?.fn === undefined) || typeof test !== "function")
     throw new TypeError("interruptEverywhere needs a workflow or a worker's definition, and a function");
   const worker: WorkerDefinition = "kind" in subject ? subject : defineWorker({ queues: [subject] });
-  const play = async (interruption?: Interruption): Promise<Round> => {
-    const round = new Round(worker, options, interruption);
+  const play = async (change?: Change): Promise<Round> => {
+    const round = new Round(worker, options, change);
     const stopWatching = watchChance(round.noticeChance);
     try {
       await test(round.jobs);
@@ -66,20 +66,23 @@ export async function interruptEverywhere(
   });
   // A step may rightly return the time, or a random value.
   const stable = [...values].filter(([what, value]) => again.values.get(what) === value);
+  const compare = (round: string, change: Change): Promise<void> =>
+    during(round, async () => {
+      const outcome = outcomeOf(await play(change));
+      const advice = "Pass values on by returning them from steps, and make each step safe to repeat";
+      assertSame(ends, outcome.ends, advice);
+      assertSame(new Map(stable.filter(([what]) => outcome.values.has(what))), outcome.values, advice);
+    });
 
   for (const [place, { name, isLast, hasSucceeded }] of first.attempts.entries()) {
     // Repeating a failed attempt would use up the failures of a fake.
     for (const when of hasSucceeded ? (["before", "during", "after"] as const) : (["before"] as const)) {
       for (const how of hasSucceeded && !isLast ? (["stop", "crash"] as const) : (["stop"] as const)) {
-        await during(`With a ${how} ${when} step "${name}"`, async () => {
-          const outcome = outcomeOf(await play({ place, when, how }));
-          const advice = "Pass values on by returning them from steps, and make each step safe to repeat";
-          assertSame(ends, outcome.ends, advice);
-          assertSame(new Map(stable.filter(([what]) => outcome.values.has(what))), outcome.values, advice);
-        });
+        await compare(`With a ${how} ${when} step "${name}"`, { place, when, how });
       }
     }
   }
+  await compare("Without replays", "no replays");
 }
 
 /** Begins an error's message with the round that it comes from. */

@@ -12,17 +12,20 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { RunsWorkflows, Workflow } from "../../src/define/workflow.ts";
 import { shownId } from "../../src/names.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
-import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
+import { type DrainDeps, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
 import { asyncContext } from "../async_context.ts";
 import { hostedTestWorker, type TestOptions, type TestWorker } from "./test_worker.ts";
 
-export interface Interruption {
+interface Interruption {
   /** The number of attempts that begin earlier. */
   readonly place: number;
   /** `after` is when the step's function has returned, and its value is not stored yet. */
   readonly when: "before" | "during" | "after";
   readonly how: "stop" | "crash";
 }
+
+/** How a round differs from the first. */
+export type Change = Interruption | "no replays";
 
 /** An attempt of a step or of an undo. */
 export interface SeenAttempt {
@@ -44,14 +47,19 @@ export class Round {
   readonly runs = new Map<string, JobDetails>();
   /** The first rule that was broken. */
   fault: string | undefined;
+  /** True if functions go on after their waits without a replay, as they may in a worker. */
+  readonly keepsAll: boolean;
   readonly #interruption: Interruption | undefined;
+  /** The same for all drains, because functions are kept by their broker. */
+  #broker: Broker | undefined;
   readonly #running = new Set<SeenAttempt>();
   #stop = new AbortController();
   /** The job whose worker has crashed, until its drain is over. Nothing of it is stored any more. */
   #crashed: Job<unknown> | undefined;
 
-  constructor(worker: WorkerDefinition, options: TestOptions, interruption?: Interruption) {
-    this.#interruption = interruption;
+  constructor(worker: WorkerDefinition, options: TestOptions, change?: Change) {
+    this.keepsAll = change === "no replays";
+    this.#interruption = change === "no replays" ? undefined : change;
     const queues = worker.queues.map((one) => ({ ...one, handler: this.#watched(one.handler) }));
     let ids = 0;
     this.jobs = hostedTestWorker({ ...worker, queues, graceMs: 0 }, options, {
@@ -77,7 +85,7 @@ export class Round {
           : { delivery, verdict },
       );
     const { name, capabilities, requests } = deps.broker;
-    const broker: Broker = {
+    this.#broker ??= {
       name,
       capabilities,
       requests,
@@ -89,7 +97,8 @@ export class Round {
             queue.exchange({ ...request, settle: kept(request.settle) }, ...rest),
         })),
     };
-    return drain(definition, { ...deps, broker, signal: this.#stop.signal });
+    const own = { ...deps, broker: this.#broker, signal: this.#stop.signal };
+    return hostedDrain(definition, own, { functionOwner: this.keepsAll ? this : undefined });
   }
 
   #watched(handler: QueueHandler): QueueHandler {

@@ -43,7 +43,7 @@ export interface WorkerLoopDeps {
   /** Pass `HandOver` to claim in the requests that bring work, if the broker can. */
   readonly handOver?: typeof HandOver | undefined;
   /** For a drain: a host that outlasts it, and in which promises still work after its end. */
-  readonly functionOwner?: object | undefined;
+  readonly functionOwner?: JobContext["functionOwner"];
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
@@ -123,8 +123,8 @@ export function contextOf(
     options,
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
-    // A function would go on with the context, or inside the `around`, of an earlier delivery.
-    functionOwner: (deps.around ?? options.createContext) ? undefined : budget ? deps.functionOwner : state,
+    // A function would go on inside the `around` of an earlier delivery.
+    functionOwner: deps.around ? undefined : budget ? deps.functionOwner : state,
     hasSpareSlots: () => !budget && !hasLimits && state.runs.size <= options.concurrency / 2,
     Engine: Execution,
     isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),

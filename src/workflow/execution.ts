@@ -11,6 +11,7 @@ import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
+import { type ContextScope, disposerOf, isSameContext } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -171,8 +172,9 @@ export class Execution implements RunEngine {
     const { platform, queue } = this.#context;
     const saved = readSaved(delivery.saved);
     const isNew = saved.run === undefined;
-    const { fn: kept, pages } = takeCached(this.#context, saved);
+    const { fn, pages } = takeCached(this.#context, saved);
     this.#pages = pages;
+    const kept = fn && (!this.#job.scope || (await this.#hasContextOf(fn.host))) ? fn : undefined;
     try {
       if (kept) text.loaded(kept.text.pageSizes);
       this.#journal = kept?.journal ?? (await this.#load(saved, pages));
@@ -202,9 +204,18 @@ export class Execution implements RunEngine {
     else if (kept === undefined) await this.#callFunction();
     else {
       kept.replay.moveTo(this.#replayHost());
-      this.#host = Object.assign(kept.host, this.#runHost());
+      this.#host = Object.assign(kept.host, this.#runHost(), { context: kept.host.context });
       this.#wasCalled = true;
     }
+  }
+
+  /** False if the app's context differs, has failed or is slow. The replay then deals with it. */
+  async #hasContextOf({ context }: RunHost): Promise<boolean> {
+    const scope = this.#job.scope as ContextScope;
+    let isSame = false;
+    const comparing = scope.open().then(() => (isSame = isSameContext(context, scope.value)));
+    await settledWithin(this.#context.platform, PAUSE_MS, comparing);
+    return isSame;
   }
 
   async #load(saved: SavedRun, known: ReadPages | undefined): Promise<Journal> {
@@ -221,7 +232,8 @@ export class Execution implements RunEngine {
     const pages = text.fields.pages ? this.#pages : undefined;
     const isWell = this.#isAsleep && !(this.#interruption ?? journal.halt ?? replay.blocked);
     // With `allowReads`, the function expects to read again at each wake.
-    if (host && isWell && functionOwner && !this.#workflow.allowsReads && journal.wakesOften) {
+    const mayKeep = functionOwner && !this.#workflow.allowsReads && !disposerOf(host?.context);
+    if (host && isWell && mayKeep && (journal.wakesOften || functionOwner.keepsAll)) {
       text.set({ keptBy: platform.randomId() });
       cache(this.#context, text, { pages, fn: { journal, replay, host, text } });
     } else if (pages) cache(this.#context, text, { pages });

@@ -18,7 +18,7 @@ import {
   startWorker,
   type WorkflowOptions,
 } from "../../src/mod.ts";
-import { app } from "./app.ts";
+import { app, fail } from "./app.ts";
 import { Link } from "./generated/link.ts";
 import { Dice } from "./generated/program.ts";
 
@@ -148,6 +148,41 @@ test("no step gets the context, or the `around`, of an earlier delivery", async 
     },
   }).finish();
   expect(seen).toEqual(Array(40).fill(true));
+});
+
+describe("a function is kept only while `context` returns what it has", () => {
+  const db = {};
+  class Tenant {
+    #db = {};
+    get db() {
+      return this.#db;
+    }
+  }
+  const shared = new Tenant();
+  const dispose = () => {};
+  let made = 0;
+  test.each([
+    ["the same fields", () => ({ db, tenant: "a" }), 10],
+    ["the same instance", () => shared, 10],
+    ["a token that changes once", () => ({ db, token: made++ < 15 ? "old" : "new" }), 11],
+    ["a field that is added once", () => (made++ < 15 ? { db } : { db, more: undefined }), 11],
+    ["a new client", () => ({ db: {} }), 21],
+    ["a new instance", () => new Tenant(), 21],
+    ["the same fields with a disposer", () => ({ db, [Symbol.dispose]: dispose }), 21],
+    ["the same fields, but once an error", () => (made++ === 15 ? fail("down") : { db }), 11],
+  ])("%s", async (_, create, calls) => {
+    made = 0;
+    let last: object | undefined;
+    const one = world(
+      (run) => {
+        const own = (run as Run & { context: object }).context;
+        return loop(run, WAITS.sleeps!, 20, () => void expect(own).toStrictEqual(last!));
+      },
+      { context: () => (last = create()) },
+      { maxAttempts: 2 },
+    );
+    expect([await one.finish(), one.counts.calls]).toEqual([40_000, calls]);
+  });
 });
 
 test("a kept function still logs, writes and reports progress, once each", async () => {

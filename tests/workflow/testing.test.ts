@@ -223,6 +223,7 @@ describe("interruptEverywhere", () => {
       ...[calm, calm],
       ...[calm, "a2 b1", calm, "a1 a2 b1", calm, "a1 a2 b1"],
       ...[calm, "a1 b2", calm, "a1 b1 b2", calm, "a1 b1 b2"],
+      calm,
     ]);
   });
 
@@ -252,6 +253,22 @@ describe("interruptEverywhere", () => {
     };
     await expect(everywhere(code)).rejects.toThrow(
       /With a stop during step "charge": The value of "ship".*"none", but was "p1"/,
+    );
+  });
+
+  test("catches a variable that each replay resets, because a worker may skip the replay", async () => {
+    const code: Code = async (run) => {
+      let total = 0;
+      for (const amount of [1, 2]) {
+        await run.step(`add ${amount}`, () => {
+          total += amount;
+        });
+        await run.sleep("rest", "1h");
+      }
+      return total;
+    };
+    await expect(everywhere(code)).rejects.toThrow(
+      /Without replays: The result of a run .* is 3, but was 0. Pass values on by returning them from steps/,
     );
   });
 

@@ -22,8 +22,11 @@ export interface JobContext<Job = never> {
   readonly options: ResolvedOptions;
   readonly isBatch: boolean;
   readonly isWorkflow: boolean;
-  /** The worker or host with which the functions of waiting runs may stay. Undefined if each wake replays. */
-  readonly functionOwner: object | undefined;
+  /**
+   * The worker or host with which the functions of waiting runs may stay. Undefined if each wake replays.
+   * With `keepsAll`, they stay from their first wait.
+   */
+  readonly functionOwner: (object & { readonly keepsAll?: boolean }) | undefined;
   /** True in a long-lived worker with half of its slots free, if the queue has no rate or running limit. */
   hasSpareSlots(): boolean;
   readonly Engine: new (job: RunJob, context: JobContext, workflow: Workflow) => RunEngine;
