@@ -4,7 +4,7 @@
  * @module
  */
 import { INHERITED_HEADER } from "../../src/define/checked.ts";
-import type { Around } from "../../src/define/options.ts";
+import { type Around, LASTING_AROUNDS } from "../../src/define/options.ts";
 import type { JobHeaders } from "../../src/job/enqueue/headers.ts";
 import type { AsyncContext } from "../../src/platform.ts";
 import { isPromise } from "../../src/util/async.ts";
@@ -35,11 +35,15 @@ export class AppHeaders {
   }
 
   /** The jobs of a batch may belong to several tenants, so those pass on nothing this way. */
-  around(inner: Around = (run) => run()): Around {
-    return (run, jobs) => {
+  around(inner: Around | undefined): Around {
+    const around: Around = (run, jobs) => {
       const job = jobs[0] as ActiveJob;
-      if (this.#ofJob === undefined || job.isInBatch) return inner(run, jobs);
-      return this.#ofJob.run(job.inheritedHeaders, () => inner(run, jobs));
+      const next = inner ? () => inner(run, jobs) : run;
+      return this.#ofJob === undefined || job.isInBatch
+        ? next()
+        : this.#ofJob.run(job.inheritedHeaders, next);
     };
+    if (inner === undefined) LASTING_AROUNDS.add(around);
+    return around;
   }
 }

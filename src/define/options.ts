@@ -151,6 +151,9 @@ export interface WorkerOptions {
 
 export type Around = (run: () => Promise<unknown>, jobs: readonly [Job, ...Job[]]) => Promise<unknown>;
 
+/** These give each delivery of a job the same values, so a run's function may outlast one of them. */
+export const LASTING_AROUNDS: WeakSet<Around> = new WeakSet();
+
 const ATTEMPTS = whole(1, 1_000_000);
 const JOBS = whole(1, 100_000);
 const AUTO = v.strictObject({ auto: JOBS });

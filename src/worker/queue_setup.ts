@@ -5,7 +5,7 @@
  */
 
 import { type Broker, type BrokerQueue, offers, type RecordPage, supports } from "../broker.ts";
-import { type Around, assertBrokerCan } from "../define/options.ts";
+import { type Around, assertBrokerCan, LASTING_AROUNDS } from "../define/options.ts";
 import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { BrokerError, type BrokerRefusedError, LeaseLostError, notSupported } from "../errors.ts";
@@ -124,7 +124,8 @@ export function contextOf(
     isBatch: handler.callback.kind === "batch",
     isWorkflow: handler.workflow !== undefined,
     // A function would go on inside the `around` of an earlier delivery.
-    functionOwner: deps.around ? undefined : budget ? deps.functionOwner : state,
+    functionOwner:
+      deps.around && !LASTING_AROUNDS.has(deps.around) ? undefined : budget ? deps.functionOwner : state,
     hasSpareSlots: () => !budget && !hasLimits && state.runs.size <= options.concurrency / 2,
     Engine: Execution,
     isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),

@@ -5,6 +5,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../adapters/memory.ts";
 import { withApp } from "../../runtimes/app/app_definition.ts";
+import { createJobs } from "../../runtimes/app/mod.ts";
 import { SimulatedPlatform } from "../../runtimes/simulated.ts";
 import { pageName, readJournal } from "../../src/job/pages.ts";
 import { readSaved } from "../../src/job/saved.ts";
@@ -18,6 +19,7 @@ import {
   startWorker,
   type WorkflowOptions,
 } from "../../src/mod.ts";
+import { until } from "../support/until.ts";
 import { app, fail } from "./app.ts";
 import { Link } from "./generated/link.ts";
 import { Dice } from "./generated/program.ts";
@@ -183,6 +185,36 @@ describe("a function is kept only while `context` returns what it has", () => {
     );
     expect([await one.finish(), one.counts.calls]).toEqual([40_000, calls]);
   });
+});
+
+test("with the option `headers`, a function is kept, and its steps pass on the run's tenant", async () => {
+  let tenant: string | undefined = "north";
+  let calls = 0;
+  const tenants: unknown[] = [];
+  const mails = queue("mails").handle((job) => void tenants.push(job.headers.tenant));
+  const runs = queue("runs").workflow(async (run) => {
+    calls += 1;
+    await loop(
+      run,
+      (_, n) => run.invoke("echo", echo, n),
+      12,
+      () => jobs.enqueue(mails, null).then(() => ""),
+    );
+  });
+  const queues = [runs, mails, echo];
+  const jobs = createJobs({ broker: "memory", queues, headers: () => ({ tenant }), log() {} });
+  const north = await jobs.enqueue(runs, null);
+  tenant = "south";
+  const south = await jobs.enqueue(runs, null);
+  tenant = undefined;
+  await jobs.start();
+  try {
+    await Promise.all([north, south].map(({ id }) => jobs.result(runs, id)));
+    await until("all mails have run", () => tenants.length === 24);
+  } finally {
+    await jobs.close();
+  }
+  expect([calls, tenants.sort()]).toEqual([20, [...Array(12).fill("north"), ...Array(12).fill("south")]]);
 });
 
 test("a kept function still logs, writes and reports progress, once each", async () => {
