@@ -95,7 +95,7 @@ async function during<T>(round: string, play: () => Promise<T>): Promise<T> {
 }
 
 /** Generated ids differ between rounds, and parallel calls may swap places. Neither counts. */
-function outcomeOf({ runs }: Round): Outcome {
+function outcomeOf({ runs, bodies }: Round): Outcome {
   const generated = new RegExp(`${ID_PREFIX}[\\w.:-]+|${DERIVED.source}`, "g");
   const text = (value: unknown): string =>
     value === undefined ? "undefined" : encodeValue(value, "A value", Infinity);
@@ -113,6 +113,8 @@ function outcomeOf({ runs }: Round): Outcome {
     add(ends, `The result ${of}`, text(result));
     for (const { name, state, value } of calls)
       if (state === "done") add(values, `The value of "${name.replace(/ #\d+$/, "")}" ${of}`, text(value));
+    for (const [to, body] of bodies.get(`${queue} ${id}`) ?? [])
+      add(values, `A body for queue ${to} ${of}`, typeof body === "string" ? body : text(body));
   }
   const joined = (facts: Map<string, string[]>): Map<string, string> =>
     new Map([...facts].map(([what, all]) => [what, all.sort().join(", ")]));

@@ -5,6 +5,8 @@
  */
 import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
 import type { Broker, Settlement } from "../../src/broker.ts";
+import { encodeBody } from "../../src/define/body.ts";
+import type { QueueRef } from "../../src/define/enqueue_options.ts";
 import type { Job } from "../../src/define/job.ts";
 import { type QueueHandler, queueHandler } from "../../src/define/queue.ts";
 import type { Run, Step } from "../../src/define/run.ts";
@@ -45,6 +47,8 @@ export class Round {
   readonly attempts: SeenAttempt[] = [];
   /** Each run after its last delivery. */
   readonly runs = new Map<string, JobDetails>();
+  /** The bodies that each run has passed on in its last replay, with their queues. */
+  readonly bodies = new Map<string, [queue: string, body: unknown][]>();
   /** The first rule that was broken. */
   fault: string | undefined;
   /** True if functions go on after their waits without a replay, as they may in a worker. */
@@ -136,6 +140,17 @@ export class Round {
       count += 1;
       return promise;
     };
+    const bodies: [string, unknown][] = [];
+    this.bodies.set(`${run.queue} ${run.id}`, bodies);
+    const noting =
+      <Method>(method: Method, at: number) =>
+      (...args: unknown[]): unknown => {
+        const promise = Reflect.apply(method as () => unknown, run, args);
+        const { name, codec } = args[at] as QueueRef;
+        bodies.push([name, encodeBody(codec, args[at + 1], () => {})]);
+        return promise;
+      };
+    const sending = { enqueue: noting(run.enqueue, 0), invoke: noting(run.invoke, 1) } as Partial<Run>;
     // Eddy itself and a worker's log may read the clock.
     const unwatched = <Methods extends object>(methods: Methods): Methods =>
       Object.fromEntries(
@@ -149,7 +164,7 @@ export class Round {
             : method,
         ]),
       ) as Methods;
-    return unwatched({ ...run, step, log: unwatched(run.log) });
+    return unwatched({ ...run, ...sending, step, log: unwatched(run.log) });
   }
 
   async #attempt<T>(

@@ -8,6 +8,7 @@ type Code = (run: Run) => unknown;
 
 const ID = "my run";
 const runs = queue("runs");
+const notes = queue("notes").handle(() => {});
 const io = () => new Promise((resolve) => setTimeout(resolve, 1));
 
 async function started(code: Code, options?: WorkflowOptions): Promise<TestWorker> {
@@ -270,6 +271,25 @@ describe("interruptEverywhere", () => {
     await expect(everywhere(code)).rejects.toThrow(
       /Without replays: The result of a run .* is 3, but was 0. Pass values on by returning them from steps/,
     );
+  });
+
+  test.each([
+    ["enqueue", (run: Run, room: unknown) => run.enqueue(notes, { room })],
+    ["invoke", (run: Run, room: unknown) => run.invoke("note", notes, { room })],
+  ])("catches a variable that reaches only the body of run.%s", async (_, send) => {
+    const booking = runs.workflow(async (run) => {
+      let room = 0;
+      await run.step("book", () => {
+        room = 7;
+      });
+      await run.sleep("rest", "1h");
+      await send(run, room);
+    });
+    const testing = interruptEverywhere(defineWorker({ queues: [booking, notes] }), async (jobs) => {
+      await jobs.enqueue(runs, null);
+      await jobs.run();
+    });
+    await expect(testing).rejects.toThrow(/Without replays: A body for queue notes .*"room":7.*"room":0/);
   });
 
   test("catches state outside of the function", async () => {
