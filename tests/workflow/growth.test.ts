@@ -85,8 +85,9 @@ const inTurn = (round: Round) => async (run: Run, texts: string[]) => {
   return results;
 };
 
-const LONG = { length: 5_000, calls: 6 };
-const SHORT = { length: 10, calls: 20 };
+const LONG = { length: 5_000, calls: 6, earlierWaits: 0 };
+/** After ten waits, each save repeats up to 2 kB, which outweighs short values. So counting begins there. */
+const SHORT = { length: 10, calls: 20, earlierWaits: 11 };
 
 const SHAPES = {
   steps: inTurn(step),
@@ -99,13 +100,16 @@ describe.each(Object.entries(STORES))(
   "on %s, ten times the calls upload at most 12 times the bytes",
   (name, open) => {
     const stack = new AsyncDisposableStack();
-    const runs = queue<{ shape: keyof typeof SHAPES; count: number; length: number }>("runs");
+    const runs = queue<{ shape: keyof typeof SHAPES; count: number } & typeof LONG>("runs");
     let producer: Producer;
     beforeAll(async () => {
       const { broker, metered = broker } = await open(stack);
       for (const one of new Set([broker, metered])) stack.defer(() => one.close());
       const workflow = runs.workflow(async (run) => {
         const { shape, count, length } = run.body;
+        const earlierWaits = shape.endsWith("in turn") ? run.body.earlierWaits : 0;
+        for (let n = 0; n < earlierWaits; n++) await run.invoke("earlier", echoes, "");
+        if (earlierWaits > 0) await run.step("reset", () => Object.assign(counted, { verdicts: 0, wire: 0 }));
         return (await SHAPES[shape](run, Array(count).fill("x".repeat(length)))).join("").length;
       });
       const queues = [workflow, echoes.handle((job) => job.body)];
@@ -119,11 +123,12 @@ describe.each(Object.entries(STORES))(
     afterAll(() => stack.disposeAsync());
 
     // With the long values, the larger run outgrows its job. With the short ones, the smaller run fills a page.
-    for (const { length, calls } of sized([LONG], [LONG, SHORT])) {
+    for (const size of sized([LONG], [LONG, SHORT])) {
+      const { length, calls } = size;
       test.each(Object.keys(SHAPES) as (keyof typeof SHAPES)[])(`%s, of ${length} bytes`, async (shape) => {
         const bytesOf = async (count: number) => {
           Object.assign(counted, { verdicts: 0, wire: 0 });
-          const { id } = await producer.enqueue(runs, { shape, count, length });
+          const { id } = await producer.enqueue(runs, { shape, count, ...size });
           expect(await producer.result(runs, id, { timeoutMs: 50_000 })).toBe(count * length);
           return { ...counted };
         };
