@@ -19,6 +19,7 @@ const SLICED: Readonly<Record<string, readonly string[]>> = {
 
 /** The folders of `tests` in each part. The first match counts, and the rest is in `core`. */
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  ai: ["ai"],
   adapters: ["adapters"],
   conformance: ["conformance", "model"],
   commands: ["cli", "dashboard", "doctor", "examples", "http"],
