@@ -400,7 +400,7 @@ export interface Settlement {
 /**
  * - `done`: the verdict took effect, now or when it was sent before.
  * - `lost`: the lease has ended, and another worker may have the job. Nothing was changed.
- * - `unseen`: the job has more signals than `Commit.seen`, and is still held.
+ * - `unseen`: the job has more signals than `Commit.seen`, and is still held. A save is stored all the same.
  */
 export type SettleResult = "done" | "lost" | "unseen";
 

@@ -99,7 +99,8 @@ export class Link {
     const reply = await act();
     const results = verb === "exchange" ? (reply as ExchangeReply).settled : (reply as string[]);
     for (const [index, settlement] of settlements.entries())
-      if (results[index] === "done") stored(settlement);
+      if (results[index] === "done" || (results[index] === "unseen" && settlement.verdict.kind === "save"))
+        stored(settlement);
     if (fault === "crashAfter") return this.#crash();
     if (latencyMs > 0 && !isSetup) await this.io(latencyMs);
     if (fault === "repeated") await act();
