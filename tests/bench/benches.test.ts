@@ -11,7 +11,7 @@ const TIMEOUT_MS = 240_000;
 const FIGURES: Readonly<Record<string, number>> = {
   rule: 6,
   requests: 36,
-  cost: 48,
+  cost: 52,
   chat: 9,
   link: 20,
   loopback: 13,

@@ -87,6 +87,18 @@ describe("after a stop", () => {
     expect((await world.peek("ready"))[0]).toMatchObject({ attempts: 0 });
   });
 
+  test("so is a job whose handler never took its signal, and throws after the abort", async () => {
+    const world = new World();
+    await world.add(1);
+    const handler = () =>
+      world.platform.sleep(200).then(() => Promise.reject(new Error("The pool is closed")));
+    const worker = await world.start(handler, {}, { graceMs: 100 });
+    await world.platform.pass(10);
+    await world.platform.run(worker.stop());
+    expect(worker.stats()[0]).toMatchObject({ released: 1, retried: 0 });
+    expect((await world.peek("ready"))[0]).toMatchObject({ attempts: 0 });
+  });
+
   test("a job whose handler catches the abort and returns is released", async () => {
     const world = new World();
     await world.add(1);
