@@ -1,5 +1,8 @@
-// needs: redis, release
-/** Pins what the templates are billed for: each count meets its bar, and the page on costs is true. */
+// needs: redis, release, solo
+/**
+ * Pins what the templates are billed for: each count meets its bar, and the page on costs is true.
+ * It runs alone, because drains size their batches by the time that jobs take.
+ */
 import { expect, test } from "bun:test";
 import type { Figure } from "../../bench/cost/figure.ts";
 import { objectTemplateCosts } from "../../bench/cost/object_template.ts";
