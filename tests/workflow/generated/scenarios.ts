@@ -119,7 +119,9 @@ export async function recover(seed: number, tally: Tally): Promise<void> {
   if (isRedrive) {
     const attempts = JSON.stringify([...before.attempts]);
     before.signals.clear();
-    if (reason === undefined && Ledger.own("0", before.undone).length > 0) faults.push("it was undone");
+    // The undo of a race's loser is no obstacle, because the function never had its value.
+    const wasUndone = Ledger.own("0", before.undone).some((path) => !before.losers.has(path));
+    if (reason === undefined && wasUndone) faults.push("it was undone");
     await (await world.raw(runs.name)).redrive!({ limit: 1 });
     await world.work();
     if (reason !== undefined && attempts !== JSON.stringify([...before.attempts])) faults.push("a step ran");
