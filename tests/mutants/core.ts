@@ -315,6 +315,14 @@ export const CORE: readonly Mutant[] = [
   {
     name: "interrupted-is-released",
     loses: "a job that a stop interrupts is released without using an attempt",
+    file: "src/worker/interruptions.ts",
+    search: 'return isTimeout ? { kind: "threw", error: reason } : { kind: "interrupted" };',
+    replace: 'return { kind: "threw", error: reason };',
+    tests: ["tests/unit/loop_stop.test.ts"],
+  },
+  {
+    name: "error-after-stop-is-released",
+    loses: "a job whose handler fails after a stop, without its signal, is released too",
     file: "src/worker/call_handler.ts",
     search: "abortReason instanceof WorkerStoppedError",
     replace: "false",
