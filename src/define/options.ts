@@ -151,7 +151,7 @@ export interface WorkerOptions {
 
 export type Around = (run: () => Promise<unknown>, jobs: readonly [Job, ...Job[]]) => Promise<unknown>;
 
-/** These give each delivery of a job the same values, so a run's function may outlast one of them. */
+/** Wrappers that set the same values in each delivery of a job. A worker may keep functions inside them. */
 export const LASTING_AROUNDS: WeakSet<Around> = new WeakSet();
 
 const ATTEMPTS = whole(1, 1_000_000);

@@ -50,7 +50,7 @@ export function disposerOf(context: unknown): (() => unknown) | undefined {
   return Object(context)[Symbol.asyncDispose] ?? Object(context)[Symbol.dispose];
 }
 
-/** True for one value, and for plain objects with the same fields. An instance may have fields that are hidden. */
+/** True if both are the same value, or plain objects with the same fields. Instances may hide fields. */
 export function isSameContext(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (![a, b].every((one) => one && Object.getPrototypeOf(one) === Object.prototype)) return false;
