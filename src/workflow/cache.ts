@@ -5,6 +5,7 @@
  * @module
  */
 import type { ReadPages } from "../job/pages.ts";
+import type { ContextTest } from "../job/running/app_context.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Saved } from "../job/saved.ts";
 import type { Journal } from "./journal/journal.ts";
@@ -18,10 +19,11 @@ const MAX_BYTES = 8_000_000;
 const MIN_ITEM_BYTES = 20_000;
 
 /** A function that awaits its next outcome, with the text that its last verdict has sent. */
-interface KeptFunction {
+export interface KeptFunction {
   readonly journal: Journal;
   readonly replay: Replay;
   readonly host: RunHost;
+  readonly fitsContext: ContextTest;
   readonly text: RunText;
 }
 

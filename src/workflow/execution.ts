@@ -11,7 +11,7 @@ import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
-import { type ContextScope, disposerOf, isSameContext } from "../job/running/app_context.ts";
+import { type ContextScope, type ContextTest, sameAsNow } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -22,7 +22,7 @@ import { settledWithin } from "../util/async.ts";
 import { plainError } from "../util/plain_error.ts";
 import { setAlarm } from "./alarm.ts";
 import { Attempts } from "./attempts.ts";
-import { cache, takeCached } from "./cache.ts";
+import { cache, type KeptFunction, takeCached } from "./cache.ts";
 import { chargeCrash, mustRunAlone } from "./crashes.ts";
 import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
@@ -72,6 +72,8 @@ export class Execution implements RunEngine {
   #pages: ReadPages | undefined;
   /** Set once the function was called. */
   #host: RunHost | undefined;
+  /** Unset if the function cannot be kept with its context. */
+  #fitsContext: ContextTest | undefined;
   #wasCalled = false;
   #isAsleep = false;
   #hasPausedKey = false;
@@ -174,7 +176,7 @@ export class Execution implements RunEngine {
     const isNew = saved.run === undefined;
     const { fn, pages } = takeCached(this.#context, saved);
     this.#pages = pages;
-    const kept = fn && (!this.#job.scope || (await this.#hasContextOf(fn.host))) ? fn : undefined;
+    const kept = fn && (!this.#job.scope || (await this.#hasContextOf(fn))) ? fn : undefined;
     try {
       if (kept) text.loaded(kept.text.pageSizes);
       this.#journal = kept?.journal ?? (await this.#load(saved, pages));
@@ -204,16 +206,19 @@ export class Execution implements RunEngine {
     else if (kept === undefined) await this.#callFunction();
     else {
       kept.replay.moveTo(this.#replayHost());
-      this.#host = Object.assign(kept.host, this.#runHost(), { context: kept.host.context });
+      // A step may give its context a disposer.
+      if (this.#job.scope) this.#job.scope.value = kept.host.context;
+      this.#host = Object.assign(kept.host, this.#runHost());
+      this.#fitsContext = kept.fitsContext;
       this.#wasCalled = true;
     }
   }
 
   /** False if the app's context differs, has failed or is slow. The replay then deals with it. */
-  async #hasContextOf({ context }: RunHost): Promise<boolean> {
+  async #hasContextOf({ fitsContext }: KeptFunction): Promise<boolean> {
     const scope = this.#job.scope as ContextScope;
     let isSame = false;
-    const comparing = scope.open().then(() => (isSame = isSameContext(context, scope.value)));
+    const comparing = scope.open().then(() => (isSame = fitsContext(scope.value)));
     await settledWithin(this.#context.platform, PAUSE_MS, comparing);
     return isSame;
   }
@@ -232,10 +237,10 @@ export class Execution implements RunEngine {
     const pages = text.fields.pages ? this.#pages : undefined;
     const isWell = this.#isAsleep && !(this.#interruption ?? journal.halt ?? replay.blocked);
     // With `allowReads`, the function expects to read again at each wake.
-    const mayKeep = functionOwner && !this.#workflow.allowsReads && !disposerOf(host?.context);
-    if (host && isWell && mayKeep && (journal.wakesOften || functionOwner.keepsAll)) {
+    const fitsContext = this.#workflow.allowsReads ? undefined : this.#fitsContext;
+    if (host && isWell && fitsContext && functionOwner && (journal.wakesOften || functionOwner.keepsAll)) {
       text.set({ keptBy: platform.randomId() });
-      cache(this.#context, text, { pages, fn: { journal, replay, host, text } });
+      cache(this.#context, text, { pages, fn: { journal, replay, host, fitsContext, text } });
     } else if (pages) cache(this.#context, text, { pages });
   }
 
@@ -261,6 +266,7 @@ export class Execution implements RunEngine {
     const { scope } = this.#job;
     if (scope && !(await this.#replay.prepare(scope.open()))) return;
     this.#host = this.#runHost();
+    this.#fitsContext = this.#context.functionOwner && sameAsNow(this.#host.context);
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, this.#host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
       if (!call.isStarted || !isStep(call)) continue;

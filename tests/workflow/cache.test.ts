@@ -156,7 +156,7 @@ describe("a function is kept only while `context` returns what it has", () => {
   const db = {};
   class Tenant {
     #db = {};
-    get db() {
+    db() {
       return this.#db;
     }
   }

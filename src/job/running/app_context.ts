@@ -46,18 +46,45 @@ export class ContextScope {
   }
 }
 
-export function disposerOf(context: unknown): (() => unknown) | undefined {
+function disposerOf(context: unknown): (() => unknown) | undefined {
   return Object(context)[Symbol.asyncDispose] ?? Object(context)[Symbol.dispose];
 }
 
-/** True if both are the same value, or plain objects with the same fields. Instances may hide fields. */
-export function isSameContext(a: unknown, b: unknown): boolean {
-  if (a === b) return true;
-  if (![a, b].every((one) => one && Object.getPrototypeOf(one) === Object.prototype)) return false;
-  const field = (of: unknown, key: PropertyKey): PropertyDescriptor | undefined =>
-    Object.getOwnPropertyDescriptor(of, key);
-  return [a, b]
-    .flatMap((one) => Reflect.ownKeys(one as object))
-    .map((key) => [field(a, key), field(b, key)])
-    .every(([one, other]) => one && other && one.value === other.value && one.get === other.get);
+export type ContextTest = (later: unknown) => boolean;
+
+/**
+ * Notes a context as it is now, because a function may take its fields out, and the app may then replace them.
+ * The test passes while both this context and a later one are as noted. Undefined if it could never pass.
+ */
+export function sameAsNow(context: unknown): ContextTest | undefined {
+  const noted = partsOf(context);
+  if (noted === undefined) return undefined;
+  const isAsNoted = (parts: unknown[] | undefined): boolean =>
+    parts?.length === noted.length && parts.every((part, index) => Object.is(part, noted[index]));
+  return (later) => isAsNoted(partsOf(context)) && isAsNoted(partsOf(later));
+}
+
+/** Returns what tells a context from another. Undefined if it has a disposer, or hides values behind getters. */
+function partsOf(context: unknown): unknown[] | undefined {
+  if (Object(context) !== context) return [context];
+  const object = context as object;
+  try {
+    if (disposerOf(object) || hasAccessor(object)) return undefined;
+    const keys = Reflect.ownKeys(object);
+    const values = keys.map((key) => Object.getOwnPropertyDescriptor(object, key)?.value);
+    // An instance may hide values, and so may a proxy that shows none.
+    const isPlain =
+      Object.getPrototypeOf(object) === Object.prototype && values.some((one) => one !== undefined);
+    return [isPlain || object, ...keys, ...values];
+  } catch {
+    // A proxy may refuse names that it does not know.
+    return undefined;
+  }
+}
+
+function hasAccessor(object: object | null): boolean {
+  if (object === null || object === Object.prototype || object === Function.prototype) return false;
+  const isAccessor = (key: PropertyKey): boolean =>
+    "get" in Object(Object.getOwnPropertyDescriptor(object, key));
+  return Reflect.ownKeys(object).some(isAccessor) || hasAccessor(Object.getPrototypeOf(object));
 }
