@@ -12,8 +12,9 @@ import { NotSupportedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
 import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
-import { drain } from "../worker/drain/drain.ts";
+import { hostedDrain } from "../worker/drain/drain.ts";
 import { BUDGET_LIMITS } from "../worker/drain/options.ts";
+import { newWriter } from "../worker/history/entries.ts";
 import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
@@ -79,15 +80,17 @@ export function drainRoute({
     }
     try {
       const caller = c.req.raw.signal;
-      const report = await drain(definition, {
+      const deps = {
         broker,
         platform,
         budget,
         signal: stopping === undefined ? caller : AbortSignal.any([caller, stopping]),
         ...(log === undefined ? {} : { log }),
         ...(queues === undefined ? {} : { queues }),
-      });
-      drains?.add({ at: platform.wallNow(), report });
+      };
+      const writer = newWriter(platform);
+      const report = await hostedDrain(definition, deps, { writer });
+      drains?.add({ at: platform.wallNow(), report }, writer);
       return c.json(report);
     } catch (error) {
       // Whether a budget has room for a job is known only once the queues are open.

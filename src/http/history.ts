@@ -61,13 +61,20 @@ export interface HistoryReport {
 /** The last drains that ran through this app. */
 export class PastDrains {
   readonly #drains: PastDrain[] = [];
+  readonly #ids: unknown[] = [];
 
   get all(): readonly PastDrain[] {
     return this.#drains;
   }
 
-  add(drain: PastDrain): void {
+  /** True if a stored drain is one of these, whose reports say more. */
+  has({ id }: PastDrain): boolean {
+    return this.#ids.includes(id);
+  }
+
+  add(drain: PastDrain, id: string): void {
     addTo(this.#drains, drain, MOST_DRAINS);
+    addTo(this.#ids, id, MOST_DRAINS);
   }
 }
 

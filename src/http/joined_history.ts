@@ -5,7 +5,7 @@
  */
 
 import type { Platform } from "../platform.ts";
-import { joinDrains, type PastDrain } from "../worker/drain/past_drains.ts";
+import { joinDrains } from "../worker/drain/past_drains.ts";
 import { minuteAt } from "../worker/history/entries.ts";
 import type { PastDrains, QueueColumns, WorkerHistory } from "./history.ts";
 import { type ReportHistory, storedReport } from "./stored_history.ts";
@@ -28,7 +28,7 @@ export function joinedHistory(
       length = Math.min(minutes, minuteAt(now) + 1 - Math.min(minuteAt(own.from), ...firsts));
     }
     const report = storedReport(stored, length, now);
-    const others = report.drains.filter((one) => !drains.all.some((ran) => isSame(ran, one)));
+    const others = report.drains.filter((one) => !drains.has(one));
     return {
       ...report,
       requests: padded(own?.requests ?? [], report.requests.length, 0),
@@ -41,12 +41,6 @@ export function joinedHistory(
       drains: joinDrains([...others, ...drains.all]),
     };
   };
-}
-
-/** True if a stored drain is one that ran through this app, which has its whole report. */
-function isSame(ran: PastDrain, { at, report }: PastDrain): boolean {
-  // Both times are rounded.
-  return report.jobs <= ran.report.jobs && at <= ran.at + 1 && at >= ran.at - ran.report.ms - 2;
 }
 
 function joined(all: QueueColumns, own: QueueColumns | undefined): QueueColumns {

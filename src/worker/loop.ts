@@ -17,6 +17,7 @@ import { decide } from "./decide.ts";
 import { QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
 import { hasHistory } from "./history/activity.ts";
+import { newWriter } from "./history/entries.ts";
 import { HistoryRecorder } from "./history_recorder.ts";
 import { QueueConsumer, type QueueConsumerDeps } from "./queue_consumer.ts";
 import { contextOf, type OpenedQueue, prepareQueue, type WorkerLoopDeps } from "./queue_setup.ts";
@@ -350,7 +351,7 @@ export class WorkerLoop implements JobRunner {
   #recorderOf(queue: BrokerQueue, state: QueueState, events: QueueEvents): HistoryRecorder | undefined {
     const { broker, platform, history, log } = this.#deps;
     if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
-    this.#writer ??= platform.randomId().slice(-10);
+    this.#writer ??= this.#deps.writer ?? newWriter(platform);
     const recorder = new HistoryRecorder({ platform, queue, state, events, log, writer: this.#writer });
     this.recorders.push(recorder);
     return recorder;

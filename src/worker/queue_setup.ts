@@ -44,6 +44,8 @@ export interface WorkerLoopDeps {
   readonly handOver?: typeof HandOver | undefined;
   /** For a drain: a host that outlasts it, and in which promises still work after its end. */
   readonly functionOwner?: JobContext["functionOwner"];
+  /** Identifies the loop in the histories. Default: a new id. */
+  readonly writer?: string | undefined;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
   /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */

@@ -3,7 +3,7 @@ import { expect, test } from "bun:test";
 import type { HistoryReport, PastDrain } from "../../src/http/history.ts";
 import { defineWorker, queue } from "../../src/mod.ts";
 import { World } from "../support/world.ts";
-import { ask, expectRefusal, openApp, post } from "./fixture.ts";
+import { ask, expectRefusal, openApp, platform, post } from "./fixture.ts";
 
 const MINUTE = 60_000;
 
@@ -116,6 +116,14 @@ test("the metrics have histograms of times and claims", async () => {
   expect(text).toContain('eddy_wait_seconds_count{queue="work"} 3\n');
   expect(text).toContain('eddy_claim_jobs_sum{queue="work"} 3\n');
   expect(text).toContain('eddy_queue_oldest_seconds{queue="work"} 0\n');
+});
+
+test("a drain is listed once, however late its report comes", async () => {
+  let readings = 0;
+  const app = openApp({ platform: { ...platform, wallNow: () => platform.wallNow() + 1_000 * readings++ } });
+  await post(app, "/v1/queues/notes/jobs", "hush");
+  await post(app, "/v1/drain");
+  expect((await historyOf(app)).drains.map(({ report }) => report.acked)).toEqual([1]);
 });
 
 test("without a worker it has the last 20 drains", async () => {

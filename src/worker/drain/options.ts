@@ -98,6 +98,8 @@ const OWN_CPU_MS_PER_JOB = 0.2;
 export interface HostOptions {
   /** For a host whose broker cannot read other queues. */
   readonly readerFor?: WorkerLoopDeps["readerFor"];
+  /** The drain's id in the histories. */
+  readonly writer?: string;
   /** Begins the ids of the drain's leases, so that the host can tell them from others. */
   readonly leasePrefix?: string;
   /** Lets the functions of waiting runs stay in memory between drains, for as long as this object lives. */

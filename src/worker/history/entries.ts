@@ -91,6 +91,11 @@ export interface StoredHistory {
   readonly writers: Map<string, number>;
 }
 
+/** Returns an id for a worker or a drain. It is short, because each note has it. */
+export function newWriter(platform: { randomId(): string }): string {
+  return platform.randomId().slice(-10);
+}
+
 /** Adds up entries. Skips repeated notes, and entries that it cannot read. */
 export function readEntries(entries: readonly string[]): StoredHistory {
   let history = fromSummary({});
