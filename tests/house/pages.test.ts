@@ -23,7 +23,7 @@ test("code blocks are in known languages", () => {
   expect(unknown).toEqual([]);
 });
 
-test("only other products' code is in js blocks, which no test runs", () => {
+test("only other products' code is in js blocks", () => {
   const withJs = pages.filter(({ blocks }) => blocks.some(({ language }) => language === "js"));
   expect(withJs.map(({ path }) => path)).toEqual(["docs/moving-workflows.md"]);
   for (const { language, body } of withJs.flatMap(({ blocks }) => blocks))

@@ -59,13 +59,16 @@ export class KeptProcess {
   readonly #pid: number;
   readonly #directory: string;
   #exited = false;
+  #wasSignalled = false;
 
   private constructor(shell: Bun.Subprocess<"pipe", "pipe", "ignore">, pid: number, directory: string) {
     this.#shell = shell;
     this.#pid = pid;
     this.#directory = directory;
-    shell.exited.then(() => {
+    shell.exited.then(async () => {
       this.#exited = true;
+      // A test would only report a lost connection.
+      if (!this.#wasSignalled) console.error(`The server in ${directory} has ended: ${await this.#log()}`);
     });
   }
 
@@ -108,6 +111,7 @@ export class KeptProcess {
   }
 
   signal(name: NodeJS.Signals): void {
+    this.#wasSignalled = true;
     send(this.#pid, name);
   }
 
