@@ -109,6 +109,8 @@ export class HandOver implements LocalWorker {
 
   /** Call when a job is settled, lost or cancelled. */
   left(id: string, storedResult?: string): void {
+    // A lookup would hash the id of each job of a backlog.
+    if (this.#results.size === 0) return;
     this.#results.get(id)?.resolve(storedResult);
     this.#results.delete(id);
   }
