@@ -36,5 +36,6 @@ test("a run with 40 messages is not replayed for each, and its steps stay within
   }
   expect(await post({})).toBeLessThan(20);
   expect([paths.length, new Set(paths).size]).toEqual([expected, expected]);
+  expect(paths.filter((path) => !path.startsWith("/north/"))).toEqual([]);
   expect((await workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
 }, 120_000);

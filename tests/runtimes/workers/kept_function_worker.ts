@@ -1,26 +1,29 @@
-/** A run in an object that waits for many messages, and calls an API after each. */
+/** A run in an object, with a context and a tenant, that waits for many messages, and calls an API after each. */
 
-import { env } from "cloudflare:workers";
 import { createJobs, createQueueObject, queue } from "../../../runtimes/app/workers_mod.ts";
-
-const { API } = env as Record<string, string>;
 
 let starts = 0;
 
 const talk = queue<{ rounds: number }>("talk").workflow(async (run) => {
   starts += 1;
+  const api = `${Object(run).context.env.API}/${run.headers.tenant}`;
   for (let round = 0; round < run.body.rounds; round++) {
     const calls = await run.receive<number>("next");
     await Promise.all(
       Array.from({ length: calls }, (_, n) =>
-        run.step(`call ${n}`, async () => (await fetch(`${API}/${round}/${n}`)).status, { maxAttempts: 1 }),
+        run.step(`call ${n}`, async () => (await fetch(`${api}/${round}/${n}`)).status, { maxAttempts: 1 }),
       ),
     );
   }
   return starts;
 });
 
-const jobs = createJobs({ queues: [talk], plan: "free" });
+const jobs = createJobs({
+  queues: [talk],
+  plan: "free",
+  context: ({ env }) => ({ env }),
+  headers: () => ({ tenant: "north" }),
+});
 
 export class EddyQueue extends createQueueObject(jobs) {}
 
