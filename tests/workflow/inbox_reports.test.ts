@@ -23,6 +23,20 @@ test.each(["returns", "is cancelled"])(
   },
 );
 
+test.each([undefined, "note"])("a restart from %s remembers the ids of received messages", async (from) => {
+  const one = await app("worker", (run) => (run.id === "r" ? 0 : run.receive("note")));
+  const send = (value: string, id: string) =>
+    one.platform.run(one.jobs.send(one.runs, "s", "note", value, { id, start: { body: null } }));
+  await send("first", "a");
+  await one.after();
+  await one.jobs.restart(one.runs, "s", from ? { from } : {});
+  await one.after();
+  await send("retried", "a");
+  await send("sent again", "b");
+  await one.after();
+  expect((await one.jobs.find(one.runs, "s"))?.result).toBe("sent again");
+});
+
 test("a message that comes during a drain's last step stays in the record", async () => {
   const one = await app("cron", async (run, { io }) => {
     await run.receive("item", { timeout: 0 });
