@@ -39,7 +39,8 @@ export async function openBroker(spec: BrokerSpec, platform: Platform): Promise<
     case "postgres": {
       const { PostgresBroker } = await import("../../adapters/postgres/mod.ts");
       const { default: postgres } = await import("postgres");
-      return new PostgresBroker({ client: postgres(spec.url), endsClient: true });
+      // The client would print the notices of a vacuum among a child's reports.
+      return new PostgresBroker({ client: postgres(spec.url, { onnotice: () => {} }), endsClient: true });
     }
     case "nats": {
       const { NatsBroker } = await import("../../adapters/nats/mod.ts");
