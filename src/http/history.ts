@@ -67,7 +67,7 @@ export class PastDrains {
     return this.#drains;
   }
 
-  /** True if a stored drain is one of these, whose reports say more. */
+  /** True if this stored drain ran through this app, which has its whole report. */
   has({ id }: PastDrain): boolean {
     return this.#ids.includes(id);
   }

@@ -109,7 +109,7 @@ export class HandOver implements LocalWorker {
 
   /** Call when a job is settled, lost or cancelled. */
   left(id: string, storedResult?: string): void {
-    // A lookup would hash the id of each job of a backlog.
+    // Usually nobody waits. This saves hashing the id of each job.
     if (this.#results.size === 0) return;
     this.#results.get(id)?.resolve(storedResult);
     this.#results.delete(id);

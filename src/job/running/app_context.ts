@@ -53,8 +53,8 @@ function disposerOf(context: unknown): (() => unknown) | undefined {
 export type ContextTest = (later: unknown) => boolean;
 
 /**
- * Notes a context as it is now, because a function may take its fields out, and the app may then replace them.
- * The test passes while both this context and a later one are as noted. Undefined if it could never pass.
+ * Takes a snapshot of a context's fields, which the app may replace while a kept function still uses them.
+ * Returns a test that passes if this context and a later one match the snapshot, or undefined if none can.
  */
 export function sameAsNow(context: unknown): ContextTest | undefined {
   const noted = partsOf(context);
@@ -64,7 +64,7 @@ export function sameAsNow(context: unknown): ContextTest | undefined {
   return (later) => isAsNoted(partsOf(context)) && isAsNoted(partsOf(later));
 }
 
-/** Returns what tells a context from another. Undefined if it has a disposer, or hides values behind getters. */
+/** Returns the values by which two contexts are compared. Undefined if it has a disposer or a getter. */
 function partsOf(context: unknown): unknown[] | undefined {
   if (Object(context) !== context) return [context];
   const object = context as object;
