@@ -85,6 +85,9 @@ export function restarted(run: RunState, control: Control): Verdict {
   journal.add({ type: "control", at: now, ...control });
   // An earlier restart has taken back the call to begin with.
   if (from !== undefined && from >= journal.calls.length) return suspended(run, now);
+  const repeated = journal.calls.slice(from).flatMap(({ name, outcome }) => (outcome?.message ? name : []));
+  for (const name of new Set(repeated))
+    run.log.warn("The restart repeats a receive. Send its message again, with a new id", { name });
   for (const call of journal.children) outbox.cancel(call);
   text.clearStream(lateWritesMs(context.broker));
   if (from !== undefined)

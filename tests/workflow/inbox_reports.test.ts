@@ -23,19 +23,27 @@ test.each(["returns", "is cancelled"])(
   },
 );
 
-test.each([undefined, "note"])("a restart from %s remembers the ids of received messages", async (from) => {
-  const one = await app("worker", (run) => (run.id === "r" ? 0 : run.receive("note")));
-  const send = (value: string, id: string) =>
-    one.platform.run(one.jobs.send(one.runs, "s", "note", value, { id, start: { body: null } }));
-  await send("first", "a");
-  await one.after();
-  await one.jobs.restart(one.runs, "s", from ? { from } : {});
-  await one.after();
-  await send("retried", "a");
-  await send("sent again", "b");
-  await one.after();
-  expect((await one.jobs.find(one.runs, "s"))?.result).toBe("sent again");
-});
+test.each([undefined, "note"])(
+  "a restart from %s remembers received ids, and warns of that",
+  async (from) => {
+    const one = await app("worker", (run) => (run.id === "r" ? 0 : run.receive("note")));
+    const send = (value: string, id: string) =>
+      one.platform.run(one.jobs.send(one.runs, "s", "note", value, { id, start: { body: null } }));
+    await send("first", "a");
+    await one.after();
+    await one.jobs.restart(one.runs, "s", from ? { from } : {});
+    await one.after();
+    await send("retried", "a");
+    await one.after();
+    expect(one.logs).toEqual([
+      "The restart repeats a receive. Send its message again, with a new id",
+      "A message repeats an id from before a restart or run.continue, and is dropped",
+    ]);
+    await send("sent again", "b");
+    await one.after();
+    expect((await one.jobs.find(one.runs, "s"))?.result).toBe("sent again");
+  },
+);
 
 test("a message that comes during a drain's last step stays in the record", async () => {
   const one = await app("cron", async (run, { io }) => {

@@ -103,6 +103,15 @@ export function misaddressed(journal: Journal, signals: readonly Signal[]): Call
   return [...journal.open].filter(({ kind, name }) => sent.has(`${kind} ${storedId(name)}`));
 }
 
+/** Returns the open receives whose message is dropped, because a call that is gone has received its id. */
+export function deniedReceives({ open, calls, received }: Journal, signals: readonly Signal[]): Call[] {
+  const repeats = signals.filter(
+    ([id]) => received.has(id) && calls.findLast(({ outcome }) => outcome?.message === id) === undefined,
+  );
+  const names = new Set(repeats.map((one) => readMessage(one).name));
+  return [...open].filter(({ kind, name }) => kind === "message" && names.has(storedId(name)));
+}
+
 /** Returns the stored names of users' signals that no wait has received. */
 export function unreadSignals({ calls }: Journal, signals: readonly Signal[]): string[] {
   const used = new Set(receivedBy(calls));
