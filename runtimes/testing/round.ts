@@ -12,6 +12,7 @@ import { type QueueHandler, queueHandler } from "../../src/define/queue.ts";
 import type { Run, Step } from "../../src/define/run.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { RunsWorkflows, Workflow } from "../../src/define/workflow.ts";
+import { disposerOf } from "../../src/job/running/app_context.ts";
 import { shownId } from "../../src/names.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { type DrainDeps, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
@@ -117,6 +118,8 @@ export class Round {
   }
 
   #watchedRun(run: Run, job: Job<unknown>, { queue }: QueueHandler, { steps }: Workflow): Run {
+    // Without a disposer, the first context may outlast its delivery. So reading it forces no replay.
+    if (!disposerOf(job.context)) Object.defineProperty(run, "context", { value: job.context });
     let count = 0;
     const step: Run["step"] = (name, work, options) => {
       if (typeof work !== "function") return run.step(name, work, options);

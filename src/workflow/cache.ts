@@ -5,7 +5,6 @@
  * @module
  */
 import type { ReadPages } from "../job/pages.ts";
-import type { ContextTest } from "../job/running/app_context.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Saved } from "../job/saved.ts";
 import type { Journal } from "./journal/journal.ts";
@@ -23,7 +22,6 @@ export interface KeptFunction {
   readonly journal: Journal;
   readonly replay: Replay;
   readonly host: RunHost;
-  readonly fitsContext: ContextTest;
   readonly text: RunText;
 }
 

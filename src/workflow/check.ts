@@ -98,10 +98,11 @@ export async function misfitOf(
   const scope = createContext && new ContextScope(createContext, { ...saved, log: { error: ignore } });
   // Steps do not run, so most workflows need no real context.
   const missing = scope ? await scope.open().catch(describeThrown) : "none was given";
+  const context = missing
+    ? standIn(`The workflow uses its context outside steps, and the check has none: ${missing}`)
+    : scope?.value;
   const host = {
-    context: missing
-      ? standIn(`The workflow uses its context outside steps, and the check has none: ${missing}`)
-      : scope?.value,
+    context: () => context,
     queue: queue as QueueRef,
     target: {
       broker: { name: "replay", capabilities: ANY_OPTION },

@@ -11,7 +11,6 @@ import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
-import { type ContextScope, type ContextTest, sameAsNow } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -72,8 +71,8 @@ export class Execution implements RunEngine {
   #pages: ReadPages | undefined;
   /** Set once the function was called. */
   #host: RunHost | undefined;
-  /** Unset if the function cannot be kept with its context. */
-  #fitsContext: ContextTest | undefined;
+  /** True if the function may hold on to this delivery's context, or to whatever has made a step fail. */
+  #mustReplay = false;
   #wasCalled = false;
   #isAsleep = false;
   #hasPausedKey = false;
@@ -174,9 +173,8 @@ export class Execution implements RunEngine {
     const { platform, queue } = this.#context;
     const saved = readSaved(delivery.saved);
     const isNew = saved.run === undefined;
-    const { fn, pages } = takeCached(this.#context, saved);
+    const { fn: kept, pages } = takeCached(this.#context, saved);
     this.#pages = pages;
-    const kept = fn && (!this.#job.scope || (await this.#hasContextOf(fn))) ? fn : undefined;
     try {
       if (kept) text.loaded(kept.text.pageSizes);
       this.#journal = kept?.journal ?? (await this.#load(saved, pages));
@@ -197,30 +195,13 @@ export class Execution implements RunEngine {
     if (isNew && hasExpired(delivery, this.#now))
       this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
     this.#attempts = this.#newAttempts();
-    this.#replay = kept?.replay ?? new Replay(this.#journal, this.#replayHost());
+    this.#replay = new Replay(this.#journal, this.#replayHost());
     if (this.#interruption) this.abort(this.#interruption);
     if (this.#journal.isFinished) return;
     if (isNew) setAlarm(this.#run);
     if (attemptOf(delivery) > MOST_CRASHES) this.#ending = crashed(this.#run, MOST_CRASHES);
     else if (isHeldBack(this.#run)) this.#replay.blocked = saved.reason ?? "";
-    else if (kept === undefined) await this.#callFunction();
-    else {
-      kept.replay.moveTo(this.#replayHost());
-      // A step may give its context a disposer.
-      if (this.#job.scope) this.#job.scope.value = kept.host.context;
-      this.#host = Object.assign(kept.host, this.#runHost());
-      this.#fitsContext = kept.fitsContext;
-      this.#wasCalled = true;
-    }
-  }
-
-  /** False if the app's context differs, has failed or is slow. The replay then deals with it. */
-  async #hasContextOf({ fitsContext }: KeptFunction): Promise<boolean> {
-    const scope = this.#job.scope as ContextScope;
-    let isSame = false;
-    const comparing = scope.open().then(() => (isSame = fitsContext(scope.value)));
-    await settledWithin(this.#context.platform, PAUSE_MS, comparing);
-    return isSame;
+    else await this.#callFunction(kept);
   }
 
   async #load(saved: SavedRun, known: ReadPages | undefined): Promise<Journal> {
@@ -237,17 +218,22 @@ export class Execution implements RunEngine {
     const pages = text.fields.pages ? this.#pages : undefined;
     const isWell = this.#isAsleep && !(this.#interruption ?? journal.halt ?? replay.blocked);
     // With `allowReads`, the function expects to read again at each wake.
-    const fitsContext = this.#workflow.allowsReads ? undefined : this.#fitsContext;
-    if (host && isWell && fitsContext && functionOwner && (journal.wakesOften || functionOwner.keepsAll)) {
+    const mayKeep = isWell && !this.#mustReplay && !this.#workflow.allowsReads;
+    if (host && mayKeep && functionOwner && (journal.wakesOften || functionOwner.keepsAll)) {
       text.set({ keptBy: platform.randomId() });
-      cache(this.#context, text, { pages, fn: { journal, replay, host, fitsContext, text } });
+      cache(this.#context, text, { pages, fn: { journal, replay, host, text } });
     } else if (pages) cache(this.#context, text, { pages });
   }
 
   #runHost(): RunHost {
     const { platform, queue, broker, log } = this.#context;
+    const { scope } = this.#job;
+    const value = scope?.value;
     return {
-      context: this.#job.scope?.value,
+      context: () => {
+        if (scope && this.#attempts.current === undefined) this.#mustReplay = true;
+        return value;
+      },
       queue: queue as QueueRef,
       target: { broker, platform, log, inherited: this.#job.inheritedHeaders },
       now: () => this.#now,
@@ -255,18 +241,22 @@ export class Execution implements RunEngine {
     };
   }
 
-  async #callFunction(): Promise<void> {
-    const { entries, round, retries } = this.#journal;
-    const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
-    const hasRead = this.#workflow.allowsReads && retries.length > 0;
-    const isFirstTime = isEmpty && round === 0 && !hasRead && !this.work.text.fields.hasWritten;
+  /** Replays the function, or continues the kept one with this delivery's context. */
+  async #callFunction(kept?: KeptFunction): Promise<void> {
     this.#wasCalled = true;
     this.#replay.blocked = undefined;
     allowReplay(this.work.text);
     const { scope } = this.#job;
     if (scope && !(await this.#replay.prepare(scope.open()))) return;
-    this.#host = this.#runHost();
-    this.#fitsContext = this.#context.functionOwner && sameAsNow(this.#host.context);
+    this.#host = Object.assign(kept?.host ?? {}, this.#runHost());
+    if (kept) {
+      this.#replay = kept.replay;
+      return kept.replay.moveTo(this.#replayHost());
+    }
+    const { entries, round, retries } = this.#journal;
+    const isEmpty = entries.every(({ type }) => type === "begin" || type === "control");
+    const hasRead = this.#workflow.allowsReads && retries.length > 0;
+    const isFirstTime = isEmpty && round === 0 && !hasRead && !this.work.text.fields.hasWritten;
     await startFunction(this.#workflow, this.#journal, this.#replay, this.#job, this.#host, isFirstTime);
     for (const call of this.#replay.blocked === undefined ? [...this.#journal.calls] : []) {
       if (!call.isStarted || !isStep(call)) continue;
@@ -287,7 +277,10 @@ export class Execution implements RunEngine {
       log,
       spending,
       around: stepWrapperOf(this.#job),
-      failed: (error, site) => this.#context.failed(error, { ...site, id: this.#job.delivery.id }),
+      failed: (error, site) => {
+        this.#mustReplay = true;
+        this.#context.failed(error, { ...site, id: this.#job.delivery.id });
+      },
       keyOf: (call) => {
         if (call.count > 1 && this.#replay.unordered.delete(call.name))
           log.warn(UNORDERED, { step: call.name });

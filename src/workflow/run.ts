@@ -5,7 +5,7 @@
  */
 import { isJobId } from "../broker.ts";
 import { encodeBody } from "../define/body.ts";
-import type { WithContext } from "../define/context.ts";
+import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, QueueRef } from "../define/enqueue_options.ts";
 import type { Run, RunInvokeOptions, RunStepOptions, Step } from "../define/run.ts";
 import type { WaitOptions } from "../define/wait_options.ts";
@@ -44,7 +44,7 @@ export type RunFields = Pick<
 >;
 
 export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
-  readonly context: unknown;
+  context(): unknown;
   readonly queue: QueueRef;
   /** Checks and encodes new jobs. */
   readonly target: Target;
@@ -179,7 +179,9 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
   };
   return {
     ...fields,
-    ...({ context: host.context } as WithContext),
+    get context(): AppContext {
+      return host.context() as AppContext;
+    },
     ...(methods as unknown as Pick<Run, keyof typeof methods>),
     log: { debug: logs("debug"), info: logs("info"), warn: logs("warn"), error: logs("error") },
     progress: once((value) => host.progress(value)),

@@ -152,39 +152,46 @@ test("no step gets the context, or the `around`, of an earlier delivery", async 
   expect(seen).toEqual(Array(40).fill(true));
 });
 
-describe("a function is kept only while `context` returns what it has", () => {
-  const db = {};
-  class Tenant {
-    #db = {};
-    db() {
-      return this.#db;
-    }
-  }
-  const shared = new Tenant();
-  const dispose = () => {};
-  let made = 0;
+describe.each([
+  ["in steps", false, 10],
+  ["outside steps", true, 21],
+])("a function that reads its context %s", (_, readsOutside, calls) => {
+  const shared = { db: {} };
   test.each([
-    ["the same fields", () => ({ db, tenant: "a" }), 10],
-    ["the same instance", () => shared, 10],
-    ["a token that changes once", () => ({ db, token: made++ < 15 ? "old" : "new" }), 11],
-    ["a field that is added once", () => (made++ < 15 ? { db } : { db, more: undefined }), 11],
-    ["a new client", () => ({ db: {} }), 21],
-    ["a new instance", () => new Tenant(), 21],
-    ["the same fields with a disposer", () => ({ db, [Symbol.dispose]: dispose }), 21],
-    ["the same fields, but once an error", () => (made++ === 15 ? fail("down") : { db }), 11],
-  ])("%s", async (_, create, calls) => {
-    made = 0;
-    let last: object | undefined;
-    const one = world(
-      (run) => {
-        const own = (run as Run & { context: object }).context;
-        return loop(run, WAITS.sleeps!, 20, () => void expect(own).toStrictEqual(last!));
-      },
-      { context: () => (last = create()) },
-      { maxAttempts: 2 },
-    );
-    expect([await one.finish(), one.counts.calls]).toEqual([40_000, calls]);
-  });
+    ["one object", () => shared],
+    ["a new client", () => ({ db: {} })],
+    ["a disposer", () => ({ ...shared, [Symbol.dispose]() {} })],
+  ])(
+    `is called ${calls} times in 21 deliveries, and each step gets the latest, with %s`,
+    async (_, create) => {
+      let last: object | undefined;
+      const one = world(
+        (run) => {
+          const own = readsOutside && run.context;
+          return loop(run, WAITS.sleeps!, 20, () => void expect(own || run.context).toBe(last));
+        },
+        { context: () => (last = create()) },
+        { maxAttempts: 1 },
+      );
+      expect([await one.finish(), one.counts.calls]).toEqual([40_000, calls]);
+    },
+  );
+});
+
+test("a step's retry gets a fresh replay, and so not the client that has made it fail", async () => {
+  let current = { isOpen: true };
+  const one = world(
+    (run) => {
+      const client = current;
+      return loop(run, WAITS.sleeps!, 20, (n) => {
+        if (!client.isOpen) fail("closed");
+        if (n === 15) [client.isOpen, current] = [false, { isOpen: true }];
+      });
+    },
+    {},
+    { maxAttempts: 2 },
+  );
+  expect([await one.finish(), one.counts.calls]).toEqual([40_000, 11]);
 });
 
 test("with the option `headers`, a function is kept, and its steps pass on the run's tenant", async () => {

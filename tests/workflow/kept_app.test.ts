@@ -4,7 +4,6 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createJobs, type JobsOptions, queue } from "../../runtimes/app/mod.ts";
 import type { Run, WorkflowOptions } from "../../src/mod.ts";
-import { PAUSE_MS } from "../../src/workflow/lookups.ts";
 import { until } from "../support/until.ts";
 import { fail } from "./app.ts";
 
@@ -138,7 +137,7 @@ describe("tenants", () => {
     expect(app.mails).toEqual([1, 2, 2].map((n) => `round ${n} north`));
   });
 
-  test("do not see a store that `context` has entered for another", async () => {
+  test("see no store that `context` has entered", async () => {
     const entered = new AsyncLocalStorage<string>();
     const db = database("shared");
     const seen: string[] = [];
@@ -146,32 +145,31 @@ describe("tenants", () => {
       (run) => eachWake(run, () => run.step("see", () => seen.push(`${run.id} ${entered.getStore()}`))),
       ({ id }) => {
         if (entered.getStore()) seen.push(`${id} begins with ${entered.getStore()}`);
-        if (id !== "guest") entered.enterWith(id);
+        entered.enterWith(id);
         return { db };
       },
     );
-    const ids = ["north", "south", "guest"];
+    const ids = ["north", "south"];
     await Promise.all(ids.map(app.begin));
     expect([await app.wake(...ids), await app.wake(...ids)]).toEqual([0, 0]);
-    const once = ["north north", "south south", "guest undefined"];
+    const once = ["north undefined", "south undefined"];
     expect(seen.sort()).toEqual([...once, ...once].sort());
   });
 });
 
 test.each([
-  ["the same database", false, 0],
-  ["the database that has replaced a closed one", true, 1],
-])("the undos of a cancelled run get its tenant and %s", async (_, rotates, replays) => {
+  ["the same database", false],
+  ["the database that has replaced a closed one", true],
+])("the undos of a cancelled run get its tenant and %s", async (_, rotates) => {
   let current = database("north");
   await using app: App = await start(
     (run) => {
-      const db = dbOf(run);
       const undo = async () => {
-        db.run("update stock set held = held - 1");
+        dbOf(run).run("update stock set held = held - 1");
         await app.jobs.enqueue(app.mailer, "undo");
       };
       return eachWake(run, () =>
-        run.step("hold", () => void db.run("update stock set held = held + 1"), { undo }),
+        run.step("hold", () => void dbOf(run).run("update stock set held = held + 1"), { undo }),
       );
     },
     () => ({ db: current }),
@@ -189,7 +187,7 @@ test.each([
   expect([read(current, "held"), app.mails, app.calls.north]).toEqual([
     0,
     ["undo north", "undo north"],
-    before + replays,
+    before,
   ]);
 });
 
@@ -216,57 +214,34 @@ test("a run goes on in another app's worker, and then in the first again", async
   ]);
 });
 
-describe("a function that has taken the database out of its context gets the next one", () => {
+describe.each([
+  ["a kept function's step", false, 0],
+  ["a function that reads its context outside steps", true, 1],
+])("%s gets the database that has replaced a closed one", (_, readsOutside, replays) => {
   type Holder = { db: Database };
-  const same = (context: unknown) => () => context;
-  class Fields {
-    db: Database | undefined;
-  }
-  class Getter {
-    readonly #holder: Holder;
-    constructor(holder: Holder) {
-      this.#holder = holder;
-    }
-    get db() {
-      return this.#holder.db;
-    }
-  }
-  const filled = (into: object) => (holder: Holder) => () => Object.assign(into, holder);
-  const [KEPT, NEVER_KEPT] = [
-    [0, 1, 0],
-    [1, 1, 1],
-  ];
-  test.each<[string, (holder: Holder) => () => unknown, number[]]>([
-    ["a new object", (holder) => () => ({ ...holder }), KEPT],
-    ["one object whose field is replaced", same, KEPT],
-    ["one instance whose field is replaced", filled(new Fields()), KEPT],
-    ["one function whose field is replaced", filled(() => {}), KEPT],
-    [
-      "one object with a getter",
-      (holder) => same(Object.defineProperty({}, "db", { get: () => holder.db })),
-      NEVER_KEPT,
-    ],
-    ["one instance with a getter", (holder) => same(new Getter(holder)), NEVER_KEPT],
-    [
-      "a new proxy",
-      (holder) => () => new Proxy({}, { get: (_, name) => Reflect.get(holder, name) }),
-      NEVER_KEPT,
-    ],
-  ])("from %s", async (_, contextOf, expected) => {
+  test.each<[string, (holder: Holder) => unknown]>([
+    ["a new object", (holder) => ({ pools: { ...holder } })],
+    ["a field of a field", (holder) => ({ pools: holder })],
+    ["a proxy", (holder) => new Proxy({}, { get: (_, name) => (name === "pools" ? holder : undefined) })],
+  ])("from %s", async (_, contextOf) => {
     const holder = { db: database("old") };
     const seen: unknown[] = [];
-    await using app = await start((run) => {
-      const db = dbOf(run);
-      return eachWake(run, () =>
-        run.step("read", () => seen.push(read(db, "name"))).catch(() => seen.push("closed")),
-      );
-    }, contextOf(holder));
+    await using app = await start(
+      (run) => {
+        const current = (): Database => Object(run.context).pools.db;
+        const db = readsOutside && current();
+        return eachWake(run, () =>
+          run.step("read", () => seen.push(read(db || current(), "name"))).catch(() => seen.push("closed")),
+        );
+      },
+      () => contextOf(holder),
+    );
     await app.begin("north");
-    const replays = [await app.wake("north")];
+    const counts = [await app.wake("north")];
     holder.db.close();
     holder.db = database("new");
-    replays.push(await app.wake("north"), await app.wake("north"));
-    expect([seen, replays]).toEqual([["old", "new", "new"], expected]);
+    counts.push(await app.wake("north"), await app.wake("north"));
+    expect([seen, counts]).toEqual([["old", "new", "new"], Array(3).fill(replays)]);
   });
 });
 
@@ -284,43 +259,48 @@ test("what a step adds to a new context lasts for one wake, and a disposer that 
     () => ({ db }),
   );
   await app.begin("north");
-  expect([await app.wake("north"), await app.wake("north")]).toEqual([0, 1]);
+  expect([await app.wake("north"), await app.wake("north")]).toEqual([0, 0]);
   expect(seen).toEqual([false, "disposed", false, "disposed"]);
 });
 
-test("a context that throws for unknown fields lets a run wait", async () => {
-  const strict = new Proxy(
-    { db: database("north"), [String("then")]: undefined },
-    { get: (fields, name) => (name in fields ? Reflect.get(fields, name) : fail("unknown field")) },
-  );
+test.each([
+  ["throws", 1],
+  ["is slow", 0],
+])("a context that %s once costs %d replays, and repeats no step", async (how, cost) => {
+  const db = database("north");
+  let trouble: (() => unknown) | undefined;
   await using app = await start(
-    (run) => eachWake(run, () => {}),
-    () => strict,
+    (run) =>
+      eachWake(run, () => run.step("hold", () => void dbOf(run).run("update stock set held = held + 1"))),
+    async () => {
+      const once = trouble;
+      trouble = undefined;
+      await once?.();
+      return { db };
+    },
   );
   await app.begin("north");
-  expect(await app.wake("north")).toBe(1);
+  const replays = [await app.wake("north")];
+  trouble = how === "throws" ? fail : () => Bun.sleep(1_100);
+  replays.push(await app.wake("north"), await app.wake("north"));
+  expect([replays, read(db, "held")]).toEqual([[0, cost, 0], 3]);
 });
 
-test.each(["throws", "is slow"])(
-  "a context that %s once costs one replay, and repeats no step",
-  async (how) => {
-    const db = database("north");
-    let trouble: (() => unknown) | undefined;
-    await using app = await start(
-      (run) =>
-        eachWake(run, () => run.step("hold", () => void dbOf(run).run("update stock set held = held + 1"))),
-      async () => {
-        const once = trouble;
-        trouble = undefined;
-        await once?.();
-        return { db };
-      },
-    );
-    await app.begin("north");
-    const replays = [await app.wake("north")];
-    // This timer starts after the one with which the worker waits for the context, so it ends later.
-    trouble = how === "throws" ? fail : () => Bun.sleep(0).then(() => Bun.sleep(PAUSE_MS + 100));
-    replays.push(await app.wake("north"), await app.wake("north"));
-    expect([replays, read(db, "held")]).toEqual([[0, 1, 0], 3]);
-  },
-);
+test("the undos of a kept run that is cancelled wait until its context works again", async () => {
+  const db = database("north");
+  let failures = 0;
+  await using app = await start(
+    (run) => {
+      const add = (n: number) => () => void dbOf(run).run(`update stock set held = held + ${n}`);
+      return eachWake(run, () => run.step("hold", add(1), { undo: add(-1) }));
+    },
+    () => (failures-- > 0 ? fail() : { db }),
+    { maxAttempts: 3 },
+  );
+  await app.begin("north");
+  expect([await app.wake("north"), read(db, "held")]).toEqual([0, 1]);
+  failures = 1;
+  await app.jobs.cancel(app.runs, "north");
+  await app.reaches("north", "cancelled");
+  expect([read(db, "held"), (await app.find("north"))?.notUndone]).toEqual([0, undefined]);
+});

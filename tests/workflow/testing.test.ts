@@ -1,5 +1,6 @@
 /** `eddy/testing` with workflows. */
 import { describe, expect, test } from "bun:test";
+import { createJobs } from "../../runtimes/app/mod.ts";
 import { interruptEverywhere, replay, runOnce, type TestWorker, testWorker } from "../../runtimes/testing.ts";
 import { defineWorker, PermanentError, queue, type Run, type WorkflowOptions } from "../../src/mod.ts";
 import { fail } from "./app.ts";
@@ -290,6 +291,24 @@ describe("interruptEverywhere", () => {
       await jobs.run();
     });
     await expect(testing).rejects.toThrow(/Without replays: A body for queue notes .*"room":7.*"room":0/);
+  });
+
+  test("catches such a variable in a function that takes a new client out of its context", async () => {
+    const booking = runs.workflow(async (run) => {
+      const { db } = Object(run.context);
+      let room = 0;
+      await run.step("book", () => {
+        room = db.room;
+      });
+      await run.sleep("rest", "1h");
+      return room;
+    });
+    const app = createJobs({ broker: "memory", queues: [booking], context: () => ({ db: { room: 7 } }) });
+    const testing = interruptEverywhere(app.worker(), async (jobs) => {
+      await jobs.enqueue(runs, null);
+      await jobs.run();
+    });
+    await expect(testing).rejects.toThrow(/Without replays: The result of a run .* is 7, but was 0/);
   });
 
   test("catches state outside of the function", async () => {

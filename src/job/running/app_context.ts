@@ -6,6 +6,7 @@
 import type { ContextRequest, CreateContext } from "../../define/context.ts";
 import { describeThrown } from "../../errors.ts";
 import type { Log } from "../../log.ts";
+import { captureContext } from "../../util/capture_context.ts";
 
 type Owner = ContextRequest & { readonly log: Pick<Log, "error"> };
 
@@ -29,7 +30,8 @@ export class ContextScope {
 
   async #open(): Promise<void> {
     const { queue, id, headers } = this.#job;
-    this.value = await this.#create({ queue, id, headers });
+    // A store that it enters must not reach the handler: a batch shares one, and a kept function outlasts it.
+    this.value = await captureContext()(() => this.#create({ queue, id, headers }));
     if (this.#isClosed) await this.close();
   }
 
@@ -46,45 +48,6 @@ export class ContextScope {
   }
 }
 
-function disposerOf(context: unknown): (() => unknown) | undefined {
+export function disposerOf(context: unknown): (() => unknown) | undefined {
   return Object(context)[Symbol.asyncDispose] ?? Object(context)[Symbol.dispose];
-}
-
-export type ContextTest = (later: unknown) => boolean;
-
-/**
- * Takes a snapshot of a context's fields, which the app may replace while a kept function still uses them.
- * Returns a test that passes if this context and a later one match the snapshot, or undefined if none can.
- */
-export function sameAsNow(context: unknown): ContextTest | undefined {
-  const noted = partsOf(context);
-  if (noted === undefined) return undefined;
-  const isAsNoted = (parts: unknown[] | undefined): boolean =>
-    parts?.length === noted.length && parts.every((part, index) => Object.is(part, noted[index]));
-  return (later) => isAsNoted(partsOf(context)) && isAsNoted(partsOf(later));
-}
-
-/** Returns the values by which two contexts are compared. Undefined if it has a disposer or a getter. */
-function partsOf(context: unknown): unknown[] | undefined {
-  if (Object(context) !== context) return [context];
-  const object = context as object;
-  try {
-    if (disposerOf(object) || hasAccessor(object)) return undefined;
-    const keys = Reflect.ownKeys(object);
-    const values = keys.map((key) => Object.getOwnPropertyDescriptor(object, key)?.value);
-    // An instance may hide values, and so may a proxy that shows none.
-    const isPlain =
-      Object.getPrototypeOf(object) === Object.prototype && values.some((one) => one !== undefined);
-    return [isPlain || object, ...keys, ...values];
-  } catch {
-    // A proxy may refuse names that it does not know.
-    return undefined;
-  }
-}
-
-function hasAccessor(object: object | null): boolean {
-  if (object === null || object === Object.prototype || object === Function.prototype) return false;
-  const isAccessor = (key: PropertyKey): boolean =>
-    "get" in Object(Object.getOwnPropertyDescriptor(object, key));
-  return Reflect.ownKeys(object).some(isAccessor) || hasAccessor(Object.getPrototypeOf(object));
 }

@@ -6,12 +6,12 @@ let starts = 0;
 
 const talk = queue<{ rounds: number }>("talk").workflow(async (run) => {
   starts += 1;
-  const api = `${Object(run).context.env.API}/${run.headers.tenant}`;
+  const api = () => `${Object(run).context.env.API}/${run.headers.tenant}`;
   for (let round = 0; round < run.body.rounds; round++) {
     const calls = await run.receive<number>("next");
     await Promise.all(
       Array.from({ length: calls }, (_, n) =>
-        run.step(`call ${n}`, async () => (await fetch(`${api}/${round}/${n}`)).status, { maxAttempts: 1 }),
+        run.step(`call ${n}`, async () => (await fetch(`${api()}/${round}/${n}`)).status, { maxAttempts: 1 }),
       ),
     );
   }
