@@ -16,6 +16,9 @@ interface AppOptions {
   readonly onFailure?: QueueRef | undefined;
 }
 
+/** Holds the app's headers in its definition, for the enqueues of a test worker. */
+export const HEADERS: unique symbol = Symbol("headers");
+
 export function withApp(
   definition: WorkerDefinition,
   { createContext, headers, onFailure }: AppOptions,
@@ -34,7 +37,8 @@ export function withApp(
       ...(headers && { inheritsHeaders: true }),
     },
   }));
-  return { ...definition, queues, around: headers?.around(definition.around) ?? definition.around };
+  const own = headers && { around: headers.around(definition.around), [HEADERS]: headers };
+  return { ...definition, queues, ...own };
 }
 
 /** Adds the options that `createJobs` has got beside a whole definition. */

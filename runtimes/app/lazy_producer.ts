@@ -99,9 +99,8 @@ function snapshot(method: string, args: unknown[]): unknown[] {
   }
 }
 
-/** A copy of any other object would lack what it inherits. */
 /** Adds the app's headers to each job among the arguments. Invalid ones stay, for the producer's error. */
-function withHeaders(method: string, args: unknown[], app: AppHeaders): unknown[] {
+export function withHeaders(method: string, args: unknown[], app: AppHeaders): unknown[] {
   const [queue, second, third, value, sending] = args as [
     unknown,
     unknown,
@@ -122,6 +121,7 @@ function withHeaders(method: string, args: unknown[], app: AppHeaders): unknown[
   ];
 }
 
+/** A copy of any other object would lack what it inherits. */
 function isPlain(value: unknown): value is Record<string, unknown> {
   return Object.getPrototypeOf(value ?? 0) === Object.prototype;
 }

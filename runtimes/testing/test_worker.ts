@@ -25,6 +25,9 @@ import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
+import { HEADERS } from "../app/app_definition.ts";
+import type { AppHeaders } from "../app/app_headers.ts";
+import { withHeaders } from "../app/lazy_producer.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 
@@ -156,6 +159,10 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
   const broker = new MemoryBroker({ now: platform.now, wallNow: platform.wallNow });
   host.onPorts?.({ broker, platform });
   const producer = new Producer({ broker, platform });
+  const headers: AppHeaders | undefined = Reflect.get(worker, HEADERS);
+  const starting = <Name extends "enqueue" | "send">(name: Name): Producer[Name] =>
+    ((...args: unknown[]) =>
+      Reflect.apply(producer[name], producer, headers ? withHeaders(name, args, headers) : args)) as never;
   const enqueued: string[] = [];
   const results: TestResult[] = [];
   const drainOnce = async (definition: WorkerDefinition) => {
@@ -225,12 +232,12 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
     async enqueue(queue, body, options) {
       if (!worker.queues.some(({ handler }) => handler.queue.name === queue.name))
         throw new RangeError(`The worker has no queue "${queue.name}"`);
-      const job = await (host.enqueue ?? producer.enqueue).call(producer, queue, body, options);
+      const job = await (host.enqueue ?? starting("enqueue"))(queue, body, options);
       enqueued.push(job.id);
       return job;
     },
     signal: checked(producer.signal),
-    send: checked(producer.send),
+    send: checked(starting("send")),
     find: checked(producer.find),
     cancel: checked(producer.cancel),
     runNow: checked(producer.runNow),

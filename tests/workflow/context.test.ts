@@ -14,7 +14,7 @@ import {
   type SignalName,
   schedules,
 } from "../../runtimes/app/mod.ts";
-import { replay, testJobs } from "../../runtimes/testing.ts";
+import { interruptEverywhere, replay, testJobs } from "../../runtimes/testing.ts";
 import { fail } from "./app.ts";
 
 const appOf = (options: JobsOptions) =>
@@ -38,6 +38,20 @@ describe("context", () => {
     await app.enqueue(mails, 0, { id: "a" });
     await app.run();
     expect(seen).toEqual(["+a", "a", "-a", "+a", "a", "-a"]);
+  });
+
+  test("outlasts a handler's step that runs beside a sleep", async () => {
+    const seen: string[] = [];
+    const naps = queue("naps").handle((job) =>
+      Promise.all([
+        job.sleep("nap", "1h"),
+        job.step("slow", () => Bun.sleep(20).then(() => seen.push("step"))),
+      ]),
+    );
+    await using app = testJobs(appOf({ queues: [naps], context: tracked(seen) }));
+    await app.enqueue(naps, 0, { id: "a" });
+    await app.run();
+    expect(seen).toEqual(["+a", "step", "-a", "+a", "-a"]);
   });
 
   test("fails one job of a batch, whose others have their own", async () => {
@@ -156,6 +170,16 @@ describe("headers", () => {
     );
     const ofTenants = ["a", "b"].flatMap((name) => ways.map((way) => `${way} {"tenantId":"${name}"}`));
     expect(seen.sort()).toEqual([...ofTenants, "nobody {}", 'own {"tenantId":"c"}'].sort());
+  });
+
+  test("are added to the runs that a test of interruptEverywhere starts", async () => {
+    const orders = queue("orders").workflow((run) => run.step("read", () => run.headers.tenantId));
+    await interruptEverywhere(appOf({ queues: [orders], headers }).worker(), async (jobs) => {
+      await tenant.run("a", () => jobs.enqueue(orders, 0, { id: "a" }));
+      await tenant.run("b", () => jobs.send(orders, "b", "go", 1, { start: { body: 0 } }));
+      await jobs.run();
+      expect([await jobs.result(orders, "a"), await jobs.result(orders, "b")]).toEqual(["a", "b"]);
+    });
   });
 
   test.each([
