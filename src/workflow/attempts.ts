@@ -85,6 +85,8 @@ export class Attempts {
   readonly #ended: Attempt[] = [];
   /** The attempts with an undo that have timed out, and may still succeed. */
   readonly #late = new Set<Attempt>();
+  /** The attempts whose functions have not returned, also those that have timed out or were closed. */
+  readonly #unreturned = new Map<Attempt, Promise<void>>();
   readonly #deps: AttemptsDeps;
   #interruption: Error | undefined;
 
@@ -102,6 +104,12 @@ export class Attempts {
     return [...this.#late].flatMap(({ call }) => (call.success ? [] : call));
   }
 
+  /** Resolves when the functions that are running now have returned. Undefined if there are none. */
+  get stragglers(): Promise<unknown> | undefined {
+    const running = [...this.#unreturned].flatMap(([{ hasBegun }, returned]) => (hasBegun ? returned : []));
+    return running.length > 0 ? Promise.allSettled(running) : undefined;
+  }
+
   get #now(): number {
     return Math.floor(this.#deps.platform.wallNow());
   }
@@ -117,7 +125,13 @@ export class Attempts {
       version: call.hasUndo && version,
     });
     const stored = this.#deps.stored();
-    void inContext(() => this.#run(attempt, work, stored).then((end) => this.#end(attempt, end)));
+    const returned = inContext(() =>
+      this.#run(attempt, work, stored).then((end) => {
+        this.#unreturned.delete(attempt);
+        this.#end(attempt, end);
+      }),
+    );
+    this.#unreturned.set(attempt, returned);
   }
 
   async #run(attempt: Attempt, work: StepWork["work"], stored: Promise<void>): Promise<End> {

@@ -11,6 +11,7 @@ import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
+import type { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -128,13 +129,20 @@ export class Execution implements RunEngine {
       this.#putOff(reason);
     } finally {
       this.#memory.free();
-      // A client may wait for the query of a step that hangs.
-      if (this.#job.scope) await settledWithin(this.#context.platform, MAX_LATE_MS, this.#job.scope.close());
+      if (this.#job.scope) await this.#closeContext(this.#job.scope);
     }
     const { outcome } = this.#ending as Conclusion;
     if (outcome.kind === "threw") throw outcome.error;
     if (outcome.kind === "interrupted" && this.#interruption) throw this.#interruption;
     return undefined;
+  }
+
+  /** Waits only briefly for steps that ignore their signals. Their context is disposed when they return. */
+  async #closeContext(scope: ContextScope): Promise<void> {
+    const { stragglers } = this.#attempts;
+    const closing = scope.close(stragglers);
+    this.#mustReplay ||= scope.hasDisposer || stragglers !== undefined;
+    await settledWithin(this.#context.platform, stragglers ? PAUSE_MS : MAX_LATE_MS, closing);
   }
 
   // --- memory ---

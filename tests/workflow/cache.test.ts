@@ -160,7 +160,6 @@ describe.each([
   test.each([
     ["one object", () => shared],
     ["a new client", () => ({ db: {} })],
-    ["a disposer", () => ({ ...shared, [Symbol.dispose]() {} })],
   ])(
     `is called ${calls} times in 21 deliveries, and each step gets the latest, with %s`,
     async (_, create) => {
@@ -176,6 +175,55 @@ describe.each([
       expect([await one.finish(), one.counts.calls]).toEqual([40_000, calls]);
     },
   );
+});
+
+test("a context that one step saves for later steps is never a disposed one", async () => {
+  const client = () => {
+    const own = { isOpen: true, [Symbol.dispose]: () => void Object.assign(own, { isOpen: false }) };
+    return own;
+  };
+  const seen: boolean[] = [];
+  await world(
+    (run) => {
+      let saved: unknown;
+      return loop(run, WAITS.sleeps!, 20, () => {
+        saved ??= run.context;
+        seen.push(Object(saved).isOpen);
+      });
+    },
+    { context: client },
+  ).finish();
+  expect(seen).toEqual(Array(20).fill(true));
+});
+
+test.each([
+  ["lost a race", (run: Run, slow: Promise<unknown>) => run.race([slow, run.sleep("limit", 100)]), {}],
+  ["timed out", (_: Run, slow: Promise<unknown>) => slow.catch(() => {}), { timeout: 100 }],
+  ["been cancelled", (_: Run, slow: Promise<unknown>) => slow, {}],
+])("a step that has %s keeps its context until it returns", async (how, leave, options) => {
+  const seen: string[] = [];
+  const one = world(
+    async (run) => {
+      const work = async () => {
+        if (how === "been cancelled") await one.jobs.cancel(one.runs, "r");
+        await one.platform.sleep(20_000);
+        seen.push(`writes while the run is ${(await one.jobs.find(one.runs, "r"))?.run?.status}`);
+      };
+      await leave(run, run.step("slow", work, { maxAttempts: 1, ...options }));
+    },
+    { context: () => ({ [Symbol.dispose]: () => seen.push("disposed") }) },
+  );
+  const session = async () => {
+    await one.jobs.enqueue(one.runs, null, { id: "r" });
+    const worker = await one.start();
+    await one.platform.sleep(30_000);
+    await worker.stop();
+  };
+  await one.platform.run(session(), Infinity);
+  expect(seen).toEqual([
+    `writes while the run is ${how === "been cancelled" ? "cancelled" : "done"}`,
+    "disposed",
+  ]);
 });
 
 test("a step's retry gets a fresh replay, and so not the client that has made it fail", async () => {

@@ -259,7 +259,7 @@ test("what a step adds to a new context lasts for one wake, and a disposer that 
     () => ({ db }),
   );
   await app.begin("north");
-  expect([await app.wake("north"), await app.wake("north")]).toEqual([0, 0]);
+  expect([await app.wake("north"), await app.wake("north")]).toEqual([0, 1]);
   expect(seen).toEqual([false, "disposed", false, "disposed"]);
 });
 
@@ -303,4 +303,34 @@ test("the undos of a kept run that is cancelled wait until its context works aga
   await app.jobs.cancel(app.runs, "north");
   await app.reaches("north", "cancelled");
   expect([read(db, "held"), (await app.find("north"))?.notUndone]).toEqual([0, undefined]);
+});
+
+test("a step that goes on after it has lost its race does not get the context of a later wake", async () => {
+  const [began, resumed, ended] = [0, 1, 2].map(() => Promise.withResolvers<void>());
+  const seen: unknown[] = [];
+  let contexts = 0;
+  await using app = await start(
+    async (run) => {
+      await run.receive("next");
+      const slow = run.step("slow", async () => {
+        seen.push(run.context);
+        began?.resolve();
+        await resumed?.promise;
+        seen.push(run.context);
+        ended?.resolve();
+      });
+      await run.race([slow, run.step("fast", () => began?.promise)]);
+      await eachWake(run, () =>
+        run.step("later", () => {
+          resumed?.resolve();
+          return ended?.promise;
+        }),
+      );
+    },
+    () => ({ connection: ++contexts }),
+  );
+  await app.begin("north");
+  await app.wake("north");
+  await app.wake("north");
+  expect(seen).toEqual([seen[0], seen[0]]);
 });

@@ -12,6 +12,8 @@ type Owner = ContextRequest & { readonly log: Pick<Log, "error"> };
 
 export class ContextScope {
   value: unknown;
+  /** Set by `close`. */
+  hasDisposer = false;
   readonly #create: CreateContext;
   readonly #job: Owner;
   #opening: Promise<void> | undefined;
@@ -35,13 +37,21 @@ export class ContextScope {
     if (this.#isClosed) await this.close();
   }
 
-  /** Disposes the value, but not its fields, which other jobs may share. Never rejects. */
-  async close(): Promise<void> {
+  /**
+   * Disposes the value, but not its fields, which other jobs may share. Never rejects.
+   *
+   * @param inUse resolves when no code uses the value. A pool would give a released client to the next job.
+   */
+  async close(inUse?: Promise<unknown>): Promise<void> {
     const { value } = this;
     this.value = undefined;
     this.#isClosed = true;
     try {
-      await disposerOf(value)?.call(value);
+      const dispose = disposerOf(value);
+      if (dispose === undefined) return;
+      this.hasDisposer = true;
+      await inUse;
+      await dispose.call(value);
     } catch (error) {
       this.#job.log.error("Could not dispose the job's context", { error: describeThrown(error) });
     }
