@@ -118,7 +118,7 @@ export class Round {
   }
 
   #watchedRun(run: Run, job: Job<unknown>, { queue }: QueueHandler, { steps }: Workflow): Run {
-    // Without a disposer, the first context may outlast its delivery. So reading it forces no replay.
+    // Reading `run.context` would force a replay. A context without a disposer can serve the whole round.
     if (!disposerOf(job.context)) Object.defineProperty(run, "context", { value: job.context });
     let count = 0;
     const step: Run["step"] = (name, work, options) => {

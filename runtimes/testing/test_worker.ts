@@ -160,7 +160,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
   host.onPorts?.({ broker, platform });
   const producer = new Producer({ broker, platform });
   const headers: AppHeaders | undefined = Reflect.get(worker, HEADERS);
-  const starting = <Name extends "enqueue" | "send">(name: Name): Producer[Name] =>
+  const withAppHeaders = <Name extends "enqueue" | "send">(name: Name): Producer[Name] =>
     ((...args: unknown[]) =>
       Reflect.apply(producer[name], producer, headers ? withHeaders(name, args, headers) : args)) as never;
   const enqueued: string[] = [];
@@ -232,12 +232,12 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
     async enqueue(queue, body, options) {
       if (!worker.queues.some(({ handler }) => handler.queue.name === queue.name))
         throw new RangeError(`The worker has no queue "${queue.name}"`);
-      const job = await (host.enqueue ?? starting("enqueue"))(queue, body, options);
+      const job = await (host.enqueue ?? withAppHeaders("enqueue"))(queue, body, options);
       enqueued.push(job.id);
       return job;
     },
     signal: checked(producer.signal),
-    send: checked(starting("send")),
+    send: checked(withAppHeaders("send")),
     find: checked(producer.find),
     cancel: checked(producer.cancel),
     runNow: checked(producer.runNow),

@@ -72,7 +72,7 @@ export class Execution implements RunEngine {
   #pages: ReadPages | undefined;
   /** Set once the function was called. */
   #host: RunHost | undefined;
-  /** True if the function may hold on to this delivery's context, or to whatever has made a step fail. */
+  /** True if the function must not be kept, because its variables may hold an old or broken client. */
   #mustReplay = false;
   #wasCalled = false;
   #isAsleep = false;

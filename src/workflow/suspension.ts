@@ -16,7 +16,7 @@ import { storedId } from "../names.ts";
 import { setAlarm } from "./alarm.ts";
 import { unreadIn, withEarly } from "./journal/inbox.ts";
 import { isListening, isStep, type Journal } from "./journal/journal.ts";
-import { deniedReceives, misaddressed, usedSignals } from "./journal/signals.ts";
+import { misaddressed, receivesWithRepeatedId, usedSignals } from "./journal/signals.ts";
 import type { Outbox } from "./outbox.ts";
 import type { RunText } from "./text.ts";
 
@@ -136,7 +136,7 @@ export function waiting(run: RunState, until: number): Verdict {
       "The run waits for a name that was sent the other way. Pair signal with waitFor, and send with receive",
       { name },
     );
-  for (const { name } of deniedReceives(journal, signals))
+  for (const { name } of receivesWithRepeatedId(journal, signals))
     log.warn("A message repeats an id from before a restart or run.continue, and is dropped", { name });
   const isIdle = (journal.entries.at(-1)?.at ?? 0) + CHECK_CHILDREN_MS <= now;
   for (const child of isIdle ? children.slice(0, 500) : []) outbox.tell(child, "check");

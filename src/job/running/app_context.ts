@@ -32,7 +32,7 @@ export class ContextScope {
 
   async #open(): Promise<void> {
     const { queue, id, headers } = this.#job;
-    // A store that it enters must not reach the handler: a batch shares one, and a kept function outlasts it.
+    // Keeps `enterWith` from reaching the handler, which may serve several jobs or several deliveries.
     this.value = await captureContext()(() => this.#create({ queue, id, headers }));
     if (this.#isClosed) await this.close();
   }

@@ -103,8 +103,11 @@ export function misaddressed(journal: Journal, signals: readonly Signal[]): Call
   return [...journal.open].filter(({ kind, name }) => sent.has(`${kind} ${storedId(name)}`));
 }
 
-/** Returns the open receives whose message is dropped, because a call that is gone has received its id. */
-export function deniedReceives({ open, calls, received }: Journal, signals: readonly Signal[]): Call[] {
+/** Returns the open receives whose message is dropped: its id was used before a restart or `run.continue`. */
+export function receivesWithRepeatedId(
+  { open, calls, received }: Journal,
+  signals: readonly Signal[],
+): Call[] {
   const repeats = signals.filter(
     ([id]) => received.has(id) && calls.findLast(({ outcome }) => outcome?.message === id) === undefined,
   );
