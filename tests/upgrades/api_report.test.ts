@@ -15,6 +15,7 @@ test.each([
   ["e183adf3", "11a98d6ed1d7591271c47a7de07ac0799367f6e62f2e92df51c13d6eaa82415f"],
   ["2f20e1ae", "94a15dd005af6b970a1d9b2dcddf0a952e324b2457943498f8f13419f7e66cbb"],
   ["87c04888", "4474494a20834b62ab510c493a9bb30ef69503919752da9a6f20b0f2bdfebe55"],
+  ["8cfdef4d", "00968b522212631d8395facf07c4a945f94273cf8ded9b439c4c3388001e64bc"],
 ])("the report of release %s is unchanged", async (commit, checksum) => {
   const text = await Bun.file(join(API, "reports", `${commit}.txt`)).text();
   expect(Bun.SHA256.hash(text, "hex")).toBe(checksum);
