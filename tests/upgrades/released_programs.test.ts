@@ -23,7 +23,7 @@ const [redis, nats, postgres] = await Promise.all([startRedisOverHttp(), startNa
 const REDIS = { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token };
 afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[Symbol.asyncDispose]()]));
 
-describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888"])("%s", (commit) => {
+describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s", (commit) => {
   const isFirst = commit === "849d2178";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };
@@ -90,7 +90,7 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888"])("%s", (commit) =
     } else {
       await sh(readme("init my-jobs"), {}, join(own, ".."));
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
-      if (commit === "87c04888") {
+      if (commit === "87c04888" || commit === "8cfdef4d") {
         await sh(readme("npm pack"), {}, own);
         await Bun.write(join(own, "app.ts"), readme("createJobs("));
         await Bun.write(join(own, "orders.ts"), readme(".workflow("));

@@ -5,6 +5,8 @@ import { cpSync, readdirSync } from "node:fs";
 import { ROOT, unpack } from "./stored/releases.ts";
 
 const PROGRAMS = "tests/upgrades/programs";
+/** The build writes this file, so git does not have it. */
+const BUILT = "src/http/dashboard/assets.ts";
 /** The programs import entry points by today's paths. Up to 87c04888, these had other paths. */
 const MOVED = {
   "src/http/clients/client.ts": "runtimes/client.ts",
@@ -25,6 +27,7 @@ test.each(readdirSync(`${ROOT}/${PROGRAMS}`))(
   async (commit) => {
     using release = unpack(commit);
     cpSync(`${ROOT}/${PROGRAMS}`, `${release.root}/${PROGRAMS}`, { recursive: true });
+    cpSync(`${ROOT}/${BUILT}`, `${release.root}/${BUILT}`);
     for (const [today, before] of Object.entries(MOVED)) {
       const file = Bun.file(`${release.root}/${today}`);
       if (!(await file.exists())) await Bun.write(file, `export * from "${release.root}/${before}";`);

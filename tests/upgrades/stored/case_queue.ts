@@ -17,6 +17,11 @@ export interface Version {
   readonly platform: Eddy.Platform;
 }
 
+/** True from 0.5.0 on. That release also added `counts`. */
+export function derivesKeys({ eddy }: Version): boolean {
+  return "counts" in eddy.Producer.prototype;
+}
+
 /** Longer than any test. */
 export const DAY_MS = 86_400_000;
 export const PATIENCE_MS = 60_000;

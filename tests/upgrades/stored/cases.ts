@@ -27,8 +27,8 @@ export interface StoredCase {
   readonly codec?: Codec;
   /** Runs on the release. Its result has to be JSON, and is passed to `check`. */
   store(queue: CaseQueue): Promise<unknown>;
-  /** Runs on today's code. */
-  check(queue: CaseQueue, stored: unknown): Promise<void>;
+  /** Runs on today's code. If it returns a value on the release itself, that replaces `stored` in a dump. */
+  check(queue: CaseQueue, stored: unknown): Promise<unknown>;
 }
 
 const BODY = { text: "Grüße | 'quoted'\n\t🌊", list: [1, null] };

@@ -5,6 +5,7 @@
  */
 import { jsonSchema, tool } from "ai";
 import { same } from "../../../adapters/conformance/assert.ts";
+import type { Cut } from "../../../src/integrations/ai/protocol.ts";
 import type { Run } from "../../../src/mod.ts";
 import { call, scripted } from "../../ai/model.ts";
 import type { StoredCase } from "./cases.ts";
@@ -37,8 +38,13 @@ function workflow(run: Run, side: Side): Promise<never> {
   return chat({ model, tools, toolApproval: { refund: "user-approval" } })(run);
 }
 
-async function say(side: Side, text: string): Promise<void> {
-  const message = { id: text, role: "user", parts: [{ type: "text", text: `<${text}>` }] };
+async function say(side: Side, text: string, cut?: Cut): Promise<void> {
+  const message = {
+    id: text,
+    role: "user",
+    parts: [{ type: "text", text: `<${text}>` }],
+    ...(cut && { cut }),
+  };
   await side.jobs.send(side.flow, ID, "message", message, { id: text, start: { body: {} } });
   await side.reach("waiting");
 }
@@ -75,3 +81,19 @@ export const CHAT_CASES: Readonly<Record<string, StoredCase>> = {
     ran: ["look A-0-5", "refund A-0-9, look A-0-18"],
   }),
 };
+
+/** The user has replaced the second question, which 0.5.0 first allows. The model must not see that turn again. */
+export const EDITED_CHAT: StoredCase = runCase({
+  workflow,
+  async begin(side) {
+    for (const text of ["look", "look here"]) await say(side, text);
+    await say(side, "look there", { id: "edit", turns: 1, last: "look here" });
+  },
+  async finish(side) {
+    await say(side, "look again");
+    const events = await side.streamed(await side.token(), "<uatauatauat>");
+    const last = ["<look there>", "<uatauat>", "<look again>", "<uatauatauat>"];
+    same(events.match(/<.*?>/g)?.slice(-4), last, "the chat");
+  },
+  ran: ["look A-0-0, look A-0-1, look A-0-2", "look A-0-3"],
+});

@@ -6,13 +6,17 @@
 import { expect, test } from "bun:test";
 import type { Broker } from "../../../src/mod.ts";
 import { hasWorkflows, load, ROOT, type Store, sampleOf, unpack } from "./releases.ts";
-import { checkAll, storeAll } from "./scenario.ts";
+import { checkAll, type Stored, storeAll } from "./scenario.ts";
 
-/** @param connect creates a broker from a version's `adapters/STORE/mod.ts`. */
+/**
+ * @param connect creates a broker from a version's `adapters/STORE/mod.ts`.
+ * @param inspect looks at the server once the release has stored its cases.
+ */
 export function testOnServer<Server extends { stop(): Promise<void> }, Adapter>(
   store: Store,
   start: () => Promise<Server>,
   connect: (adapter: Adapter, server: Server) => Broker,
+  inspect?: (server: Server, stored: Stored) => Promise<void>,
 ): void {
   for (const [commit, cases] of sampleOf(store)) {
     test(`${store}: the jobs that ${commit} stored open and run`, async () => {
@@ -25,6 +29,7 @@ export function testOnServer<Server extends { stop(): Promise<void> }, Adapter>(
       await using release = await open(root);
       const stored = await storeAll(release, hasWorkflows(commit));
       await release.broker.close();
+      await inspect?.(server, stored);
 
       await using today = await open(ROOT);
       expect(await checkAll(today, stored)).toEqual({ passed: cases, failed: [] });

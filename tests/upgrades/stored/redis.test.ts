@@ -1,4 +1,5 @@
 // needs: redis, history
+import { expect } from "bun:test";
 import type * as Adapter from "../../../adapters/redis/mod.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { testOnServer } from "./on_server.ts";
@@ -8,4 +9,7 @@ testOnServer(
   startRedisOverHttp,
   ({ RedisBroker }: typeof Adapter, { gateway }) =>
     new RedisBroker({ url: gateway.url, token: gateway.token, onWarning: () => {} }),
+  async ({ server }, stored) => {
+    if ("run-medium" in stored) expect(await server.command("HGET", "eddy:{run-medium}:queue", "format")).toBe("4");
+  },
 );

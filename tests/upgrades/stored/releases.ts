@@ -27,6 +27,7 @@ const RELEASES: Readonly<Record<string, Partial<Record<Store, number>>>> = {
   "81e61edd": { sqlite: 20, objects: 19, redis: 20, nats: 11, postgres: 20, rabbitmq: 6 },
   "2f20e1ae": { sqlite: 31, objects: 30, redis: 31, nats: 26, postgres: 31, rabbitmq: 6 },
   "87c04888": { sqlite: 66, objects: 66, redis: 66, nats: 61, postgres: 66, rabbitmq: 6 },
+  "8cfdef4d": { sqlite: 78, objects: 77, redis: 78, nats: 73, postgres: 78, rabbitmq: 7 },
 };
 
 /** True if the release also stores the cases of `workflow_cases.ts`. */
@@ -48,7 +49,7 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
 export function sampleOf(store: Store): [commit: string, cases: number][] {
   const all = releasesOf(store);
   const released = all.filter(([commit]) =>
-    ["849d2178", "e183adf3", "2f20e1ae", "87c04888"].includes(commit),
+    ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"].includes(commit),
   );
   return sized(released, all);
 }

@@ -6,13 +6,16 @@
 import type { GenericSchema } from "valibot";
 import { same, that } from "../../../adapters/conformance/assert.ts";
 import type * as Eddy from "../../../src/mod.ts";
-import { type CaseQueue, DAY_MS, PATIENCE_MS, pause } from "./case_queue.ts";
+import { type CaseQueue, DAY_MS, derivesKeys, PATIENCE_MS, pause } from "./case_queue.ts";
 import type { StoredCase } from "./cases.ts";
 import { cutOff } from "./workflow_cases.ts";
 
 export const ID = "run";
 /** The options of a workflow whose worker dies. */
 export const DYING: Eddy.WorkflowOptions = { leaseMs: 4_000, backoff: () => 0 };
+
+type Ran = readonly [release: string, today: string];
+type Attempt = readonly [name: string, key: string];
 
 export interface RunCase {
   workflow(run: Eddy.Run, side: Side): Promise<unknown>;
@@ -27,9 +30,11 @@ export interface RunCase {
   /**
    * The attempts under the release and under today's code, with their idempotency keys. A key of 0.4.0 is
    * `RANDOM-ROUND-CALL`. `A`, `B` and so on stand for the random parts that the release has used, and `new` for a
-   * key that has none of them.
+   * key that has none of them. Later keys are hashes. For those, equal texts stand for equal keys.
    */
-  readonly ran: readonly [release: string, today: string];
+  readonly ran: Ran;
+  /** Replaces `ran` if 0.5.0 or a later release has begun the run. */
+  readonly ranSince05?: Ran;
 }
 
 /** One version's side of a case. */
@@ -39,7 +44,7 @@ export class Side {
   readonly jobs: Eddy.Producer;
   readonly flow: Eddy.HandledQueue<unknown, unknown>;
   readonly children: Eddy.HandledQueue<unknown, unknown>;
-  readonly attempts: [name: string, key: string][] = [];
+  readonly attempts: Attempt[] = [];
   /** Abort it to kill the worker. */
   readonly death: AbortController = new AbortController();
   readonly #worker: Eddy.WorkerDefinition;
@@ -190,24 +195,64 @@ function ranOf({ attempts }: Side, randoms: readonly string[]): string {
   return attempts.map(([name, key]) => `${name} ${short(key)}`).join(", ");
 }
 
+/**
+ * Checks attempts whose keys are hashes.
+ *
+ * @param own the attempts when the release itself has finished the run. They fix each key that is not `new`.
+ */
+function checkDerived(attempts: readonly Attempt[], ran: string, own: readonly Attempt[] = attempts): void {
+  const wanted = [...ran.matchAll(/(\w[^,]*) (\S+?)(?:,|$)/g)];
+  const labels = wanted.map(([, , label], index) => (label === "new" ? index : label));
+  const keys = attempts.map(([, key]) => key);
+  same(
+    attempts.map(([name, key]) => `${name} ${keys.indexOf(key)}`),
+    wanted.map(([, name], index) => `${name} ${labels.indexOf(labels[index])}`),
+    "the attempts, each with the first that had its key",
+  );
+  const fixed = (all: readonly Attempt[]) => all.filter((_, index) => wanted[index]![2] !== "new");
+  same(fixed(attempts), fixed(own), "the keys that the release gives");
+}
+
+interface StoredRun {
+  readonly left: unknown;
+  readonly status?: string | undefined;
+  readonly past?: readonly string[];
+  /** Only 0.4.0 has these. Later releases have `attempts`, and their dumps also have `own`. */
+  readonly randoms?: readonly string[];
+  readonly attempts?: readonly Attempt[];
+  readonly own?: readonly Attempt[];
+}
+
 export function runCase(given: RunCase): StoredCase {
-  async function store(queue: CaseQueue) {
+  const { ran, ranSince05 = ran } = given;
+  function keysOf(side: Side): Pick<StoredRun, "randoms" | "attempts"> {
+    const { attempts } = side;
+    if (derivesKeys(side.queue.version)) {
+      checkDerived(attempts, ranSince05[0]);
+      return { attempts };
+    }
+    const randoms = [...new Set(attempts.map(([, key]) => key.replace(/-\d+-\d+$/, "")))];
+    same(ranOf(side, randoms), ran[0], `the release's attempts in ${side.flow.name}`);
+    return { randoms };
+  }
+  async function store(queue: CaseQueue): Promise<StoredRun> {
     const side = new Side(queue, given, true);
-    const left = await given.begin(side);
-    const randoms = [...new Set(side.attempts.map(([, key]) => key.replace(/-\d+-\d+$/, "")))];
-    same(ranOf(side, randoms), given.ran[0], `the release's attempts in ${side.flow.name}`);
-    if (given.isRestarted) return { left, randoms };
+    const stored = { left: await given.begin(side), ...keysOf(side) };
+    if (given.isRestarted && stored.randoms) return stored;
     // The status of a dead worker's run changes when its lease expires.
     const status = side.death.signal.aborted ? undefined : (await side.details())?.status;
-    return { left, randoms, status, past: await pastOf(side) };
+    return { ...stored, status, past: await pastOf(side) };
   }
-  async function check(queue: CaseQueue, stored: unknown): Promise<void> {
-    const { left, randoms, status, past } = stored as Awaited<ReturnType<typeof store>>;
+  async function check(queue: CaseQueue, stored: unknown): Promise<StoredRun | undefined> {
+    const { left, randoms, attempts = [], own, status, past } = stored as StoredRun;
     const side = new Side(queue, given, false);
     if (status) same((await side.details())?.status, status, "the status");
     if (past) same(await pastOf(side), past, "the run's past");
     await given.finish(side, left);
-    same(ranOf(side, randoms), given.ran[1], "today's attempts");
+    if (randoms) return void same(ranOf(side, randoms), ran[1], "today's attempts");
+    const all = [...attempts, ...side.attempts];
+    checkDerived(all, ranSince05.join(), own);
+    return { ...(stored as StoredRun), own: all };
   }
   return { needs: ["save", "signals"], store, check };
 }

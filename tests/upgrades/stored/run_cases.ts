@@ -15,19 +15,19 @@ const TYPED = [new Date(5), 7n, new Map([["a", new Set([1])]]), Uint8Array.of(0,
 /** Two of these outgrow a job's saved text. The dump shortens zeros. */
 const LARGE = "0".repeat(110_000);
 
-function decline(): never {
+export function decline(): never {
   throw Object.assign(new Error("Declined"), { code: "declined" });
 }
 
-async function order(run: Run, side: Side): Promise<unknown> {
+export async function order(run: Run, side: Side): Promise<unknown> {
   const paid = await side.undoable(run, "charge");
   run.log.info("Charged");
   await run.sleep("pack", "1d");
   return [paid, await side.step(run, "ship")];
 }
-const SHIPPED = ["charge", "ship"];
+export const SHIPPED: readonly string[] = ["charge", "ship"];
 
-const asleep = (side: Side) => side.start("sleeping");
+export const asleep = (side: Side): Promise<void> => side.start("sleeping");
 
 /** A run that the release finishes and restarts. If `isSeen`, its worker then dies in the second charge. */
 function restarted(from: string | undefined, isSeen: boolean, ran: RunCase["ran"]): StoredCase {
@@ -61,6 +61,8 @@ async function lateRace(run: Run, side: Side): Promise<unknown> {
   const { winner } = await run.race({ first, second });
   return [winner, await order(run, side)];
 }
+
+const LOSER_UNDONE = "first A-0-0, second A-0-1, charge A-0-2, undo second A-0-3";
 
 const vote = (side: Side, id: string, options = {}) =>
   side.jobs.send(side.flow, ID, "vote", id, { id, ...options });
@@ -314,6 +316,7 @@ export const RUN_CASES: Readonly<Record<string, StoredCase>> = {
     begin: asleep,
     finish: (side) => side.returns(["first", SHIPPED], "runNow"),
     ran: ["first A-0-0, second A-0-1, charge A-0-2", "ship A-0-4"],
+    ranSince05: [LOSER_UNDONE, "ship A-0-5"],
   }),
   "run-late-race-cancelled": runCase({
     workflow: lateRace,
@@ -323,6 +326,7 @@ export const RUN_CASES: Readonly<Record<string, StoredCase>> = {
       "first A-0-0, second A-0-1, charge A-0-2",
       "undo charge A-0-4, undo second A-0-5, undo first A-0-6",
     ],
+    ranSince05: [LOSER_UNDONE, "undo charge A-0-5, undo first A-0-6"],
   }),
   "run-schema": runCase({
     schema: v.object({

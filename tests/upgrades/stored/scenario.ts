@@ -4,14 +4,16 @@
  * @module
  */
 import type { Capability } from "../../../src/mod.ts";
-import { CaseQueue, SETTINGS, type Version } from "./case_queue.ts";
+import { CaseQueue, derivesKeys, SETTINGS, type Version } from "./case_queue.ts";
 import { CASES } from "./cases.ts";
-import { CHAT_CASES } from "./chat_cases.ts";
+import { CASES_0_5 } from "./cases_0_5.ts";
+import { CHAT_CASES, EDITED_CHAT } from "./chat_cases.ts";
 import { RUN_CASES } from "./run_cases.ts";
 import { WORKFLOW_CASES } from "./workflow_cases.ts";
 
 const STEP_CASES = { ...CASES, ...WORKFLOW_CASES };
-const ALL_CASES = { ...STEP_CASES, ...CHAT_CASES, ...RUN_CASES };
+const FIRST_RUN_CASES = { ...STEP_CASES, ...CHAT_CASES, ...RUN_CASES };
+const ALL_CASES: typeof CASES = { ...FIRST_RUN_CASES, ...CASES_0_5, "chat-edited": EDITED_CHAT };
 
 /** The result of `store` for each case that applied. */
 export type Stored = Record<string, unknown>;
@@ -22,7 +24,8 @@ export async function storeAll(release: Version, withWorkflows: boolean): Promis
   const has = (need: string) =>
     broker.capabilities.has(need as Capability) || typeof Reflect.get(methods, need) === "function";
   // Runs and `eddy/ai` came in the same release.
-  const cases = release.ai ? ALL_CASES : withWorkflows ? STEP_CASES : CASES;
+  const older = release.ai ? FIRST_RUN_CASES : withWorkflows ? STEP_CASES : CASES;
+  const cases = derivesKeys(release) ? ALL_CASES : older;
   const stored: Stored = {};
   for (const [name, { needs = [], except, codec, store }] of Object.entries(cases)) {
     if (needs.every(has) && broker.name !== except)
@@ -31,15 +34,23 @@ export async function storeAll(release: Version, withWorkflows: boolean): Promis
   return JSON.parse(JSON.stringify(stored));
 }
 
-/** Checks all cases, so that one failure does not hide another. */
+/**
+ * Checks all cases, so that one failure does not hide another.
+ *
+ * @param onResult gets what each check returns.
+ */
 export async function checkAll(
   today: Version,
   stored: Stored,
+  onResult: (name: string, result: unknown) => void = () => {},
 ): Promise<{ passed: number; failed: string[] }> {
   const failed: string[] = [];
   for (const [name, result] of Object.entries(stored)) {
     const { codec, check } = ALL_CASES[name]!;
-    await check(new CaseQueue(today, name, codec), result).catch((error) => failed.push(`${name}: ${error}`));
+    await check(new CaseQueue(today, name, codec), result).then(
+      (checked) => onResult(name, checked),
+      (error) => failed.push(`${name}: ${error}`),
+    );
   }
   return { passed: Object.keys(stored).length - failed.length, failed };
 }
