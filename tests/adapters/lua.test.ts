@@ -17,6 +17,7 @@ test.each([
   ["local a, b = 1, 2 a, b = -b, -a", "Assign separately"],
   ["return string.match(ARGV[1], '|.*')", "Unbounded pattern"],
   ["return string.match(ARGV[1], '^[^\\n]*')", "Unbounded pattern"],
+  ["return string.byte(ARGV[1])", "Give string.byte one position"],
   ["return 1 -- one", "Give the comment its own line"],
   [`return (function() ${"local a ".repeat(181)} end)()`, "Too many locals"],
   ["#!lua flags=allow-key-locking\nreturn 1", "Scripts take no flags"],

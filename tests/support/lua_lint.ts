@@ -44,6 +44,12 @@ export function lintLua(code: string): string[] {
       // gopher-lua assigns the first variable before it has evaluated the second value.
       if (node.type === "AssignmentStatement" && node.init.length > 1) report(node, "Assign separately");
       if (node.type === "StringLiteral" && UNBOUNDED.test(node.raw)) report(node, "Unbounded pattern");
+      // Without a position, gopher-lua returns every byte, and a long text overflows its stack.
+      if (node.type === "CallExpression" && node.arguments.length !== 2) {
+        if (node.base.type === "MemberExpression" && node.base.identifier.name === "byte") {
+          report(node, "Give string.byte one position");
+        }
+      }
       if (node.type === "Comment") report(node, "Give the comment its own line");
       if (node.type === "Chunk" || node.type === "FunctionDeclaration") countLocals(node.body);
     },

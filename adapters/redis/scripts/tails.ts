@@ -32,7 +32,7 @@ local function detach(record, name)
   local at = #record > ${MOST_TAIL_BYTES} and level_of(record) and string.find(record, '[\t\n]')
   local tail = at and string.sub(record, at) or ''
   -- Only runs, so that earlier releases can go on using the queues of plain jobs.
-  if #tail <= ${MOST_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail) ~= 9 then return record end
+  if #tail <= ${MOST_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail, 1) ~= 9 then return record end
   name = name or string.match(record, '^%d+')
   raise_format()
   must({'SET', PREFIX .. 'tail:' .. name, tail})
