@@ -18,6 +18,8 @@ test.each([
   ["return string.match(ARGV[1], '|.*')", "Unbounded pattern"],
   ["return string.match(ARGV[1], '^[^\\n]*')", "Unbounded pattern"],
   ["return string.byte(ARGV[1])", "Give string.byte one position"],
+  ["local a = true a = a and string.find('', 'b') and 1 return a", "Compare before `and`"],
+  ["local a = 1 a = (ARGV[1] or ARGV[2]) and a or 2 return a", "Compare before `and`"],
   ["return 1 -- one", "Give the comment its own line"],
   [`return (function() ${"local a ".repeat(181)} end)()`, "Too many locals"],
   ["#!lua flags=allow-key-locking\nreturn 1", "Scripts take no flags"],

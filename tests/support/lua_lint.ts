@@ -18,6 +18,30 @@ const MOST_LOCALS = 180;
 /** A repetition of any byte, or of all but a line's end, could run along a body or a saved text. */
 const UNBOUNDED = /(?:(?<!%)\.|\[\^(?:\\t)?\\n\]|\[%z[^\]]*\])[*+-]/;
 
+/** True for comparisons, alone or joined by `and` and `or`. */
+function isComparison(node: Node): boolean {
+  if (node.type === "LogicalExpression") return isComparison(node.left) && isComparison(node.right);
+  return node.type === "BinaryExpression" && /[<=>]/.test(node.operator);
+}
+
+/**
+ * True if gopher-lua assigns this value correctly to an existing variable. If an operand before `and` is nil
+ * or false, it keeps the old value. If one before `or` is true, it assigns that, even if an `and` follows.
+ *
+ * @param hasFallback true if an `or` follows the value.
+ */
+function isAssignable(value: Node | undefined, name: string, hasFallback = false): boolean {
+  if (value?.type !== "LogicalExpression") return true;
+  const isGuard = (node: Node): boolean => {
+    if (node.type !== "LogicalExpression") {
+      return hasFallback || isComparison(node) || (node.type === "Identifier" && node.name === name);
+    }
+    return node.operator === "and" ? isGuard(node.left) && isGuard(node.right) : isComparison(node);
+  };
+  const isLeftSafe = value.operator === "and" ? isGuard(value.left) : isAssignable(value.left, name, true);
+  return isLeftSafe && isAssignable(value.right, name, hasFallback);
+}
+
 /**
  * Returns the problems of a script.
  *
@@ -43,6 +67,9 @@ export function lintLua(code: string): string[] {
     onCreateNode(node) {
       // gopher-lua assigns the first variable before it has evaluated the second value.
       if (node.type === "AssignmentStatement" && node.init.length > 1) report(node, "Assign separately");
+      if (node.type === "AssignmentStatement" && node.variables[0]?.type === "Identifier") {
+        if (!isAssignable(node.init[0], node.variables[0].name)) report(node, "Compare before `and`");
+      }
       if (node.type === "StringLiteral" && UNBOUNDED.test(node.raw)) report(node, "Unbounded pattern");
       // Without a position, gopher-lua returns every byte, and a long text overflows its stack.
       if (node.type === "CallExpression" && node.arguments.length !== 2) {

@@ -22,7 +22,7 @@ local checks, has_marks = args[first - 6], false
 local is_plain = args[first - 5] == '' and args[first - 1] == '0'
 for i = first, #args, 2 do
   local when, record = args[i], args[i + 1]
-  is_plain = is_plain and (when == '0' or when == '0u' or string.find(when, '^0u?%[')) and
+  is_plain = is_plain and (when == '0' or when == '0u' or string.find(when, '^0u?%[') ~= nil) and
     string.byte(record, 5) == level
   has_marks = has_marks or when ~= '0'
   if #record > largest then largest = #record end

@@ -33,9 +33,10 @@ function index_command(command)
   local result = {adds and 'ZADD' or 'ZREM', key .. ':ids'}
   for i = 3, #command, adds and 2 or 1 do
     local first, second, entry = command[i], adds and command[i + 1] or stored[i - 2], nil
-    if is_line then entry = second and contains(first, '|') and index_entry(second, nil, first)
+    if is_line then
+      if second and contains(first, '|') then entry = index_entry(second, nil, first) end
     elseif adds then entry = index_entry(second, first)
-    else entry = second and index_entry(first, second) end
+    elseif second then entry = index_entry(first, second) end
     if entry and adds then add_pair(result, 0, entry) elseif entry then result[#result + 1] = entry end
   end
   return #result > 2 and result or nil
