@@ -21,6 +21,11 @@ const encoder = new TextEncoder();
 /** Marks the delay of a job whose id is unique. */
 const UNIQUE_MARKS = { untilStarted: "w", latest: "l" } as const;
 
+/** Redis takes no fractions of a millisecond, and gopher-lua cannot read a number such as `1e+21`. */
+export function wholeMs(ms: number): string {
+  return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER));
+}
+
 /** Returns a job as the two arguments that `add` in `scripts/add.ts` takes: its delay and its record. */
 export function jobArgs(job: NewJob): [string, string] {
   const lasting = job.replacesDone ? `r${job.replacesDone.doneAt}` : "u";
@@ -28,7 +33,7 @@ export function jobArgs(job: NewJob): [string, string] {
   const child = PARENT_HEADER in job.headers ? "c" : "";
   const marks = `${unique}${job.key === undefined ? "" : "="}${child}`;
   const texts = job.records?.flatMap(({ name, version, value }) => [name, `${version}|${value}`]);
-  return [`${Math.ceil(job.delayMs)}${marks}${texts ? JSON.stringify(texts) : ""}`, newRecord(job)];
+  return [`${wholeMs(job.delayMs)}${marks}${texts ? JSON.stringify(texts) : ""}`, newRecord(job)];
 }
 
 /** Returns a group as `open_group` in `scripts/groups.ts` takes it. */

@@ -13,7 +13,7 @@ import {
 } from "../../src/broker.ts";
 import { readMembership } from "../../src/job/groups/headers.ts";
 import { seenBy } from "../kit/messages.ts";
-import { groupText, jobArgs } from "./enqueue_parts.ts";
+import { groupText, jobArgs, wholeMs } from "./enqueue_parts.ts";
 import { textAndDelay } from "./queue_records.ts";
 import { waitTexts } from "./waits.ts";
 
@@ -191,11 +191,6 @@ function followUpsOf({ verdict, delivery }: Settlement): string[][] {
 function followUpArgs({ queue, job, dedupeWindowMs, group }: FollowUp): string[][] {
   const args = [queue, String(dedupeWindowMs), group ? `${group.size}|${group.id}` : "", ...jobArgs(job)];
   return job.opens === undefined ? [args] : [[queue, "", "", "open", groupText(job.opens)], args];
-}
-
-/** Redis takes no fractions of a millisecond. */
-function wholeMs(ms: number): string {
-  return String(Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER));
 }
 
 const RESULTS: Readonly<Record<string, SettleResult>> = { D: "done", K: "done", d: "done", u: "unseen" };

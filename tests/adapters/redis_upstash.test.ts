@@ -115,6 +115,34 @@ describe("in gopher-lua", () => {
     expect(await queue.peek("ready", 6000)).toHaveLength(6000);
   });
 
+  test("one lease can enqueue thousands of jobs", async () => {
+    const { queue } = await opened();
+    await put(queue, "a", "b", "c");
+    const enqueue = idsOf("next", 1000).map((id) => ({ queue: queue.name, job: job(id), dedupeWindowMs: 0 }));
+    expect(await settle(queue, await take(queue), { kind: "ack", enqueue })).toEqual([
+      "done",
+      "done",
+      "done",
+    ]);
+    expect(await queue.sizes()).toMatchObject({ ready: 3000, held: 0 });
+  });
+
+  test("a lease counts its jobs right after a signal and a cancel", async () => {
+    const { queue } = await opened();
+    await put(queue, ...idsOf("j", 12));
+    const [signalled, cancelled] = ids(await take(queue)) as [string, string];
+    await queue.signal(signalled, "x", "1");
+    await queue.cancel(cancelled);
+    expect(await queue.sizes()).toMatchObject({ held: 11 });
+  });
+
+  test("a record that was cut off in its wait can be cancelled", async () => {
+    const { queue, key } = await opened();
+    await redis.server.command("HSET", key("queue"), "related", "1");
+    await redis.server.command("RPUSH", key("ready:1"), "000000000001|1|0|0|1|t|cut|\r x");
+    expect(await queue.cancel("cut")).toBe("ready");
+  });
+
   test("the newest dead letters are listed, and a search leaves other letters than ASCII alone", async () => {
     const { queue } = await opened();
     await put(queue, ...idsOf("j", 100));

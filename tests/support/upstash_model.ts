@@ -2,8 +2,9 @@
  * A model of Upstash in front of a real Redis. It runs each script with Upstash's rules:
  *
  * - A quota may refuse any command in a script. Upstash only promises that reads and deletes work.
- * - As in gopher-lua, a pattern fails after a million repetitions, `unpack` fails beyond 5,120 values, and
- *   `string.lower` changes letters outside ASCII (here those of Latin-1).
+ * - As in gopher-lua, a pattern fails after a million repetitions, a plain search fails beyond the text's end,
+ *   `unpack` and `table.concat` fail beyond 5,120 values, and `string.lower` changes letters outside ASCII
+ *   (here those of Latin-1). `lua_lint.ts` covers the differences that show in the code.
  *
  * @module
  */
@@ -24,7 +25,7 @@ export type Refusal =
 
 const RULES = String.raw`
 local rule, writes = cjson.decode(table.remove(ARGV)), {count = 0}
-local redis, string, unpack = (function(redis, string, unpack)
+local redis, string, table, unpack = (function(redis, string, table, unpack)
   local READS = ' TIME INFO EXISTS GET HGET HMGET HLEN HKEYS LLEN LINDEX LRANGE ZCARD ZCOUNT ZSCORE' ..
     ' ZMSCORE ZRANGE ZRANGEBYSCORE ZRANGEBYLEX '
   local STORE_NOTHING = ' DEL UNLINK HDEL LPOP RPOP LREM LTRIM ZREM ZREMRANGEBYRANK ZREMRANGEBYSCORE PUBLISH '
@@ -57,6 +58,7 @@ local redis, string, unpack = (function(redis, string, unpack)
   for name, original in pairs(string) do gopher[name] = original end
   for _, name in ipairs({'find', 'match', 'gsub', 'gmatch'}) do
     gopher[name] = function(text, pattern, ...)
+      if select(2, ...) == true and (...) > #text + 1 then error('slice bounds out of range') end
       if #text >= 1e6 then
         local first, last = string.find(text, pattern, name ~= 'gsub' and (...) or 1)
         if first and last - first + 1 >= 1e6 then error('pattern/input too complex') end
@@ -69,11 +71,16 @@ local redis, string, unpack = (function(redis, string, unpack)
       return '\195' .. string.char(string.byte(last) + 32)
     end))
   end
-  return limited, gopher, function(list, first, last)
+  local lists = {insert = table.insert, remove = table.remove, sort = table.sort}
+  function lists.concat(list, separator, first, last)
+    if 2 * ((last or #list) - (first or 1)) >= 5120 then error('registry overflow') end
+    return table.concat(list, separator, first, last)
+  end
+  return limited, gopher, lists, function(list, first, last)
     if (last or #list) - (first or 1) >= 5120 then error('registry overflow') end
     return unpack(list, first or 1, last or #list)
   end
-end)(redis, string, unpack)`;
+end)(redis, string, table, unpack)`;
 
 /** Returns a script whose reply is the number of its writes, its error or `''`, and its own reply. */
 function underRules(script: string): string {

@@ -60,7 +60,7 @@ end
 -- Like take_id, but a job that is done is no obstacle, and a dead letter always is.
 local function take_done_id(q, id, window, done_at)
   local done = call('GET', q.prefix .. 'done:' .. id)
-  if done and tonumber(string.match(done, '^%d+')) > done_at then return false end
+  if done and leading_number(done) > done_at then return false end
   local key = id_key(q, id)
   for _, member in ipairs(call('ZRANGEBYLEX', q.prefix .. 'dead:ids', '[' .. id .. '|', '(' .. id .. '}')) do
     if call('HGET', q.prefix .. 'dead', string.sub(member, #id + 2)) then return false end
@@ -133,7 +133,7 @@ local function add(q, jobs, window, may_jump)
   local brought, texts = cut_texts(jobs), {}
   expect_jobs(q, jobs)
   for i = 1, #jobs, 2 do
-    local delay, unique, keyed = string.match(jobs[i], '^([%d.e+]+)([urwl]?%d*)(=?)c?$')
+    local delay, unique, keyed = string.match(jobs[i], '^(%d+)([urwl]?%d*)(=?)c?$')
     local record = place(number) .. '|' .. at .. '|' .. jobs[i + 1]
     local is_new = unique == '' or is_free(id_of(record), unique)
     digits[#digits + 1] = is_new and '0' or '1'
@@ -145,10 +145,10 @@ local function add(q, jobs, window, may_jump)
       end
       largest = math.max(largest, #record)
       if delay ~= '0' then
-        add_pair(later, whole(now() + delay), record)
+        add_pair(later, whole(now() + tonumber(delay)), record)
         track(q, record)
       elseif keyed == '' or admit(q, record) then
-        table.insert(lists[string.sub(jobs[i + 1], 5, 5) + 1], record)
+        table.insert(lists[tonumber(string.sub(jobs[i + 1], 5, 5)) + 1], record)
         track(q, record)
       end
     end
@@ -157,7 +157,7 @@ local function add(q, jobs, window, may_jump)
   add_texts(q, texts)
   measure(q, largest)
   forget_done(q, chosen)
-  return table.concat(digits)
+  return join(digits, '')
 end
 `;
 

@@ -49,7 +49,7 @@ local function try_commands()
   may('DEL', PREFIX .. 'part:' .. none)
   may('UNLINK', PREFIX .. 'id:' .. none)
   may('PUBLISH', PREFIX .. 'wake', '${PING}')
-  return table.concat(denied, ', '), full
+  return join(denied, ', '), full
 end
 
 -- Does the same, unless the name is '' or its check has passed lately.
@@ -57,13 +57,13 @@ local function check_permissions(name)
   if name == '' then return '' end
   local checks = {' ' .. name .. ':' .. whole(now())}
   for check, other, time in string.gmatch(state.checked or '', '( (%x+):(%d+))') do
-    if now() - time < ${REMEMBER_CHECK_MS} then
+    if now() - tonumber(time) < ${REMEMBER_CHECK_MS} then
       if other == name then return '' end
       if #checks < ${MOST_CHECKS} then checks[#checks + 1] = check end
     end
   end
   local denied, full = try_commands()
-  if denied == '' then try('HSET', QUEUE, 'checked', table.concat(checks)) end
+  if denied == '' then try('HSET', QUEUE, 'checked', join(checks, '')) end
   return denied, full
 end
 `;

@@ -65,10 +65,11 @@ local function gather(max, found)
   end
   if found.deadline > now() then expect(found.deadline)
   else move(function() expect(take_back_expired(found.lease, limit)) end) end
-  local was_plain, due, adds_plain = found.is_plain, found.due, true
-  if due <= now() then move(function() due, adds_plain = move_due(found.delayed, limit) end) end
-  expect(due)
-  found.is_plain = was_plain and adds_plain
+  local was_plain = found.is_plain
+  found.adds_plain = true
+  if found.due <= now() then move(function() found.due, found.adds_plain = move_due(found.delayed, limit) end) end
+  expect(found.due)
+  found.is_plain = was_plain and found.adds_plain
 end
 
 -- Returns the records of a claim that was sent before, or nil. Some may be SETTLED.

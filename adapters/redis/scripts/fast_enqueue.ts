@@ -83,7 +83,7 @@ if is_plain then
     in_parts(call, 'ZADD', 'records:names', scored)
     in_parts(call, 'HSET', 'records', texts)
     is_pushed = added > 0 and call('RPUSH', list, unpack(records))
-    digits = added < count and table.concat(digits) or ''
+    digits = added < count and table.concat(digits, '', 1, count) or ''
     local keep_ms = tonumber(window) > ${REMEMBER_REQUEST_MS} and window or '${REMEMBER_REQUEST_MS}'
     is_noted = call('SET', request, digits, 'PX', keep_ms, 'NX')
     if not is_noted then return end

@@ -21,7 +21,7 @@ local function cancel_held(job)
   local entry = ' ' .. job.lease .. '|' .. id .. '|' .. job.index .. '|' .. (job_key or '')
   state.cancelled = (state.cancelled or '') .. entry
   on_commit({'LSET', job.key, job.index, SETTLED})
-  on_commit(function() return insist({'LSET', job.key, 0, whole(call('LINDEX', job.key, 0) - 1)}) end)
+  on_commit(function() return insist({'LSET', job.key, 0, whole(tonumber(call('LINDEX', job.key, 0)) - 1)}) end)
   on_commit({'HSET', QUEUE, 'cancelled', state.cancelled})
   on_commit(function() return error_in(try('PUBLISH', PREFIX .. 'wake', '${CANCELLED}' .. id)) end)
 end

@@ -130,7 +130,7 @@ local function complete_group(group)
   if not target then return end
   local record = call('HGET', group.key, 'record')
   local at = header_at(record, '${AFTER_HEADER}')
-  record = string.sub(record, 1, at - 1) .. table.concat(group.counts, ',') .. string.sub(record, at)
+  record = string.sub(record, 1, at - 1) .. join(group.counts, ',') .. string.sub(record, at)
   note_new(target, record, add_to(target, {group.when, record}, group.window, group.id) == '0')
   if not membership_of(record) then note_event(group.outer, 'done') end
   forget_group(group)
@@ -166,7 +166,7 @@ local function update_groups()
   -- Last, because a full database cannot take a count back.
   for key, group in pairs(loaded) do
     if group and group.has_changed then
-      must({'HSET', key, 'counts', table.concat(group.counts, ','), 'moving', group.moving})
+      must({'HSET', key, 'counts', join(group.counts, ','), 'moving', group.moving})
       on_undo(group.restore)
     end
   end

@@ -163,7 +163,7 @@ local function read_state(prefix)
     -- See ids.ts.
     kept = fields[23],
     -- See watched.ts.
-    watched = fields[24] and tonumber(string.match(fields[24], '^%d+')) > now() and fields[24],
+    watched = fields[24] and tonumber((string.match(fields[24], '^%d+'))) > now() and fields[24],
     -- See urgent.ts.
     urged = fields[25],
     -- The rest is not stored. How many more jobs have left leases than entered them:

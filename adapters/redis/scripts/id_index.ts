@@ -53,7 +53,7 @@ local function job_at(key, score, number)
   while low <= high do
     local middle = math.floor((low + high) / 2)
     local record = call('ZRANGE', key, middle, middle)[1]
-    local other = tonumber(string.match(record, '^%d+')) or 0
+    local other = leading_number(record) or 0
     if other == number then return record end
     if other < number then low = middle + 1 else high = middle - 1 end
   end

@@ -35,16 +35,16 @@ const MOST_SEARCHED_BYTES = 1_500_000;
 export const PEEK = script(
   [ARRIVALS, APPENDED],
   lua`
-local where, limit, skip, most_bytes = arg(), tonumber(arg()), tonumber(arg()), tonumber(arg())
+local where, limit, skip, reply_bytes = arg(), tonumber(arg()), tonumber(arg()), tonumber(arg())
 local with_bodies, newest, wanted_json = arg() == '1', arg() == '1', arg()
 local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
 local is_key = arg() == '1'
 local scale = tonumber(arg()) or 1
 local most_seen = searches and scale * ${MOST_SEARCHED} or math.huge
-if searches then most_bytes = scale * math.min(most_bytes, ${MOST_SEARCHED_BYTES})
-elseif not with_bodies then most_bytes = most_bytes * ${HEADS_BYTES} end
-local page = {found = {}, shown = 0, seen = 0, bytes = 0, more = 0}
+local most_bytes = searches and scale * math.min(reply_bytes, ${MOST_SEARCHED_BYTES}) or
+  reply_bytes * (with_bodies and 1 or ${HEADS_BYTES})
+local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, more = 0}
 
 -- Returns the text before the body, and where the record begins in it.
 local function head_of(text)
@@ -75,8 +75,8 @@ end
 
 -- Adds jobs of one place to the page. It fetches no more at a time than fit if each is the largest.
 local function look(count, fetch)
-  local from, width = math.min(skip, count), where == 'delayed' and 2 or 1
-  skip = skip - from
+  local from, width = math.min(page.to_skip, count), where == 'delayed' and 2 or 1
+  page.to_skip = page.to_skip - from
   while from < count and has_room() do
     local fitting = math.max(1, math.floor((most_bytes - page.bytes) / state.largest))
     local needed = searches and most_seen - page.seen or limit - page.shown

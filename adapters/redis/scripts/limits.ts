@@ -49,7 +49,7 @@ local function recent()
   for ends, jobs in string.gmatch(state.recent or '', '(%d+):(%d+)') do
     if tonumber(ends) > now() then
       periods[#periods + 1] = {ends = tonumber(ends), jobs = tonumber(jobs)}
-      counted = counted + jobs
+      counted = counted + tonumber(jobs)
     end
   end
   return periods, counted
@@ -85,6 +85,6 @@ local function delivered(count)
   if last and last.ends == ends then last.jobs = last.jobs + count
   else periods[#periods + 1] = {ends = ends, jobs = count} end
   for i, period in ipairs(periods) do periods[i] = whole(period.ends) .. ':' .. whole(period.jobs) end
-  set_field(state, 'recent', table.concat(periods, ' '))
+  set_field(state, 'recent', join(periods, ' '))
 end
 `;

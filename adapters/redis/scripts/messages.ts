@@ -31,7 +31,8 @@ const LEAST_COUNTED = 20;
 const DELIVERY = lua`
 local messages_left = ${MOST_MESSAGES}
 
--- Makes q the queue that state and the names of keys stand for.
+-- Makes q the queue that state and the names of keys stand for. Code that runs there may not call ready,
+-- lease_key and the like. In gopher-lua they stay with the first queue if the fast path has caught an error.
 local function enter(q)
   if q == state then return end
   conclude()
@@ -88,9 +89,9 @@ end
 -- Like find_receivers, but works on the index if that needs one. Returns false while it is incomplete.
 local function locate(messages)
   if find_receivers(messages) then return true end
-  local unindexed = 0
-  optional(function() unindexed = index_more() end)
-  return unindexed == 0 and find_receivers(messages, true)
+  local index = {left = 0}
+  optional(function() index.left = index_more() end)
+  return index.left == 0 and find_receivers(messages, true)
 end
 
 -- Delivers the first messages of this queue, or works on the index that they need.

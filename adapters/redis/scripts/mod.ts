@@ -1,8 +1,8 @@
 /**
  * All scripts that Eddy sends to Redis. `script.ts` assembles them from the other files.
  *
- * They run in Redis' Lua 5.1 and in gopher-lua, which Upstash appears to use. `tests/adapters/lua.test.ts`
- * lints them.
+ * They run in Redis' Lua 5.1 and in gopher-lua, which Upstash appears to use. `tests/support/lua_lint.ts`
+ * allows only what means the same in both.
  *
  * @module
  */

@@ -6,7 +6,7 @@ export const READY = lua`
 local function to_returned(q, records)
   local items = {}
   for _, record in ipairs(records) do
-    add_pair(items, whole(level_of(record) * SPAN + tonumber(string.match(record, '^%d+'))), record)
+    add_pair(items, whole(tonumber(level_of(record)) * SPAN + leading_number(record)), record)
   end
   zadd(q.prefix .. 'returned', items)
 end

@@ -29,6 +29,7 @@ export const RECORDS = lua`
 -- Reserves places in a queue, and returns the first.
 local function places(q, count) return must({'HINCRBY', q.prefix .. 'queue', 'place', count}) - count end
 local function place(number) return string.format('%012.0f', number) end
+local function leading_number(text) return tonumber((string.match(text, '^%d+'))) end
 local function id_of(record) return string.match(record, '${ID_PATTERN}') end
 local function level_of(record) return string.match(record, '^%d+|%d+|%d+|[01]|([012])|[tbxTX]|[^|]+|') end
 
@@ -101,8 +102,8 @@ local function read(record, id)
   local number, at, attempts, suspect, level, rest =
     string.match(record, '^(%d+)|(%d+)|(%d+)|([01])|([012])|()[tbxTX]|[^|]+|')
   if not number then
-    number = places(state, 1)
-    return read(adopt(record, number, id or ('malformed:' .. whole(now()) .. ':' .. whole(number)), true))
+    local new = places(state, 1)
+    return read(adopt(record, new, id or ('malformed:' .. whole(now()) .. ':' .. whole(new)), true))
   end
   return tonumber(number), at, tonumber(attempts), suspect, level, string.sub(record, rest)
 end
@@ -143,7 +144,7 @@ end
 -- Returns a list of records for each level, from 1 for high priority.
 local function by_level(records)
   local lists = {{}, {}, {}}
-  for _, record in ipairs(records) do table.insert(lists[(level_of(record) or 1) + 1], record) end
+  for _, record in ipairs(records) do table.insert(lists[tonumber(level_of(record) or 1) + 1], record) end
   return lists
 end
 `;

@@ -35,11 +35,7 @@ local function with_appended(lease, records, first)
   for i, record in ipairs(records) do
     local texts = state.appended[whole(first + i - 1)]
     local head, text, rest = split_saved(texts and record or '')
-    if head then
-      -- In parts, because table.concat uses the stack of gopher-lua.
-      for at = 1, #texts, 1000 do text = text .. table.concat(texts, '', at, math.min(at + 999, #texts)) end
-      records[i] = head .. '\t"' .. text .. '"' .. rest
-    end
+    if head then records[i] = head .. '\t"' .. text .. join(texts, '') .. '"' .. rest end
   end
   return records
 end

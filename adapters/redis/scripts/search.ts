@@ -132,7 +132,7 @@ local known = not group and deed ~= 'signal' and deed ~= 'cancel' and is_id_free
 if known then return known end
 
 -- Searches one place. Returns the job or nil, true unless there is more to read, its field and its index.
-local seen, bytes = 0, 0
+local seen = {jobs = 0, bytes = 0}
 local function seek(command, key)
   local size = command == 'ZRANGE' and indexed_keys[DELAYED] and indexed_size(key)
   if size then
@@ -141,15 +141,15 @@ local function seek(command, key)
     local record, is_known, field = indexed_job(key, id, entry)
     if is_known then return record, true, field end
   end
-  while seen < ${MOST_SEEN} and bytes < ${MOST_SEEN_BYTES} and skip < most_read do
-    local fitting = math.max(1, seen, math.floor(${MOST_SEEN_BYTES} / state.largest))
+  while seen.jobs < ${MOST_SEEN} and seen.bytes < ${MOST_SEEN_BYTES} and skip < most_read do
+    local fitting = math.max(1, seen.jobs, math.floor(${MOST_SEEN_BYTES} / state.largest))
     local most = math.min(${MOST_SEEN}, most_read - skip, fitting)
     local some, fields = read_from_end(command, key, skip, most)
     for i = #some, 1, -1 do
       if id_of(some[i]) == id then return some[i], true, fields and fields[i], i - #some - skip - 1 end
-      bytes = bytes + #some[i]
+      seen.bytes = seen.bytes + #some[i]
     end
-    seen = seen + #some
+    seen.jobs = seen.jobs + #some
     skip = skip + #some
     if #some < most then return nil, true end
   end
@@ -177,7 +177,7 @@ for at = start, (wants('delayed') or wants('ready')) and #route or 0 do
   if not is_read and (skip >= most_read or deed == 'signal' and most_read < math.huge) then
     return {'ok', -1, 0}
   end
-  if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen / 100))} end
+  if not is_read then return {'ok', at, math.max(0, skip - math.floor(seen.jobs / 100))} end
   skip = 0
 end
 if group then

@@ -93,16 +93,14 @@ end
 
 -- Returns the signals without those that the wait forgets.
 local function signals_after(wait, signals, names)
-  local forgets, kept, text, from = {}, {}, '', 1
+  local forgets, kept, from = {}, {}, 1
   for name in string.gmatch(wait.forgets, '%S+') do forgets[name] = true end
   for i = 1, math.min(wait.seen, #names) do
     local to = string.find(signals, '\r', from + 1, true) or #signals + 1
     if not forgets[names[i]] then kept[#kept + 1] = string.sub(signals, from, to - 1) end
     from = to
   end
-  -- In parts, because table.concat uses the stack of gopher-lua.
-  for at = 1, #kept, 1000 do text = text .. table.concat(kept, '', at, math.min(at + 999, #kept)) end
-  return text .. string.sub(signals, from)
+  return join(kept, '') .. string.sub(signals, from)
 end
 
 -- Returns the record of a job that begins a wait, and its delay: none if a signal came while it ran.

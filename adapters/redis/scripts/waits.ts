@@ -18,7 +18,8 @@ local function split_waits(record)
   local waits = {head = string.sub(record, 1, first - 1), names = '', children = '', signals = ''}
   local last = first
   if string.sub(record, first, first) == '\r' then
-    local function find(byte, from) return string.find(record, byte, from, true) or #record + 1 end
+    -- gopher-lua fails if a search starts beyond the end.
+    local function find(byte, from) return from <= #record and string.find(record, byte, from, true) or #record + 1 end
     last = math.min(find('\t', first), find('\n', first))
     local second = math.min(last, find('\r', first + 1))
     local third = math.min(last, find('\r', second + 1))

@@ -31,8 +31,8 @@ if state.kept and state.keys ~= '2' and call('EXISTS', PREFIX .. 'done:' .. id) 
 -- Callers with other kinds read the job anyway.
 local may_have_ended = kind ~= 'e' or state.keys == '2' or
   call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1]
-local last, entries = string.match(state.watched or '0', '^(%d+)()')
-entries = string.sub(state.watched or '', entries)
+local last, from = string.match(state.watched or '0', '^(%d+)()')
+local entries = string.sub(state.watched or '', from)
 if #entries > ${MOST_LENGTH} then id = '' end
 entries = string.gsub(entries, ' ([^|]*)|(.)|(%d+)', function(other, other_kind, time)
   local is_same = other == id and other_kind == kind

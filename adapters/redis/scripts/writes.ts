@@ -92,6 +92,16 @@ local function read_many(name, key, items)
   return values
 end
 
+-- Like table.concat, but in parts, because gopher-lua puts the items and the separators on its stack.
+local function join(items, separator)
+  local text = ''
+  for at = 1, #items, ${MOST_ITEMS} do
+    if at > 1 then text = text .. separator end
+    text = text .. table.concat(items, separator, at, math.min(at + ${MOST_ITEMS - 1}, #items))
+  end
+  return text
+end
+
 local function add_pair(list, first, second)
   list[#list + 1] = first
   list[#list + 1] = second
