@@ -43,18 +43,20 @@ end
 local function is_text(bytes)
   local at = string.find(bytes, '[\128-\255]')
   while at do
-    local lead, rest = string.byte(bytes, at), nil
-    if lead < 194 or lead > 244 then return false
-    elseif lead < 224 then rest = '^[\128-\191]'
-    elseif lead == 224 then rest = '^[\160-\191][\128-\191]'
-    elseif lead == 237 then rest = '^[\128-\159][\128-\191]'
-    elseif lead < 240 then rest = '^[\128-\191][\128-\191]'
-    elseif lead == 240 then rest = '^[\144-\191][\128-\191][\128-\191]'
-    elseif lead < 244 then rest = '^[\128-\191][\128-\191][\128-\191]'
-    else rest = '^[\128-\143][\128-\191][\128-\191]' end
-    local _, last = string.find(bytes, rest, at + 1)
-    if not last then return false end
-    at = string.find(bytes, '[\128-\255]', last + 1)
+    local lead = string.byte(bytes, at)
+    if lead < 194 or lead > 244 then return false end
+    local low = lead == 224 and 160 or lead == 240 and 144 or 128
+    local high = lead == 237 and 159 or lead == 244 and 143 or 191
+    for _ = 1, lead < 224 and 1 or lead < 240 and 2 or 3 do
+      at = at + 1
+      local byte = string.byte(bytes, at) or 0
+      if byte < low or byte > high then return false end
+      low = 128
+      high = 191
+    end
+    at = at + 1
+    -- Searches are slow in gopher-lua, which compiles the pattern each time.
+    if (string.byte(bytes, at) or 0) < 128 then at = string.find(bytes, '[\128-\255]', at) end
   end
   return true
 end
