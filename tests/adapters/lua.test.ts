@@ -37,7 +37,12 @@ test.each([
   ["for key in next, {1} do return key end", "Loop over ipairs, pairs or string.gmatch"],
   [BREAKS_OUT, "Do not break out of a loop"],
   [CATCHES, "Keep n in a table"],
-  ["return 010", "Write a decimal number"],
+  ["for _ = 1, 2 do for _ in pairs(ARGV) do break end end return 1", "Begin with a test of a value"],
+  [
+    "local n = 0 for _ in pairs(ARGV) do if false then n = 9 end n = n + 1 end return n",
+    "Begin with a test of a value",
+  ],
+  ["return 0010", "Write a decimal number"],
   ["return string.match('010|', '^%d+') + 0", "Use tonumber"],
   [
     "local call = redis.call local function open() return call('GET', 'a') end return open() - 1",

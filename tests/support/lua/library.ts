@@ -13,7 +13,7 @@ import type { LuaScript, Report } from "./script.ts";
  */
 const FUNCTIONS: Readonly<Record<string, readonly string[]>> = {
   "cjson.decode": ["any"],
-  // Each interpreter has its own words for the position that another level adds.
+  // Another level puts the script's name before the message, and servers name scripts differently.
   error: ["any 0"],
   ipairs: ["any"],
   "math.abs": ["number"],

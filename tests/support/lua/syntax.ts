@@ -15,6 +15,7 @@ const MAX_LOCALS = 180;
 const MAX_ITEMS = 49;
 
 export function checkSyntax(script: LuaScript, node: Node, report: Report): void {
+  if (mayBeginWithJump(node)) report(node, "Begin with a test of a value");
   switch (node.type) {
     case "AssignmentStatement":
       checkAssignment(script, node, report);
@@ -33,7 +34,7 @@ export function checkSyntax(script: LuaScript, node: Node, report: Report): void
       checkBreak(script, node, report);
       break;
     case "NumericLiteral":
-      // gopher-lua reads 010 as 8.
+      // gopher-lua reads 0010 as 8.
       if (/^0[^.]/.test(node.raw)) report(node, "Write a decimal number without a leading zero");
       break;
     case "MemberExpression":
@@ -51,6 +52,18 @@ export function checkSyntax(script: LuaScript, node: Node, report: Report): void
       if (countLocals(node.body) > MAX_LOCALS) report(node, "Too many locals");
       break;
   }
+}
+
+/** If the body of a loop begins with an unconditional jump, gopher-lua misplaces the jump back to it. */
+function mayBeginWithJump(node: Node): boolean {
+  const isConstant = (test: Node): boolean =>
+    test.type === "UnaryExpression" ? isConstant(test.argument) : test.type.endsWith("Literal");
+  if (node.type === "LogicalExpression") return isConstant(node.left);
+  const beginsWithBreak = "body" in node && node.body[0]?.type === "BreakStatement";
+  return (
+    (beginsWithBreak && node.type.endsWith("Statement")) ||
+    ("condition" in node && isConstant(node.condition))
+  );
 }
 
 function checkAssignment(script: LuaScript, node: AssignmentStatement, report: Report): void {
