@@ -4,13 +4,19 @@
  * @module
  */
 import type { AsyncContext } from "../src/platform.ts";
-import type { ResourceClass } from "./empty_context.ts";
+
+/** The class `AsyncResource`. */
+export type ResourceClass = new (type: string) => { runInAsyncScope<T>(run: () => T): T };
+
+interface Storage extends AsyncContext {
+  disable(): void;
+}
 
 interface Globals {
   readonly process?: {
     getBuiltinModule?(
       name: "node:async_hooks",
-    ): { AsyncLocalStorage: new () => AsyncContext; AsyncResource: ResourceClass } | undefined;
+    ): { AsyncLocalStorage: new () => Storage; AsyncResource: ResourceClass } | undefined;
   };
 }
 
@@ -18,7 +24,7 @@ const hooks = (globalThis as Globals).process?.getBuiltinModule?.("node:async_ho
 
 export const AsyncResource: ResourceClass | undefined = hooks?.AsyncResource;
 
-export function newAsyncContext(): AsyncContext | undefined {
+export function newAsyncContext(): Storage | undefined {
   return hooks && new hooks.AsyncLocalStorage();
 }
 

@@ -1,14 +1,16 @@
 /**
- * Finds an async context in which no `AsyncLocalStorage` has a value. No runtime has a call for that. A
- * snapshot on import would not do, because frameworks import modules inside a request.
+ * Finds an async context in which no `AsyncLocalStorage` has a value. No runtime has a call for that, so each
+ * needs a trick, which must first hide a marker.
  *
  * @module
  */
 import type { InContext } from "../src/platform.ts";
 import { captureContext } from "../src/util/capture_context.ts";
+import { AsyncResource, newAsyncContext, type ResourceClass } from "./async_context.ts";
+import { consoleLog } from "./console_log.ts";
 
-/** The class `AsyncResource`. */
-export type ResourceClass = new (type: string) => { runInAsyncScope<T>(run: () => T): T };
+type Resource = InstanceType<ResourceClass>;
+type Trick = (Resource: ResourceClass) => Resource | Promise<Resource>;
 
 interface Globals {
   readonly Deno?: {
@@ -17,9 +19,28 @@ interface Globals {
   };
 }
 
-let ofProcess: InContext | undefined;
+/**
+ * The context in which Eddy was imported. It serves where no trick works, and is empty unless that import
+ * happened inside a request.
+ */
+const ofImport = /* @__PURE__ */ (() =>
+  AsyncResource && !("WebSocketPair" in globalThis) ? new AsyncResource("eddy") : undefined)();
 
-/** Calls `run` in an empty context on Bun, Deno and workerd, which pass none to a timeout's listeners. */
+let proven: Promise<Trick | undefined> | undefined;
+let ofBun: Promise<Resource> | undefined;
+
+export async function emptyContext(): Promise<InContext> {
+  const Resource = AsyncResource;
+  // On workerd, a context cannot be kept for a later request.
+  if (Resource === undefined || ofImport === undefined) return await outsideRequests(captureContext);
+  proven ??= prove(trickOfRuntime(), Resource);
+  const empty = (await (await proven)?.(Resource)) ?? ofImport;
+  if ("Bun" in globalThis || "Deno" in globalThis) return (run) => empty.runInAsyncScope(run);
+  // Before Node 24, `enterWith` changes the current resource. So each call gets its own.
+  return (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);
+}
+
+/** Calls `run` in an empty context on Bun and workerd, which pass none to a timeout's listeners. */
 export function outsideRequests<T>(run: () => T): Promise<T> {
   return new Promise((resolve) => {
     const signal = AbortSignal.timeout(0);
@@ -32,29 +53,40 @@ export function outsideRequests<T>(run: () => T): Promise<T> {
   });
 }
 
-export async function emptyContext(Resource: ResourceClass | undefined): Promise<InContext> {
-  // On workerd, a context cannot be kept for a later request.
-  if (Resource === undefined || "WebSocketPair" in globalThis) return await outsideRequests(captureContext);
-  if (ofProcess !== undefined) return ofProcess;
+function trickOfRuntime(): Trick | undefined {
+  if ("Bun" in globalThis) return (Resource) => (ofBun ??= outsideRequests(() => new Resource("eddy")));
   const { Deno } = globalThis as unknown as Globals;
-  const core = Deno?.[Deno.internal]?.core;
-  if (core?.setAsyncContext) {
-    // After an import inside a request, Deno's event loop itself has that request's context.
-    const empty = new Resource("eddy").runInAsyncScope(() => {
-      core.setAsyncContext?.(undefined);
+  if (Deno === undefined) return withoutSymbols;
+  const clear = Deno[Deno.internal]?.core?.setAsyncContext;
+  // Supabase hides `internal`. A timeout would not do: Deno's event loop keeps the context of an `import()`.
+  if (clear === undefined) return undefined;
+  return (Resource) =>
+    new Resource("eddy").runInAsyncScope(() => {
+      clear(undefined);
       return new Resource("eddy");
     });
-    ofProcess = (run) => empty.runInAsyncScope(run);
-  } else if ("Bun" in globalThis || "Deno" in globalThis) {
-    const empty = await outsideRequests(() => new Resource("eddy"));
-    ofProcess = (run) => empty.runInAsyncScope(run);
-  } else {
-    // Node passes its context everywhere. A resource has it under symbols, beside its two ids.
-    const empty = new Resource("eddy");
-    for (const key of Object.getOwnPropertySymbols(empty))
-      if (!key.description?.includes("async_id")) Reflect.set(empty, key, undefined);
-    // Before Node 24, `enterWith` changes the current resource. So each call gets its own.
-    ofProcess = (run) => empty.runInAsyncScope(() => new Resource("eddy")).runInAsyncScope(run);
-  }
-  return ofProcess;
+}
+
+/** Node passes its context everywhere. A resource has it under symbols, beside its two ids. */
+function withoutSymbols(Resource: ResourceClass): Resource {
+  const empty = new Resource("eddy");
+  for (const key of Object.getOwnPropertySymbols(empty))
+    if (!key.description?.includes("async_id")) Reflect.set(empty, key, undefined);
+  return empty;
+}
+
+/** Returns the trick if it hides a marker. Otherwise warns. */
+async function prove(trick: Trick | undefined, Resource: ResourceClass): Promise<Trick | undefined> {
+  const marker = newAsyncContext();
+  if (trick === undefined || marker === undefined) return undefined;
+  const isHidden = await marker
+    .run(true, async () => (await trick(Resource)).runInAsyncScope(() => marker.getStore() === undefined))
+    .catch(() => false);
+  marker.disable();
+  if (isHidden) return trick;
+  const message =
+    "Cannot empty an async context on this version of the runtime, so jobs see the context in which Eddy " +
+    "was imported. Import Eddy at start-up, and not inside a request";
+  consoleLog("warn", message, {});
+  return undefined;
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
+import { AsyncLocalStorage } from "node:async_hooks";
 import process from "node:process";
 import { setImmediate } from "node:timers";
 import type { Platform, PlatformLimits } from "../src/platform.ts";
@@ -66,7 +66,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
     }),
     asyncContext,
-    emptyContext: () => emptyContext(AsyncResource),
+    emptyContext,
     containRejections: containRejections(setImmediate),
     clockStopsDuringCpu: false,
   });

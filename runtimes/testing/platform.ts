@@ -4,7 +4,7 @@
  * @module
  */
 import type { Platform } from "../../src/platform.ts";
-import { AsyncResource, asyncContext } from "../async_context.ts";
+import { asyncContext } from "../async_context.ts";
 import { registerBuffer } from "../buffer_class.ts";
 import { containRejections } from "../contain_rejections.ts";
 import { emptyContext } from "../empty_context.ts";
@@ -32,7 +32,7 @@ export function testPlatform(skippedMs: () => number, wallStart: number = Date.n
     onStop: () => () => {},
     limits: { wallMs: endless, cpuMs: endless, requests: endless, connections: endless },
     asyncContext,
-    emptyContext: () => emptyContext(AsyncResource),
+    emptyContext,
     containRejections: setImmediate && containRejections(setImmediate),
     clockStopsDuringCpu: false,
   };

@@ -9,8 +9,11 @@ import type { AsyncContext, InContext } from "../../src/platform.ts";
 import { captureContext } from "../../src/util/capture_context.ts";
 import { AsyncResource } from "../async_context.ts";
 import { outsideRequests } from "../empty_context.ts";
+import { consoleLog } from "./console_log.ts";
 
 const VALUES = Symbol("eddy.context");
+const CONTEXT_REMAINS =
+  "Jobs see the AsyncLocalStorage of the request that started their drain. Read their tenant from job.headers";
 
 function currentValues(): Readonly<Record<string, unknown>> | undefined {
   return Reflect.get(cloudflare.env, VALUES);
@@ -26,7 +29,13 @@ function capture(): InContext {
 export function onlyBindings(): Promise<InContext> {
   if (!("withEnv" in cloudflare)) return outsideRequests(capture);
   const bindings = { ...cloudflare.env };
-  return outsideRequests(() => cloudflare.withEnv(bindings, capture) as InContext);
+  const leave = (): Promise<InContext> =>
+    outsideRequests(() => {
+      if (currentValues() !== undefined) consoleLog("error", CONTEXT_REMAINS, {});
+      return cloudflare.withEnv(bindings, capture) as InContext;
+    });
+  // The empty values are a marker, which must be gone outside the request.
+  return cloudflare.withEnv({ [VALUES]: {} }, leave) as Promise<InContext>;
 }
 
 /** Returns undefined under a test's stand-in for the module that lacks `withEnv`. */
