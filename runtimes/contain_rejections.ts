@@ -1,12 +1,17 @@
 /**
  * Keeps the unhandled rejections of one task from the process. The app's listeners step aside until the
- * runtime has reported those. Node and Deno do that before their next task.
+ * runtime has reported those.
+ *
+ * Node reports them before its next task. Bun, and Deno before 2.7, report those of many tasks together, in
+ * order. So on Bun and Deno, two more rejections mark where the task's own begin and end.
  *
  * @module
  */
 import type { Platform } from "../src/platform.ts";
 
 type Listener = (reason: unknown, promise: Promise<unknown>) => void;
+/** Returns false if the rejection is the app's. */
+type Filter = (...rejection: Parameters<Listener>) => boolean;
 
 interface Globals extends EventTarget {
   readonly process: {
@@ -24,8 +29,7 @@ const globals = globalThis as unknown as Globals;
 export function containRejections(setImmediate: (fn: () => void) => unknown): Platform["containRejections"] {
   // On workerd, a rejection ends nothing.
   if ("WebSocketPair" in globalThis) return undefined;
-  const divert =
-    "Bun" in globalThis ? divertBetweenMarks : "Deno" in globalThis ? divertEvents : divertProcess;
+  const divert = "Bun" in globalThis || "Deno" in globalThis ? divertBetweenMarks : divertProcess;
   return (run, report) =>
     new Promise((resolve, reject) => {
       let restore: () => void;
@@ -66,26 +70,10 @@ function divertProcess(listener: Listener): () => void {
   };
 }
 
-/** Deno dispatches an event before it asks `process`. No listener can get ahead of the app's earlier ones. */
-function divertEvents(listener: Listener): () => void {
-  const { dispatchEvent } = globals;
-  globals.dispatchEvent = (event) => {
-    if (event.type !== "unhandledrejection") return dispatchEvent.call(globals, event);
-    const { reason, promise } = event as Event & { reason: unknown; promise: Promise<unknown> };
-    event.preventDefault();
-    listener(reason, promise);
-    return false;
-  };
-  return () => {
-    globals.dispatchEvent = dispatchEvent;
-  };
-}
-
-/** The marks that Bun has not reported yet, each with the listener for the rejections that follow it. */
+/** The marks that the runtime has not reported yet, each with the listener for the rejections after it. */
 const marks = new Map<unknown, Listener | undefined>();
 let canMark: boolean | undefined;
 
-/** Bun reports the rejections of many tasks together, in order. So two more rejections mark the task's own. */
 function divertBetweenMarks(listener: Listener): () => void {
   canMark ??= onlyListenersHear();
   if (!canMark) return () => {};
@@ -97,23 +85,56 @@ function divertBetweenMarks(listener: Listener): () => void {
 }
 
 function readMarks(): void {
-  const ofApp: Parameters<Listener>[] = [];
   let listener: Listener | undefined;
-  const restore = divertProcess((reason, promise) => {
-    if (!marks.has(reason)) return listener ? listener(reason, promise) : void ofApp.push([reason, promise]);
+  const restore = ("Bun" in globalThis ? filterProcess : filterEvents)((reason, promise) => {
+    if (!marks.has(reason)) {
+      listener?.(reason, promise);
+      return listener !== undefined;
+    }
     listener = marks.get(reason);
     marks.delete(reason);
-    if (marks.size > 0) return;
-    restore();
-    for (const one of ofApp)
-      if (!globals.process.emit("unhandledRejection", ...one)) void Promise.reject(one[0]);
+    if (marks.size === 0) restore();
+    return true;
   });
 }
 
-/** False under `bun test` and some flags, where a mark would count as a fault despite a listener. */
-function onlyListenersHear(): boolean {
+/** The app gets its own rejections when its listeners are back. */
+function filterProcess(filter: Filter): () => void {
+  const ofApp: Parameters<Listener>[] = [];
+  const restore = divertProcess((...rejection) => filter(...rejection) || ofApp.push(rejection));
+  return () => {
+    restore();
+    for (const one of ofApp)
+      if (!globals.process.emit("unhandledRejection", ...one)) void Promise.reject(one[0]);
+  };
+}
+
+/**
+ * Deno dispatches an event before it asks `process`. No listener can get ahead of the app's earlier ones, so
+ * this also wraps `dispatchEvent`. Where Deno bypasses the wrapper, the listener still saves the process.
+ */
+function filterEvents(filter: Filter): () => void {
+  const take = (event: Event): boolean => {
+    const { reason, promise } = event as Event & { reason: unknown; promise: Promise<unknown> };
+    if (event.type !== "unhandledrejection" || !filter(reason, promise)) return false;
+    event.preventDefault();
+    event.stopImmediatePropagation();
+    return true;
+  };
+  const { dispatchEvent } = globals;
+  Reflect.set(globals, "dispatchEvent", (event: Event) => !take(event) && dispatchEvent.call(globals, event));
+  globals.addEventListener("unhandledrejection", take);
+  return () => {
+    Reflect.set(globals, "dispatchEvent", dispatchEvent);
+    globals.removeEventListener("unhandledrejection", take);
+  };
+}
+
+/** False under `bun test` and some flags, where a rejection counts as a fault despite a listener. */
+export function onlyListenersHear(): boolean {
   const { process } = globals;
   if (/--unhandled-rejections[= ](strict|warn)/.test(process.execArgv.join(" "))) return false;
+  if (!("Bun" in globalThis)) return true;
   try {
     // Without arguments it always throws, and adds nothing to the running test.
     process.getBuiltinModule("bun:test").describe();
