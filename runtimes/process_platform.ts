@@ -12,6 +12,7 @@ import { consoleLog } from "./console_log.ts";
 import { containRejections } from "./contain_rejections.ts";
 import { emptyContext } from "./empty_context.ts";
 import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
+import { shareVercelToken } from "./vercel_token.ts";
 
 /**
  * How soon after the first signal a second one is ignored as its copy, in milliseconds. On Ctrl-C the
@@ -66,7 +67,10 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       connections: Math.min(options.connections, options.limits?.connections ?? Number.POSITIVE_INFINITY),
     }),
     asyncContext,
-    emptyContext,
+    emptyContext() {
+      shareVercelToken();
+      return emptyContext();
+    },
     containRejections: containRejections(setImmediate),
     clockStopsDuringCpu: false,
   });

@@ -14,6 +14,7 @@ import { callable, validateValue } from "../../src/util/validate.ts";
 import { withListener } from "../../src/worker/listeners.ts";
 import { describeBroker } from "../broker_spec.ts";
 import { consoleLog } from "../console_log.ts";
+import { shareVercelToken } from "../vercel_token.ts";
 import { sharedConnection } from "./connections.ts";
 import { detectRuntime, hostWithoutDisk, waitUntil } from "./detect.ts";
 import type { Host, RouteHandler, StartOptions, Tokens } from "./host.ts";
@@ -33,11 +34,15 @@ export function processHost(settings: Settings): ProcessHost {
   let opening: Promise<Session> | undefined;
   let started: Session | undefined;
   let closing: Promise<void> | undefined;
-  const session = () =>
-    (opening ??= openSession(settings, worker).catch((error) => {
+  const session = () => {
+    // A worker or a shared drain outlives the request that started it, and that request's token.
+    shareVercelToken();
+    opening ??= openSession(settings, worker).catch((error) => {
       opening = undefined;
       throw error;
-    }));
+    });
+    return opening;
+  };
   let hasWarned = false;
   const mayRunJobs = () => {
     const why = whyNoJobs(settings.timelines);
