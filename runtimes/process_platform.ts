@@ -45,7 +45,7 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
   registerBuffer();
   const stops = new StopSignals();
   const kept = new KeptAlive();
-  return Object.freeze<Platform>({
+  const platform: Platform = Object.freeze<Platform>({
     name: options.name,
     now: () => performance.now(),
     wallNow: () => Date.now(),
@@ -72,8 +72,10 @@ export function processPlatform(options: ProcessPlatformOptions): Platform {
       return emptyContext();
     },
     containRejections: containRejections(setImmediate),
+    inspect: async () => (await import("./inspect_process.ts")).inspectProcess(platform),
     clockStopsDuringCpu: false,
   });
+  return platform;
 }
 
 /** Calls the registered functions at a stop signal. Listens for signals only while there are some. */

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import type { Finding } from "./diagnostics.ts";
 import type { LogSink } from "./log.ts";
 
 /** Ends a timer; ending one that has fired, or twice, does nothing. */
@@ -94,6 +95,8 @@ export interface Platform {
   readonly containRejections?:
     | ((run: () => void, report: (reason: unknown) => void) => Promise<void>)
     | undefined;
+  /** Checks the runtime and its host, for `eddy doctor`. */
+  readonly inspect?: (() => Promise<readonly Finding[]>) | undefined;
   /** True where the clock stands still while code computes and moves only at I/O (Workers in production). */
   readonly clockStopsDuringCpu: boolean;
 }
