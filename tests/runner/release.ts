@@ -29,7 +29,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   chaos: ["chaos", "bench"],
   upgrades: ["upgrades"],
   package: ["house"],
-  installs: ["bundlers", "installs"],
+  installs: ["bundlers", "hosts", "installs"],
 };
 
 export const PARTS: readonly string[] = ["core", ...Object.keys(FOLDERS), ...Object.values(SLICED).flat()];

@@ -1,0 +1,84 @@
+// needs: registry, redis, nats
+/** Eddy on the versions that hosts run, and on the oldest that it supports. */
+import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { OLDEST_VERSIONS } from "../../runtimes/inspect_process.ts";
+import { RunningCommand, scratch } from "../cli/process.ts";
+import { sh } from "../installs/oldest.ts";
+import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
+import { startRedisOverHttp } from "../support/gateway.ts";
+import { startNats } from "../support/nats_server.ts";
+
+setDefaultTimeout(300_000);
+
+/** Supabase is based on the oldest Deno. This is the version of Deno Deploy. */
+const DEPLOY = "2.5.0";
+
+const [redis, nats, folder] = await Promise.all([startRedisOverHttp(), startNats(), scratch()]);
+afterAll(() => Promise.all([redis.stop(), nats.stop(), folder[Symbol.asyncDispose]()]));
+
+/** Returns the path of the program. */
+async function install(name: string, version: string) {
+  const cwd = folder.file(`${name}-${version}`);
+  await Bun.write(join(cwd, "package.json"), JSON.stringify({ allowScripts: { [name]: true } }));
+  await sh(`npm install ${name}@${version}`, cwd);
+  return join(cwd, "node_modules/.bin", name);
+}
+
+const node = await install("node", OLDEST_VERSIONS.Node);
+const bun = await install("bun", OLDEST_VERSIONS.Bun);
+const denos = {
+  [OLDEST_VERSIONS.Deno]: await install("deno", OLDEST_VERSIONS.Deno),
+  [DEPLOY]: await install("deno", DEPLOY),
+  newest: join(ROOT, "node_modules/.bin/deno"),
+};
+const RUNTIMES: [string, string[]][] = [
+  [`Node ${OLDEST_VERSIONS.Node}`, [node, "--no-warnings"]],
+  [`Bun ${OLDEST_VERSIONS.Bun}`, [bun]],
+  ...Object.entries(denos).flatMap(([version, deno]): typeof RUNTIMES => [
+    [`Deno ${version}`, [deno, "run", "-A"]],
+    [`Deno ${version} without internal`, [deno, "run", "-A", join(import.meta.dir, "without_internal.ts")]],
+  ]),
+];
+
+describe.each(RUNTIMES)("%s", (_, runtime) => {
+  async function run(line: string, variables = {}) {
+    const [program, ...args] = line.split(" ");
+    const command = [...runtime, join(ROOT, "tests", program as string), ...args];
+    await using running = new RunningCommand(command, { cwd: ROOT, env: cleanEnv(variables) });
+    return await running.ended();
+  }
+
+  async function printed(line: string, variables = {}) {
+    const { code, out, err } = await run(line, variables);
+    expect(code, err).toBe(0);
+    return JSON.parse(out);
+  }
+
+  test("no job sees another tenant", async () => {
+    expect(await printed("process/tenants_main.ts drain")).toEqual({ ended: 1_000, wrong: [] });
+  });
+
+  test("a store that `context` enters reaches neither handlers nor the app", async () => {
+    expect(await printed("process/entering_main.ts")).toEqual([null, null, null]);
+  });
+
+  test("a helper's rejection stays in its run, and the app hears its own", async () => {
+    const counts = await printed("process/rejections_main.ts start listens");
+    expect(counts).toEqual({ failed: 6, ended: 3, unheard: 0, foreign: 0 });
+  });
+
+  test("the app's own rejection ends the process", async () => {
+    const ended = await run("process/rejections_main.ts start crashes");
+    expect(ended).toMatchObject({ code: 1, err: expect.stringContaining("The app's own") });
+  });
+
+  test.each([
+    ["Redis over HTTP", { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token }],
+    ["NATS", { EDDY_BROKER: nats.url }],
+  ])("drains run each tenant's workflow on %s", async (_, variables) => {
+    expect(await printed("hosts/app_main.ts", variables)).toEqual(
+      ["a", "b", "c"].map((tenant) => `${tenant}: stored as ${tenant}, sees undefined`),
+    );
+  });
+});
