@@ -44,10 +44,6 @@ class BunDatabase implements FileDatabase {
     return new BunStatement(statement);
   }
 
-  get inTransaction(): boolean {
-    return this.#db.inTransaction;
-  }
-
   close(): void {
     for (const statement of this.#statements) statement.finalize();
     this.#db.close();

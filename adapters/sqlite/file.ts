@@ -63,8 +63,6 @@ export interface FileEngine {
 export interface FileDatabase {
   exec(sql: string): void;
   prepare(sql: string): SqlStatement;
-  /** True while a transaction is open. */
-  readonly inTransaction: boolean;
   /** Also ends its statements. Called once. */
   close(): void;
 }
@@ -138,6 +136,7 @@ function connect(file: string, engine: FileEngine): FileDatabase {
   try {
     return engine.connect(file);
   } catch (error) {
+    if (error instanceof SqlRefusal) throw error;
     const forbidden = engine.forbiddenBy?.(error);
     if (forbidden !== undefined) throw new SqlUnavailable(forbidden, { cause: error });
     const trouble = troubleOf(engine.codeOf(error));
@@ -234,8 +233,11 @@ class FileDriver implements SqlDriver {
       this.#look();
       return result;
     } catch (error) {
-      // After some errors, such as a full disk, SQLite has already rolled back.
-      if (this.#db.inTransaction) this.#rollback.run();
+      try {
+        this.#rollback.run();
+      } catch {
+        // After some errors, such as a full disk, SQLite has already rolled back. Deno 2.5 cannot tell.
+      }
       throw error;
     }
   }

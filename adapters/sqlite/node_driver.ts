@@ -8,7 +8,7 @@
  * @module
  */
 import type { DatabaseSync, StatementSync } from "node:sqlite";
-import type { SqlRow, SqlSource, SqlStatement, SqlValue } from "./driver.ts";
+import { SqlRefusal, type SqlRow, type SqlSource, type SqlStatement, type SqlValue } from "./driver.ts";
 import { type FileDatabase, fileSource, type SqliteFileOptions } from "./file.ts";
 
 export type { SqliteFileOptions } from "./file.ts";
@@ -33,7 +33,11 @@ class NodeDatabase implements FileDatabase {
 
   constructor(file: string) {
     // Supabase lacks this module, and refuses to bundle a function that can reach an import of it.
-    const sqlite = process.getBuiltinModule("node:sqlite") as { DatabaseSync: typeof DatabaseSync };
+    const sqlite = process.getBuiltinModule("node:sqlite") as
+      | { DatabaseSync: typeof DatabaseSync }
+      | undefined;
+    if (sqlite === undefined)
+      throw new SqlRefusal("this runtime has no node:sqlite. Use Deno 2.5, Node 22.18 or another broker");
     this.#db = new sqlite.DatabaseSync(file);
   }
 
@@ -43,10 +47,6 @@ class NodeDatabase implements FileDatabase {
 
   prepare(sql: string): SqlStatement {
     return new NodeStatement(this.#db.prepare(sql));
-  }
-
-  get inTransaction(): boolean {
-    return this.#db.isTransaction;
   }
 
   close(): void {

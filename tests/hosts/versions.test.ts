@@ -41,7 +41,7 @@ const RUNTIMES: [string, string[]][] = [
   ]),
 ];
 
-describe.each(RUNTIMES)("%s", (_, runtime) => {
+describe.each(RUNTIMES)("%s", (name, runtime) => {
   async function run(line: string, variables = {}) {
     const [program, ...args] = line.split(" ");
     const command = [...runtime, join(ROOT, "tests", program as string), ...args];
@@ -72,6 +72,16 @@ describe.each(RUNTIMES)("%s", (_, runtime) => {
     const ended = await run("process/rejections_main.ts start crashes");
     expect(ended).toMatchObject({ code: 1, err: expect.stringContaining("The app's own") });
   });
+
+  const sqlite = { FILE: folder.file(`${name}.sqlite`) };
+  if (name.includes(OLDEST_VERSIONS.Deno))
+    test("SQLite is refused by name", async () => {
+      expect((await run("hosts/sqlite_main.ts", sqlite)).err).toContain("this runtime has no node:sqlite");
+    });
+  else
+    test("SQLite rolls back a failed transaction", async () => {
+      expect(await printed("hosts/sqlite_main.ts", sqlite)).toEqual([{ name: "kept" }]);
+    });
 
   test.each([
     ["Redis over HTTP", { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token }],
