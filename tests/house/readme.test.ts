@@ -19,6 +19,7 @@ const commands = shells
   .filter((body) => !isOwnProject(body))
   .flatMap((body) => body.replace(/ +#.*/g, "").split(/\n| && /));
 const ownProjects = shells.filter(isOwnProject);
+const workerFile = blocks[0]?.body ?? "";
 
 let scratch: string;
 
@@ -42,6 +43,10 @@ async function run(command: string[], cwd = ROOT): Promise<{ code: number; outpu
   return { code: await child.exited, output: out + err };
 }
 
+test("the first sample is the file that the commands run", () => {
+  expect(workerFile).toBe(readFileSync(join(ROOT, "examples/worker.ts"), "utf8"));
+});
+
 describe("commands", () => {
   const isInCi = (command: string) => /^npm (ci|test|run test:all)$/.test(command);
 
@@ -55,6 +60,7 @@ describe("commands", () => {
       const { code, output } = await run(["bash", "-c", command]);
       expect(output).not.toContain("rror:");
       expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
+      if (command === "bun run drain") expect(output).toContain("E-mail sent");
       // The demo continues with the README's next step, in a folder with another name.
       if (command.endsWith("npm run demo"))
         expect(output).toContain(`cd .. && npx ./${basename(ROOT)} init my-app --template node\n`);
@@ -64,6 +70,8 @@ describe("commands", () => {
   test("bun run worker runs the job that was enqueued", async () => {
     expect(commands).toContain("bun run worker");
     const env = { EDDY_BROKER: `sqlite:${join(scratch, "eddy.sqlite")}` };
+    // The README's drain has run the first job.
+    expect((await run(["bash", "-c", commands.find((one) => one.includes("enqueue")) ?? ""])).code).toBe(0);
     await using worker = new RunningCommand([process.execPath, "run", "worker"], { cwd: ROOT, env });
     await until("the mail is sent", () => (worker.out + worker.err).includes("E-mail sent"));
     worker.signal("SIGTERM");
@@ -82,8 +90,7 @@ test("projects beside the checkout", async () => {
     join(own, "package.json"),
     JSON.stringify({ name: "own", private: true, type: "commonjs" }),
   );
-  const sample = blocks.find(({ output }) => output !== undefined);
-  await Bun.write(join(own, "sample.mts"), sample?.body ?? "");
+  await Bun.write(join(own, "worker.mts"), workerFile);
   // As on a machine with only a current Node and npm.
   const path = (process.env.PATH ?? "").split(":").filter((folder) => !folder.includes("node_modules"));
   const setPath = `export PATH='${[join(scratch, "bin"), ...path].join(":")}'\n`;
@@ -91,9 +98,13 @@ test("projects beside the checkout", async () => {
   const created = await run(["bash", "-ec", setPath + create], scratch);
   expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && npm install") });
 
-  const { code, output } = await run(["bash", "-ec", `${setPath}${add}\nnode sample.mts`], own);
+  const enqueue = `npx eddy enqueue emails '{"to":"ada@example.com","subject":"Hello"}' --worker worker.mts`;
+  const { code, output } = await run(
+    ["bash", "-ec", `${setPath}${add}\n${enqueue}\nnpx eddy drain worker.mts`],
+    own,
+  );
   expect({ code, output: code === 0 ? "" : output }).toEqual({ code: 0, output: "" });
-  expect(output).toContain(sample?.output as string);
+  expect(output).toContain("E-mail sent");
   // A supervisor's signals reach this process, because npx is not in between.
   const [supervised] = /^node_modules\/\.bin\/eddy/m.exec(pageAt("docs/deploying.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
