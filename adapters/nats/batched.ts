@@ -1,6 +1,6 @@
 /**
- * Requests for single messages. Those that are made together through one {@linkcode Api} share a round trip
- * and an inbox, so code for one job can run for a thousand at once.
+ * Requests for single messages. Those that are made together through one {@linkcode Api} share a round trip,
+ * so code for one job can run for a thousand at once.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * Subjects for the replies to requests.
+ * Subscriptions for pulls. Each pull in flight needs its own: its jobs arrive under their stream's subjects,
+ * and only unsubscribing ends it early.
  *
  * @module
  */

@@ -21,6 +21,8 @@ export interface Outgoing {
 interface Call {
   readonly verb: string;
   readonly messages: readonly Outgoing[];
+  /** Receives the reply to the message with this index. */
+  readonly take: (reply: Msg, at: number) => void;
   readonly fail: (error: Error) => void;
 }
 
@@ -58,13 +60,19 @@ export class Session {
   /** Timers for everything that waits for a response on this connection. They end with it. */
   readonly timer: SharedTimer;
   readonly inboxes: Inboxes;
+  /** The subscriptions of the jobs that are watched. */
+  readonly watches: Set<Subscription> = new Set();
   /** Functions to call when the connection ends. Unlike those of `down`, they can be removed. */
   readonly onDown: Set<() => void> = new Set();
   /** The state subjects of the queues whose records this user may not subscribe to. */
   readonly unwatchable: Set<string> = new Set();
   readonly #nc: NatsConnection;
   readonly #socket: SteadySocket;
-  readonly #calls = new Set<Call>();
+  /** By their names in the subjects of their replies. */
+  readonly #calls = new Map<string, Call>();
+  #callCount = 0;
+  /** All calls share one subscription, because an account may allow few of them. */
+  #replies: Subscription | undefined;
   /** The first and the last failure in a row because of a missing leader. */
   #leaderlessSince = 0;
   #leaderlessAt = Number.NEGATIVE_INFINITY;
@@ -184,33 +192,26 @@ export class Session {
     return new Promise((resolve, reject) => {
       const replies = new Array<Msg | undefined>(messages.length);
       const open = new Set(messages.keys());
-      let copies = 0;
+      const name = (this.#callCount++).toString(36);
       const end = () => {
         timeout.cancel();
         repeat?.cancel();
-        this.#calls.delete(call);
-        // Other replies may still come.
-        if (open.size > 0 || copies > 1) void this.inboxes.drain(inbox);
-        else this.inboxes.release(inbox);
+        this.#calls.delete(name);
       };
       const fail = (error: Error) => {
         end();
         reject(error);
       };
-      const inbox = this.inboxes.open(
-        (reply) => {
-          const at = Number(reply.subject.slice(inbox.subject.length + 1));
-          if (!open.delete(at)) return;
-          const isUnheard = reply.data.length === 0 && reply.headers?.code === 503;
-          replies[at] = isUnheard ? undefined : reply;
-          if (open.size > 0) return;
-          end();
-          resolve(replies);
-        },
-        () => fail(this.lost(verb)),
-      );
-      const call = { verb, messages, fail };
-      this.#calls.add(call);
+      const take = (reply: Msg, at: number) => {
+        if (!open.delete(at)) return;
+        const isUnheard = reply.data.length === 0 && reply.headers?.code === 503;
+        replies[at] = isUnheard ? undefined : reply;
+        if (open.size > 0) return;
+        end();
+        resolve(replies);
+      };
+      this.#replies ??= this.#hearReplies();
+      this.#calls.set(name, { verb, messages, take, fail });
       const timeout = this.timer.start(Math.max(1, timeoutMs), () => {
         // Earlier requests of the same verb may have used up its time.
         const limit = timeoutMs < 1 ? "in time" : `within ${Math.round(timeoutMs)} ms`;
@@ -220,10 +221,9 @@ export class Session {
       });
       let repeat: Timeout | undefined;
       const send = () => {
-        copies += 1;
         for (const at of open) {
           const { subject, payload, headers } = messages[at] as Outgoing;
-          const reply = `${inbox.subject}.${at}`;
+          const reply = `${this.inbox}.replies.${name}.${at}`;
           this.#nc.publish(subject, payload, headers === undefined ? { reply } : { reply, headers });
         }
         if (repeats) repeat = this.timer.start(REPEAT_MS, send);
@@ -233,6 +233,15 @@ export class Session {
       } catch (error) {
         fail(this.#refusedHere(verb, error));
       }
+    });
+  }
+
+  /** Hands each reply to its call, unless that has ended. */
+  #hearReplies(): Subscription {
+    const prefix = `${this.inbox}.replies.`;
+    return this.subscribe(`${prefix}>`, (reply) => {
+      const [name = "", at] = reply.subject.slice(prefix.length).split(".");
+      this.#calls.get(name)?.take(reply, Number(at));
     });
   }
 
@@ -263,6 +272,7 @@ export class Session {
     this.#socket.close();
     // Its error does not matter, because the socket is already closed.
     this.#nc.close().catch(() => {});
+    for (const { verb, fail } of this.#calls.values()) fail(this.lost(verb));
     this.inboxes.close();
     this.timer.close();
     for (const listener of this.onDown) listener();
@@ -310,7 +320,7 @@ export class Session {
       if (status.type === "update") this.#readClusterUrls();
       const denied = (status as { permissionContext?: Denied }).permissionContext;
       if (denied === undefined) continue;
-      for (const { verb, messages, fail } of [...this.#calls]) {
+      for (const { verb, messages, fail } of this.#calls.values()) {
         if (messages.some(({ subject }) => subject === denied.subject))
           fail(denial(verb, denied, this.inbox));
       }

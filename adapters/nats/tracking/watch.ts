@@ -16,6 +16,8 @@ import { hasEnded, isSettling, isTracked, type JobRecord, keyOf } from "./record
 const REPEATS_MS: readonly number[] = [25, 100, 400];
 /** The subscription downloads every write, so a larger record ends it. */
 const MOST_BYTES = 32_768;
+/** Further callers poll, because an account may allow only 100 subscriptions, and workers need some. */
+const MAX_WATCHES = 64;
 
 export async function watchJob(
   { names, store }: QueueState,
@@ -24,6 +26,7 @@ export async function watchJob(
   { endsOnly, onChange }: JobListener,
 ): Promise<Watch> {
   if (session.unwatchable.has(names.stateSubject)) throw new Error("This user may not watch jobs");
+  if (session.watches.size >= MAX_WATCHES) return { isPolling: () => true, close: async () => {} };
   let hasRecord = false;
   let repeat: Timeout | undefined;
   const report = (repeats = 0): void => {
@@ -42,6 +45,7 @@ export async function watchJob(
     hasRecord = isTracked(record) && !hasEnded(record);
     if (!endsOnly || ((hasEnded(record) || record.state === "dead") && !isSettling(record))) report();
   });
+  session.watches.add(subscription);
   const lost = (): void => onChange();
   session.onDown.add(lost);
   await session.flush();
@@ -49,6 +53,7 @@ export async function watchJob(
     isPolling: () => !hasRecord || !session.isUp || subscription.isClosed(),
     async close() {
       session.onDown.delete(lost);
+      session.watches.delete(subscription);
       repeat?.cancel();
       subscription.unsubscribe();
     },
