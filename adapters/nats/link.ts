@@ -20,7 +20,7 @@ import { SteadySocket } from "./steady_socket.ts";
 const FIRST_PAUSE_MS = 50;
 /**
  * A server that has just started may refuse credentials that it will soon know. After so many refusals in a
- * row it is final.
+ * row, callers get the refusal.
  */
 const REFUSALS = 3;
 
@@ -39,7 +39,10 @@ export class Link {
   #session: Session | undefined;
   #connecting: Promise<void> | undefined;
   #isClosed = false;
+  /** Why the server refused the last connection. */
   #refused: BrokerRefusedError | undefined;
+  /** After a missing permission, callers get that refusal without a new connection until this time. */
+  #deniedUntil = Number.NEGATIVE_INFINITY;
   #lastFailure = new NatsConnectError("unopened", "there was no response yet");
   #connectedOnce = false;
   readonly #warnings = new Set<string>();
@@ -71,18 +74,20 @@ export class Link {
   /**
    * Waits for a live connection and returns it.
    *
-   * @throws {BrokerRefusedError} if the server does not let this client in.
+   * @throws {BrokerRefusedError} if the server does not let this client in. A later call tries again.
    * @throws {BrokerError} if there is none after `waitMs`, or the link is closed.
    */
   async session(verb: string, waitMs: number, signal?: AbortSignal): Promise<Session> {
     const { now } = this.#options;
     const until = now() + waitMs;
-    for (;;) {
+    for (let hasTried = false; ; hasTried = true) {
       if (this.#isClosed) throw closedError("nats", verb);
-      if (this.#refused !== undefined) throw this.#refused;
       if (this.#session?.isUp === true) return this.#session;
       const leftMs = until - now();
-      if (leftMs <= 0 || signal?.aborted === true) {
+      const isOver = leftMs <= 0 || signal?.aborted === true;
+      if (this.#refused !== undefined && (hasTried || isOver || now() < this.#deniedUntil))
+        throw this.#refused;
+      if (isOver) {
         throw new BrokerError(
           "nats",
           verb,
@@ -119,6 +124,7 @@ export class Link {
 
   async #attempt(): Promise<void> {
     if (this.#failures > 0) await this.#pause();
+    this.#refused = undefined;
     const session = await this.#dialBest();
     if (session === undefined) {
       this.#failures += 1;
@@ -134,10 +140,11 @@ export class Link {
 
   #lost(session: Session): void {
     this.#reorder(session);
-    this.#refused ??= session.refusal;
+    this.#refused = session.refusal;
     this.#lastFailure = new NatsConnectError("lost", "the last connection was lost");
+    if (this.#refused !== undefined) this.#deniedUntil = this.#options.now() + this.#options.reconnectMaxMs;
     // The next request should not have to wait.
-    if (!this.#isClosed && this.#refused === undefined) void this.#connect();
+    else if (!this.#isClosed) void this.#connect();
   }
 
   /**

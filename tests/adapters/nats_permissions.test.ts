@@ -36,7 +36,8 @@ async function withQueues(
   act: (queue: BrokerQueue, broker: NatsBroker) => Promise<void>,
 ): Promise<void> {
   const all = new NatsBroker({ url: server.url, user: "all", password: "p" });
-  const broker = new NatsBroker({ url: server.url, user, password: "p" });
+  // A missing permission is remembered for this long.
+  const broker = new NatsBroker({ url: server.url, user, password: "p", reconnectMaxMs: 600_000 });
   try {
     const queue = all.queue(user, LONG);
     await queue.open();

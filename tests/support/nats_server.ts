@@ -33,6 +33,7 @@ export class NatsServer {
   readonly #directory: string;
   readonly #config: (jetStream: boolean) => string;
   readonly #jetStream: boolean;
+  #lines: string;
   #process: KeptProcess | undefined;
 
   private constructor(port: number, webSocketPort: number, directory: string, options: NatsServerOptions) {
@@ -41,6 +42,7 @@ export class NatsServer {
     this.url = `ws://127.0.0.1:${webSocketPort}`;
     this.#program = program(`nats-server-${options.version ?? "2.10"}`);
     this.#directory = directory;
+    this.#lines = options.config ?? "";
     this.#jetStream = options.jetStream ?? true;
     this.#config = (jetStream) => `
       host: "127.0.0.1"
@@ -49,7 +51,7 @@ export class NatsServer {
       max_payload: ${options.maxPayload ?? 8 * 1024 * 1024}
       ${!jetStream ? "" : `jetstream { store_dir: "${join(directory, "store")}" }`}
       websocket { host: "127.0.0.1", port: ${webSocketPort}, no_tls: true }
-      ${options.config ?? ""}
+      ${this.#lines}
     `;
   }
 
@@ -75,6 +77,13 @@ export class NatsServer {
     await writeFile(file, this.#config(jetStream));
     this.#process = await KeptProcess.spawn(this.#program, ["-c", file], this.#directory);
     await this.#process.ready(`nats-server on port ${this.port}`, () => this.#answers());
+  }
+
+  /** Shuts the server down, and starts it with other additional lines in its configuration. */
+  async reconfigure(lines: string): Promise<void> {
+    await this.shutDown();
+    this.#lines = lines;
+    await this.restart();
   }
 
   /** Kills the process, like a crash. Resolves when it has ended. */
