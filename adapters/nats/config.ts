@@ -10,7 +10,7 @@ import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../../src/util/lease_times.t
 import { nats } from "./library.ts";
 import type { QueueNames } from "./names.ts";
 
-const NS_PER_MS = 1_000_000;
+export const NS_PER_MS = 1_000_000;
 
 /**
  * How long the server remembers the ids of dead letters, in milliseconds, so that sending one twice stores it

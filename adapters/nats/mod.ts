@@ -58,7 +58,8 @@
  *   nats-server 2.10 can also forget a stream's last sequence. See `skipped_jobs.ts`.
  * - *Ids.* The server forgets an id `dedupeWindowMs` after the enqueue, even if the job still waits or runs.
  *   So an id of your own with a longer delay is refused. A retry or a full queue can still make a job wait
- *   longer than that. Only a tracked job keeps its id, through its record.
+ *   longer than that. Only a tracked job keeps its id, through its record. All programs share one window: see
+ *   `dedupe_window.ts`.
  * - *Restarted servers.* They know only the ids of messages that still exist. So a job with the id of a
  *   finished one can be enqueued again. The server has the ids of all jobs of the last `dedupeWindowMs` in
  *   memory.

@@ -8,7 +8,7 @@
  */
 import type { ConsumerConfig, ConsumerInfo, StreamConfig } from "nats.ws";
 import type { QueueSettings } from "../../src/broker.ts";
-import { BrokerRefusedError, InvalidOptionError, QueueAbsentError } from "../../src/errors.ts";
+import { BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
 import {
   Api,
   ApiError,
@@ -34,6 +34,7 @@ import {
 } from "./config.ts";
 import type { Consumer } from "./consumers.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
+import { checkWindow, DedupeWindow, MAX_WINDOW_MS, MIN_WINDOW_MS, type Opener } from "./dedupe_window.ts";
 import type { QueueState } from "./queue_state.ts";
 import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
@@ -47,10 +48,8 @@ const HEADER_ROOM = 16_384;
  */
 const CLUSTER_LIMITS: ConsumerLimits = { ...NO_LIMITS, maxWaitMs: 3_000 };
 
-const LEAST_WINDOW_MS = 100;
-const MOST_WINDOW_MS = 9_000_000_000_000;
-
 export class Provisioning {
+  readonly window: DedupeWindow;
   readonly #queue: QueueState;
   /** The shortest `ack_wait` of the queue's existing consumers, in milliseconds. */
   #leastLeaseMs = 0;
@@ -58,12 +57,13 @@ export class Provisioning {
   #mostLeaseMs = Number.POSITIVE_INFINITY;
   /** The settings of the last `open` with `create`. */
   #opened: QueueSettings | undefined;
-  /** The stream's dedupe window in milliseconds, once an `open` with `create` has succeeded. */
-  #openWindowMs = 0;
+  /** True once an `open` with `create` has succeeded. */
+  #isOpen = false;
   #opening: Promise<void> | undefined;
 
   constructor(queue: QueueState) {
     this.#queue = queue;
+    this.window = new DedupeWindow(queue);
   }
 
   /**
@@ -72,7 +72,10 @@ export class Provisioning {
    * @throws {QueueAbsentError} when a stream is missing and `create` is false.
    * @throws {BrokerRefusedError} when jobs could be lost. The message has the setting to change.
    */
-  async open(settings: QueueSettings): Promise<void> {
+  async open(
+    settings: QueueSettings,
+    opener: Opener = settings.rules ? "worker" : "producer",
+  ): Promise<void> {
     const queue = this.#queue;
     const { names, options, source } = queue;
     checkWindow(queue.name, settings.dedupeWindowMs);
@@ -94,6 +97,7 @@ export class Provisioning {
       this.#stream(api, deadStream(names, options), makes, (config) => deadObjection(config, names, memory)),
     ]);
     if (makes) this.#checkReplicas([jobs, dead]);
+    this.window.read(makes ? await this.window.adjust(api, jobs, settings.dedupeWindowMs, opener) : jobs);
     const largest = Math.min(session.maxPayload, sizeLimit(jobs));
     queue.maxMessageBytes = largest;
     queue.maxBodyBytes = Math.max(1, largest - HEADER_ROOM);
@@ -105,21 +109,34 @@ export class Provisioning {
       configs.push(config);
     }
     this.#leastLeaseMs = configs.length === 0 ? 0 : Math.min(...configs.map(ackWaitMs));
+    if (opener === "worker") this.#warnOfLease(configs, settings.leaseMs);
     if (source !== undefined) {
       const config = await this.#checkSource(api, settings);
       this.#mostLeaseMs = ackWaitMs(config);
       configs.push(config);
     }
     queue.limits = configs.reduce(within, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
-    queue.dedupeWindowMs = jobs.duplicate_window / 1e6;
-    if (makes) this.#openWindowMs = queue.dedupeWindowMs;
+    this.#isOpen ||= makes;
+  }
+
+  /** Eddy cannot lower an `ack_wait`, because another worker may hold jobs that rely on it. */
+  #warnOfLease(configs: readonly ConsumerConfig[], leaseMs: number): void {
+    const { name, names, link } = this.#queue;
+    const longer = configs.filter((config) => ackWaitMs(config) > leaseMs);
+    if (longer.length === 0) return;
+    const commands = longer.map(
+      (one) => `nats consumer edit ${names.jobs} ${one.durable_name} --wait ${leaseMs}ms`,
+    );
+    link.warn(
+      `Queue ${name} keeps an earlier lease of ${Math.max(...longer.map(ackWaitMs))} ms instead of ${leaseMs} ms, so a crashed worker's jobs return later. Stop all workers, and run ${commands.join(" && ")}`,
+    );
   }
 
   /** Opens the queue for the follow-ups of another one, unless it is open. */
   async openAsTarget(windowMs: number, requestTimeoutMs: number): Promise<void> {
-    const dedupeWindowMs = Math.min(Math.max(windowMs, LEAST_WINDOW_MS), MOST_WINDOW_MS);
-    if (dedupeWindowMs <= this.#openWindowMs) return;
-    this.#opening ??= this.open({ leaseMs: 0, requestTimeoutMs, dedupeWindowMs }).finally(() => {
+    const dedupeWindowMs = Math.min(Math.max(windowMs, MIN_WINDOW_MS), MAX_WINDOW_MS);
+    if (this.#isOpen && dedupeWindowMs <= this.#queue.dedupeWindowMs) return;
+    this.#opening ??= this.open({ leaseMs: 0, requestTimeoutMs, dedupeWindowMs }, "sender").finally(() => {
       this.#opening = undefined;
     });
     await this.#opening;
@@ -256,23 +273,9 @@ export class Provisioning {
   ): Promise<StreamConfig> {
     const found = await this.#find(api, wanted.name);
     if (found === undefined && !makes) this.#absent(wanted.name);
-    let config = found ?? (await this.#create(api, wanted));
+    const config = found ?? (await this.#create(api, wanted));
     const why = objection(config);
     if (why !== undefined) this.#refuse("open", `the stream ${wanted.name} ${why}`);
-    // A longer window keeps all promises of a shorter one.
-    const { duplicate_window = 0 } = wanted;
-    if (makes && config.duplicate_window < duplicate_window) {
-      try {
-        const changed = { ...config, duplicate_window };
-        config = (await api.ask<{ config: StreamConfig }>(`STREAM.UPDATE.${wanted.name}`, changed)).config;
-      } catch (error) {
-        if (!(error instanceof ApiError)) throw error;
-        this.#refuse(
-          "open",
-          `the stream ${wanted.name} has a duplicate_window shorter than dedupeWindowMs, and the server refused to change it (${error.description}). Set it to ${duplicate_window / 1e6} ms`,
-        );
-      }
-    }
     return config;
   }
 
@@ -336,14 +339,6 @@ export class Provisioning {
   #refuse(verb: string, why: string): never {
     throw new BrokerRefusedError("nats", verb, `Cannot ${verb} queue ${this.#queue.name}: ${why}`);
   }
-}
-
-/** The range of JetStream's `duplicate_window`, which is stored in nanoseconds with 63 bits. */
-function checkWindow(queue: string, windowMs: number): void {
-  if (windowMs >= LEAST_WINDOW_MS && windowMs <= MOST_WINDOW_MS) return;
-  throw new InvalidOptionError(
-    `Cannot open queue ${queue}: dedupeWindowMs is ${windowMs}; JetStream keeps ids for ${LEAST_WINDOW_MS} to ${MOST_WINDOW_MS} ms`,
-  );
 }
 
 function sizeLimit(config: StreamConfig): number {

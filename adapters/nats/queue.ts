@@ -113,7 +113,12 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async enqueue(requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
-    return this.#parts.tracking.intake.enqueue(requestId, jobs, this.#timeoutMs);
+    const { provisioning, tracking } = this.#parts;
+    return provisioning.window.around(
+      this.#settings,
+      jobs,
+      tracking.intake.enqueue(requestId, jobs, this.#timeoutMs),
+    );
   }
 
   async claim(request: ClaimRequest): Promise<ClaimReply> {
