@@ -472,6 +472,8 @@ export interface QueueOverview extends Overdue {
   readonly sizes: QueueSizes;
   /** The entries of the history, oldest first. `clear` leaves them. */
   readonly history: readonly string[];
+  /** When a claim last got a job, in Unix milliseconds, or 0. Only needed without the capability `history`. */
+  readonly lastClaimAt?: number | undefined;
 }
 
 /** `done` jobs exist only where an ack keeps them. */
@@ -639,8 +641,8 @@ interface ManagingMethods extends GroupMethods, SignalMethods {
 
   /**
    * Returns the sizes and the history, in one request. Dashboards poll it from short invocations, so it also
-   * works before `open`. A queue that does not exist is empty, and the engine may create it. Needs the
-   * capability `history`.
+   * works before `open`. A queue that does not exist is empty, and the engine may create it. Without the
+   * capability `history`, a queue may offer it for its due times, and it is then only called after `open`.
    */
   overview?(): Promise<QueueOverview>;
 

@@ -5,7 +5,8 @@
  */
 
 import type { ConsumerInfo } from "nats.ws";
-import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
+import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueOverview } from "../../src/broker.ts";
+import { overdueOf } from "../kit/overdue.ts";
 import { searchFor } from "../kit/search.ts";
 import { Api, type StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
@@ -42,6 +43,11 @@ interface Standing {
   readonly due: number;
 }
 
+interface NextJob {
+  readonly oldestAt?: number;
+  readonly dueAt?: number | undefined;
+}
+
 /** True for the jobs that a peek returns. */
 type Matches = (job: PeekedJob) => boolean;
 
@@ -54,8 +60,9 @@ export class Admin {
     this.#queue = tracking.queue;
   }
 
-  async sizes(timeoutMs: number): Promise<QueueSizes> {
-    const { names, consumers } = this.#queue;
+  /** Returns the sizes, and the times that show if anything drains the queue's jobs. */
+  async overview(timeoutMs: number): Promise<QueueOverview> {
+    const { names, consumers, clock } = this.#queue;
     const standing = await this.#look("sizes", timeoutMs);
     const { api, infos, subjects, later, due } = standing;
     let ready = due;
@@ -67,12 +74,12 @@ export class Admin {
       const most = consumer.kind === "source" ? Infinity : (subjects.get(consumer.subject) ?? 0);
       held += Math.min(info?.num_ack_pending ?? 0, most);
     }
-    const [dead, paused, oldestAt] = await Promise.all([
+    const [dead, paused, { oldestAt, dueAt }] = await Promise.all([
       api.streamInfo(names.dead),
       isPaused(api, names),
-      this.#oldestAt(standing),
+      this.#nextJob(standing),
     ]);
-    return {
+    const sizes = {
       ready,
       delayed: later.length - due,
       held,
@@ -80,13 +87,19 @@ export class Admin {
       paused,
       ...(oldestAt !== undefined && { oldestAt }),
     };
+    // The library declares a number, but the server sends a text. It forgets the time when it restarts.
+    const deliveredAt = [...infos.values()].map(
+      ({ delivered }) => Date.parse(String(delivered.last_active)) || 0,
+    );
+    const overdue = overdueOf(clock.earliest(this.#queue.now()), dueAt);
+    return { sizes, history: [], lastClaimAt: Math.max(0, ...deliveredAt), ...overdue };
   }
 
   /**
-   * Returns when the next job was enqueued. Jobs of a source do not count, because a worker may not be
-   * allowed to read the source's stream.
+   * Returns when the next job was enqueued, and when it came due if it was delayed. Jobs of a source do not
+   * count, because a worker may not be allowed to read the source's stream.
    */
-  async #oldestAt({ api, infos, subjects, later, due }: Standing): Promise<number | undefined> {
+  async #nextJob({ api, infos, subjects, later, due }: Standing): Promise<NextJob> {
     const { names, consumers } = this.#queue;
     const next = consumers.all.find(
       (one) => one.kind !== "source" && (infos.get(one)?.num_pending ?? subjects.get(one.subject) ?? 0) > 0,
@@ -95,7 +108,11 @@ export class Admin {
       next === undefined
         ? await api.newest(names.jobs, later.slice(0, Math.min(due, 1)))
         : await api.get(next.stream, [{ seq: firstNew(infos.get(next)), next_by_subj: next.subject }]);
-    return job && (readEnvelope(job.headers).enqueuedAt ?? job.storedAt);
+    if (job === undefined) return {};
+    return {
+      oldestAt: readEnvelope(job.headers).enqueuedAt ?? job.storedAt,
+      dueAt: parseLater(job.subject)?.dueAt,
+    };
   }
 
   async peek(

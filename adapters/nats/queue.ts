@@ -13,6 +13,7 @@ import type {
   NewJob,
   PeekedJob,
   PeekOptions,
+  QueueOverview,
   QueueSettings,
   QueueSizes,
   RecordPage,
@@ -150,7 +151,22 @@ export class NatsQueue implements BrokerQueue {
   }
 
   async sizes(): Promise<QueueSizes> {
-    return this.#parts.queue.throttle.describe(this.#parts.admin.sizes(this.#timeoutMs), this.#timeoutMs);
+    const counting = this.#parts.admin.overview(this.#timeoutMs).then(({ sizes }) => sizes);
+    return this.#parts.queue.throttle.describe(counting, this.#timeoutMs);
+  }
+
+  async overview(): Promise<QueueOverview> {
+    const { queue, admin } = this.#parts;
+    const reading = admin.overview(this.#timeoutMs);
+    const [overview, sizes, records] = await Promise.all([
+      reading,
+      queue.throttle.describe(
+        reading.then(({ sizes }) => sizes),
+        this.#timeoutMs,
+      ),
+      this.#api("sizes").then((api) => queue.timetable.overdue(api)),
+    ]);
+    return { ...overview, ...records, sizes };
   }
 
   async peek(state: JobState, limit: number, options: PeekOptions = {}): Promise<readonly PeekedJob[]> {

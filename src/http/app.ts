@@ -8,7 +8,7 @@
 import type { MiddlewareHandler } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import type { Broker } from "../broker.ts";
+import { type Broker, supports } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import type { StreamSigner } from "../job/streams/token.ts";
 import type { LogSink } from "../log.ts";
@@ -181,7 +181,7 @@ function assemble(
     guarded,
     registry,
     health,
-    reportHistory,
+    reportHistory: reportMinutes,
     noteChanges,
     drains,
     history,
@@ -229,6 +229,8 @@ function assemble(
   app.route("/v1", streamTokenRoute(registry, signer));
   app.route("/v1", groupRoutes(registry));
   app.route("/v1", problemRoute({ registry, platform, worker, history }));
+  const notKeptBy = supports(broker, "history") ? undefined : broker.name;
+  const reportHistory: ReportHistory = (...given) => ({ ...reportMinutes(...given), notKeptBy });
   app.route("/v1", queueRoutes({ registry, platform, worker, history }, reportHistory));
   app.route("/v1", scheduleRoutes({ registry, broker, platform }));
   app.route("/v1", eventRoute(registry, respondWithEvents));

@@ -228,7 +228,7 @@ const STORED_COUNTERS: readonly (readonly [name: string, help: string, value: (t
   ];
 
 /** Returns the metrics from the histories in the store. Every instance reports the same values. */
-function historyMetrics({ queues, stored }: QueueReports): readonly string[] {
+function historyMetrics({ queues, stored, judged }: QueueReports): readonly string[] {
   const all = [...stored].map(([queue, { totals }]) => ({ queue, totals: named(COUNTS, totals) }));
   return [
     ...STORED_COUNTERS.flatMap(([name, help, value]) =>
@@ -252,7 +252,7 @@ function historyMetrics({ queues, stored }: QueueReports): readonly string[] {
       "gauge",
       "Time that jobs have waited while nothing drained the queue, 0 below five minutes",
       queues
-        .filter(({ queue }) => stored.has(queue))
+        .filter(({ queue }) => judged.has(queue))
         .map(({ queue, activity }) => [{ queue }, seconds(activity?.undrainedMs ?? 0)]),
     ),
   ];

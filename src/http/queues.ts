@@ -116,6 +116,8 @@ export interface QueueReports {
   readonly queues: readonly QueueReport[];
   /** The histories in the store, by queue. */
   readonly stored: ReadonlyMap<string, StoredHistory>;
+  /** The queues whose broker can tell if they are drained. */
+  readonly judged: ReadonlySet<string>;
   /** The number of selected queues, at the end of the list, for which the invocation had no request left. */
   readonly omitted: number;
 }
@@ -146,6 +148,7 @@ export async function reportQueues(
   });
   const [readings, others] = await Promise.all([declared, registry.others()]);
   const stored = new Map<string, StoredHistory>();
+  const judged = new Set<string>();
   const reportOf = (queue: string, reading: QueueReading & Pick<QueueReport, "runs">): QueueReport => {
     const { sizes, runs } = reading;
     if (sizes !== null) history?.sized(queue, sizes);
@@ -155,8 +158,9 @@ export async function reportQueues(
       stats: stats.find((one) => one.queue === queue) ?? null,
       ...(runs && { runs }),
     };
-    if (reading.stored === undefined || !registry.showsHistory) return report;
-    stored.set(queue, reading.stored);
+    if (reading.lastAt === undefined || !registry.showsHistory) return report;
+    judged.add(queue);
+    if (reading.stored !== undefined) stored.set(queue, reading.stored);
     return { ...report, ...activityOf(reading, platform.wallNow()) };
   };
   const own = readings.map((one) => reportOf(one.name, one));
@@ -168,7 +172,7 @@ export async function reportQueues(
         return { ...reportOf(name, { ...one, ...(await runsOf(name, one)) }), declared: false };
       }),
   );
-  return { queues: [...own, ...known], stored, omitted: selected.length - own.length };
+  return { queues: [...own, ...known], stored, judged, omitted: selected.length - own.length };
 }
 
 /** Returns the routes for queues and their jobs. */

@@ -19,7 +19,11 @@ export type ReportHistory = (
   stored: ReadonlyMap<string, StoredHistory>,
   minutes: number,
   queue?: string,
-) => HistoryReport & { readonly drains: readonly PastDrain[] };
+) => HistoryReport & {
+  readonly drains: readonly PastDrain[];
+  /** The broker's name, if it keeps no history. */
+  readonly notKeptBy?: string | undefined;
+};
 
 /** Returns these many minutes up to `now`, and the last drains. Without a history it has no minutes. */
 export function storedReport(

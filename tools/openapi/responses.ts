@@ -483,13 +483,18 @@ const COLUMNS = shape<QueueColumns>({
   deadLetters: someCounts,
 });
 export const HISTORY = shape<
-  HistoryReport & { readonly drains: readonly PastDrain[]; readonly cursor?: number }
+  HistoryReport & {
+    readonly drains: readonly PastDrain[];
+    readonly notKeptBy?: string;
+    readonly cursor?: number;
+  }
 >({
   from: described(time, "When the first minute began, in Unix milliseconds"),
   stepMs: ms,
   requests: described(counts, "Requests to the broker"),
   queues: v.array(COLUMNS),
   drains: v.array(shape<PastDrain>({ id: v.optional(text), at: time, report: DRAINED })),
+  notKeptBy: v.optional(described(text, "The broker's name, if it keeps no history")),
   cursor: v.optional(described(count, "Present if more queues follow. Send it with the next request")),
 });
 export const DOCTOR_REPORT = shape<DoctorReport>({

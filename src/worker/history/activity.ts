@@ -23,6 +23,8 @@ export interface QueueReading extends Overdue {
   readonly sizes: QueueSizes | null;
   /** Undefined if the broker keeps no history. */
   readonly stored?: StoredHistory | undefined;
+  /** When a worker last had a job, in Unix milliseconds, or 0. Undefined if the broker cannot tell. */
+  readonly lastAt?: number | undefined;
 }
 
 /** The work of all workers and drains of a queue. */
@@ -50,29 +52,33 @@ export function hasHistory(broker: Broker, queue: BrokerQueue): boolean {
 
 /** Reads a queue with one request, and with a second one if a record is long overdue. */
 export async function readQueue(broker: Broker, queue: BrokerQueue): Promise<QueueReading> {
-  const overview = hasHistory(broker, queue) ? await queue.overview?.() : undefined;
+  const overview = await queue.overview?.();
   if (overview === undefined) return { sizes: (await queue.sizes?.()) ?? null };
-  const { history, ...reading } = overview;
+  const { history, lastClaimAt, ...reading } = overview;
   if ((reading.recordOverdueMs ?? 0) >= UNDRAINED_MS) {
     // Nobody waits for a sweep of the records of runs.
     const due = await queue.readRecords?.({ kind: "due" });
     if (due?.hasMore === false && due.records.every(isOfRuns)) reading.recordOverdueMs = undefined;
   }
-  return { ...reading, stored: readEntries(history) };
+  if (!hasHistory(broker, queue)) return { ...reading, lastAt: lastClaimAt };
+  const stored = readEntries(history);
+  return { ...reading, stored, lastAt: stored.lastAt };
 }
 
 /** Returns the field `activity` of a queue's report. It is left out while there is nothing to report. */
 export function activityOf(reading: QueueReading, wallNow: number): { activity?: QueueActivity } {
-  const { sizes, stored, jobOverdueMs } = reading;
-  if (sizes === null || stored === undefined) return {};
-  const undrainedMs = undrainedFor(sizes, reading, stored.lastAt, wallNow);
+  const { sizes, lastAt, jobOverdueMs, stored = readEntries([]) } = reading;
+  if (sizes === null || lastAt === undefined) return {};
+  // Without a history, the counts below are 0. That is only true of a queue that has rested.
+  if (reading.stored === undefined && wallNow - lastAt < 2 * MINUTE_MS) return {};
+  const undrainedMs = undrainedFor(sizes, reading, lastAt, wallNow);
   if (stored.writers.size === 0 && undrainedMs === undefined && jobOverdueMs === undefined) return {};
   const current = named(COUNTS, stored.minutes.get(minuteAt(wallNow)));
   const last = named(COUNTS, stored.minutes.get(minuteAt(wallNow) - 1));
   const failedStepsPerMinute = Math.max(last.failedSteps, current.failedSteps);
   return {
     activity: {
-      lastAt: stored.lastAt || null,
+      lastAt: lastAt || null,
       donePerMinute: Math.max(last.done, current.done),
       failedPerMinute: Math.max(last.retried + last.dead, current.retried + current.dead),
       ...(failedStepsPerMinute > 0 && { failedStepsPerMinute }),

@@ -49,6 +49,8 @@ export interface History {
   readonly requests: readonly number[];
   readonly queues: readonly QueueHistory[];
   readonly drains: readonly PastDrain[];
+  /** The broker's name, if it keeps no history. */
+  readonly notKeptBy?: string | undefined;
 }
 
 /** One job or run. Callers who may only read get no notes. */

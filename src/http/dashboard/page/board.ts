@@ -84,6 +84,7 @@ export interface Board {
   /** Undefined if the store keeps none, and no worker runs beside the app. */
   readonly history: History | undefined;
   readonly drains: History["drains"];
+  readonly notKeptBy: History["notKeptBy"];
 }
 
 /** Joins what is known of the queues. */
@@ -96,6 +97,7 @@ export function boardOf(
   return {
     history: history?.queues.length === 0 ? undefined : history,
     drains: history?.drains ?? [],
+    notKeptBy: history?.notKeptBy,
     queues: queues.map((one) => {
       const own = history?.queues.find(({ queue }) => queue === one.queue);
       const oldestAt = one.sizes?.oldestAt;

@@ -17,7 +17,7 @@ const REASONS: Record<DrainReport["stopped"], string> = {
   jobs: "It ran as many jobs as it may",
 };
 
-export function DrainsPage(props: Pick<History, "drains">): JSX.Element {
+export function DrainsPage(props: Pick<History, "drains" | "notKeptBy">): JSX.Element {
   const drains = [...props.drains].sort((a, b) => b.at - a.at);
   const longestMs = Math.max(1, ...drains.map(({ report }) => report.ms));
   return (
@@ -26,7 +26,14 @@ export function DrainsPage(props: Pick<History, "drains">): JSX.Element {
       <p class="intro">
         A drain is a short run that ends before its time or its requests are used up, with every job settled.
       </p>
-      {drains.length === 0 && <p class="empty">No drain has been recorded yet.</p>}
+      {props.notKeptBy !== undefined ? (
+        <p class="empty">
+          The {props.notKeptBy} broker keeps no history. Only drains that this process has run through its
+          HTTP API can appear here.
+        </p>
+      ) : (
+        drains.length === 0 && <p class="empty">No drain has been recorded yet.</p>
+      )}
       <ol class="drains">
         {drains.map(({ id, at, report }) => (
           <Drain key={id ?? at} at={at} longestMs={longestMs} {...report} />
