@@ -7,6 +7,7 @@
 import type { RedisSource, RedisSources } from "../adapters/redis/sources.ts";
 import { originOf, readAddress, splitHosts, take, takeOnEvictions } from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
+import { didYouMean, isPlain, LONGEST_TIMER_MS } from "../src/util/validate.ts";
 
 /** The kind of a broker, and how to reach it. */
 export type BrokerSpec =
@@ -31,6 +32,12 @@ export interface NatsSpec {
   readonly urls: readonly string[];
   /** @deprecated Use `urls`. This is the first of them. */
   readonly url?: string;
+  /** The beginning of the streams' names, and in lower case that of the subjects. */
+  readonly prefix?: string;
+  /** How new streams are stored. */
+  readonly storage?: "file" | "memory";
+  /** The time limit for connecting to one server, in milliseconds. */
+  readonly connectTimeoutMs?: number;
   /** The number of nodes that store each new queue. */
   readonly replicas?: number;
   /** The size of each new stream, in bytes. */
@@ -60,6 +67,8 @@ export interface NatsLogin {
   readonly nkeySeed?: string;
   /** The path of a credentials file. */
   readonly credentialsFile?: string;
+  /** The text of a credentials file. */
+  readonly credentials?: string;
 }
 
 /** The broker if neither a flag nor a variable names one. */
@@ -81,6 +90,9 @@ export class UnusableBroker extends InvalidOptionError {
 /** Throws the error for a broker's URL. `fix` is a sentence without its full stop. */
 type Refuse = (fault: string, fix: string) => never;
 
+/** Reads a NATS URL and the variables of its login. */
+export type ReadNats = (text: string, env: Env, refuse: Refuse) => ChosenBroker;
+
 /**
  * Returns the broker that the flag names, else `EDDY_BROKER`, else `UPSTASH_REDIS_REST_URL`, else
  * {@linkcode DEFAULT_BROKER}. A deployed function on Vercel cannot write that file, so it uses
@@ -89,6 +101,11 @@ type Refuse = (fault: string, fix: string) => never;
  * @throws {UnusableBroker} without the URL, which may contain credentials.
  */
 export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
+  return chooseBrokerWith(natsSpec, flag, env);
+}
+
+/** Like {@linkcode chooseBroker}. A Worker without NATS passes a refusal, and bundles nothing of NATS. */
+export function chooseBrokerWith(readNats: ReadNats, flag: string | undefined, env: Env): ChosenBroker {
   const upstashUrl = env.UPSTASH_REDIS_REST_URL || undefined;
   const upstashToken = env.UPSTASH_REDIS_REST_TOKEN || undefined;
   const eddyToken = env.EDDY_BROKER_TOKEN || undefined;
@@ -133,10 +150,7 @@ export function chooseBroker(flag: string | undefined, env: Env): ChosenBroker {
     return { kind: "rabbitmq", url: text };
   }
   if (/^rediss?[:+]/i.test(text)) return overTcp(text, refuse);
-  if (/^wss?:/i.test(text)) {
-    const cluster = natsCluster(text, refuse);
-    return { kind: "nats", ...cluster, url: cluster.urls[0] as string, login: natsLogin(env) };
-  }
+  if (/^wss?:/i.test(text)) return readNats(text, env, refuse);
   if (/^nats:/i.test(text)) {
     refuse(
       "Eddy connects to NATS over WebSocket",
@@ -222,41 +236,45 @@ function takeSources(params: URLSearchParams, refuse: Refuse): RedisSources | un
   return sources.size === 0 ? undefined : Object.fromEntries(sources);
 }
 
-/** Parses addresses that are separated by commas. Any of them may have `replicas`, `maxBytes` and `index`. */
-function natsCluster(text: string, refuse: Refuse): Omit<NatsSpec, "kind" | "login"> {
-  const urls: string[] = [];
-  let replicas: string | undefined;
-  let maxBytes: string | undefined;
-  let index: boolean | undefined;
-  for (const one of text.split(/\s*,\s*(?=wss?:)/i)) {
-    const url = webSocketUrl(one, refuse);
-    replicas = url.searchParams.get("replicas") ?? replicas;
-    url.searchParams.delete("replicas");
-    maxBytes = url.searchParams.get("maxBytes") ?? maxBytes;
-    url.searchParams.delete("maxBytes");
-    for (const value of url.searchParams.getAll("index")) {
-      if (value !== "true" && value !== "false")
-        refuse(`index=${value.slice(0, 20)}`, "Use ?index=true or ?index=false");
-      index = value === "true";
-    }
-    url.searchParams.delete("index");
-    urls.push(url.href.replace(/\/$/, ""));
+/** The parameters of a NATS URL. Each returns its setting, or undefined if the text is no valid value. */
+const NATS_PARAMETERS: Readonly<Record<string, [read: (text: string) => unknown, fix: string]>> = {
+  prefix: [(text) => /^[\w-]{1,60}$/.exec(text)?.[0], "Use 1 to 60 characters of A-Z a-z 0-9 _ -"],
+  replicas: [(text) => wholeIn(text, 1, 5), "Use a number from 1 to 5, such as ?replicas=3"],
+  maxBytes: [
+    (text) => wholeIn(text, 1024, Number.MAX_SAFE_INTEGER),
+    "Use a number of bytes from 1024, such as ?maxBytes=100000000",
+  ],
+  storage: [(text) => /^(?:file|memory)$/.exec(text)?.[0], "Use ?storage=file or ?storage=memory"],
+  index: [
+    (text) => (/^(?:true|false)$/.test(text) ? text === "true" : undefined),
+    "Use ?index=true or ?index=false",
+  ],
+  connectTimeoutMs: [
+    (text) => wholeIn(text, 1, LONGEST_TIMER_MS),
+    "Use a number of milliseconds, such as ?connectTimeoutMs=5000",
+  ],
+};
+
+function wholeIn(text: string, from: number, to: number): number | undefined {
+  return /^\d+$/.test(text) && Number(text) >= from && Number(text) <= to ? Number(text) : undefined;
+}
+
+/** Reads addresses that are separated by commas. The parameters of any of them hold for all. */
+export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
+  const nodes = text.split(/\s*,\s*(?=wss?:)/i).map((one) => webSocketUrl(one, refuse));
+  const known = Object.keys(NATS_PARAMETERS);
+  const settings: Record<string, unknown> = {};
+  for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
+    // A name without a value could be a token.
+    const shown = value !== "" && isPlain(name) ? `"${name}" ` : "";
+    if (!known.includes(name)) refuse(`unknown parameter ${shown}in the URL`, didYouMean(name, known));
+    const [read, fix] = NATS_PARAMETERS[name] as (typeof NATS_PARAMETERS)[string];
+    const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
+    if ((settings[name] ?? setting) !== setting) refuse(`${name} has two values`, "Remove one of them");
+    settings[name] = setting;
   }
-  if (maxBytes !== undefined && !(/^\d{1,15}$/.test(maxBytes) && Number(maxBytes) >= 1024)) {
-    refuse(
-      `maxBytes=${maxBytes.slice(0, 20)}`,
-      "Use a number of bytes from 1024, such as ?maxBytes=100000000",
-    );
-  }
-  if (replicas !== undefined && !/^[1-5]$/.test(replicas)) {
-    refuse(`replicas=${replicas.slice(0, 20)}`, "Use a number from 1 to 5, such as ?replicas=3");
-  }
-  return {
-    urls,
-    ...(replicas && { replicas: Number(replicas) }),
-    ...(maxBytes && { maxBytes: Number(maxBytes) }),
-    ...(index && { index }),
-  };
+  const urls = nodes.map(({ origin, pathname }) => (origin + pathname).replace(/\/$/, ""));
+  return { kind: "nats", urls, url: urls[0] as string, ...settings, login: natsLogin(env) };
 }
 
 function webSocketUrl(text: string, refuse: Refuse): URL {
@@ -275,12 +293,14 @@ function webSocketUrl(text: string, refuse: Refuse): URL {
 
 /** Returns the first login that is set: a credentials file, an nkey, a user, or a token. */
 function natsLogin(env: Env): NatsLogin {
-  const credentialsFile = env.EDDY_NATS_CREDS || undefined;
+  const credentials = env.EDDY_NATS_CREDS || undefined;
   const nkeySeed = env.EDDY_BROKER_NKEY_SEED || undefined;
   const user = env.EDDY_NATS_USER || undefined;
   const password = env.EDDY_NATS_PASSWORD || undefined;
   const token = env.EDDY_BROKER_TOKEN || undefined;
-  if (credentialsFile !== undefined) return { credentialsFile };
+  // Edge hosts have no files, so the variable may have the text itself. Its markers are lines of dashes.
+  if (credentials !== undefined)
+    return /---\s*BEGIN/.test(credentials) ? { credentials } : { credentialsFile: credentials };
   if (nkeySeed === undefined && user === undefined && password !== undefined) {
     throw new UnusableBroker("Missing EDDY_NATS_USER: EDDY_NATS_PASSWORD is set without it", "environment");
   }
@@ -311,8 +331,8 @@ export function loginRefused(spec: NatsSpec): string {
 const USER_LOGINS = "EDDY_NATS_CREDS, or EDDY_BROKER_NKEY_SEED, or EDDY_NATS_USER and EDDY_NATS_PASSWORD";
 
 function loginFault(login: NatsLogin): [refused: string, fix: string] {
-  const { token, user, password, nkeySeed, credentialsFile } = login;
-  if (credentialsFile !== undefined) {
+  const { token, user, password, nkeySeed, credentialsFile, credentials } = login;
+  if ((credentialsFile ?? credentials) !== undefined) {
     return ["the credentials in EDDY_NATS_CREDS", "Set it to the credentials file of another user"];
   }
   if (nkeySeed !== undefined)

@@ -9,7 +9,7 @@ import type { SqlSource } from "../adapters/sqlite/mod.ts";
 import type { Broker } from "../src/broker.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 import type { Platform } from "../src/platform.ts";
-import { type BrokerSpec, natsUrls, type OneNodeSpec } from "./broker_spec.ts";
+import type { BrokerSpec, OneNodeSpec } from "./broker_spec.ts";
 import { assertImported, refuseMissingPackage } from "./missing_package.ts";
 import { connectRedisOverHttp } from "./redis_over_http.ts";
 
@@ -103,25 +103,11 @@ export async function connectBroker(
       try {
         const library = await import("nats.ws");
         assertImported("nats.ws", library.connect);
-        // The login is checked before the broker exists.
-        (await import("../adapters/nats/library.ts")).useLibrary(library);
         const { BaseNatsBroker } = await import("../adapters/nats/broker.ts");
-        const { token, user, password, nkeySeed, credentialsFile } = spec.login;
-        if (nkeySeed !== undefined) await checkSeed(nkeySeed);
-        return new BaseNatsBroker(library, {
-          url: natsUrls(spec),
-          replicas: spec.replicas,
-          maxBytes: spec.maxBytes,
-          index: spec.index,
-          token,
-          user,
-          password,
-          nkeySeed,
-          credentials: credentialsFile === undefined ? undefined : await readCredentialsFile(credentialsFile),
-          onWarning,
-          openWebSocket: (url) => platform.openWebSocket(url),
-          now: () => platform.now(),
-          random: () => platform.random(),
+        const { connectNats } = await import("./nats_over_websocket.ts");
+        return await connectNats(spec, platform, {
+          create: (options) => new BaseNatsBroker(library, { ...options, onWarning }),
+          readCredentialsFile,
         });
       } catch (error) {
         return refuseMissingPackage("nats.ws", error, platform.name);
@@ -129,30 +115,15 @@ export async function connectBroker(
   }
 }
 
-/** The adapter checks the seed too, but does not know the variable's name. */
-async function checkSeed(text: string): Promise<void> {
-  const { isUserSeed } = await import("../adapters/nats/login.ts");
-  if (isUserSeed(text)) return;
-  throw new InvalidOptionError(
-    "Invalid EDDY_BROKER_NKEY_SEED: expected the seed of a user's nkey, which begins with SU",
-  );
-}
-
 async function readCredentialsFile(path: string): Promise<string> {
-  const refuse = (fault: string): never => {
-    throw new InvalidOptionError(
-      `Invalid EDDY_NATS_CREDS: ${fault}. Set it to the path of a credentials file`,
-    );
-  };
-  let text: string;
   try {
-    text = await readFile(path, "utf8");
+    return await readFile(path, "utf8");
   } catch (error) {
     const { code, name } = error as { code?: string; name?: string };
     // Deno's error names the file and the missing permission.
     if (name === "NotCapable") throw error;
-    return refuse(`the file cannot be read (${code ?? "no code"})`);
+    throw new InvalidOptionError(
+      `Invalid EDDY_NATS_CREDS: the file cannot be read (${code ?? "no code"}). Set it to the path of a credentials file, or to its text`,
+    );
   }
-  const { readCredentials } = await import("../adapters/nats/login.ts");
-  return readCredentials(text) === undefined ? refuse("the file has no JWT and seed") : text;
 }

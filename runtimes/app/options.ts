@@ -19,7 +19,13 @@ import { callable, flag, oneOf, options, validate } from "../../src/util/validat
 import { type BudgetOptions, JOB_COSTS } from "../../src/worker/drain/options.ts";
 import type { EventListener } from "../../src/worker/events.ts";
 import { withListener } from "../../src/worker/listeners.ts";
-import { type BrokerSpec, chooseBroker, UnusableBroker } from "../broker_spec.ts";
+import {
+  type BrokerSpec,
+  chooseBrokerWith,
+  natsSpec,
+  type ReadNats,
+  UnusableBroker,
+} from "../broker_spec.ts";
 import { consoleLog } from "../console_log.ts";
 import { harmless } from "../workers/console_log.ts";
 import { type DefinitionSource, definitionOf } from "../workers/definition.ts";
@@ -211,8 +217,12 @@ export function apiToken(env: Variables): string | undefined {
 
 /** Returns the broker that the option names, else the one that the environment names. */
 export function brokerSpec(url: string | undefined, env: Variables): BrokerSpec {
+  return brokerSpecWith(natsSpec, url, env);
+}
+
+export function brokerSpecWith(readNats: ReadNats, url: string | undefined, env: Variables): BrokerSpec {
   try {
-    return chooseBroker(url, env);
+    return chooseBrokerWith(readNats, url, env);
   } catch (error) {
     if (!(error instanceof UnusableBroker)) throw error;
     throw new InvalidOptionError(error.message.replace("--broker", "broker for createJobs"));

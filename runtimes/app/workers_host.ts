@@ -1,6 +1,6 @@
 /**
- * `createJobs` on Cloudflare Workers. Invocations cannot share a connection, so only calls that are made
- * together do.
+ * `createJobs` on Cloudflare Workers. Invocations cannot share a connection, so each call asks for its broker,
+ * and only calls that are made together ask once.
  *
  * @module
  */

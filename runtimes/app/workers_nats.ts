@@ -1,0 +1,42 @@
+/**
+ * `eddy/app` on Cloudflare Workers, with NATS. A Worker chooses it in its bundler's configuration, so its
+ * code stays the same on every runtime, and other Workers do not bundle the client.
+ *
+ * @example
+ * ```toml
+ * alias = { "eddy/app" = "eddy/workers/nats" }
+ * ```
+ *
+ * @module
+ */
+import { NatsBroker } from "../../adapters/nats/mod.ts";
+import type { Broker } from "../../src/broker.ts";
+import { InvalidOptionError } from "../../src/errors.ts";
+import type { Platform } from "../../src/platform.ts";
+import { connectNats } from "../nats_over_websocket.ts";
+import { invocationBroker } from "../workers/invocation_broker.ts";
+import type { Jobs } from "./app_jobs.ts";
+import { brokerSpec, type JobsOptions, type Variables } from "./options.ts";
+import { appJobs, connectOverHttp } from "./workers_app.ts";
+
+export * from "../../src/mod.ts";
+export { cron, every, schedules } from "../../src/schedules/mod.ts";
+
+/** Creates your Worker's jobs. Does no I/O. */
+export function createJobs(options: JobsOptions = {}): Jobs {
+  return appJobs(options, connectUrl);
+}
+
+function connectUrl(url: string | undefined, env: Variables, platform: Platform): Promise<Broker> {
+  const spec = brokerSpec(url, env);
+  if (spec.kind !== "nats") return connectOverHttp(spec, platform);
+  return invocationBroker(JSON.stringify(spec), platform, () =>
+    connectNats(spec, platform, { create: (options) => new NatsBroker(options), readCredentialsFile }),
+  );
+}
+
+function readCredentialsFile(): never {
+  throw new InvalidOptionError(
+    "Invalid EDDY_NATS_CREDS: a Worker cannot read your files. Set it to the text of the credentials file",
+  );
+}

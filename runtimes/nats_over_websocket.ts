@@ -1,0 +1,53 @@
+/**
+ * Opens NATS from its description. Unlike `brokers.ts`, it also loads on Cloudflare Workers.
+ *
+ * @module
+ */
+import { isUserSeed, readCredentials } from "../adapters/nats/login.ts";
+import type { NatsBrokerOptions } from "../adapters/nats/options.ts";
+import type { Broker } from "../src/broker.ts";
+import { InvalidOptionError } from "../src/errors.ts";
+import type { Platform } from "../src/platform.ts";
+import { type NatsSpec, natsUrls, type OneNodeSpec } from "./broker_spec.ts";
+
+/** The parts that differ between a process and a Worker. */
+interface NatsRuntime {
+  create(options: NatsBrokerOptions): Broker;
+  readCredentialsFile(path: string): Promise<string>;
+}
+
+export async function connectNats(
+  spec: NatsSpec | OneNodeSpec,
+  platform: Platform,
+  { create, readCredentialsFile }: NatsRuntime,
+): Promise<Broker> {
+  const { prefix, replicas, maxBytes, storage, index, connectTimeoutMs } = spec;
+  const { token, user, password, nkeySeed, credentialsFile } = spec.login;
+  const credentials =
+    credentialsFile === undefined ? spec.login.credentials : await readCredentialsFile(credentialsFile);
+  try {
+    return create({
+      url: natsUrls(spec),
+      ...{ prefix, replicas, maxBytes, storage, index, connectTimeoutMs },
+      ...{ token, user, password, nkeySeed, credentials },
+      openWebSocket: (url) => platform.openWebSocket(url),
+      now: () => platform.now(),
+      random: () => platform.random(),
+    });
+  } catch (error) {
+    // The adapter does not know the variables' names. These checks take CPU time, so they follow its own.
+    if (nkeySeed !== undefined && !isUserSeed(nkeySeed)) {
+      throw new InvalidOptionError(
+        "Invalid EDDY_BROKER_NKEY_SEED: expected the seed of a user's nkey, which begins with SU",
+      );
+    }
+    if (credentials !== undefined && readCredentials(credentials) === undefined) {
+      throw new InvalidOptionError(
+        credentialsFile === undefined
+          ? "Invalid EDDY_NATS_CREDS: the text has no JWT and seed. Set it to a whole credentials file, with its line breaks"
+          : "Invalid EDDY_NATS_CREDS: the file has no JWT and seed. Set it to the path of a credentials file",
+      );
+    }
+    throw error;
+  }
+}
