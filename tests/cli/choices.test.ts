@@ -77,12 +77,12 @@ describe("the broker", () => {
     ["NATS without a login", "wss://n.example/", {}, nats({})],
     [
       "several nodes of a NATS cluster, and replicas",
-      "wss://a.example,wss://b.example:1/x?key=a,b&replicas=3",
+      "wss://a.example,wss://b.example:1/a,b?replicas=3",
       {},
       {
         kind: "nats",
         url: "wss://a.example",
-        urls: ["wss://a.example", "wss://b.example:1/x?key=a%2Cb"],
+        urls: ["wss://a.example", "wss://b.example:1/a,b"],
         replicas: 3,
         login: {},
       },
@@ -135,7 +135,7 @@ describe("the broker", () => {
   test("is shown without path, query and token", () => {
     const spec = chooseBroker("https://x.example:1/hush", { EDDY_BROKER_TOKEN: "hush" });
     expect(describeBroker(spec)).toBe("https://x.example:1");
-    expect(describeBroker(chooseBroker("ws://a:1/hush,ws://b?hush", {}))).toBe("ws://a:1,ws://b");
+    expect(describeBroker(chooseBroker("ws://a:1/hush,ws://b?prefix=hush", {}))).toBe("ws://a:1,ws://b");
   });
 });
 
