@@ -1,29 +1,18 @@
 /**
  * A Cloudflare Worker with NATS. `POST /v1/queues/emails/jobs` enqueues jobs. A cron drains the queue every
- * minute, and each enqueue starts a drain at once. Each invocation opens one WebSocket to
- * the server, which counts as one request.
+ * minute, and each enqueue starts a drain at once. An enqueue and its drain share one WebSocket, which counts
+ * as one request.
  *
- * `wrangler.toml` in this folder explains how to run and deploy it.
+ * `wrangler.toml` in this folder names the server, and explains how to run and deploy the Worker.
  *
  * @module
  */
-import { NatsBroker } from "../../adapters/nats/mod.ts";
-import { createDashboard, createJobs, type Platform } from "../../runtimes/app/workers_mod.ts";
+// In your own project, import "eddy/app". The alias in wrangler.toml leads to this module.
+import { createJobs } from "../../runtimes/app/workers_nats.ts";
 import { emails } from "../emails.ts";
 
-/** The bindings in `wrangler.toml`. */
-export interface Env {
-  /** The address of the server's WebSocket listener: `wss://…`. */
-  readonly EDDY_BROKER: string;
-  readonly EDDY_BROKER_TOKEN: string;
-  readonly EDDY_TOKEN: string;
-}
-
-const broker = (env: Env, { openWebSocket }: Platform) =>
-  new NatsBroker({ url: env.EDDY_BROKER, token: env.EDDY_BROKER_TOKEN, openWebSocket });
-
-const jobs = createJobs({ queues: [emails], broker });
-const api = createDashboard(jobs);
+const jobs = createJobs({ queues: [emails] });
+const api = jobs.dashboard();
 
 export default {
   async fetch(request: Request): Promise<Response> {

@@ -30,4 +30,20 @@ export const WORKERS: readonly Mutant[] = [
     replace: "requests",
     tests: ["tests/runtimes/workers/poking.test.ts"],
   },
+  {
+    name: "workers-own-connection",
+    loses: "no invocation uses the connection of another",
+    file: "runtimes/workers/invocation_broker.ts",
+    search: "const key = id + brokerKey;",
+    replace: "const key = brokerKey;",
+    tests: ["tests/runtimes/workers/nats_url.test.ts"],
+  },
+  {
+    name: "workers-shared-files",
+    loses: "invocations that share their files get no id",
+    file: "runtimes/workers/invocation_id.ts",
+    search: "return id === MARKER ? undefined : id;",
+    replace: "return id;",
+    tests: ["tests/runtimes/workers/nats_url.test.ts"],
+  },
 ];

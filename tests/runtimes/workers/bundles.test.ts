@@ -167,7 +167,7 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with NATS",
     config: () => "examples/workers_nats/wrangler.toml",
-    rooms: [...CORE, ...HTTP, "adapters/nats", "nats.ws", ...OF_EXAMPLES, "examples/workers_nats"],
+    rooms: [...CORE, ...HTTP, ...REDIS, "adapters/nats", "nats.ws", ...OF_EXAMPLES, "examples/workers_nats"],
   },
   {
     name: "a Worker with Postgres",
@@ -204,6 +204,16 @@ const TEMPLATES: readonly Expected[] = [
           .concat('import { dashboard as files } from "eddy/dashboard";'),
       ),
     rooms: [...ON_OBJECTS, ...DASHBOARD],
+  },
+  {
+    name: "the template workers on eddy/app",
+    config: () =>
+      variant(
+        "app",
+        () =>
+          'import { createJobs } from "eddy/app"; export const EddyQueue = createJobs().QueueObject; export default {};',
+      ),
+    rooms: [...ON_OBJECTS, ...DASHBOARD, ...REDIS],
   },
   {
     name: "the template workers-redis",
