@@ -9,9 +9,14 @@ import { pageAt } from "./pages.ts";
 const OPERATIONS = ["publish", "subscribe"] as const;
 
 /** The lists: of a queue, of a source, and of a queue's state. */
-export const BLOCKS: readonly string[] = pageAt("docs/brokers/nats.md")
+export const WHOLE_BLOCKS: readonly string[] = pageAt("docs/brokers/nats.md")
   .blocks.map(({ body }) => body.trim())
   .filter((body) => body.startsWith("permissions {"));
+
+/** The lists without the long form of the ack subject, which a server uses only with `js_ack_fc_v2`. */
+export const BLOCKS: readonly string[] = WHOLE_BLOCKS.map((block) =>
+  block.replace(/, "\$JS\.ACK\.\*\.\*\.[^"]+"/, ""),
+);
 
 export interface Entry {
   readonly operation: (typeof OPERATIONS)[number];
