@@ -23,7 +23,7 @@ const MARKER = "shared";
 
 const files = markedFiles();
 
-/** Returns undefined without `nodejs_compat`, or with a compatibility date before 2025-09-01. */
+/** Returns undefined without `nodejs_compat`, or with a compatibility date before 2025-09-15. */
 function markedFiles(): Files | undefined {
   try {
     const fs = (globalThis as Globals).process?.getBuiltinModule?.("node:fs");
