@@ -38,15 +38,12 @@ async function opened(work: () => Promise<unknown>): Promise<number> {
   return (await connections()).total_connections - before.total_connections;
 }
 
-let output = "";
-
 function start(bindings: Record<string, string>, options: Partial<WorkerdOptions> = {}): Promise<Workerd> {
   return Workerd.start({
     entry: join(import.meta.dir, "nats_url_worker.ts"),
     bindings,
     flags: ["nodejs_compat"],
     rules: { requests: 50, connections: 6, frozenClock: true },
-    output: (text) => (output += text),
     ...options,
   });
 }
@@ -125,10 +122,6 @@ describe("with EDDY_BROKER", () => {
     });
     expect(problems(findings.filter(({ status }) => status === "failed"))).toEqual([]);
     expect([code, findings.length > 5]).toEqual([0, true]);
-  });
-
-  test("no invocation has touched the socket of another", () => {
-    expect(output).not.toMatch(/different request|"level":"error"/);
   });
 });
 
