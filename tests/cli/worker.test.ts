@@ -286,12 +286,11 @@ describe("HTTP next to the worker", () => {
     expect(up.server.asked).toHaveLength(4);
   });
 
-  test.each([
-    ["0.0.0.0:0", 401],
-    ["127.0.0.1:0", 200],
-  ])("with EDDY_TOKEN on %s, a caller without it gets %i", async (address, status) => {
+  test.each(["0.0.0.0:0", "127.0.0.1:0"])("with EDDY_TOKEN on %s, a caller needs it", async (address) => {
     await using up = await serving(["--http", address, "--json"], { EDDY_TOKEN: SECRET });
-    expect((await fetch(`${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`)).status).toBe(status);
+    const url = `${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`;
+    expect((await fetch(url)).status).toBe(401);
+    expect((await fetch(url, { headers: { authorization: `Bearer ${SECRET}` } })).status).toBe(200);
   });
 
   test("with a token rejects callers without it, and never shows it", async () => {

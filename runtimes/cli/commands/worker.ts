@@ -46,8 +46,8 @@ export default defineCommand({
 
 After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's grace (default 10s).
 
-With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN as
-\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.
+With --http it serves the HTTP API and the dashboard. Callers send EDDY_TOKEN, or EDDY_HTTP_TOKEN if that is set, as
+\`Authorization: Bearer …\`. Only a loopback address is served without either. With EDDY_HTTP_READ_TOKEN they can only read.
 Port 0 chooses a free port.
 
 --watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
@@ -88,7 +88,7 @@ node_modules and hidden folders. On Deno it needs -A.`,
       return await runWatching(context, positionals[0], log);
     }
     const { definition, file, isExample } = await loadWorker(positionals[0], context);
-    const http = httpOptions(flags.http, context, flags["max-body-bytes"]);
+    const http = httpOptions(flags.http, context, flags["max-body-bytes"], log);
     const task: Work = { context, definition, log, http, wait: flags.wait };
     const queues = definition.queues.map((one) => one.handler.queue.name).join(",");
     const partitions = chosenPartitions(context, flags.broker);
@@ -136,34 +136,38 @@ function httpOptions(
   flag: string | undefined,
   context: Context,
   maxBodyBytes: number | undefined,
+  log: LogSink,
 ): HttpChoice | undefined {
   if (flag === undefined) {
     if (maxBodyBytes === undefined) return undefined;
     throw new UsageError("--max-body-bytes needs --http");
   }
   const address = addressOf(flag);
-  // On loopback, EDDY_TOKEN may be meant for `--url`, and must not close an API that needs no token.
-  const token =
-    context.env.EDDY_HTTP_TOKEN || (isLoopback(address) ? undefined : optional(context, "EDDY_TOKEN"));
-  if (token === undefined && !isLoopback(address)) {
-    throw new UsageError(
-      "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
-    );
-  }
+  const token = context.env.EDDY_HTTP_TOKEN || optional(context, "EDDY_TOKEN");
+  if (token === undefined) checkWithoutToken(context, address, log);
   if (token !== undefined) assertToken(token);
   const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
   if (readToken !== undefined) assertReadToken(readToken, token);
   return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
 }
 
-/** Returns a variable that Deno need not permit. */
-function optional({ env }: Context, name: string): string | undefined {
-  try {
-    return env[name] || undefined;
-  } catch (error) {
-    if ((error as Error).name === "NotCapable") return undefined;
-    throw error;
+/** Refuses to serve without a token if other machines could call, or if the user has visibly set one. */
+function checkWithoutToken({ shell, envFiles }: Context, address: Address, log: LogSink): void {
+  if (shell.permits?.("env", "EDDY_TOKEN") === false) {
+    const fault = "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env";
+    if (!isLoopback(address) || envFiles?.forbidden.includes("EDDY_TOKEN")) throw new UsageError(fault);
+    // Deno does not even tell whether the variable is set.
+    log("warn", `HTTP is served without a token. ${fault}`, {});
+  } else if (!isLoopback(address)) {
+    throw new UsageError(
+      "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
+    );
   }
+}
+
+/** Returns a variable that Deno need not permit. */
+function optional({ env, shell }: Context, name: string): string | undefined {
+  return (shell.permits?.("env", name) !== false && env[name]) || undefined;
 }
 
 function addressOf(flag: string): Address {
