@@ -1,5 +1,5 @@
 /**
- * The queue of the small examples.
+ * The queue of the examples in the folders `workers_*`.
  *
  * @module
  */

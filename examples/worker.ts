@@ -1,15 +1,24 @@
-/**
- * A small worker with one queue of e-mails. In Eddy's checkout, the commands run it if there is no
- * `worker.ts`.
- *
- * ```sh
- * npm run enqueue -- emails '{"to":"ada@example.com","subject":"Hello"}'
- * npm run worker
- * ```
- *
- * @module
- */
-import { createJobs } from "../runtimes/app/mod.ts";
-import { emails } from "./emails.ts";
+import { createJobs, queue } from "eddy/app";
+import { Hono } from "hono";
+import * as v from "valibot";
 
-export const jobs = createJobs({ queues: [emails] });
+const Email = v.object({ to: v.pipe(v.string(), v.email()), subject: v.string() });
+
+const emails = queue("emails", { body: Email }).handle(
+  (job) => job.log.info("E-mail sent"), // Send job.body here. If this throws, the job is retried.
+  { concurrency: 4, maxAttempts: 5 },
+);
+
+export const jobs = createJobs({ queues: [emails] }); // EDDY_BROKER chooses the broker.
+const dashboard = jobs.dashboard(); // It asks for EDDY_TOKEN.
+
+const app = new Hono();
+app.post("/emails", async (c) => {
+  const email = v.safeParse(Email, await c.req.json().catch(() => null));
+  if (!email.success) return c.json({ error: v.summarize(email.issues) }, 400);
+  return c.json(await jobs.enqueue(emails, email.output), 202);
+});
+app.all("*", (c) => dashboard(c.req.raw));
+
+export class EddyQueue extends jobs.QueueObject {} // On Workers, the default broker.
+export default { fetch: app.fetch, scheduled: jobs.scheduled };

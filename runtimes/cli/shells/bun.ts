@@ -10,6 +10,7 @@ import { openSqlite } from "../../bun/sqlite.ts";
 import { inCheckout } from "../checkout.ts";
 import { moduleBeside } from "../module_path.ts";
 import type { Shell } from "../shell.ts";
+import { importEddyFromSource } from "./bun_source.ts";
 
 /** Returns the Shell of a Bun process. */
 export function bunShell(): Shell {
@@ -23,6 +24,7 @@ export function bunShell(): Shell {
     platform: bunPlatform(),
     preloadedEnvFiles: [".env", `.env.${mode}`, ...local, `.env.${mode}.local`],
     importFile(_, importNatively) {
+      if (import.meta.url.endsWith(".ts")) importEddyFromSource();
       // Next.js apps import this package, which throws outside their bundler.
       Bun.plugin({
         name: "server-only",

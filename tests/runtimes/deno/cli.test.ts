@@ -56,16 +56,10 @@ async function run(args: readonly string[], options: TaskOptions = {}): Promise<
   return await command.ended();
 }
 
-/**
- * The worker of tests/cli reads a URL from the environment, which no task permits. So it starts with the
- * task's permissions and that one, as a user would do it.
- */
+/** Starts a task's command without `deno task`, so that a signal reaches it alone. */
 function heldWorker(command: "worker" | "drain", broker: string, url: string, more: readonly string[] = []) {
   const { tasks } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
-  const words: string[] = tasks[command].command.split(" ");
-  const own = "EDDY_TEST_URL,EDDY_TEST_GRACE_MS";
-  const line = words.map((word) => (word.startsWith("--allow-env=") ? `${word},${own}` : word));
-  return new RunningCommand([...line, HELD, "--broker", broker, ...more], {
+  return new RunningCommand([...tasks[command].command.split(" "), HELD, "--broker", broker, ...more], {
     cwd: ROOT,
     env: { NO_COLOR: "1", EDDY_TEST_URL: url },
   });
@@ -416,7 +410,10 @@ describe("help texts and permissions", () => {
   test("a variable that a worker reads without permission is named", async () => {
     const file = join(folder, "curious.ts");
     writeFileSync(file, "export default (env) => { throw new Error(String(env.EDDY_CURIOUS)); };");
-    const { code, err } = await run(["worker", relative(ROOT, file), "--broker", "memory:"]);
+    const deno = [DENO, "run", "--no-prompt", "--allow-read=.", "--allow-env=EDDY_BROKER*"];
+    const args = ["runtimes/deno/main.ts", "worker", relative(ROOT, file), "--broker", "memory:"];
+    await using command = new RunningCommand([...deno, ...args], { cwd: ROOT, env: { NO_COLOR: "1" } });
+    const { code, err } = await command.ended();
     expect(code).toBe(1);
     expect(err).toContain('Requires env access to "EDDY_CURIOUS"');
     expect(err).toContain("\nTo permit it, add it to --allow-env of the task in deno.json, or start ");

@@ -22,8 +22,9 @@ test("each example for Workers has its own folder", () => {
   }
 });
 
-test("the repository's configuration is that of the Worker with Redis", () => {
-  expect(configurationOf("wrangler.toml")).toEqual(configurationOf("examples/workers_redis/wrangler.toml"));
+test("the repository's configuration deploys the commands' example, with no address and no token", () => {
+  const { main, vars } = configurationOf("wrangler.toml");
+  expect([main, vars]).toEqual([join(ROOT, "examples/worker.ts"), undefined]);
 });
 
 test("git ignores secrets and wrangler's own files, and the package holds none", () => {
