@@ -4,7 +4,12 @@
  * @module
  */
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
+import type { SharedCase } from "../../src/producer/doctor/cases/shared.ts";
 import { that } from "./assert.ts";
+import { LONG_MS, takeDue } from "./steps.ts";
+import { stopwatch } from "./stopwatch.ts";
+
+export { LONG_MS };
 
 /** Optional methods that a queue offers by having them, whatever its capabilities list. */
 const METHODS = [
@@ -122,8 +127,17 @@ export interface Harness {
   start(): Promise<EngineUnderTest>;
 }
 
-/** The lease and the dedupe window of `queue` and `other`, in milliseconds. No case lasts that long. */
-export const LONG_MS = 60_000;
+/** Returns a case that the doctor runs too. The core has no clock, so the case gets the steps that need one. */
+export function shared({ name, needs, run }: SharedCase): ConformanceCase {
+  return {
+    name,
+    needs,
+    run(context) {
+      const open = async (settings?: OpenOptions) => (settings ? await context.open(settings) : context);
+      return run({ ...context, open, stopwatch, takeDue });
+    },
+  };
+}
 
 /** True if the adapter has what the case needs, and the case is no exception. */
 export function applies(one: ConformanceCase, { lacks, exceptions = {} }: Harness): boolean {

@@ -1,67 +1,12 @@
 /**
- * The steps that conformance cases are made of.
+ * The steps that conformance cases are made of. Those that the doctor needs too are in the core.
  *
  * @module
  */
+import type { BrokerQueue, Delivery, QueueSizes } from "../../src/broker.ts";
+import { take } from "../../src/producer/doctor/cases/steps.ts";
 
-import type {
-  BrokerQueue,
-  ClaimReply,
-  Delivery,
-  Enqueued,
-  NewJob,
-  QueueSizes,
-  RawBody,
-  Settlement,
-  SettleResult,
-  Verdict,
-} from "../../src/broker.ts";
-
-let serial = 0;
-
-function next(prefix: string): string {
-  serial += 1;
-  return `${prefix}${serial}`;
-}
-
-/** A lease id never used before. */
-export function leaseId(): string {
-  return next("lease:");
-}
-
-/** A job with defaults: its id is its body. */
-export function job(id: string, more: Partial<NewJob> = {}): NewJob {
-  return { id, body: id, headers: {}, priority: "normal", delayMs: 0, dedupe: false, ...more };
-}
-
-/** Enqueues jobs (an id stands for a default job) under a request id of their own. */
-export function put(queue: BrokerQueue, ...jobs: (string | NewJob)[]): Promise<readonly Enqueued[]> {
-  return queue.enqueue(
-    next("request:"),
-    jobs.map((one) => (typeof one === "string" ? job(one) : one)),
-  );
-}
-
-/** `n` ids: `a1`, `a2`, … */
-export function idsOf(prefix: string, n: number): string[] {
-  return Array.from({ length: n }, (_, i) => `${prefix}${i + 1}`);
-}
-
-/** A claim under a lease of its own, which waits for nothing. */
-export function claim(queue: BrokerQueue, max: number, id = leaseId()): Promise<ClaimReply> {
-  return queue.claim({ leaseId: id, max, waitMs: 0 });
-}
-
-/**
- * Claims and returns the deliveries. A busy server may send jobs a moment later. The claim then says that
- * there are some, and is repeated unless it has an id.
- */
-export async function take(queue: BrokerQueue, max = 100, id?: string): Promise<readonly Delivery[]> {
-  for (;;) {
-    const { deliveries, nextDueMs } = await claim(queue, max, id);
-    if (deliveries.length > 0 || nextDueMs !== 0 || id !== undefined) return deliveries;
-  }
-}
+export * from "../../src/producer/doctor/cases/steps.ts";
 
 /**
  * Claims until `count` jobs that are due have come, and gives up after five seconds. The timers of a busy
@@ -74,47 +19,8 @@ export async function takeDue(queue: BrokerQueue, count: number): Promise<Delive
   return all;
 }
 
-/** Claims one job, which has to be ready. */
-export async function takeOne(queue: BrokerQueue): Promise<Delivery> {
-  return (await take(queue, 1))[0] as Delivery;
-}
-
-/** Claims and acks jobs until none is left. Returns the deliveries. */
-export async function drain(queue: BrokerQueue): Promise<Delivery[]> {
-  const all: Delivery[] = [];
-  for (;;) {
-    const deliveries = await take(queue, 100);
-    if (deliveries.length === 0) return all;
-    await settle(queue, deliveries, { kind: "ack" });
-    all.push(...deliveries);
-  }
-}
-
-export function settle(
-  queue: BrokerQueue,
-  deliveries: readonly Delivery[],
-  verdict: Verdict,
-): Promise<readonly SettleResult[]> {
-  return queue.settle(deliveries.map((delivery): Settlement => ({ delivery, verdict })));
-}
-
 /** The numbers of jobs, without the time when one was enqueued. */
 export async function counts(queue: BrokerQueue): Promise<Omit<QueueSizes, "oldestAt">> {
   const { oldestAt: _, ...rest } = await queue.sizes!();
   return rest;
 }
-
-/** The ids of deliveries, results of an enqueue, or peeked jobs, in order. */
-export function ids(list: readonly { readonly id: string }[]): string[] {
-  return list.map((one) => one.id);
-}
-
-/** A body's bytes. */
-export function bytes(body: RawBody): Uint8Array {
-  return typeof body === "string" ? new TextEncoder().encode(body) : new Uint8Array(body);
-}
-
-export const ACK: Verdict = { kind: "ack" };
-export const RELEASE: Verdict = { kind: "release" };
-export const RETRY: Verdict = { kind: "retry", delayMs: 0 };
-export const DEAD = { kind: "dead", error: "it cannot be done" } as const satisfies Verdict;

@@ -1,6 +1,7 @@
 import type { Delivery, JobState } from "../../../src/broker.ts";
+import { PAUSE } from "../../../src/producer/doctor/cases/shared.ts";
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import {
   ACK,
   claim,
@@ -326,24 +327,7 @@ export const adminCases: readonly ConformanceCase[] = [
       same(ids(await take(queue)), ["urgent", "a"], "the claim");
     },
   },
-  {
-    name: "pause: no claim takes anything, over any connection, until resumed",
-    needs: ["pause", "sizes"],
-    async run({ queue, other }) {
-      await put(queue, "a");
-      await queue.pause!();
-      same(await take(queue), [], "a claim");
-      same(await take(other), [], "a claim over another connection");
-      await put(other, "b");
-      same(await take(queue), [], "after an enqueue");
-      same((await other.sizes!()).paused, true, "the sizes tell");
-      await queue.pause!();
-      await other.resume!();
-      await other.resume!();
-      same((await queue.sizes!()).paused, false, "the sizes tell again");
-      same(ids(await take(queue)), ["a", "b"], "the claim");
-    },
-  },
+  shared(PAUSE),
   {
     name: "pause: held jobs go on, and a lost reply can still be had",
     needs: ["pause"],

@@ -1,4 +1,5 @@
 import type { RawBody } from "../../../src/broker.ts";
+import { comeBackWhole } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
 import type { ConformanceCase } from "../case.ts";
 import { bytes, ids, job, put, RETRY, settle, take } from "../steps.ts";
@@ -113,14 +114,8 @@ export const bodyCases: readonly ConformanceCase[] = [
     async run({ queue }) {
       const sent = BODIES.map(([, make], i) => job(`a${i}`, { body: make() }));
       const small = sent.filter((one) => bytes(one.body).length < 10_000);
-      await put(queue, ...small);
-      const deliveries = await take(queue, small.length);
-      same(ids(deliveries), ids(small), "the ids");
-      same(
-        deliveries.map((one) => bytes(one.body)),
-        small.map((one) => bytes(one.body)),
-        "the bodies",
-      );
+      const deliveries = await comeBackWhole(queue, small);
+      same(new Set(deliveries.map(({ leaseId }) => leaseId)).size, 1, "the number of claims");
     },
   },
   {

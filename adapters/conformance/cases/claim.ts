@@ -1,5 +1,6 @@
+import { REPEATED_CLAIM } from "../../../src/producer/doctor/cases/shared.ts";
 import { rejects, same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { ACK, claim, drain, ids, idsOf, job, leaseId, put, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
@@ -88,18 +89,7 @@ export const claimCases: readonly ConformanceCase[] = [
       that(b.enqueuedAt >= a.enqueuedAt, "enqueuedAt does not go back");
     },
   },
-  {
-    name: "claim: sent again while the lease is held, it returns the same deliveries",
-    needs: [],
-    async run({ queue }) {
-      await put(queue, "a", "b", "c");
-      const id = leaseId();
-      const first = await take(queue, 2, id);
-      same(await take(queue, 2, id), first, "the repeated claim");
-      same(ids(await take(queue)), ["c"], "what is left for others");
-      same(await settle(queue, first, ACK), ["done", "done"], "the settling");
-    },
-  },
+  shared(REPEATED_CLAIM),
   {
     name: "claim: sent again over another connection, it returns the same deliveries",
     needs: ["fenced"],

@@ -1,5 +1,6 @@
+import { REPEATED_ENQUEUE } from "../../../src/producer/doctor/cases/shared.ts";
 import { rejects, same, that } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
+import { type ConformanceCase, shared } from "../case.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
@@ -35,20 +36,7 @@ export const enqueueCases: readonly ConformanceCase[] = [
       );
     },
   },
-  {
-    name: "enqueue: a request sent again adds nothing and answers as it did",
-    needs: ["dedupe"],
-    async run({ queue, other, fresh }) {
-      const request = fresh("request");
-      const jobs = [job("a"), job("b", { dedupe: true }), job("b", { dedupe: true })];
-      const first = await queue.enqueue(request, jobs);
-      same([...(await queue.enqueue(request, jobs))], [...first], "the second answer");
-      same([...(await other.enqueue(request, jobs))], [...first], "the answer over another connection");
-      same(ids(await drain(queue)), ["a", "b"], "the jobs");
-      await queue.enqueue(request, jobs);
-      same(await take(queue), [], "a claim after it was sent again once they are finished");
-    },
-  },
+  shared(REPEATED_ENQUEUE),
   {
     name: "enqueue: a request sent again answers as it did, even when its jobs are finished",
     needs: ["dedupe", "atomic"],

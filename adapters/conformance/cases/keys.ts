@@ -1,24 +1,29 @@
-import type { BrokerQueue, Delivery, Enqueued } from "../../../src/broker.ts";
+import type { Enqueued } from "../../../src/broker.ts";
+import {
+  ORDERED_KEY,
+  RUNNING_PER_KEY,
+  UNIQUE_LATEST,
+  UNIQUE_UNTIL_STARTED,
+} from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
-import { ACK, claim, DEAD, ids, idsOf, job, put, RELEASE, RETRY, settle, take, takeOne } from "../steps.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
+import {
+  ACK,
+  claim,
+  DEAD,
+  ids,
+  idsOf,
+  job,
+  ofKey,
+  oneByOne,
+  put,
+  RELEASE,
+  RETRY,
+  settle,
+  take,
+  takeOne,
+} from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
-
-/** Jobs of one key: `a1`, `a2`, … with the key `a`. */
-function of(key: string, count: number, more = {}) {
-  return idsOf(key, count).map((id) => job(id, { key, ...more }));
-}
-
-/** Claims one job, acks it, and so on. Returns the ids in order. */
-async function oneByOne(queue: BrokerQueue): Promise<string[]> {
-  const came: string[] = [];
-  for (;;) {
-    const [delivery] = await take(queue, 1);
-    if (delivery === undefined) return came;
-    came.push(delivery.id);
-    await settle(queue, [delivery], ACK);
-  }
-}
 
 /** Jobs that share a key: fair turns, limits and strict order. */
 export const keyCases: readonly ConformanceCase[] = [
@@ -26,9 +31,9 @@ export const keyCases: readonly ConformanceCase[] = [
     name: "keys: keys take turns, and jobs without one are not held up",
     needs: ["keys"],
     async run({ queue, other }) {
-      await put(queue, ...of("a", 4), ...of("b", 2), "free");
+      await put(queue, ...ofKey("a", 4), ...ofKey("b", 2), "free");
       same(await oneByOne(other), ["a1", "b1", "free", "a2", "b2", "a3", "a4"], "one by one");
-      await put(queue, ...of("a", 4), ...of("b", 2), "free");
+      await put(queue, ...ofKey("a", 4), ...ofKey("b", 2), "free");
       const all = await take(other);
       same(ids(all), ["a1", "b1", "free", "a2", "b2", "a3", "a4"], "in one claim");
       same([all[0]?.key, all[2]?.key], ["a", undefined], "their keys");
@@ -38,7 +43,7 @@ export const keyCases: readonly ConformanceCase[] = [
     name: "keys: jobs that wait for their key count as ready",
     needs: ["keys", "sizes", "peek", "clear", "find", "cancel"],
     async run({ queue, other }) {
-      await put(queue, ...of("a", 4));
+      await put(queue, ...ofKey("a", 4));
       const { ready, waiting } = (await other.sizes?.()) ?? {};
       same([ready, waiting], [4, 3], "sizes");
       same(ids((await other.peek?.("ready", 10)) ?? []), ["a1", "a2", "a3", "a4"], "peek");
@@ -51,27 +56,13 @@ export const keyCases: readonly ConformanceCase[] = [
       same(ids(await take(queue)), [], "what is left");
     },
   },
-  {
-    name: "keys: at most `running` jobs of a key are ready or held",
-    needs: ["keys"],
-    async run({ open }) {
-      const { queue, other } = await open({ rules: { perKey: { running: 2 } } });
-      await put(queue, ...of("a", 5), ...of("b", 1));
-      const first = await take(queue);
-      same(ids(first), ["a1", "b1", "a2"], "the first claim");
-      same(ids(await take(other)), [], "a claim beyond the limit");
-      await settle(queue, first.slice(0, 1), ACK);
-      same(ids(await take(other)), ["a3"], "after an ack");
-      await settle(queue, first.slice(2), DEAD);
-      same(ids(await take(other)), ["a4"], "after a dead letter");
-    },
-  },
+  shared(RUNNING_PER_KEY),
   {
     name: "keys: a retry with a delay lets the next jobs of its key run",
     needs: ["keys", "delay"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { running: 1 } } });
-      await put(queue, ...of("a", 3));
+      await put(queue, ...ofKey("a", 3));
       await settle(queue, [await takeOne(queue)], { kind: "retry", delayMs: shortMs });
       const second = await takeOne(queue);
       same(second.id, "a2", "the next one");
@@ -81,38 +72,17 @@ export const keyCases: readonly ConformanceCase[] = [
       same(await oneByOne(queue), ["a3", "a1"], "the rest");
     },
   },
-  {
-    name: "keys: with `ordered`, the next job waits until one has ended, also during a retry",
-    needs: ["keys", "delay"],
-    async run({ open, shortMs, passShort }) {
-      const { queue, other } = await open({ rules: { perKey: { ordered: true } } });
-      await put(queue, ...of("a", 3), ...of("b", 1));
-      const [first, elsewhere] = await take(queue);
-      same([first?.id, elsewhere?.id], ["a1", "b1"], "the first claim");
-      const isLate = stopwatch(shortMs);
-      await settle(queue, [first as Delivery], { kind: "retry", delayMs: shortMs });
-      const early = await take(other);
-      if (isLate() && early.length > 0) return;
-      same(ids(early), [], "during the delay");
-      await passShort();
-      await settle(other, [await takeOne(other)], RETRY);
-      const again = await takeOne(other);
-      same([again.id, again.attempt], ["a1", 3], "the third attempt");
-      await settle(other, [again], RELEASE);
-      await settle(queue, [await takeOne(queue)], DEAD);
-      same(await oneByOne(queue), ["a2", "a3"], "after the dead letter");
-    },
-  },
+  shared(ORDERED_KEY),
   {
     name: "keys: a retry with `keepsTurn` holds up its key until the job is claimed or cancelled",
     needs: ["keys", "commit", "cancel", "runNow"],
     async run({ open }) {
       const { queue, other } = await open();
       const keepsTurn = { kind: "retry", delayMs: LONG_MS, isFree: true, keepsTurn: true } as const;
-      await put(queue, ...of("a", 4));
+      await put(queue, ...ofKey("a", 4));
       await settle(queue, [await takeOne(queue)], keepsTurn);
       await settle(queue, [await takeOne(queue)], keepsTurn);
-      await put(other, job("a5", { key: "a" }), ...of("b", 1));
+      await put(other, job("a5", { key: "a" }), ...ofKey("b", 1));
       same(await oneByOne(other), ["b1"], "while two jobs keep their turns");
       await other.cancel!("a2");
       same(await oneByOne(other), [], "while one does");
@@ -125,7 +95,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "fenced"],
     async run({ open, shortMs, passShort }) {
       const { queue, other } = await open({ rules: { perKey: { ordered: true } }, leaseMs: shortMs });
-      await put(queue, ...of("a", 2));
+      await put(queue, ...ofKey("a", 2));
       same((await takeOne(queue)).id, "a1", "the first claim");
       await passShort();
       same(await oneByOne(other), ["a1", "a2"], "after the lease");
@@ -136,7 +106,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "cancel"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
-      await put(queue, ...of("a", 3));
+      await put(queue, ...ofKey("a", 3));
       const first = await takeOne(queue);
       same(await queue.cancel?.("a1"), "held", "cancel");
       await settle(queue, [first], RELEASE);
@@ -148,7 +118,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "delay"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
-      await put(queue, job("late", { key: "a", delayMs: shortMs }), ...of("a", 2));
+      await put(queue, job("late", { key: "a", delayMs: shortMs }), ...ofKey("a", 2));
       const first = await takeOne(queue);
       same(first.id, "a1", "the first");
       await passShort();
@@ -162,7 +132,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "delay"],
     async run({ open, shortMs, passMs }) {
       const { queue } = await open({ rules: { perKey: { rate: { jobs: 2, perMs: shortMs * 2 } } } });
-      await put(queue, ...of("a", 3), ...of("b", 1));
+      await put(queue, ...ofKey("a", 3), ...ofKey("b", 1));
       const first = await claim(queue, 100);
       same(ids(first.deliveries), ["a1", "b1"], "the first claim");
       const { nextDueMs = 0 } = first;
@@ -176,7 +146,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "delay"],
     async run({ open, shortMs, passShort }) {
       const { queue } = await open({ rules: { perKey: { rate: { jobs: 1, perMs: shortMs } } } });
-      await put(queue, ...of("a", 3));
+      await put(queue, ...ofKey("a", 3));
       await passShort();
       same(ids(await take(queue)), ["a1"], "the first claim");
       await passShort();
@@ -188,7 +158,7 @@ export const keyCases: readonly ConformanceCase[] = [
     needs: ["keys", "redrive"],
     async run({ open }) {
       const { queue } = await open({ rules: { perKey: { ordered: true } } });
-      await put(queue, ...of("a", 3));
+      await put(queue, ...ofKey("a", 3));
       await settle(queue, [await takeOne(queue)], DEAD);
       same(await queue.redrive?.({ limit: 10 }), 1, "redriven");
       same(await oneByOne(queue), ["a2", "a3", "a1"], "the order");
@@ -218,23 +188,7 @@ export const keyCases: readonly ConformanceCase[] = [
 
 /** How long an id that is unique while its job waits keeps out others. */
 export const uniqueCases: readonly ConformanceCase[] = [
-  {
-    name: 'unique: "untilStarted" keeps out other jobs only while one waits',
-    needs: ["unique", "delay"],
-    async run({ queue, other }) {
-      const one = job("a", { dedupe: true, unique: "untilStarted" });
-      const isTaken = async () => (await put(other, one))[0]?.duplicate;
-      same(await isTaken(), false, "at first");
-      same(await isTaken(), true, "while it waits");
-      const first = await takeOne(queue);
-      same(await isTaken(), false, "while it runs");
-      const second = await takeOne(queue);
-      await settle(queue, [second], { kind: "retry", delayMs: LONG_MS });
-      same(await isTaken(), true, "while the second one waits for its retry");
-      same(await settle(queue, [first], ACK), ["done"], "the ack of the first one");
-      same(await isTaken(), true, "after that");
-    },
-  },
+  shared(UNIQUE_UNTIL_STARTED),
   {
     name: 'unique: "untilStarted" leaves no window after the end',
     needs: ["unique"],
@@ -270,30 +224,7 @@ export const uniqueCases: readonly ConformanceCase[] = [
       same((await take(queue))[0]?.body, "four", "while the other one runs");
     },
   },
-  {
-    name: 'unique: "latest" also replaces a job of the same enqueue',
-    needs: ["unique", "sizes"],
-    async run({ queue }) {
-      const version = (body: string) => job("a", { body, dedupe: true, unique: "latest" });
-      for (const bodies of [
-        ["1", "2", "3"],
-        ["4", "5"],
-      ]) {
-        const added = await put(queue, ...bodies.map(version));
-        same(
-          added.map(({ duplicate }) => duplicate),
-          bodies.map(() => false),
-          "duplicates",
-        );
-      }
-      same((await queue.sizes!()).ready, 1, "how many wait");
-      same(
-        (await take(queue)).map(({ body }) => body),
-        ["5"],
-        "what runs",
-      );
-    },
-  },
+  shared(UNIQUE_LATEST),
   {
     name: "jobs with one id have the same outcome in one enqueue as in one each",
     needs: ["unique", "sharing"],

@@ -1,6 +1,7 @@
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
+import { RENEWAL } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import { ACK, claim, DEAD, drain, ids, idsOf, leaseId, put, RELEASE, RETRY, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 
@@ -21,34 +22,7 @@ async function givesBack(queue: BrokerQueue, abandoning: BrokerQueue, next: Brok
 
 /** Leases: renewing, running out, suspicion, and giving up by id. */
 export const leaseCases: readonly ConformanceCase[] = [
-  {
-    name: "lease: a renewal gives the full time again, for every delivery under it",
-    needs: [],
-    async run({ open, shortMs, passMs }) {
-      const { queue, other } = await open({ leaseMs: shortMs });
-      await put(queue, ...idsOf("a", 8));
-      const id = leaseId();
-      let isLate = stopwatch(shortMs);
-      const deliveries = await take(queue, 8, id);
-      for (let i = 0; i < 3; i += 1) {
-        await passMs(shortMs * 0.6);
-        const isNextLate = stopwatch(shortMs);
-        const renewed = await queue.renew([id]);
-        if (isLate() && renewed[0] === "lost") return;
-        same(renewed, ["held"], "the renewal");
-        isLate = isNextLate;
-      }
-      const taken = await take(other);
-      const results = await settle(queue, deliveries, ACK);
-      if (isLate()) return;
-      same(taken, [], "others get nothing");
-      same(
-        results,
-        deliveries.map(() => "done"),
-        "the settling",
-      );
-    },
-  },
+  shared(RENEWAL),
   {
     name: "lease: a claim sent again renews",
     needs: [],

@@ -1,15 +1,8 @@
-import type { ClaimReply } from "../../../src/broker.ts";
+import { RATE } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
-import { ACK, claim, ids, idsOf, leaseId, put, RELEASE, settle, take } from "../steps.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
+import { ACK, claim, ids, idsOf, later, leaseId, put, RELEASE, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
-
-/** Fails unless the claim brought nothing, and reports that a job may run later, but within this time. */
-function later({ deliveries, nextDueMs }: ClaimReply, withinMs: number, what: string): void {
-  same(ids(deliveries), [], what);
-  const isSoon = nextDueMs !== undefined && nextDueMs > 0 && nextDueMs <= withinMs;
-  that(isSoon, `${what}: nextDueMs is ${nextDueMs}, not between 0 and ${withinMs}`);
-}
 
 /** Rules for a whole queue: how many jobs run at the same time, and in a period. */
 export const limitCases: readonly ConformanceCase[] = [
@@ -61,17 +54,7 @@ export const limitCases: readonly ConformanceCase[] = [
       that(next <= 4 && (next >= 3 || more === 4), `${next} jobs came in the next period, after ${more}`);
     },
   },
-  {
-    name: "limits: a claim beyond `rate` brings what is left of it, and then says when more may come",
-    needs: ["rate"],
-    async run({ open }) {
-      const { queue, other } = await open({ rules: { rate: { jobs: 4, perMs: LONG_MS } } });
-      await put(queue, ...idsOf("a", 20));
-      await settle(queue, await take(queue, 3), ACK);
-      same(ids(await take(other)), ["a4"], "the rest of the period");
-      later(await claim(queue, 1), LONG_MS * 1.1, "a claim beyond the rate");
-    },
-  },
+  shared(RATE),
   {
     name: "limits: a claim that is sent again does not count twice",
     needs: ["rate"],

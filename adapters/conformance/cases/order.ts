@@ -1,6 +1,7 @@
 import type { BrokerQueue, Delivery, NewJob, Priority } from "../../../src/broker.ts";
+import { DELAY } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
-import { type ConformanceCase, LONG_MS } from "../case.ts";
+import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
 import {
   ACK,
   claim,
@@ -29,19 +30,7 @@ function count(deliveries: readonly Delivery[], priority: Priority): number {
 
 /** Delays and priorities: what may come when, and before what. */
 export const orderCases: readonly ConformanceCase[] = [
-  {
-    name: "delay: a job comes after its delay, not before",
-    needs: ["delay"],
-    async run({ queue, other, shortMs, passShort }) {
-      const isLate = stopwatch(shortMs);
-      await put(queue, job("a", { delayMs: shortMs }), "b");
-      const before = await drain(queue);
-      if (!isLate()) same(ids(before), ["b"], "before");
-      await passShort();
-      const [, delivery] = [...before, ...(await takeDue(other, 2 - before.length))];
-      same([delivery?.id, delivery?.attempt, delivery?.suspect], ["a", 1, false], "after");
-    },
-  },
+  shared(DELAY),
   {
     name: "delay: what is due comes by its due time",
     needs: ["delay"],

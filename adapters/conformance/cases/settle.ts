@@ -1,6 +1,7 @@
 import { type Delivery, MAX_ERROR_LENGTH, type Verdict } from "../../../src/broker.ts";
+import { REPEATED_ACK } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
-import type { ConformanceCase } from "../case.ts";
+import { type ConformanceCase, shared } from "../case.ts";
 import {
   ACK,
   counts,
@@ -36,18 +37,7 @@ export const settleCases: readonly ConformanceCase[] = [
       same([...(await queue.settle([]))], [], "the results");
     },
   },
-  {
-    name: "settle: an ack sent twice is done both times",
-    needs: [],
-    async run({ queue }) {
-      await put(queue, "a", "b");
-      const deliveries = await take(queue, 2);
-      same(await settle(queue, deliveries.slice(0, 1), ACK), ["done"], "the first");
-      same(await settle(queue, deliveries.slice(0, 1), ACK), ["done"], "the second, its lease still held");
-      same(await settle(queue, deliveries, ACK), ["done", "done"], "with the rest of the lease");
-      same(await settle(queue, deliveries, ACK), ["done", "done"], "its lease ended");
-    },
-  },
+  shared(REPEATED_ACK),
   {
     name: "settle: an ack sent again over another connection is done",
     needs: ["fenced"],
