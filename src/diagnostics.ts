@@ -23,7 +23,7 @@ export interface Finding {
   readonly fix?: string | undefined;
 }
 
-/** The name of a queue that exists for one run of the doctor. */
+/** The name of a queue that exists for one check of the doctor. */
 export type ScratchName = `eddy-doctor-${string}`;
 
 /** The doctor's access to an engine, beyond the methods of a queue. */
@@ -34,8 +34,17 @@ export interface Diagnostics {
    * @throws {BrokerError} if the engine cannot be reached, or refuses the login.
    */
   inspect?(): Promise<readonly Finding[]>;
-  /** Deletes a scratch queue with its jobs. It may be missing, or only partly created. */
-  deleteScratch(name: ScratchName): Promise<void>;
+  /**
+   * Deletes a scratch queue with all of its data. It may be missing, or only partly created.
+   *
+   * @param ids the ids of its enqueues, its leases and its jobs with `dedupe`, for an engine that stores them
+   * apart. Left out for the queue of a run that was killed.
+   */
+  deleteScratch(name: ScratchName, ids?: readonly string[]): Promise<void>;
+  /** True if an error says that the user's plan has no room for what a check needs. */
+  isOverLimit?(error: unknown): boolean;
+  /** The checks that would leave something behind in this engine, by name, each with the reason. */
+  readonly skips?: Readonly<Record<string, string>>;
   /** This engine's fixes for replies from a cache, and for wake-ups that do not arrive. */
   readonly fixes?: { readonly cache?: string; readonly wake?: string };
 }

@@ -7,7 +7,7 @@ import type { StreamInfo } from "nats.ws";
 import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { type Account, readAccount } from "./account.ts";
-import { Api, STREAM_NOT_FOUND, unless } from "./api.ts";
+import { Api, ApiError, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
 import type { Link } from "./link.ts";
 import { namesOf } from "./names.ts";
@@ -17,9 +17,13 @@ import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
 /** The doctor warns when this share of a stream is used. Retries are copies, so they need room. */
 const NEARLY_FULL = 0.8;
 
+/** The errors for too many consumers, too many streams, and too little memory or storage. */
+const NO_ROOM = [10026, 10027, 10028, 10047];
+
 /** Returns the doctor's access to a NATS account. */
 export function natsDiagnostics(link: Link, options: ResolvedNatsOptions, timeoutMs: number): Diagnostics {
   return {
+    isOverLimit: (error) => error instanceof ApiError && NO_ROOM.includes(error.errCode),
     async inspect() {
       const session = await link.session("connect", timeoutMs);
       const api = new Api(session, "read the settings", timeoutMs);

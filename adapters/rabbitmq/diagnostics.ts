@@ -7,6 +7,9 @@ import { deadName } from "./publisher.ts";
 export function rabbitMqDiagnostics(connection: Connection, timeoutMs: number): Diagnostics {
   const open = (): Promise<AMQPChannel> => within("connect", timeoutMs, connection.newChannel());
   return {
+    skips: {
+      delays: "A delayed job creates the shared queues eddy.delay.*, which the doctor must not delete",
+    },
     async inspect() {
       closeSoon(await open());
       const fix =

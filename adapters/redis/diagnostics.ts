@@ -18,13 +18,9 @@ for _, section in ipairs({'memory', 'persistence', 'cluster'}) do
 end
 return text`;
 
-/** Deletes the keys, and the leases that the first key lists. Argument: the start of a lease's key. */
-const DELETE = `
-for _, id in ipairs(redis.call('ZRANGE', KEYS[1], 0, -1)) do redis.call('DEL', ARGV[1] .. id) end
-return redis.call('DEL', unpack(KEYS))`;
-
-/** The keys of a scratch queue that never expire. */
-const LASTING_KEYS = ["leases", "queue", "ready:1", "returned", "dead", "dead:order", "dead:ids", "history"];
+/** The keys of a scratch queue whose names have no id. The run that sleeps has the second place. */
+const KEYS =
+  "queue leases ready:1 returned delayed dead dead:order dead:ids lines waiting records:runs records:run:r: tail:000000000001";
 
 /** The doctor warns when this share of the memory is used. */
 const NEARLY_FULL = 0.9;
@@ -41,7 +37,7 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
   const { prefix, onEvictions } = connection.options;
   return {
     fixes: {
-      wake: `Allow the ${client.login} to SUBSCRIBE, and turn off response buffering in any proxy before Redis`,
+      wake: `Allow the ${client.login} to SUBSCRIBE, and turn off response buffering in any proxy`,
     },
     async inspect() {
       const verb = "read the settings";
@@ -58,21 +54,29 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
       return [
         checkEviction(field("maxmemory_policy"), onEvictions === "ignore"),
         checkDurability(field("aof_enabled")),
-        checkMemory(Number(field("used_memory")), Number(field("maxmemory"))),
+        // Upstash keeps data on disk, and its quota is in fields of its own.
+        checkMemory(
+          Number(field("total_data_size") ?? field("used_memory")),
+          Number(field("max_data_size") ?? field("maxmemory")),
+        ),
         ...(field("cluster_enabled") === "1" && prefix[0] !== "{" ? [IS_CLUSTER] : []),
       ];
     },
-    async deleteScratch(name) {
+    async deleteScratch(name, ids) {
       const verb = "delete the queue";
       const base = `${prefix}:{${name}}:`;
-      // A whole scan could take any number of requests. The keys that one page misses expire by themselves.
-      const scanning = client.command(verb, "SCAN", "0", "MATCH", `${base}*`, "COUNT", "10000");
-      const [, scanned = []] = (await scanning.catch(() => [])) as [unknown?, string[]?];
-      const keys = [
-        ...LASTING_KEYS.map((key) => base + key),
-        ...scanned.filter((key) => key.startsWith(base)),
-      ];
-      await client.command(verb, "EVAL", DELETE, String(keys.length), ...keys, `${base}lease:`);
+      const ends = ids?.flatMap((id) => [`request:${id}`, `lease:${id}`, `id:${id}`]) ?? [];
+      const keys = [...KEYS.split(" "), ...ends].map((end) => base + end);
+      // A scan takes any number of requests. Only a process finds a killed run's queue, and it has no limit.
+      let cursor = "0";
+      while (!ids) {
+        const reply = await client.command(verb, "SCAN", cursor, "MATCH", `${base}*`, "COUNT", "10000");
+        const [next, found] = reply as [unknown, string[]];
+        keys.push(...found.filter((key) => key.startsWith(base)));
+        cursor = String(next);
+        if (cursor === "0") break;
+      }
+      await client.command(verb, "DEL", ...keys);
     },
   };
 }
@@ -94,8 +98,8 @@ function checkDurability(hasFile: string | undefined): Finding {
 
 function checkMemory(usedBytes: number, maxBytes: number): Finding {
   if (Number.isNaN(usedBytes + maxBytes)) return skipped("capacity", "Redis does not show how full it is");
-  if (maxBytes === 0) return ok("capacity", "Redis has no maxmemory");
-  const message = `Redis uses ${Math.round((100 * usedBytes) / maxBytes)}% of its memory`;
+  if (maxBytes === 0) return ok("capacity", "Redis has no limit");
+  const message = `Redis is ${Math.round((100 * usedBytes) / maxBytes)}% full`;
   if (usedBytes < NEARLY_FULL * maxBytes) return ok("capacity", message);
   return warning("capacity", message, "Raise maxmemory or your plan, or clear dead letters");
 }

@@ -2,11 +2,18 @@ import type { Diagnostics } from "../../src/diagnostics.ts";
 import type { Connection } from "./connection.ts";
 import type { Statements } from "./statements.ts";
 
-/** The rows of a scratch queue. Jobs are found by index, because a scan would block other queues' writes. */
+/** The jobs of a scratch queue. They are found by index, because a scan would block other queues' writes. */
+const JOBS = [
+  "state = 'ready'",
+  "state = 'delayed'",
+  "state = 'dead'",
+  "turn IS NOT NULL",
+  "seq IN (SELECT value FROM eddy_leases, json_each(held) WHERE queue = ?)",
+].map((which) => `eddy_jobs WHERE queue = ? AND ${which}`);
+
 const ROWS = [
-  "eddy_jobs WHERE queue = ? AND state = 'ready'",
-  "eddy_jobs WHERE queue = ? AND state = 'dead'",
-  "eddy_jobs WHERE queue = ? AND seq IN (SELECT value FROM eddy_leases, json_each(held) WHERE queue = ?)",
+  ...JOBS.flatMap((jobs) => [`eddy_mailboxes WHERE n IN (SELECT mailbox FROM ${jobs})`, jobs]),
+  "eddy_records WHERE queue = ?",
   "eddy_leases WHERE queue = ?",
   "eddy_history WHERE queue = ?",
   "eddy_seen WHERE queue = ?",

@@ -6,15 +6,15 @@
 import * as v from "valibot";
 import { FINDING_STATUSES, type Finding, failed } from "../../src/diagnostics.ts";
 import { isToken } from "../../src/http/auth.ts";
-import type { DoctorReport } from "../../src/producer/doctor/doctor.ts";
+import { type DoctorReport, sumOfCleanUps } from "../../src/producer/doctor/doctor.ts";
 import type { Context } from "./command.ts";
 import { UsageError } from "./flags.ts";
 import { PartitionNeeded } from "./partitions/choice.ts";
 import { LOGIN_ADVICE, mayBeLogin, urlIn } from "./store/api.ts";
 
-/** The findings about a store. The broker is null if the API did not name it. */
+/** The findings about a broker. The broker is null if the API did not name it. */
 export interface Diagnosis {
-  /** The store or the API, without credentials. */
+  /** The broker or the API, without credentials. */
   readonly target: string;
   readonly broker: string | null;
   readonly findings: readonly Finding[];
@@ -45,6 +45,7 @@ const NOT_CONFIGURED = v.object({ code: v.literal("not-configured"), error: v.st
 export async function remoteDoctor(
   address: string,
   { env, platform, partition }: Context,
+  onProgress: (findings: readonly Finding[]) => void,
 ): Promise<Diagnosis> {
   const url = routeOf(address, partition);
   const token = env.EDDY_HTTP_TOKEN || env.EDDY_TOKEN;
@@ -54,7 +55,11 @@ export async function remoteDoctor(
     platform
       .fetch(url, {
         method: "POST",
-        headers: { "content-type": "application/json", ...(token && { authorization: `Bearer ${token}` }) },
+        headers: {
+          "content-type": "application/json",
+          "eddy-progress": "true",
+          ...(token && { authorization: `Bearer ${token}` }),
+        },
         body: JSON.stringify({ cursor }),
         // The token is meant for this address only.
         redirect: "manual",
@@ -65,6 +70,7 @@ export async function remoteDoctor(
   const findings: Finding[] = [];
   let last: DoctorReport | undefined;
   do {
+    onProgress(findings);
     const reply = await ask(last?.cursor);
     if ("check" in reply) {
       findings.push(reply);
@@ -73,7 +79,16 @@ export async function remoteDoctor(
     findings.push(...reply.findings);
     last = reply;
   } while (last.cursor !== undefined);
-  return { target: url.origin, broker: last?.broker ?? null, findings };
+  return { target: url.origin, broker: last?.broker ?? null, findings: withOneCleanUp(findings) };
+}
+
+/** Each response reports its own clean-up. Returns the findings with the sum of those, in place of the last. */
+function withOneCleanUp(findings: readonly Finding[]): Finding[] {
+  const cleanUps = findings.filter(({ check }) => check === "clean-up");
+  return findings.flatMap((one) => {
+    if (one === cleanUps.at(-1)) return sumOfCleanUps(cleanUps);
+    return cleanUps.includes(one) ? [] : [one];
+  });
 }
 
 function routeOf(address: string, partition: Context["partition"]): URL {

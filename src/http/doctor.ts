@@ -1,5 +1,5 @@
 /**
- * `POST /v1/doctor`: checks the store from where the app runs. `eddy doctor --url` calls it.
+ * `POST /v1/doctor`: checks the broker from where the app runs. `eddy doctor --url` calls it.
  *
  * @module
  */
@@ -13,13 +13,18 @@ import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from ".
 
 export const DOCTOR = options({ cursor: v.optional(whole(0)) });
 
+/** No check begins after this time, in milliseconds. The command waits two minutes for a response. */
+const MAX_RESPONSE_MS = 30_000;
+
 /** Returns the route of the doctor. Its status is 200 even if checks fail. */
 export function doctorRoute({ broker, names }: QueueRegistry, platform: Platform): Hono {
   const routes = new Hono();
   routes.post("/doctor", async (c) => {
     assertNoParameters(c, "The option cursor is JSON in the request's body");
     const { cursor } = await jsonOptionsOf(c.req.raw, DOCTOR);
-    return c.json(await doctor({ broker, platform, declared: names, cursor }));
+    const maxMs = c.req.header("eddy-progress") === "true" ? 0 : MAX_RESPONSE_MS;
+    const { signal } = c.req.raw;
+    return c.json(await doctor({ broker, platform, declared: names, cursor, maxMs, signal }));
   });
   refuseOtherMethods(routes, "/doctor", CHANGE);
   return routes;

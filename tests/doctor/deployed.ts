@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { scratch } from "../cli/process.ts";
 import { freePort } from "../support/kept_server.ts";
 import { Workerd, type WorkerdOptions } from "../support/workerd.ts";
-import { checksWith, expectProblems, runDoctor } from "./examine.ts";
+import { ALL_CHECKS, checksWith, expectProblems, runDoctor } from "./examine.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
@@ -18,10 +18,20 @@ export async function expectHealthy(template: string, queues: 1 | 30, options: P
     const text = queues === 30 ? own.replace("[greetings]", MANY_QUEUES) : own;
     await Bun.write(project.file(file), text.replace(/(?<=from ")[^."]+/g, sourceOf));
   }
+  await expectHealthyWorker(project.file("index.ts"), queues, options);
+}
+
+/** @param lacking the checks that the broker may skip. */
+export async function expectHealthyWorker(
+  entry: string,
+  queues: number,
+  options: Partial<WorkerdOptions>,
+  lacking = ["wake-ups"],
+) {
   const port = await freePort();
   const workerd = await Workerd.start({
     ...options,
-    entry: project.file("index.ts"),
+    entry,
     port,
     bindings: { ...options.bindings, EDDY_TOKEN: "secret" },
     rules: { requests: 50, connections: 6, frozenClock: true },
@@ -30,16 +40,10 @@ export async function expectHealthy(template: string, queues: 1 | 30, options: P
     const { findings } = await runDoctor(["--url", `http://127.0.0.1:${port}`], { EDDY_TOKEN: "secret" });
     expectProblems(findings);
     const passed = checksWith("ok", findings);
-    expect(passed).toContainValues([
-      "round-trip",
-      "repeats",
-      "renewals",
-      "dead-letters",
-      "pause",
-      "clean-up",
-    ]);
+    expect(passed).toContainValues(ALL_CHECKS.filter((check) => !lacking.includes(check)));
     expect(passed.filter((check) => check === "backlog")).toHaveLength(queues);
     for (const record of await workerd.records()) expect(record).toMatchObject({ refused: 0, error: null });
+    return findings;
   } finally {
     await workerd.stop();
   }

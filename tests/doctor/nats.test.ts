@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
 import { job, put } from "../../adapters/conformance/steps.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
+import { expectHealthyWorker } from "./deployed.ts";
 import {
   checksWith,
   examine,
+  expectNoTraces,
   expectProblems,
   leaveScratchBehind,
   queueWithJobs,
@@ -15,7 +17,28 @@ test("a hosted account passes, and no stream is left", async () => {
   await leaveScratchBehind(nats.connect());
   const { code, findings } = await runDoctor(["--broker", nats.url]);
   expectProblems(findings);
-  expect([code, checksWith("skipped", findings), await nats.streams()]).toEqual([0, ["wake-ups"], []]);
+  expect([code, checksWith("skipped", findings), await nats.streams()]).toEqual([
+    0,
+    ["wake-ups", "keys", "order", "unique"],
+    [],
+  ]);
+});
+
+test("no stream is left after a stop or a lost reply", async () => {
+  await using nats = await startNatsAccount();
+  await expectNoTraces(nats.connect(), nats.streams, ["delays", "rates", "workflows"]);
+});
+
+test("a Worker passes on the free plan, with a burst of more than 100 requests", async () => {
+  await using nats = await startNatsAccount({ config: "" });
+  const findings = await expectHealthyWorker(
+    `${import.meta.dir}/../../examples/workers_nats/worker.ts`,
+    1,
+    { bindings: { EDDY_BROKER: nats.url }, flags: ["nodejs_compat"] },
+    ["wake-ups", "keys", "order", "unique"],
+  );
+  expect(findings.find(({ check }) => check === "burst")?.message).toStartWith("120 ");
+  expect((await nats.streams()).filter(({ config }) => config.name.includes("doctor"))).toEqual([]);
 });
 
 test("the state streams of scratch queues are counted and deleted", async () => {
@@ -62,6 +85,9 @@ test("a user's stream that is nearly full, and expires jobs", async () => {
   expectProblems(
     await examine(nats.connect()),
     /^warning capacity: .*EDDY_JOBS_emails.*--max-bytes/,
+    // The account has no room for the scratch queue's third stream.
+    /^warning rates: .*refused.*max_streams/,
+    /^warning workflows: .*refused.*max_streams/,
     /^failed backlog: .*Set max_age to 0/,
   );
   expect(await states()).toEqual(before);

@@ -5,7 +5,14 @@ import { PostgresBroker } from "../../adapters/postgres/mod.ts";
 import { startEddy } from "../cli/process.ts";
 import { startPgBouncer } from "../support/pgbouncer.ts";
 import { type PostgresServer, startPostgres } from "../support/postgres_server.ts";
-import { examine, expectProblems, leaveScratchBehind, queueWithJobs, runDoctor } from "./examine.ts";
+import {
+  examine,
+  expectNoTraces,
+  expectProblems,
+  leaveScratchBehind,
+  queueWithJobs,
+  runDoctor,
+} from "./examine.ts";
 
 let server: PostgresServer;
 let sql: Sql;
@@ -25,6 +32,7 @@ test("a sound database passes every check, and keeps only the user's rows", asyn
   const tables = await sql`select tablename from pg_tables where schemaname = 'eddy'`.values();
   const rows = () => Promise.all(tables.map(async ([name]) => [...(await sql.unsafe(`table eddy.${name}`))]));
   const before = await rows();
+  await expectNoTraces(connect(), rows);
   await leaveScratchBehind(connect());
   const { code, out, findings } = await runDoctor(["--broker", server.url.replace("@", ":secret@")]);
   expect(findings.filter(({ status }) => status !== "ok")).toEqual([]);

@@ -441,7 +441,9 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
   "POST /v1/doctor": {
     id: "doctor",
     tag: "Worker",
-    summary: "Tests the store with a temporary queue, and says how to fix each problem",
+    summary: "Tries the broker's features in temporary queues, and says how to fix each problem",
+    description:
+      "A response ends early when the host's requests or 30 seconds are used up, and then has a `cursor`. With the header `eddy-progress: true`, it ends after each check that sends jobs.",
     options: DOCTOR,
     responses: { 200: response.DOCTOR_REPORT },
     errors: [],

@@ -507,7 +507,7 @@ export const DOCTOR_REPORT = shape<DoctorReport>({
       fix: v.optional(text),
     }),
   ),
-  cursor: v.optional(described(count, "Present if queues are left to check. Send it with the next request")),
+  cursor: v.optional(described(count, "Present if checks are left. Send it with the next request")),
 });
 export const MOVE_REPLY = v.union([
   v.object({ value: v.unknown() }),

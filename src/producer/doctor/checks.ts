@@ -1,116 +1,183 @@
 /**
- * The checks that run in the scratch queue. They use only the broker's contract, so they fit every engine.
+ * The checks that send jobs. Each gets a scratch queue of its own, and uses only the broker's contract.
  *
- * Each call may be one of a Worker's 50 requests. Keep all checks together below 30 calls.
+ * Each call may be one of a Worker's 50 requests. Keep each check below 25 calls.
  *
  * @module
  */
-import type { Broker, BrokerQueue, Delivery, NewJob, RawBody, Verdict } from "../../broker.ts";
-import { toBytes } from "../../define/body.ts";
-import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../diagnostics.ts";
-import type { Platform } from "../../platform.ts";
-import { offers, supports } from "../../port/capabilities.ts";
+import { ANY_SIGNAL, type Capability } from "../../broker.ts";
+import { type Finding, ok, skipped, warning } from "../../diagnostics.ts";
+import { PAGE_VERSION, pageName } from "../../job/pages.ts";
+import { changeSaved } from "../../job/saved.ts";
+import { offers } from "../../port/capabilities.ts";
 import { settledWithin } from "../../util/async.ts";
+import { same } from "./cases/assert.ts";
+import {
+  comeBackWhole,
+  DELAY,
+  ORDERED_KEY,
+  PAUSE,
+  RATE,
+  RENEWAL,
+  REPEATED_ACK,
+  REPEATED_CLAIM,
+  REPEATED_ENQUEUE,
+  RUNNING_PER_KEY,
+  type SharedCase,
+  UNIQUE_LATEST,
+  UNIQUE_UNTIL_STARTED,
+} from "./cases/shared.ts";
+import { ACK, drain, ids, idsOf, job, LONG_MS, put, settle } from "./cases/steps.ts";
 import { reasonOf } from "./failure.ts";
+import { type Scratch, WAIT_MS } from "./scratch.ts";
 
-/** An open scratch queue, and its surroundings. */
-export interface Scratch {
-  readonly broker: Broker;
-  readonly queue: BrokerQueue;
-  readonly platform: Platform;
-  readonly fixes: Diagnostics["fixes"];
+export interface Check {
+  /** What the broker cannot do without the capabilities in `needs`, or the method `method`. */
+  readonly ability?: string;
+  readonly needs?: readonly Capability[];
+  readonly method?: "peek" | "pause" | "watch";
+  /** Fails with a `ConformanceFailure`. Returns a finding, unless the check has the message `passed`. */
+  run(scratch: Scratch): Promise<Finding | undefined> | Promise<void>;
+  readonly passed?: string;
+  /** The message for a wrong reply. */
+  readonly fault: string;
+  /** True if a cache causes that fault. */
+  readonly findsCaches?: true;
+  /** True if an app may do without the feature. The broker's refusal is then only a warning. */
+  readonly isOptional?: true;
 }
 
-type Check = (name: string, scratch: Scratch) => Promise<Finding>;
-
-/** The checks in their order. Each of the first four leaves no job to claim if it passes. */
+/** The checks by name, in their order. The others run only if the first one gets replies. */
 export const CHECKS: Readonly<Record<string, Check>> = {
-  "round-trip": roundTrip,
-  repeats,
-  renewals,
-  "dead-letters": deadLetters,
-  "wake-ups": wakeUps,
-  pause,
+  "round-trip": {
+    run: roundTrip,
+    fault: "Jobs did not come back unchanged",
+  },
+  repeats: {
+    ...cases(REPEATED_ENQUEUE, REPEATED_ACK, REPEATED_CLAIM),
+    ability: "recognise a repeated enqueue",
+    passed: "An enqueue, a claim and an ack that are sent twice count once",
+    fault: "A request that was sent twice did not count once",
+  },
+  renewals: {
+    ...cases(RENEWAL),
+    passed: "A renewed lease keeps its jobs beyond its first deadline",
+    fault: "A renewal did not extend its lease, so long jobs will run twice",
+    findsCaches: true,
+  },
+  "dead-letters": {
+    run: deadLetters,
+    method: "peek",
+    ability: "show dead letters",
+    passed: "Dead letters are kept, listed newest first and found by a search",
+    fault: "The list of dead letters is wrong",
+  },
+  "wake-ups": {
+    run: wakeUps,
+    passed: "A new job wakes idle workers",
+    fault: "Notifications of new jobs do not work",
+    needs: ["wake"],
+    method: "watch",
+    ability: "notify this connection of new jobs",
+  },
+  pause: {
+    run: PAUSE.run,
+    needs: ["sizes"],
+    method: "pause",
+    ability: "pause a queue",
+    passed: "Pause, resume and pause again reach the broker",
+    fault: "The broker ignored a pause or a resume",
+    findsCaches: true,
+  },
+  delays: {
+    ...cases(DELAY),
+    ability: "delay jobs",
+    passed: "A delayed job comes after its delay, and not before",
+    fault: "A delayed job came too early, or not at all",
+    isOptional: true,
+  },
+  keys: {
+    ...cases(RUNNING_PER_KEY),
+    ability: "limit jobs by `key`",
+    passed: "The jobs of a `key` keep to their limit",
+    fault: "The broker ignored `key`, so the jobs of a key do not keep to their limit",
+    isOptional: true,
+  },
+  order: {
+    ...cases(ORDERED_KEY),
+    ability: "order jobs by `key`",
+    passed: "The jobs of an ordered `key` run one by one, also during a retry",
+    fault: "The broker ignored an ordered `key`, so its jobs run at once or out of order",
+    isOptional: true,
+  },
+  unique: {
+    ...cases(UNIQUE_LATEST, UNIQUE_UNTIL_STARTED),
+    ability: "keep jobs `unique`",
+    passed: "A `unique` job replaces or keeps out its duplicates",
+    fault: "The broker ignored `unique`, so duplicates run or new jobs are dropped",
+    isOptional: true,
+  },
+  rates: {
+    ...cases(RATE),
+    ability: "limit a queue's rate",
+    passed: "A queue keeps to its rate",
+    fault: "The broker did not keep to a queue's rate",
+    isOptional: true,
+  },
+  workflows: {
+    run: sleepingRun,
+    needs: ["commit"],
+    ability: "let a run with 20 kB of journal sleep",
+    passed: "A run with 20 kB of journal slept, and woke with all of it",
+    fault: "A run with 20 kB of journal could not sleep and wake again",
+    isOptional: true,
+  },
+  burst: {
+    run: burst,
+    fault: "A burst of enqueues lost or repeated jobs",
+  },
 };
 
-/** How long a job or a wake-up may take to arrive, in milliseconds. */
-const WAIT_MS = 5_000;
-/** The most jobs that one claim asks for. No check enqueues that many. */
-const CLAIM_SIZE = 20;
-const ACK: Verdict = { kind: "ack" };
+/** Runs conformance cases in turn. Each but the last must leave no job to claim. */
+function cases(...all: SharedCase[]): Pick<Check, "needs" | "run"> {
+  return {
+    needs: all.flatMap(({ needs }) => needs),
+    async run(scratch) {
+      for (const { run } of all) await run(scratch);
+    },
+  };
+}
 
-const CACHE_FIX = "Connect to the store's primary, with no cache or read replica in between";
-const CONTRACT_FIX =
-  "Connect to the store without a proxy, and update Eddy. If that does not help, report it as a bug in Eddy";
-
-async function roundTrip(name: string, scratch: Scratch): Promise<Finding> {
-  const { queue, platform } = scratch;
+async function roundTrip({ open, platform }: Scratch): Promise<Finding> {
+  const { queue } = await open();
   const bodies = [
     '{"text":"Ärger \\"\\\\ 日本語 🌀","number":12345678901234567890.0}\0\r\n',
     Uint8Array.from({ length: 256 }, (_, byte) => byte),
     "x".repeat(Math.min(100_000, queue.limits.maxBodyBytes)),
   ];
-  const jobs = bodies.map((body, n) => job(`body-${n}`, body));
+  const jobs = bodies.map((body, n) => job(`job${n + 1}`, { body, headers: { "sent-by": "eddy doctor" } }));
   const startedAt = platform.now();
-  const deliveries = await deliver(scratch, jobs);
-  const isAcked = await settle(queue, deliveries, ACK);
-  const intact = jobs.filter((sent) => deliveries.some((delivery) => isIntact(sent, delivery))).length;
-  if (intact < jobs.length)
-    return failed(name, `Only ${intact} of ${jobs.length} jobs came back unchanged`, CONTRACT_FIX);
-  if (!isAcked) return failed(name, "The store did not accept an ack", CONTRACT_FIX);
+  same(await settle(queue, await comeBackWhole(queue, jobs), ACK), ["done", "done", "done"], "the acks");
   const ms = Math.round(platform.now() - startedAt);
-  return ok(name, `Text and binary jobs were enqueued, delivered byte for byte and acked in ${ms} ms`);
+  return ok(
+    "round-trip",
+    `Text and binary jobs were enqueued, delivered byte for byte and acked in ${ms} ms`,
+  );
 }
 
-async function repeats(name: string, scratch: Scratch): Promise<Finding> {
-  const { broker, queue, platform } = scratch;
-  if (!supports(broker, "dedupe")) return unsupported(name, broker, "recognise a repeated enqueue");
-  const requestId = platform.randomId();
-  const request = { leaseId: platform.randomId(), max: claimSize(queue), waitMs: WAIT_MS };
-  const twice = async <T>(call: () => Promise<T>): Promise<[T, T]> => [await call(), await call()];
-  await twice(() => queue.enqueue(requestId, [job("repeated")]));
-  const [first, second] = await twice(async () => (await queue.claim(request)).deliveries);
-  const acks = await twice(() => settle(queue, first, ACK));
-  if (first.length !== 1)
-    return failed(name, `An enqueue that was sent twice added ${first.length} jobs`, CONTRACT_FIX);
-  if (idsOf(second) !== idsOf(first) || second[0]?.attempt !== 1 || acks.includes(false))
-    return failed(name, "A claim or an ack that was sent twice got two different replies", CONTRACT_FIX);
-  return ok(name, "An enqueue, a claim and an ack that are sent twice count once");
+/** Lists dead letters backwards and searches for a non-ASCII text. Brokers of one kind differ in both. */
+async function deadLetters({ open, takeDue }: Scratch): Promise<void> {
+  const { queue } = await open();
+  const sent = idsOf("a", 8);
+  await put(queue, ...sent);
+  await settle(queue, await takeDue(queue, 8), { kind: "dead", error: "Ärger" });
+  same(ids(await queue.peek!("dead", 3, { newestFirst: true })), ["a8", "a7", "a6"], "the newest ones");
+  same(ids(await queue.peek!("dead", 20, { search: "ÄRGER" })), sent, "a search");
 }
 
-/** Sends the same renewal before and after its lease has ended. Only a cache replies the same to both. */
-async function renewals(name: string, scratch: Scratch): Promise<Finding> {
-  const { queue, fixes } = scratch;
-  const deliveries = await deliver(scratch, [job("renewed")]);
-  const leaseIds = deliveries.slice(0, 1).map(({ leaseId }) => leaseId);
-  const [before] = await queue.renew(leaseIds);
-  await settle(queue, deliveries, ACK);
-  const [after] = await queue.renew(leaseIds);
-  if (before !== "held") return failed(name, "A new lease could not be renewed", CONTRACT_FIX);
-  if (after === "lost") return ok(name, "Renewals of a lease reach the store");
-  const message = "A renewal got an outdated reply, so long jobs will run twice";
-  return failed(name, message, fixes?.cache ?? CACHE_FIX);
-}
-
-/** Lists dead letters backwards and searches for a non-ASCII text. Engines of one kind differ in both. */
-async function deadLetters(name: string, scratch: Scratch): Promise<Finding> {
-  const { broker, queue } = scratch;
-  if (!offers(queue, "peek")) return unsupported(name, broker, "show dead letters");
-  const jobs = Array.from({ length: Math.min(8, claimSize(queue)) }, (_, n) => job(`dead-${n}`));
-  await settle(queue, await deliver(scratch, jobs), { kind: "dead", error: "Ärger" });
-  const newest = await queue.peek("dead", 3, { newestFirst: true });
-  const found = await queue.peek("dead", CLAIM_SIZE, { search: "ÄRGER" });
-  if (idsOf(newest) !== idsOf(jobs.slice(-3).reverse()))
-    return failed(name, "The list of the newest dead letters is wrong", CONTRACT_FIX);
-  if (found.length !== jobs.length)
-    return failed(name, `A search found ${found.length} of ${jobs.length} dead letters`, CONTRACT_FIX);
-  return ok(name, "Dead letters are kept, listed newest first and found by a search");
-}
-
-async function wakeUps(name: string, { broker, queue, platform, fixes }: Scratch): Promise<Finding> {
-  if (!offers(queue, "watch") || !supports(broker, "wake"))
-    return skipped(name, "This connection does not use notifications of new jobs");
-  const fix = fixes?.wake ?? "Connect to the store without a pooler or proxy";
+async function wakeUps({ open, platform, diagnostics }: Scratch): Promise<Finding | undefined> {
+  const { queue } = await open();
+  const fix = diagnostics.fixes?.wake ?? "Connect to the broker without a pooler or proxy";
   const { promise: news, resolve } = Promise.withResolvers<void>();
   let isEnqueuing = false;
   let isWoken = false;
@@ -119,69 +186,57 @@ async function wakeUps(name: string, { broker, queue, platform, fixes }: Scratch
     isWoken = isEnqueuing;
     if (isWoken) resolve();
   };
-  const watch = await queue.watch(onWake, () => resolve()).catch(reasonOf);
-  if (typeof watch === "string") return warning(name, watch, fix);
+  const watch = await queue.watch!(onWake, () => resolve()).catch(reasonOf);
+  if (typeof watch === "string") return warning("wake-ups", watch, fix);
   try {
     isEnqueuing = true;
-    await queue.enqueue(platform.randomId(), [job("waking")]);
+    await put(queue, "a");
     await settledWithin(platform, WAIT_MS, news);
   } finally {
     await watch.close();
   }
-  if (isWoken && !watch.isPolling?.()) return ok(name, "A new job wakes idle workers");
-  return warning(name, "No notification of a new job arrived, so jobs wait for a worker's next poll", fix);
+  if (isWoken && !watch.isPolling?.()) return undefined;
+  return warning(
+    "wake-ups",
+    "No notification of a new job arrived, so jobs wait for a worker's next poll",
+    fix,
+  );
 }
 
-/** The second pause is the same request as the first one, so a cache would swallow it. */
-async function pause(name: string, { broker, queue, fixes }: Scratch): Promise<Finding> {
-  if (!queue.pause || !queue.resume || !queue.sizes) return unsupported(name, broker, "pause a queue");
-  await queue.pause();
-  await queue.resume();
-  const resumed = await queue.sizes();
-  await queue.pause();
-  const { paused } = await queue.sizes();
-  if (paused && !resumed.paused) return ok(name, "Pause, resume and pause again reach the store");
-  const message = `The queue is still shown as ${paused ? "paused after a resume" : "running after a pause"}`;
-  return failed(name, message, fixes?.cache ?? CACHE_FIX);
+const SLEEP_MS = 200;
+
+/** Sends the verdict of a run that sleeps. Brokers keep a journal with its job or in pages, so it has both. */
+async function sleepingRun({ open, takeDue, passMs }: Scratch): Promise<Finding | undefined> {
+  const { queue } = await open();
+  if (!offers(queue, "records")) return skipped("workflows", "The broker cannot store a run's journal");
+  const tail = "x".repeat(20_000);
+  const saved = JSON.stringify(changeSaved({}, { run: "r", tail }));
+  const page = { name: pageName("r", 0), version: PAGE_VERSION, value: tail };
+  const wait = { names: [ANY_SIGNAL], seen: 0, children: [] };
+  await put(queue, "a");
+  const sleep = { kind: "retry", delayMs: SLEEP_MS, isFree: true, saved, writes: [page], wait } as const;
+  same(await settle(queue, await takeDue(queue, 1), sleep), ["done"], "the sleep");
+  await passMs(SLEEP_MS * 1.1);
+  const [woken] = await takeDue(queue, 1);
+  const { records } = await queue.readRecords({ kind: "named", names: [page.name] });
+  same([woken?.saved === saved, records[0]?.value === tail], [true, true], "whether the journal is whole");
+  return undefined;
 }
 
-function job(id: string, body: RawBody = "{}"): NewJob {
-  return { id, body, headers: { "sent-by": "eddy doctor" }, priority: "normal", delayMs: 0, dedupe: false };
-}
+/** Some plans of NATS allow 100 subscriptions, and a request may need one. */
+const BURST = 120;
 
-/** Enqueues jobs and claims them. Returns fewer deliveries if some do not arrive. */
-async function deliver({ queue, platform }: Scratch, jobs: readonly NewJob[]): Promise<Delivery[]> {
-  await queue.enqueue(platform.randomId(), jobs);
-  const all: Delivery[] = [];
-  while (all.length < jobs.length) {
-    const request = { leaseId: platform.randomId(), max: claimSize(queue), waitMs: WAIT_MS };
-    const { deliveries } = await queue.claim(request);
-    if (deliveries.length === 0) break;
-    all.push(...deliveries);
-  }
-  return all;
-}
-
-function claimSize(queue: BrokerQueue): number {
-  return Math.min(CLAIM_SIZE, queue.limits.maxBatch);
-}
-
-/** Returns true if the verdict took effect for all deliveries. */
-async function settle(queue: BrokerQueue, all: readonly Delivery[], verdict: Verdict): Promise<boolean> {
-  return !(await queue.settle(all.map((delivery) => ({ delivery, verdict })))).includes("lost");
-}
-
-function isIntact(sent: NewJob, delivery: Delivery): boolean {
-  if (delivery.id !== sent.id || delivery.headers["sent-by"] !== sent.headers["sent-by"]) return false;
-  if (delivery.body === sent.body) return true;
-  const [wanted, got] = [toBytes(sent.body), toBytes(delivery.body)];
-  return wanted.length === got.length && wanted.every((byte, at) => byte === got[at]);
-}
-
-function idsOf(jobs: readonly { readonly id: string }[]): string {
-  return jobs.map(({ id }) => id).join();
-}
-
-function unsupported(name: string, broker: Broker, ability: string): Finding {
-  return skipped(name, `The ${broker.name} broker cannot ${ability}`);
+async function burst({ open, broker, lastRequest }: Scratch): Promise<Finding> {
+  // Requests may have to wait for one of a few connections.
+  const { queue } = await open({ requestTimeoutMs: LONG_MS });
+  const before = broker.requests;
+  await put(queue, "first");
+  // The claims and acks afterwards need a few requests.
+  const size = broker.requests === before ? BURST : Math.min(BURST, lastRequest - broker.requests - 8);
+  const sent = idsOf("a", size);
+  // The clean-up must not begin while one of them is in flight.
+  for (const result of await Promise.allSettled(sent.map((id) => put(queue, id))))
+    if (result.status === "rejected") throw result.reason;
+  same(ids(await drain(queue)).sort(), [...sent, "first"].sort(), "the jobs");
+  return ok("burst", `${size} simultaneous enqueues arrived once each`);
 }

@@ -1,107 +1,148 @@
 /**
- * The doctor: checks a store's settings, sends jobs through a scratch queue, and looks for backlogs.
+ * The doctor: checks a broker's settings, tries its features in scratch queues, and looks for backlogs.
  *
  * @module
  */
-import type { Broker, BrokerQueue, QueueSettings } from "../../broker.ts";
+import type { Broker } from "../../broker.ts";
 import {
   type Diagnostics,
   type Finding,
   isScratchName,
   isUsersQueue,
   ok,
-  type ScratchName,
   scratchCreatedAt,
-  scratchName,
   skipped,
-  warning,
 } from "../../diagnostics.ts";
 import type { Platform } from "../../platform.ts";
 import { checkBacklog } from "./backlog.ts";
 import { CHECKS } from "./checks.ts";
 import { failureOf, reasonOf } from "./failure.ts";
+import { cleanUp, runCheck, STOPPED } from "./run_check.ts";
+import { SETTINGS } from "./scratch.ts";
 
 export interface DoctorOptions {
   readonly broker: Broker;
   readonly platform: Platform;
   /** The names of the worker's queues. Empty if no worker is known. */
   readonly declared: readonly string[];
-  /** The `cursor` of the last report. Only the remaining queues are checked then. */
+  /** The `cursor` of the last report. Only the remaining checks run then. */
   readonly cursor?: number | undefined;
+  /** After this many milliseconds, the report ends before the next check that sends jobs. Default never. */
+  readonly maxMs?: number | undefined;
   /** Skips the remaining checks. The scratch queue is still deleted. */
   readonly signal?: AbortSignal | undefined;
+  /** Called with the findings so far, before each check that sends jobs. */
+  readonly onProgress?: ((findings: readonly Finding[]) => void) | undefined;
 }
 
 export interface DoctorReport {
   /** The adapter's name. */
   readonly broker: string;
   readonly findings: readonly Finding[];
-  /** Present if the platform's requests did not suffice for all queues. Pass it to the next run. */
+  /** Present if the time or the platform's requests did not suffice for all checks. Pass it to the next run. */
   readonly cursor?: number | undefined;
 }
 
-const SETTINGS: QueueSettings = { leaseMs: 60_000, requestTimeoutMs: 10_000, dedupeWindowMs: 60_000 };
+/** A cursor counts these checks, and then the queues whose backlogs are checked. */
+export const CHECK_NAMES: readonly string[] = Object.keys(CHECKS);
 
 /** No run takes this long, in milliseconds. So an older scratch queue belongs to a run that was killed. */
 const LEFT_BEHIND_MS = 600_000;
 
+/** The most requests of one check that sends jobs, with its further tries and with loading scripts. */
+const CHECK_REQUESTS = 36;
 /** The most requests that the check of one backlog needs. */
 const BACKLOG_REQUESTS = 6;
+/** Checks leave this many requests for their clean-up, and for the app's own upkeep. */
+const SPARE_REQUESTS = 8;
 
 /** Runs all checks. A broker's errors become findings. */
 export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
-  const { broker, platform, declared, cursor = 0, signal } = options;
-  const lastRequest = broker.requests + platform.limits.requests;
-  const { findings, queues } =
-    options.cursor === undefined ? await checkStore(options) : { findings: [], queues: declared };
-  for (const [at, name] of [...queues.entries()].slice(cursor)) {
+  const { broker, platform, declared, cursor = 0, maxMs = Infinity, signal, onProgress } = options;
+  const lastRequest = broker.requests + platform.limits.requests - SPARE_REQUESTS;
+  const endsAt = platform.now() + maxMs;
+  const diagnostics = broker.diagnostics?.(SETTINGS.requestTimeoutMs);
+  const findings: Finding[] = [];
+  const cleanUps: Finding[] = [];
+  const report = (cursor?: number): DoctorReport => ({ broker: broker.name, findings, cursor });
+  let listed: Listed | undefined;
+
+  if (options.cursor === undefined) {
+    try {
+      findings.push(...((await diagnostics?.inspect?.()) ?? []));
+    } catch (error) {
+      const rest = [...CHECK_NAMES, "backlog"].map((check) => skipped(check, "Needs a connection"));
+      findings.push(failureOf("connection", error), ...rest);
+      return report();
+    }
+    listed = await listQueues(options);
+    // These go first, because they may take up the last queues that a plan allows.
+    if (diagnostics) findings.push(...(await deleteLeftBehind(listed.queues, diagnostics, platform)));
+  }
+
+  let at = cursor;
+  let obstacle: string | undefined;
+  for (const [name, check] of Object.entries(CHECKS).slice(cursor)) {
+    if (signal?.aborted) obstacle = STOPPED;
+    if (obstacle !== undefined || diagnostics === undefined) {
+      findings.push(skipped(name, obstacle ?? `The ${broker.name} broker cannot delete a scratch queue`));
+    } else {
+      // Each run makes at least one check, so that its caller comes to an end.
+      if (at > cursor && (platform.now() >= endsAt || broker.requests + CHECK_REQUESTS > lastRequest)) break;
+      onProgress?.(findings);
+      const surroundings = { broker, platform, diagnostics, lastRequest, signal };
+      const { finding, hasThrown } = await runCheck(name, check, surroundings, cleanUps);
+      findings.push(finding);
+      if (hasThrown && at === 0) obstacle = `Not run, because ${name} failed`;
+    }
+    at += 1;
+  }
+  findings.push(...sumOfCleanUps(cleanUps));
+  if (at < CHECK_NAMES.length) return report(at);
+
+  listed ??= await listQueues(options);
+  if (cursor < CHECK_NAMES.length) findings.push(...listed.findings);
+  const queues = [...new Set([...declared, ...listed.queues.filter(isUsersQueue)])];
+  for (const name of queues.slice(at - CHECK_NAMES.length)) {
     if (signal?.aborted) break;
-    // A run that continues another checks at least one queue, so that its caller comes to an end.
-    if (findings.length > 0 && broker.requests + BACKLOG_REQUESTS > lastRequest)
-      return { broker: broker.name, findings, cursor: at };
+    if (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest) return report(at);
     const queue = broker.queue(name, { ...SETTINGS, create: false });
     const isUnhandled = declared.length > 0 && !declared.includes(name);
     findings.push(await checkBacklog(queue, isUnhandled, platform.wallNow()));
+    at += 1;
   }
-  return { broker: broker.name, findings };
+  return report();
 }
 
-/** Findings, and the queues whose backlogs are still to check. */
-interface Progress {
-  readonly findings: Finding[];
+/** Returns the warnings among these findings, or else one finding for all. */
+export function sumOfCleanUps(cleanUps: readonly Finding[]): Finding[] {
+  const warnings = cleanUps.filter(({ status }) => status !== "ok");
+  return warnings.length > 0 || cleanUps.length === 0
+    ? warnings
+    : [ok("clean-up", "The scratch queues are gone")];
+}
+
+async function deleteLeftBehind(
+  queues: readonly string[],
+  diagnostics: Diagnostics,
+  platform: Platform,
+): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const name of queues.filter(isScratchName)) {
+    if (platform.wallNow() - scratchCreatedAt(name) > LEFT_BEHIND_MS)
+      findings.push(await cleanUp(diagnostics, name));
+  }
+  return findings;
+}
+
+/** The broker's queues, or a finding that says why they are unknown. */
+interface Listed {
+  readonly findings: readonly Finding[];
   readonly queues: readonly string[];
 }
 
-async function checkStore(options: DoctorOptions): Promise<Progress> {
-  const { broker, platform, declared } = options;
-  const diagnostics = broker.diagnostics?.(SETTINGS.requestTimeoutMs);
-  const findings: Finding[] = [];
-  try {
-    findings.push(...((await diagnostics?.inspect?.()) ?? []));
-  } catch (error) {
-    const rest = [...Object.keys(CHECKS), "backlog"].map((check) => skipped(check, "Needs a connection"));
-    return { findings: [failureOf("connection", error), ...rest], queues: [] };
-  }
-  const listed = await listQueues(options);
-  if (diagnostics === undefined) {
-    const why = `The ${broker.name} broker cannot delete a queue, so no scratch queue was created`;
-    findings.push(...Object.keys(CHECKS).map((check) => skipped(check, why)));
-  } else {
-    // These go first, because they may take up the last queues that a plan allows.
-    for (const name of listed.queues.filter(isScratchName)) {
-      if (platform.wallNow() - scratchCreatedAt(name) > LEFT_BEHIND_MS)
-        findings.push(await cleanUp(diagnostics, name));
-    }
-    const name = scratchName(platform.wallNow(), platform.random());
-    findings.push(...(await runChecks(broker.queue(name, SETTINGS), diagnostics, options)));
-    findings.push(await cleanUp(diagnostics, name));
-  }
-  const others = listed.queues.filter(isUsersQueue);
-  return { findings: [...findings, ...listed.findings], queues: [...new Set([...declared, ...others])] };
-}
-
-async function listQueues({ broker, platform }: DoctorOptions): Promise<Progress> {
-  const unlisted = (why: string): Progress => ({
+async function listQueues({ broker, platform }: DoctorOptions): Promise<Listed> {
+  const unlisted = (why: string): Listed => ({
     findings: [skipped("backlog", `Queues that the worker does not declare were not checked. ${why}`)],
     queues: [],
   });
@@ -111,38 +152,5 @@ async function listQueues({ broker, platform }: DoctorOptions): Promise<Progress
     return { findings: [], queues: await broker.queues(SETTINGS.requestTimeoutMs) };
   } catch (error) {
     return unlisted(reasonOf(error));
-  }
-}
-
-/** Runs the checks until one throws. The state of the queue is unknown after that. */
-async function runChecks(
-  queue: BrokerQueue,
-  { fixes }: Diagnostics,
-  { broker, platform, signal }: DoctorOptions,
-): Promise<Finding[]> {
-  const findings: Finding[] = [];
-  let obstacle: string | undefined;
-  for (const [name, check] of Object.entries(CHECKS)) {
-    if (signal?.aborted) obstacle = "The run was stopped";
-    try {
-      if (findings.length === 0) await queue.open();
-      findings.push(
-        obstacle ? skipped(name, obstacle) : await check(name, { broker, queue, platform, fixes }),
-      );
-    } catch (error) {
-      findings.push(failureOf(name, error));
-      obstacle = `Not run, because ${name} failed`;
-    }
-  }
-  return findings;
-}
-
-async function cleanUp(diagnostics: Diagnostics, name: ScratchName): Promise<Finding> {
-  try {
-    await diagnostics.deleteScratch(name);
-    return ok("clean-up", `The scratch queue ${name} is gone`);
-  } catch (error) {
-    const message = `The scratch queue ${name} may still exist. ${reasonOf(error)}`;
-    return warning("clean-up", message, "Delete it with the store's own tools");
   }
 }

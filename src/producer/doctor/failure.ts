@@ -10,5 +10,9 @@ export function reasonOf(error: unknown): string {
 /** Returns the finding for a check that threw. A refusal names its fix itself. */
 export function failureOf(check: string, error: unknown): Finding {
   if (isEddyError(error) && error.code !== "broker-failed") return failed(check, error.message);
-  return failed(check, reasonOf(error), "Check the store's address, and that it is up and within its limits");
+  return failed(
+    check,
+    reasonOf(error),
+    "Check the broker's address, and that it is up and within its limits",
+  );
 }
