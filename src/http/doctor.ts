@@ -1,5 +1,5 @@
 /**
- * `POST /v1/doctor`: checks the broker from where the app runs. `eddy doctor --url` calls it.
+ * `POST /v1/doctor`: checks the app's host, and the broker from there. `eddy doctor --url` calls it.
  *
  * @module
  */
@@ -7,6 +7,7 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { Platform } from "../platform.ts";
 import { doctor } from "../producer/doctor/doctor.ts";
+import { checkHost } from "../producer/doctor/host.ts";
 import { options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from "./request.ts";
@@ -24,7 +25,9 @@ export function doctorRoute({ broker, names }: QueueRegistry, platform: Platform
     const { cursor } = await jsonOptionsOf(c.req.raw, DOCTOR);
     const maxMs = c.req.header("eddy-progress") === "true" ? 0 : MAX_RESPONSE_MS;
     const { signal } = c.req.raw;
-    return c.json(await doctor({ broker, platform, declared: names, cursor, maxMs, signal }));
+    const ofHost = cursor === undefined ? await checkHost(platform) : [];
+    const report = await doctor({ broker, platform, declared: names, cursor, maxMs, signal });
+    return c.json({ ...report, findings: [...ofHost, ...report.findings] });
   });
   refuseOtherMethods(routes, "/doctor", CHANGE);
   return routes;
