@@ -40,7 +40,7 @@ export async function expectHealthyWorker(
     const { findings } = await runDoctor(["--url", `http://127.0.0.1:${port}`], { EDDY_TOKEN: "secret" });
     expectProblems(findings);
     const passed = checksWith("ok", findings);
-    expect(passed).toContainValues(ALL_CHECKS.filter((check) => !lacking.includes(check)));
+    expect(passed).toContainValues(["contexts", ...ALL_CHECKS.filter((check) => !lacking.includes(check))]);
     expect(passed.filter((check) => check === "backlog")).toHaveLength(queues);
     for (const record of await workerd.records()) expect(record).toMatchObject({ refused: 0, error: null });
     return findings;

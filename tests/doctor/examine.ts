@@ -7,7 +7,8 @@ import { type Finding, scratchName } from "../../src/diagnostics.ts";
 import { CHECK_NAMES, type DoctorOptions, doctor } from "../../src/producer/doctor/doctor.ts";
 import { eddy } from "../cli/process.ts";
 
-export const platform = bunPlatform();
+/** It has no checks of a host, because `bun test` cannot contain rejections. `tests/hosts` runs those. */
+export const platform = { ...bunPlatform(), inspect: undefined, emptyContext: undefined };
 
 /** Runs the doctor in this process. */
 export async function examine(broker: Broker, options: Partial<DoctorOptions> = {}) {

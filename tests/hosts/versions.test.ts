@@ -73,6 +73,14 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
     expect(ended).toMatchObject({ code: 1, err: expect.stringContaining("The app's own") });
   });
 
+  test("the doctor names the version, and finds the host sound", async () => {
+    const version = name.includes("newest") ? "Deno" : name.replace(" without internal", "");
+    expect(await printed("hosts/doctor_main.ts")).toMatchObject([
+      { check: "runtime", status: "ok", message: expect.stringContaining(version) },
+      ...["rejections", "token", "contexts"].map((check) => ({ check, status: "ok" })),
+    ]);
+  });
+
   const sqlite = { FILE: folder.file(`${name}.sqlite`) };
   if (name.includes(OLDEST_VERSIONS.Deno))
     test("SQLite is refused by name", async () => {
