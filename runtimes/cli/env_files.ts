@@ -25,8 +25,6 @@ export interface EnvFiles {
   readonly paths: readonly string[];
   /** The names of the variables that they set. */
   readonly variables: readonly string[];
-  /** The names of their variables that Deno does not permit. */
-  readonly forbidden: readonly string[];
 }
 
 /**
@@ -66,8 +64,7 @@ export async function loadEnvFiles(
     // The other variable is not named, because it may be the rest of a password.
     io.err(`${name} in a .env file refers to a variable that is not set. For a dollar sign, write \\$`);
   }
-  const forbidden = Object.keys(written).filter((name) => !permits("env", name));
-  return { paths, variables: added.map(([name]) => name), forbidden };
+  return { paths, variables: added.map(([name]) => name) };
 }
 
 /**

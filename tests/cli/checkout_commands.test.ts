@@ -88,8 +88,9 @@ describe.each(["bun run", "deno task"])("%s", (runner) => {
   });
 
   test("worker runs the example, and serves the dashboard behind EDDY_TOKEN", async () => {
-    await using worker = serve(`${runner} worker --http 0`, { ...env, EDDY_TOKEN: TOKEN });
-    const [, page = ""] = await worker.outputs(/dashboard=(\S+)\n/);
+    await using worker = serve(`${runner} worker --http 0.0.0.0:0`, { ...env, EDDY_TOKEN: TOKEN });
+    const [, port] = await worker.outputs(/Serving HTTP.*?:(\d{2,5})\b.*\n/);
+    const page = `http://127.0.0.1:${port}/dashboard/`;
     await expectDashboard(page, TOKEN);
     const request = { method: "POST", headers: { authorization: `Bearer ${TOKEN}` }, body: EMAIL };
     expect((await fetch(new URL("/v1/queues/emails/jobs", page), request)).status).toBe(201);
@@ -114,26 +115,14 @@ test("Deno takes every entry from the source", () => {
   expect(jsr.imports).toMatchObject(Object.fromEntries(entries));
 });
 
-describe("a list in Deno's --allow-env without EDDY_TOKEN", () => {
+test("a list in Deno's --allow-env without EDDY_TOKEN is named", async () => {
   const flags =
     "--no-prompt --allow-net --allow-read=. --allow-env=EDDY_BROKER*,EDDY_NATS_*,EDDY_HTTP_*,UPSTASH_*";
-  const worker = `deno run ${flags} runtimes/deno/main.ts worker --broker memory:`;
+  await using command = start(
+    `deno run ${flags} runtimes/deno/main.ts worker --broker memory: --http 0.0.0.0:0`,
+  );
   const fault = "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env";
-
-  test.each([
-    ["other machines could call", "--http 0.0.0.0:0"],
-    ["a file sets the token", "--http 0 --env-file token.env"],
-  ])("is refused if %s", async (_, args) => {
-    await Bun.write(clone.file("token.env"), `EDDY_TOKEN=${TOKEN}`);
-    await using command = start(`${worker} ${args}`);
-    expect(await command.ended()).toMatchObject({ code: 2, err: expect.stringContaining(fault) });
-  });
-
-  test("causes a warning on loopback, where Deno hides whether it is set", async () => {
-    await using command = serve(`${worker} --http 0`, { EDDY_TOKEN: TOKEN });
-    const { input } = await command.outputs(/Serving HTTP/);
-    expect(input).toContain(`WARN  HTTP is served without a token. ${fault}`);
-  });
+  expect(await command.ended()).toMatchObject({ code: 2, err: expect.stringContaining(fault) });
 });
 
 test("wrangler dev runs the example and its dashboard after npm ci alone", async () => {

@@ -286,11 +286,13 @@ describe("HTTP next to the worker", () => {
     expect(up.server.asked).toHaveLength(4);
   });
 
-  test.each(["0.0.0.0:0", "127.0.0.1:0"])("with EDDY_TOKEN on %s, a caller needs it", async (address) => {
+  test.each([
+    ["0.0.0.0:0", 401],
+    ["127.0.0.1:0", 200],
+  ])("with EDDY_TOKEN on %s, a caller without it gets %i", async (address, status) => {
     await using up = await serving(["--http", address, "--json"], { EDDY_TOKEN: SECRET });
-    const url = `${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`;
-    expect((await fetch(url)).status).toBe(401);
-    expect((await fetch(url, { headers: { authorization: `Bearer ${SECRET}` } })).status).toBe(200);
+    expect((await fetch(`${up.url.replace("0.0.0.0", "127.0.0.1")}/v1/queues`)).status).toBe(status);
+    expect((up.worker.out + up.worker.err).includes("served without a token")).toBe(status === 200);
   });
 
   test("with a token rejects callers without it, and never shows it", async () => {

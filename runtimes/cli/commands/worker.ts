@@ -46,8 +46,8 @@ export default defineCommand({
 
 After SIGTERM or SIGINT no new jobs start. Running jobs may finish within the worker's grace (default 10s).
 
-With --http it serves the HTTP API and the dashboard. Callers send EDDY_TOKEN, or EDDY_HTTP_TOKEN if that is set, as
-\`Authorization: Bearer …\`. Only a loopback address is served without either. With EDDY_HTTP_READ_TOKEN they can only read.
+With --http it serves the HTTP API and the dashboard. Callers send EDDY_HTTP_TOKEN as
+\`Authorization: Bearer …\`. On a loopback address the token is optional. With EDDY_HTTP_READ_TOKEN they can only read.
 Port 0 chooses a free port.
 
 --watch follows scripts, package.json, tsconfig.json and deno.json below the current folder and FILE's, except in
@@ -143,7 +143,9 @@ function httpOptions(
     throw new UsageError("--max-body-bytes needs --http");
   }
   const address = addressOf(flag);
-  const token = context.env.EDDY_HTTP_TOKEN || optional(context, "EDDY_TOKEN");
+  // On loopback, EDDY_TOKEN may be meant for `--url`, and must not close an API that needs no token.
+  const token =
+    context.env.EDDY_HTTP_TOKEN || (isLoopback(address) ? undefined : optional(context, "EDDY_TOKEN"));
   if (token === undefined) checkWithoutToken(context, address, log);
   if (token !== undefined) assertToken(token);
   const readToken = optional(context, "EDDY_HTTP_READ_TOKEN");
@@ -151,18 +153,17 @@ function httpOptions(
   return { address, token, readToken, maxBodyBytes: maxBodyBytes ?? MAX_BODY_BYTES };
 }
 
-/** Refuses to serve without a token if other machines could call, or if the user has visibly set one. */
-function checkWithoutToken({ shell, envFiles }: Context, address: Address, log: LogSink): void {
-  if (shell.permits?.("env", "EDDY_TOKEN") === false) {
-    const fault = "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env";
-    if (!isLoopback(address) || envFiles?.forbidden.includes("EDDY_TOKEN")) throw new UsageError(fault);
-    // Deno does not even tell whether the variable is set.
-    log("warn", `HTTP is served without a token. ${fault}`, {});
-  } else if (!isLoopback(address)) {
+/** Refuses to serve other machines without a token. On loopback, warns if the user may expect one. */
+function checkWithoutToken(context: Context, address: Address, log: LogSink): void {
+  if (!isLoopback(address)) {
     throw new UsageError(
-      "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
+      context.shell.permits?.("env", "EDDY_TOKEN") === false
+        ? "Deno does not permit reading EDDY_TOKEN. Add it to --allow-env"
+        : "Missing EDDY_HTTP_TOKEN: other machines can reach this --http address. Set a token, or use 127.0.0.1",
     );
   }
+  if (optional(context, "EDDY_TOKEN") !== undefined)
+    log("warn", "HTTP is served without a token. To require one on loopback, set EDDY_HTTP_TOKEN", {});
 }
 
 /** Returns a variable that Deno need not permit. */
