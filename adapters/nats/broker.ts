@@ -95,7 +95,12 @@ export class BaseNatsBroker implements Broker {
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {
-    return natsDiagnostics(this.#link, this.#options, requestTimeoutMs);
+    return natsDiagnostics(this.#link, this.#options, requestTimeoutMs, async (name) => {
+      const parts = this.#queues.get(name);
+      this.#queues.delete(name);
+      await parts?.close();
+      parts?.queue.unsubscribe();
+    });
   }
 
   async close(): Promise<void> {

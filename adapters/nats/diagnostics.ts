@@ -20,8 +20,17 @@ const NEARLY_FULL = 0.8;
 /** The errors for too many consumers, too many streams, and too little memory or storage. */
 const NO_ROOM = [10026, 10027, 10028, 10047];
 
-/** Returns the doctor's access to a NATS account. */
-export function natsDiagnostics(link: Link, options: ResolvedNatsOptions, timeoutMs: number): Diagnostics {
+/**
+ * Returns the doctor's access to a NATS account.
+ *
+ * @param forget ends what the connection keeps for a queue.
+ */
+export function natsDiagnostics(
+  link: Link,
+  options: ResolvedNatsOptions,
+  timeoutMs: number,
+  forget: (queue: string) => Promise<void>,
+): Diagnostics {
   return {
     isOverLimit: (error) => error instanceof ApiError && NO_ROOM.includes(error.errCode),
     async inspect() {
@@ -37,6 +46,7 @@ export function natsDiagnostics(link: Link, options: ResolvedNatsOptions, timeou
       return [...ofAccount, ...ofStreams];
     },
     async deleteScratch(name) {
+      await forget(name);
       const verb = "delete the queue";
       const api = new Api(await link.session(verb, timeoutMs), verb, timeoutMs);
       const { jobs, dead, state } = namesOf(options.prefix, name);

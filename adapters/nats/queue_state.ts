@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Subscription } from "nats.ws";
 import { BrokerError } from "../../src/errors.ts";
 import { Chain, Chained } from "../../src/util/linked_list.ts";
 import type { PerLevel } from "../kit/levels.ts";
@@ -66,6 +67,7 @@ export class QueueState {
   #session: Session | undefined;
   #attached = Promise.resolve();
   #heardOver: Session | undefined;
+  #subscriptions: Subscription[] = [];
   readonly #listeners = new Chain<Listener>();
   readonly #signals = new WeakSet<AbortSignal>();
 
@@ -150,6 +152,11 @@ export class QueueState {
     await this.countJobs(api);
   }
 
+  /** Call when a scratch queue is deleted. A plan may allow only 100 subscriptions. */
+  unsubscribe(): void {
+    for (const one of this.#subscriptions) one.unsubscribe();
+  }
+
   /** Subscribes to notifications, once per connection. The steps after it may fail and are then repeated. */
   #hear(session: Session, timeoutMs: number): void {
     if (this.#heardOver === session) return;
@@ -157,13 +164,16 @@ export class QueueState {
     const { names } = this;
     void session.down.then(() => this.#news());
     const watched = new Map(this.#watched.map((one) => [`.${one.key}`, one]));
-    session.subscribe(`${names.news}.>`, (message) => {
+    const news = session.subscribe(`${names.news}.>`, (message) => {
       const tail = message.subject.slice(names.news.length);
       const value = watched.get(tail);
       if (value === undefined) this.stored(names.subject + tail);
       else value.heard(Number(message.headers?.get("Nats-Sequence")), session, timeoutMs);
     });
-    session.subscribe(names.subject + PAUSED_TAIL, (message) => this.#setPaused(message.string() === "1"));
+    const pauses = session.subscribe(names.subject + PAUSED_TAIL, (message) =>
+      this.#setPaused(message.string() === "1"),
+    );
+    this.#subscriptions = [news, pauses];
     if (this.source !== undefined) {
       // The primary consumer is the source's then. Nothing else reports normal jobs of the queue's own.
       session.subscribe(names.subject, () => this.stored(names.subject));

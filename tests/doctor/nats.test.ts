@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { job, put } from "../../adapters/conformance/steps.ts";
+import { freePort } from "../support/kept_server.ts";
 import { startNatsAccount } from "../support/nats_account.ts";
 import { expectHealthyWorker } from "./deployed.ts";
 import {
@@ -39,6 +40,15 @@ test("a Worker passes on the free plan, with a burst of more than 100 requests",
   );
   expect(findings.find(({ check }) => check === "burst")?.message).toStartWith("120 ");
   expect((await nats.streams()).filter(({ config }) => config.name.includes("doctor"))).toEqual([]);
+});
+
+test("an app's connection keeps no subscription for a scratch queue", async () => {
+  const port = await freePort();
+  await using nats = await startNatsAccount({ config: `http: 127.0.0.1:${port}` });
+  expectProblems(await examine(nats.connect()));
+  const subscriptions = async () => (await fetch(`http://127.0.0.1:${port}/connz?subs=1`)).text();
+  expect(await subscriptions()).toContain("_INBOX");
+  expect(await subscriptions()).not.toContain("eddy-doctor");
 });
 
 test("the state streams of scratch queues are counted and deleted", async () => {
