@@ -118,6 +118,7 @@ export const BROKER_HELP = `Brokers (--broker, EDDY_BROKER or UPSTASH_REDIS_REST
                       redis+cluster://A,B or redis+sentinel://A,B?name=PRIMARY
   https://HOST        Redis over HTTP, as Upstash serves it
   wss://HOST          NATS JetStream over WebSocket; for a cluster wss://A,wss://B?replicas=3
+                      ?prefix=NAME keeps apps apart
                       ?maxBytes=N sets the size of new streams
                       ?index=true lets you cancel any new job
   amqp://HOST/VHOST   RabbitMQ, or amqps:// with TLS
@@ -126,5 +127,5 @@ Credentials belong in the environment, not in the URL:
   Postgres            PGUSER and PGPASSWORD, or put the whole URL into EDDY_BROKER
   RabbitMQ            put the whole URL into EDDY_BROKER: amqp://USER:PASSWORD@HOST
   Redis               EDDY_BROKER_TOKEN, or UPSTASH_REDIS_REST_TOKEN for UPSTASH_REDIS_REST_URL
-  NATS                the first that is set of EDDY_NATS_CREDS (a credentials file),
+  NATS                the first that is set of EDDY_NATS_CREDS (a credentials file, or its text),
                       EDDY_BROKER_NKEY_SEED, EDDY_NATS_USER with EDDY_NATS_PASSWORD, EDDY_BROKER_TOKEN`;
