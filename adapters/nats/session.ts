@@ -353,7 +353,7 @@ function denial(verb: string, { operation, subject }: Denied, inbox: string): Br
   const which = subject.startsWith(inbox)
     ? "_INBOX.>"
     : subject
-        .replace(/^(\$JS\.ACK\.[^.]+\.[^.]+)\..*/, "$1.>")
+        .replace(/^(\$JS\.ACK(?:\.[^.]+\.[^.]+){1,2})(?:\.\d+){5}.*/, "$1.>")
         .replace(/^([^.]+\.state\.[^.]+)\..*/, "$1.>")
         .slice(0, 200);
   const text = `The server does not permit this user to ${what} ${which}. Give it that permission`;

@@ -56,5 +56,7 @@ test("with both forms, acks are accepted", async () => {
 });
 
 test.each(["shortOwn", "shortSource"] as const)("%s: the short form alone is refused", async (user) => {
-  await expect(ackBoth(user)).rejects.toThrow("does not permit this user to publish $JS.ACK.");
+  await expect(ackBoth(user)).rejects.toThrow(
+    new RegExp(String.raw`permit this user to publish \$JS\.ACK\.\S+\.\S+\.\w*${user}\.[\w-]+\.>\. `),
+  );
 });
