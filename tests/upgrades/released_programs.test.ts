@@ -25,6 +25,8 @@ afterAll(() => Promise.all([redis.stop(), nats.stop(), postgres.stop(), folder[S
 
 describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s", (commit) => {
   const isFirst = commit === "849d2178";
+  // Since 8cfdef4d, the shop replaces the examples of a service, of a cron on Bun and of a queue object.
+  const hasShop = commit === "8cfdef4d";
   const checkout = folder.file(`${commit}/eddy`);
   const tools = { PATH: `${ROOT}/node_modules/.bin:${process.env.PATH}`, DENO_NO_UPDATE_CHECK: "1" };
   const inherited = Object.entries(process.env).filter(([name]) => !/^(EDDY|UPSTASH)_/.test(name));
@@ -90,7 +92,7 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s"
     } else {
       await sh(readme("init my-jobs"), {}, join(own, ".."));
       expect(existsSync(join(own, "../my-jobs/worker.ts"))).toBe(true);
-      if (commit === "87c04888" || commit === "8cfdef4d") {
+      if (commit === "87c04888" || hasShop) {
         await sh(readme("npm pack"), {}, own);
         await Bun.write(join(own, "app.ts"), readme("createJobs("));
         await Bun.write(join(own, "orders.ts"), readme(".workflow("));
@@ -147,13 +149,18 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s"
     });
   });
 
-  test.each(["bun examples/bun_service.ts", "deno task example:service"])("%s", async (command) => {
-    await using service = start(command, { ADDRESS: "127.0.0.1:0", EDDY_BROKER: "memory:" });
-    const [, url] = await service.outputs(/"url":"(.+?)"/);
-    await fetch(`${url}/signup`, { method: "POST", body: '{"email":"ada@example.com"}' });
-    await service.outputs(/E-mail sent/);
-    await stop(service);
-  });
+  if (hasShop)
+    test("the shop's own tests", async () => {
+      expect(await sh("bun test ./examples/shop --timeout 60000")).toMatch(/ [1-9]\d* pass/);
+    });
+  else
+    test.each(["bun examples/bun_service.ts", "deno task example:service"])("%s", async (command) => {
+      await using service = start(command, { ADDRESS: "127.0.0.1:0", EDDY_BROKER: "memory:" });
+      const [, url] = await service.outputs(/"url":"(.+?)"/);
+      await fetch(`${url}/signup`, { method: "POST", body: '{"email":"ada@example.com"}' });
+      await service.outputs(/E-mail sent/);
+      await stop(service);
+    });
 
   // Since 2f20e1ae, Deno's example is an app for Deno Deploy. It exports nothing.
   const isApp = !isFirst && commit !== "e183adf3";
@@ -164,16 +171,17 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s"
       await stop(app);
     });
 
-  test.each([["bun", "bun -e"], ...(isApp ? [] : [["deno", "deno eval"]])])(
-    "the cron drain on %s",
-    async (runtime, evaluate) => {
-      const tick = `import { tick } from "./examples/${runtime}_cron.ts"; console.log(JSON.stringify(await tick()))`;
-      const env = { EDDY_BROKER: `sqlite:${runtime}.sqlite` };
-      expect(await sh(`bun run enqueue emails '${MAIL}'; ${evaluate} '${tick}'`, env)).toContain(
-        '"acked":1,',
-      );
-    },
-  );
+  if (!hasShop)
+    test.each([["bun", "bun -e"], ...(isApp ? [] : [["deno", "deno eval"]])])(
+      "the cron drain on %s",
+      async (runtime, evaluate) => {
+        const tick = `import { tick } from "./examples/${runtime}_cron.ts"; console.log(JSON.stringify(await tick()))`;
+        const env = { EDDY_BROKER: `sqlite:${runtime}.sqlite` };
+        expect(await sh(`bun run enqueue emails '${MAIL}'; ${evaluate} '${tick}'`, env)).toContain(
+          '"acked":1,',
+        );
+      },
+    );
 
   test("the webhooks", async () => {
     await using sink = startSink("secret");
@@ -182,10 +190,10 @@ describe.each(["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"])("%s"
     expect(output).toContain(`webhooks: ${sink.accepted.length} payloads accepted`);
   });
 
-  const consumer = { objects: { EDDY_CONSUMER: "EddyConsumer" }, flags: ["nodejs_compat"] };
+  const consumer = { objects: hasShop ? {} : { EDDY_CONSUMER: "EddyConsumer" }, flags: ["nodejs_compat"] };
   const workers: Record<string, Partial<Parameters<typeof Workerd.start>[0]>> = {
-    object: { objects: { EDDY_QUEUE: "EddyQueue" } },
-    redis: { objects: consumer.objects, bindings: REDIS },
+    ...(!hasShop && { object: { objects: { EDDY_QUEUE: "EddyQueue" } } }),
+    redis: { objects: { EDDY_CONSUMER: "EddyConsumer" }, bindings: REDIS },
     nats: { ...consumer, bindings: { EDDY_BROKER: nats.url } },
     ...(!isFirst && {
       postgres: {
