@@ -57,7 +57,11 @@ export class DedupeWindow {
     }
     if (wantedMs >= storedMs || opener !== "worker" || wantedMs === DEFAULT_WINDOW_MS) return config;
     if (loweredToMs === wantedMs) {
-      this.#warn(storedMs, wantedMs, `Another program has raised it again. ${this.#fix(wantedMs)}`);
+      this.#warn(
+        storedMs,
+        wantedMs,
+        `Another program, or a workflow that enqueues to it, has raised it again. ${this.#fix(wantedMs)}`,
+      );
       return config;
     }
     try {

@@ -222,7 +222,9 @@ export class Link {
     try {
       const nc = await nats.connect(options);
       this.#answered(attempt.url);
-      return new Session(nc, attempt.socket as SteadySocket, attempt.url, inbox, now);
+      return new Session(nc, attempt.socket as SteadySocket, attempt.url, inbox, now, (text) =>
+        this.warn(text),
+      );
     } catch (error) {
       this.#failed(Object(error), attempt);
       return undefined;

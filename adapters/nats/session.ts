@@ -84,7 +84,14 @@ export class Session {
    * @param url the server's address.
    * @param now the broker's clock.
    */
-  constructor(nc: NatsConnection, socket: SteadySocket, url: string, inbox: string, now: () => number) {
+  constructor(
+    nc: NatsConnection,
+    socket: SteadySocket,
+    url: string,
+    inbox: string,
+    now: () => number,
+    warn: (text: string) => void,
+  ) {
     this.#nc = nc;
     this.#socket = socket;
     this.url = url;
@@ -99,7 +106,7 @@ export class Session {
       () => this.kill(),
       () => this.kill(),
     );
-    void this.#hearStatus();
+    void this.#hearStatus(warn);
   }
 
   /** Why this server must not be used, or undefined if there is no known reason. */
@@ -315,9 +322,15 @@ export class Session {
    * Without permission for acks, pulls or a subscription, jobs would run repeatedly or never. So then this
    * connection is not used any more.
    */
-  async #hearStatus(): Promise<void> {
+  async #hearStatus(warn: (text: string) => void): Promise<void> {
     for await (const status of this.#nc.status()) {
       if (status.type === "update") this.#readClusterUrls();
+      // nats.ws hides the error's text. The server ends the connection after the others of this kind.
+      if (status.data === "NATS_PROTOCOL_ERR")
+        this.#nc.flush().then(
+          () => warn(SUBSCRIPTION_REFUSED),
+          () => {},
+        );
       const denied = (status as { permissionContext?: Denied }).permissionContext;
       if (denied === undefined) continue;
       for (const { verb, messages, fail } of this.#calls.values()) {
@@ -335,6 +348,10 @@ export class Session {
     }
   }
 }
+
+const SUBSCRIPTION_REFUSED =
+  "NATS refused a subscription, so jobs and results may not arrive. Raise max_subscriptions or your plan, " +
+  "or give this process fewer queues and fewer callers that wait for a result";
 
 /** The subjects of acks and pulls. */
 const VITAL = /^\$JS\.(ACK|API\.CONSUMER\.MSG\.NEXT)\./;

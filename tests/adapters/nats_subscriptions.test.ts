@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { drain, idsOf, job, put } from "../../adapters/conformance/steps.ts";
 import { natsForFile } from "../support/nats_fixture.ts";
 import { tapped } from "../support/nats_tap.ts";
+import { until } from "../support/until.ts";
 
 const nats = natsForFile(undefined, { config: "max_subscriptions: 100" });
 const IDS = idsOf("job", 150);
@@ -38,4 +39,24 @@ test("150 watched jobs leave room for a worker's subscriptions, and closed ones 
   for (const one of watches) await one.close();
   await watch("a");
   expect(subscriptions()).toBe(before + 1);
+});
+
+test("a connection that needs more subscriptions than the server allows warns once", async () => {
+  const warnings: string[] = [];
+  const broker = nats.connect({ onWarning: (text) => warnings.push(text) });
+  const settings = { leaseMs: 60_000, requestTimeoutMs: 20_000, dedupeWindowMs: 60_000 };
+  const queue = broker.queue(nats.name(), settings);
+  await queue.open();
+  await put(queue, "a");
+  await drain(queue);
+  expect(warnings).toEqual([]);
+  // Each waiting pull has a subscription.
+  const stop = new AbortController();
+  const waits = idsOf("lease", 110).map((leaseId) =>
+    queue.claim({ leaseId, max: 1, waitMs: 20_000, signal: stop.signal }),
+  );
+  await until("it warns", () => warnings.length > 0);
+  stop.abort();
+  await Promise.allSettled([...waits, broker.close()]);
+  expect(warnings).toEqual([expect.stringContaining("Raise max_subscriptions")]);
 });

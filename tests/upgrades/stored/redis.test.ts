@@ -10,6 +10,7 @@ testOnServer(
   ({ RedisBroker }: typeof Adapter, { gateway }) =>
     new RedisBroker({ url: gateway.url, token: gateway.token, onWarning: () => {} }),
   async ({ server }, stored) => {
-    if ("run-medium" in stored) expect(await server.command("HGET", "eddy:{run-medium}:queue", "format")).toBe("4");
+    if ("run-medium" in stored)
+      expect(await server.command("HGET", "eddy:{run-medium}:queue", "format")).toBe("4");
   },
 );
