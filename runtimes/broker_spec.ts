@@ -174,6 +174,14 @@ function vercelRedis(env: Env): { url: string; token: string | undefined; isDepl
   return { url: env.KV_REST_API_URL, token: env.KV_REST_API_TOKEN || undefined, isDeployed };
 }
 
+function refuseParameter(name: string, value: string, known: readonly string[], refuse: Refuse): never {
+  // A name without a value could be a token.
+  const shown = value !== "" && isPlain(name) ? `"${name}" ` : "";
+  return refuse(`unknown parameter ${shown}in the URL`, didYouMean(name, known));
+}
+
+const REDIS_PARAMETERS = ["prefix", "onEvictions", "source", "format", "takeFrom"];
+
 function overHttp(text: string, token: string | undefined, variable: string, refuse: Refuse): ChosenBroker {
   let url: URL;
   try {
@@ -191,6 +199,7 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
   const sources = takeSources(url.searchParams, refuse);
   const onEvictions = takeOnEvictions(url.searchParams, refuse);
   const prefix = take(url.searchParams, "prefix");
+  for (const [name, value] of url.searchParams) refuseParameter(name, value, REDIS_PARAMETERS, refuse);
   const settings = {
     ...(sources && { sources }),
     ...(onEvictions && { onEvictions }),
@@ -265,9 +274,7 @@ export function natsSpec(text: string, env: Env, refuse: Refuse): ChosenBroker {
   const known = Object.keys(NATS_PARAMETERS);
   const settings: Record<string, unknown> = {};
   for (const [name, value] of nodes.flatMap(({ searchParams }) => [...searchParams])) {
-    // A name without a value could be a token.
-    const shown = value !== "" && isPlain(name) ? `"${name}" ` : "";
-    if (!known.includes(name)) refuse(`unknown parameter ${shown}in the URL`, didYouMean(name, known));
+    if (!known.includes(name)) refuseParameter(name, value, known, refuse);
     const [read, fix] = NATS_PARAMETERS[name] as (typeof NATS_PARAMETERS)[string];
     const setting = read(value) ?? refuse(`${name}=${value.slice(0, 20)}`, fix);
     if ((settings[name] ?? setting) !== setting) refuse(`${name} has two values`, "Remove one of them");

@@ -53,6 +53,11 @@ export class BaseNatsBroker implements Broker {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
     this.#link = new Link(this.#options);
+    const { urls, prefix } = this.#options;
+    if (urls.some((url) => (new URL(url).searchParams.get("prefix") ?? prefix) !== prefix))
+      this.#link.warn(
+        "NatsBroker ignores ?prefix= in its URL, so it uses other streams. Pass the option prefix",
+      );
   }
 
   get capabilities(): ReadonlySet<Capability> {

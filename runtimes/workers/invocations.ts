@@ -86,7 +86,9 @@ export class Invocations<Env> {
       return await this.#options.broker(env, platform);
     } catch (error) {
       if (!isEddyError(error) || error.code !== "invalid-option") throw error;
-      throw new InvalidOptionError(`${error.message}. ${WHERE_TO_SET}`);
+      throw new InvalidOptionError(
+        `${error.message}${error.message.endsWith("?") ? "" : "."} ${WHERE_TO_SET}`,
+      );
     }
   }
 

@@ -1,5 +1,6 @@
 /** The parameters of a NATS address reach the adapter, or are refused. */
 import { afterAll, expect, test } from "bun:test";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
 import { createJobs, queue } from "../../runtimes/app/mod.ts";
 import { chooseBroker } from "../../runtimes/broker_spec.ts";
 import { bunPlatform, openBroker } from "../../runtimes/bun/mod.ts";
@@ -87,4 +88,20 @@ test.each([
 ])("%s is refused", (url, message) => {
   expect(() => chooseBroker(url, {})).toThrow(`Invalid --broker: ${message}`);
   expect(() => chooseBroker(url, {})).not.toThrow("hush");
+});
+
+test.each([
+  [{}, 1],
+  [{ prefix: "shop" }, 0],
+])("NatsBroker with ?prefix=shop and the options %j warns %i times", async (options, count) => {
+  const warnings: string[] = [];
+  const url = `${nats.url}?prefix=shop`;
+  await new NatsBroker({ url, ...options, onWarning: (text) => warnings.push(text) }).close();
+  expect(warnings).toEqual(Array(count).fill(expect.stringContaining("Pass the option prefix")));
+});
+
+test("Redis over HTTP names a mistyped parameter in the same words", () => {
+  expect(() => chooseBroker("https://up.example?prefx=shop", { EDDY_BROKER_TOKEN: "token" })).toThrow(
+    'unknown parameter "prefx" in the URL. Did you mean "prefix"?',
+  );
 });
