@@ -13,7 +13,10 @@ type Listener = (reason: unknown, promise: Promise<unknown>) => void;
 /** Returns false if the rejection is the app's. */
 type Filter = (...rejection: Parameters<Listener>) => boolean;
 
-interface Globals extends EventTarget {
+interface Globals {
+  dispatchEvent(event: Event): boolean;
+  addEventListener(type: string, listener: (event: Event) => void): void;
+  removeEventListener(type: string, listener: (event: Event) => void): void;
   readonly process: {
     readonly execArgv: readonly string[];
     getBuiltinModule(name: "bun:test"): { describe(): void };

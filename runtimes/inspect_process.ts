@@ -4,9 +4,9 @@
  * @module
  */
 import process from "node:process";
-import { setTimeout } from "node:timers/promises";
 import { type Finding, failed, ok, warning } from "../src/diagnostics.ts";
 import type { Platform } from "../src/platform.ts";
+import { sleep } from "../src/util/async.ts";
 import { onlyListenersHear } from "./contain_rejections.ts";
 import { vercelToken } from "./vercel_token.ts";
 
@@ -32,7 +32,8 @@ function checkVersion(): Finding {
     : warning("runtime", `Eddy is not tested on ${name} ${version}`, `Use ${name} ${oldest} or later`);
 }
 
-async function checkRejections({ containRejections, name }: Platform): Promise<Finding> {
+async function checkRejections(platform: Platform): Promise<Finding> {
+  const { containRejections, name } = platform;
   const fix = "Add .catch(() => {}) to each promise that a workflow awaits only later";
   const danger = "A step that fails before its workflow awaits it can end the process";
   const isStrict = name === "node" && /--unhandled-rejections[= ]strict/.test(process.env.NODE_OPTIONS ?? "");
@@ -49,7 +50,7 @@ async function checkRejections({ containRejections, name }: Platform): Promise<F
     () => void Promise.reject(marker),
     (reason) => (isContained ||= reason === marker),
   );
-  await setTimeout(REPORT_MS);
+  await sleep(platform, REPORT_MS);
   process.off("unhandledRejection", guard);
   return isContained
     ? ok("rejections", "A failed step does not end the process")
