@@ -1,6 +1,6 @@
 /**
  * Finds an async context in which no `AsyncLocalStorage` has a value. No runtime has a call for that, so each
- * needs a trick, which must first hide a marker.
+ * needs a trick. A trick is used only after a marker value has vanished in its context.
  *
  * @module
  */

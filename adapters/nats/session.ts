@@ -325,7 +325,7 @@ export class Session {
   async #hearStatus(warn: (text: string) => void): Promise<void> {
     for await (const status of this.#nc.status()) {
       if (status.type === "update") this.#readClusterUrls();
-      // nats.ws hides the error's text. The server ends the connection after the others of this kind.
+      // nats.ws hides the error's text. If the connection stays open, the server has refused a subscription.
       if (status.data === "NATS_PROTOCOL_ERR")
         this.#nc.flush().then(
           () => warn(SUBSCRIPTION_REFUSED),

@@ -18,7 +18,7 @@ for _, section in ipairs({'memory', 'persistence', 'cluster'}) do
 end
 return text`;
 
-/** The keys of a scratch queue whose names have no id. The run that sleeps has the second place. */
+/** The keys of a scratch queue that have fixed names. The last one holds the sleeping run's journal. */
 const KEYS =
   "queue leases ready:1 returned delayed dead dead:order dead:ids lines waiting records:runs records:run:r: tail:000000000001";
 
@@ -67,7 +67,7 @@ export function redisDiagnostics(connection: Connection, timeoutMs: number): Dia
       const base = `${prefix}:{${name}}:`;
       const ends = ids?.flatMap((id) => [`request:${id}`, `lease:${id}`, `id:${id}`]) ?? [];
       const keys = [...KEYS.split(" "), ...ends].map((end) => base + end);
-      // A scan takes any number of requests. Only a process finds a killed run's queue, and it has no limit.
+      // A scan may take many requests. It is needed only after a killed doctor, and never runs on Workers.
       let cursor = "0";
       while (!ids) {
         const reply = await client.command(verb, "SCAN", cursor, "MATCH", `${base}*`, "COUNT", "10000");

@@ -236,7 +236,7 @@ class FileDriver implements SqlDriver {
       try {
         this.#rollback.run();
       } catch {
-        // After some errors, such as a full disk, SQLite has already rolled back. Deno 2.5 cannot tell.
+        // SQLite may have rolled back already, as on a full disk. Deno 2.5 has no call that reports this.
       }
       throw error;
     }

@@ -32,7 +32,7 @@ import { reasonOf } from "./failure.ts";
 import { type Scratch, WAIT_MS } from "./scratch.ts";
 
 export interface Check {
-  /** What the broker cannot do without the capabilities in `needs`, or the method `method`. */
+  /** The feature in words, such as "delay jobs". A broker has it if it has `needs` and `method`. */
   readonly ability?: string;
   readonly needs?: readonly Capability[];
   readonly method?: "peek" | "pause" | "watch";

@@ -12,7 +12,7 @@ export async function checkHost(platform: Platform): Promise<readonly Finding[]>
   const { asyncContext, emptyContext } = platform;
   if (asyncContext === undefined || emptyContext === undefined) return (await platform.inspect?.()) ?? [];
   return await asyncContext.run(MARKER, async () => {
-    // This comes first. Like an app, it loads a module inside the request, which can spread the context.
+    // Inspect first: it imports a module inside the request, which leaks the context on some runtimes.
     const findings = (await platform.inspect?.()) ?? [];
     const inJob = await (await emptyContext())(() => asyncContext.getStore());
     return [

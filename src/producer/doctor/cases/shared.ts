@@ -34,7 +34,7 @@ export interface Handles {
   readonly other: BrokerQueue;
 }
 
-/** What both the conformance tests and the doctor give to a case. */
+/** The context of a case, from the conformance tests or from the doctor. */
 export interface SharedContext {
   /** The length of the leases and delays that a case waits for, in milliseconds. */
   readonly shortMs: number;
