@@ -50,7 +50,7 @@
  * Results and follow-up jobs travel in the same request. A kept job needs one more command, and a batch about
  * 20, so a batch of 16 runs about 45.
  *
- * `tests/adapters/redis_features_cost.test.ts` measures what keys and limits add.
+ * `tests/brokers/redis/features_cost.test.ts` measures what keys and limits add.
  *
  * **Follow-ups to other queues** need `redis+cluster://` or a Redis without cluster mode, such as Upstash.
  * Otherwise a cluster may keep each queue on another node. If Redis refuses such a job, the acked job becomes

@@ -1,6 +1,6 @@
 /**
  * Flags with which each statement declares what it uses. A Durable Object's buffer acts on them, and never
- * reads a statement's text. `tests/unit/sqlite_uses.test.ts` compares them with what SQLite does.
+ * reads a statement's text. `tests/brokers/sqlite/uses.test.ts` compares them with what SQLite does.
  *
  * @module
  */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NODE } from "../../tests/runtimes/node/process.ts";
+import { NODE } from "../../tests/hosts/node/process.ts";
 import { startPostgres } from "../../tests/support/postgres_server.ts";
 import { startRedis } from "../../tests/support/redis_server.ts";
 import type { LiveParams } from "../children/live.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NODE } from "../../tests/runtimes/node/process.ts";
+import { NODE } from "../../tests/hosts/node/process.ts";
 import { startRedis } from "../../tests/support/redis_server.ts";
 import type { BullParams } from "../children/bullmq.ts";
 import type { Bench } from "../support/bench.ts";

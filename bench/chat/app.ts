@@ -7,7 +7,7 @@
 import type { Jobs } from "../../runtimes/app/app_jobs.ts";
 import { chat, chatResponse } from "../../src/integrations/ai/mod.ts";
 import { queue } from "../../src/mod.ts";
-import { scripted } from "../../tests/ai/model.ts";
+import { scripted } from "../../tests/surfaces/ai/model.ts";
 
 const TOKEN_MS = 20;
 

@@ -22,8 +22,8 @@ import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts
 import type { BrokerQueue } from "../../src/broker.ts";
 import { createApp } from "../../src/http/mod.ts";
 import { type Broker, defineWorker, Producer, queue, startWorker } from "../../src/mod.ts";
-import { RunningCommand } from "../../tests/cli/process.ts";
 import { startRedis } from "../../tests/support/redis_server.ts";
+import { RunningCommand } from "../../tests/surfaces/cli/process.ts";
 
 const QUEUES = Array.from({ length: 50 }, (_, i) => queue<number>(`queue-${i + 1}`));
 /** It gets half of the dead letters, and the jobs that do nothing. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { startTemplate } from "../../tests/runtimes/workers/free_plan.ts";
+import { startTemplate } from "../../tests/hosts/workers/free_plan.ts";
 import { startRedisOverHttp } from "../../tests/support/gateway.ts";
 
 const LONG_JOB_MS = 15_000;

@@ -2,7 +2,7 @@
  * WebSockets on Deno, by the package `ws`.
  *
  * Deno's own WebSocket leaves Nagle's algorithm on: the second of two messages waits about 40 ms until the
- * server has acknowledged the first. `tests/conformance/platform_cases.ts` holds this.
+ * server has acknowledged the first. `tests/hosts/platform_cases.ts` holds this.
  *
  * @module
  */

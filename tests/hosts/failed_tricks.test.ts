@@ -1,10 +1,10 @@
 /** A runtime on which one of Eddy's tricks has stopped working. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { RunningCommand, scratch } from "../cli/process.ts";
-import { DENO } from "../runtimes/deno/process.ts";
-import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
 import { Workerd } from "../support/workerd.ts";
+import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
+import { DENO } from "./deno/process.ts";
+import { cleanEnv, ROOT } from "./inside/process.ts";
 
 const pathOf = (file: string) => JSON.stringify(join(ROOT, file));
 
@@ -23,14 +23,14 @@ test.each([
   ["throws", "() => { throw new Error() }"],
 ])("if clearing a context %s, Eddy warns once and uses the context of its import", async (_, clear) => {
   const change = `Deno.internal = Symbol(); Deno[Deno.internal] = { core: { setAsyncContext: ${clear} } }`;
-  const { out, err } = await afterChange(change, "tests/process/tenants_main.ts", "drain");
+  const { out, err } = await afterChange(change, "tests/hosts/process/tenants_main.ts", "drain");
   expect(JSON.parse(out)).toEqual({ ended: 1_000, wrong: [] });
   expect(JSON.parse(err)).toMatchObject({ level: "warn", message: expect.stringContaining("at start-up") });
 });
 
 test("if dispatchEvent cannot be wrapped, a helper's rejection still stays in its run", async () => {
   const change = `Object.defineProperty(globalThis, "dispatchEvent", { value: dispatchEvent, writable: false })`;
-  const { code, out, err } = await afterChange(change, "tests/process/rejections_main.ts", "drain", "");
+  const { code, out, err } = await afterChange(change, "tests/hosts/process/rejections_main.ts", "drain", "");
   expect([code, err]).toEqual([0, ""]);
   expect(JSON.parse(out)).toMatchObject({ failed: 6, ended: 3 });
 });

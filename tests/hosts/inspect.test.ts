@@ -1,8 +1,8 @@
 /** The doctor names each fault of a host. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { RunningCommand, scratch } from "../cli/process.ts";
-import { NODE } from "../runtimes/node/process.ts";
+import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
+import { NODE } from "./node/process.ts";
 
 const pathOf = (file: string) => JSON.stringify(join(import.meta.dir, "../..", file));
 

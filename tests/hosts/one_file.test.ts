@@ -5,12 +5,12 @@ import { join, resolve } from "node:path";
 import type { BunPlugin } from "bun";
 import jsr from "../../deno.json" with { type: "json" };
 import type { EddyEvent } from "../../src/mod.ts";
-import { RunningCommand, scratch } from "../cli/process.ts";
-import { DENO } from "../runtimes/deno/process.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
 import { until } from "../support/until.ts";
 import { Workerd } from "../support/workerd.ts";
+import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
+import { DENO } from "./deno/process.ts";
 
 setDefaultTimeout(240_000);
 

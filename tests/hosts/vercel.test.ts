@@ -7,8 +7,8 @@ import { MemoryBroker } from "../../adapters/memory.ts";
 import { queue } from "../../runtimes/app/mod.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { defineWorker, drain, Producer } from "../../src/mod.ts";
-import { scratchJobs } from "../app/scratch.ts";
 import { until } from "../support/until.ts";
+import { scratchJobs } from "./app/scratch.ts";
 
 const { create } = scratchJobs();
 const requests = new AsyncLocalStorage<object>();

@@ -3,11 +3,11 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { OLDEST_VERSIONS } from "../../runtimes/inspect_process.ts";
-import { RunningCommand, scratch } from "../cli/process.ts";
-import { sh } from "../installs/oldest.ts";
-import { cleanEnv, ROOT } from "../runtimes/inside/process.ts";
+import { sh } from "../package/installs/oldest.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
+import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
+import { cleanEnv, ROOT } from "./inside/process.ts";
 
 setDefaultTimeout(300_000);
 
@@ -44,7 +44,7 @@ const RUNTIMES: [string, string[]][] = [
 describe.each(RUNTIMES)("%s", (name, runtime) => {
   async function run(line: string, variables = {}) {
     const [program, ...args] = line.split(" ");
-    const command = [...runtime, join(ROOT, "tests", program as string), ...args];
+    const command = [...runtime, join(import.meta.dir, program as string), ...args];
     await using running = new RunningCommand(command, { cwd: ROOT, env: cleanEnv(variables) });
     return await running.ended();
   }
@@ -75,7 +75,7 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
 
   test("the doctor names the version, and finds the host sound", async () => {
     const version = name.includes("newest") ? "Deno" : name.replace(" without internal", "");
-    expect(await printed("hosts/doctor_main.ts")).toMatchObject([
+    expect(await printed("doctor_main.ts")).toMatchObject([
       { check: "runtime", status: "ok", message: expect.stringContaining(version) },
       ...["rejections", "token", "contexts"].map((check) => ({ check, status: "ok" })),
     ]);
@@ -84,18 +84,18 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
   const sqlite = { FILE: folder.file(`${name}.sqlite`) };
   if (name.includes(OLDEST_VERSIONS.Deno))
     test("SQLite is refused by name", async () => {
-      expect((await run("hosts/sqlite_main.ts", sqlite)).err).toContain("this runtime has no node:sqlite");
+      expect((await run("sqlite_main.ts", sqlite)).err).toContain("this runtime has no node:sqlite");
     });
   else
     test("SQLite rolls back a failed transaction", async () => {
-      expect(await printed("hosts/sqlite_main.ts", sqlite)).toEqual([{ name: "kept" }]);
+      expect(await printed("sqlite_main.ts", sqlite)).toEqual([{ name: "kept" }]);
     });
 
   test.each([
     ["Redis over HTTP", { EDDY_BROKER: redis.gateway.url, EDDY_BROKER_TOKEN: redis.gateway.token }],
     ["NATS", { EDDY_BROKER: nats.url }],
   ])("drains run each tenant's workflow on %s", async (_, variables) => {
-    expect(await printed("hosts/app_main.ts", variables)).toEqual(
+    expect(await printed("app_main.ts", variables)).toEqual(
       ["a", "b", "c"].map((tenant) => `${tenant}: stored as ${tenant}, sees undefined`),
     );
   });

@@ -5,7 +5,7 @@
  */
 import axe from "axe-core";
 import puppeteer, { type Browser, type Page } from "puppeteer-core";
-import { program } from "../programs/program.ts";
+import { program } from "./programs/program.ts";
 
 /** Starts Chromium. Close it after the tests. */
 export async function startBrowser(): Promise<Browser> {

@@ -5,8 +5,8 @@
  */
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
+import { program } from "./programs/program.ts";
 
 export type NatsVersion = "2.9" | "2.10" | "newest";
 

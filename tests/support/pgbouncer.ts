@@ -6,9 +6,9 @@
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import postgres from "postgres";
-import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
 import { asNobody, type PostgresServer } from "./postgres_server.ts";
+import { program } from "./programs/program.ts";
 
 export class PgBouncer {
   readonly url: string;

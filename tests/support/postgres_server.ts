@@ -7,8 +7,8 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import postgres from "postgres";
 import { PostgresBroker, type PostgresBrokerOptions } from "../../adapters/postgres/mod.ts";
-import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
+import { program } from "./programs/program.ts";
 
 /** Returns the command for a program that refuses to run as root, and lets it write to a folder. */
 export function asNobody(path: string, folder: string): string[] {

@@ -5,8 +5,8 @@
  */
 import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
+import { program } from "./programs/program.ts";
 
 /** One series of an answer. */
 export interface Series {

@@ -8,8 +8,8 @@ import { createConnection, createServer } from "node:net";
 import { delimiter, dirname, join } from "node:path";
 import { $ } from "bun";
 import { RabbitMqBroker } from "../../adapters/rabbitmq/mod.ts";
-import { program } from "../programs/program.ts";
 import { KeptProcess, startKept } from "./kept_server.ts";
+import { program } from "./programs/program.ts";
 
 /** Erlang starts slowly, and more so on a busy machine. */
 const STARTS_WITHIN_MS = 120_000;

@@ -7,8 +7,8 @@
 import { writeFileSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { createClient } from "@redis/client";
-import { program } from "../programs/program.ts";
 import { freePort, KeptProcess, READY_MS, startKept } from "./kept_server.ts";
+import { program } from "./programs/program.ts";
 
 export interface RedisOptions {
   /** Additional settings, as in redis.conf. They override the defaults. */

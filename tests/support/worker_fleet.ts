@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { bunPlatform, chooseBroker, openBroker } from "../../runtimes/bun/mod.ts";
 import { type EnqueueOptions, type HandlerOptions, Producer, queue } from "../../src/mod.ts";
-import { Dice } from "../simulation/dice.ts";
+import { Dice } from "../explore/simulation/dice.ts";
 import { type Line, readLedger } from "./ledger.ts";
 import type { VictimBody, VictimSettings } from "./victim.ts";
 

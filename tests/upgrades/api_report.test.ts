@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { parse, render, vanished } from "../../tools/api/surface.ts";
-import { NODE } from "../runtimes/node/process.ts";
+import { NODE } from "../hosts/node/process.ts";
 
 const API = join(import.meta.dir, "../../tools/api");
 

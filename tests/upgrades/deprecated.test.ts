@@ -12,8 +12,8 @@ import {
   queue,
   resolveOptions,
 } from "../../src/mod.ts";
-import { eddy, scratch, startEddy } from "../cli/process.ts";
 import { World } from "../support/world.ts";
+import { eddy, scratch, startEddy } from "../surfaces/cli/process.ts";
 
 const files = await scratch();
 afterAll(() => files[Symbol.asyncDispose]());

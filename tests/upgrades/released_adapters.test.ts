@@ -5,7 +5,7 @@ import { symlinkSync } from "node:fs";
 import { resolve } from "node:path";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { defineWorker, drain, PermanentError, Producer, queue, startWorker } from "../../src/mod.ts";
-import { scratch } from "../cli/process.ts";
+import { scratch } from "../surfaces/cli/process.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 

@@ -4,13 +4,13 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { $ } from "bun";
-import { RunningCommand, scratch } from "../cli/process.ts";
-import { startSink } from "../examples/sink.ts";
+import { startSink } from "../package/examples/sink.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { startPostgres } from "../support/postgres_server.ts";
 import { Workerd } from "../support/workerd.ts";
+import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
 
 setDefaultTimeout(180_000);
 

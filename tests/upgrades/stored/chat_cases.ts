@@ -7,7 +7,7 @@ import { jsonSchema, tool } from "ai";
 import { same } from "../../../adapters/conformance/assert.ts";
 import type { Cut } from "../../../src/integrations/ai/protocol.ts";
 import type { Run } from "../../../src/mod.ts";
-import { call, scripted } from "../../ai/model.ts";
+import { call, scripted } from "../../surfaces/ai/model.ts";
 import type { StoredCase } from "./cases.ts";
 import { DYING, ID, runCase, type Side } from "./run_case.ts";
 

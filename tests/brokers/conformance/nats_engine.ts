@@ -1,0 +1,39 @@
+/**
+ * NATS in the conformance suite, on any runtime.
+ *
+ * @module
+ */
+import type { EngineUnderTest, Harness } from "../../../adapters/conformance/case.ts";
+import type { Broker } from "../../../src/broker.ts";
+
+export const NATS_LACKS: Harness["lacks"] = {
+  lastingIds: "JetStream forgets an id when a window from its publishing is over",
+  exchange: "JetStream has no request that settles and hands out at once",
+  wake: "its claims wait",
+  memo: "a memo travels with exchanges",
+  fenced: "JetStream knows deliveries, not leases, and takes any ack of them",
+  atomic: "JetStream takes messages in one by one",
+  append: "JetStream cannot change a message",
+  history: "a history travels with exchanges",
+  unique: "JetStream forgets an id when a window from its publishing is over",
+  limits: "JetStream counts held jobs only for each priority",
+  keys: "JetStream delivers messages in the order of their numbers",
+  simulatedTime: "a real server's clock cannot be moved",
+};
+
+/** The cases that cancel or watch jobs which have saved nothing, or expect them to get signals or messages. */
+const NEEDS_INDEX =
+  /^(cancel:|reused id: .* cancelled|signals: (stay|end) with|children: (a verdict without|can be checked|a moved job)|watchJob: reports (an ack$|a dead letter|a retry|a cancel))/;
+
+/** Runs all other cases with the default options. */
+export function natsEngine(
+  connect: (index: boolean) => Broker,
+  stop = async (): Promise<void> => {},
+): EngineUnderTest {
+  return {
+    connect: () => connect(false),
+    connectFor: ({ name }) => connect(NEEDS_INDEX.test(name)),
+    passMs: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+    stop,
+  };
+}

@@ -1,0 +1,136 @@
+/** The wrapper that checks calls before an adapter sees them. */
+import { expect, test } from "bun:test";
+import { ACK, job, leaseId } from "../../../adapters/conformance/steps.ts";
+import { checkedQueue } from "../../../adapters/kit/checked_queue.ts";
+import { looseLimits } from "../../../adapters/kit/offers.ts";
+import { type BrokerQueue, type Delivery, MAX_ERROR_LENGTH, type Settlement } from "../../../src/broker.ts";
+
+const SETTINGS = { leaseMs: 1000, requestTimeoutMs: 1000, dedupeWindowMs: 1000 };
+const DELIVERY: Delivery = {
+  id: "a",
+  leaseId: "lease",
+  token: "1",
+  attempt: 1,
+  suspect: false,
+  enqueuedAt: 0,
+  headers: {},
+  body: "",
+  priority: "normal",
+};
+
+/** An adapter's queue that records its calls. */
+function recorded(more: Partial<BrokerQueue> = {}) {
+  const calls: unknown[][] = [];
+  const record =
+    <T>(verb: string, reply: T) =>
+    async (...args: unknown[]) => {
+      calls.push([verb, ...args]);
+      return reply;
+    };
+  const broker = { name: "recorder", isClosed: false };
+  const queue = checkedQueue(broker, "work", SETTINGS, () => ({
+    name: "work",
+    limits: looseLimits(1000, 10),
+    open: record("open", undefined),
+    enqueue: record("enqueue", []),
+    claim: record("claim", { deliveries: [] }),
+    settle: record("settle", []),
+    renew: record("renew", []),
+    ...more,
+  }));
+  return { broker, queue, calls };
+}
+
+test("a queue has to be open, and its broker not closed", async () => {
+  const { broker, queue, calls } = recorded({ sizes: async () => ({}) as never });
+  const verbs = {
+    enqueue: () => queue.enqueue("request", [job("a")]),
+    claim: () => queue.claim({ leaseId: leaseId(), max: 1, waitMs: 0 }),
+    settle: () => queue.settle([]),
+    renew: () => queue.renew([]),
+    sizes: () => queue.sizes!(),
+  };
+  for (const [verb, call] of Object.entries(verbs)) {
+    expect(call()).rejects.toMatchObject({
+      code: "broker-failed",
+      broker: "recorder",
+      verb,
+      message: `Cannot ${verb}: queue work is not open; call open() first`,
+    });
+  }
+  expect(calls).toEqual([]);
+  await queue.open();
+  for (const call of Object.values(verbs)) await call();
+  broker.isClosed = true;
+  for (const [verb, call] of Object.entries({ ...verbs, open: () => queue.open() })) {
+    expect(call()).rejects.toThrow(`Cannot ${verb}: the broker is closed; open a new one`);
+  }
+});
+
+test("a failed open leaves the queue closed", async () => {
+  const { queue } = recorded({ open: () => Promise.reject(new Error("unreachable")) });
+  expect(queue.open()).rejects.toThrow("unreachable");
+  await Bun.sleep(0);
+  expect(queue.renew(["lease"])).rejects.toThrow("is not open");
+});
+
+test("an enqueue comes before open if the adapter allows it", async () => {
+  const { queue, calls } = recorded({ opensOnEnqueue: true });
+  await queue.enqueue("request", [job("a")]);
+  expect(calls.map(([verb]) => verb)).toEqual(["enqueue"]);
+});
+
+test("a name or setting that cannot be used makes no queue", () => {
+  const make = () => {
+    throw new Error("called");
+  };
+  const broker = { name: "recorder", isClosed: false };
+  expect(() => checkedQueue(broker, "a b", SETTINGS, make)).toThrow('name is "a b"');
+  expect(() => checkedQueue(broker, "a", { ...SETTINGS, leaseMs: 0 }, make)).toThrow("leaseMs is 0");
+});
+
+test("the adapter sees neither wrong arguments nor empty lists", async () => {
+  const { queue, calls } = recorded({
+    exchange: async () => ({ settled: [], renewed: [] }),
+    find: async () => undefined,
+  });
+  await queue.open();
+  calls.length = 0;
+  const retry: Settlement = { delivery: DELIVERY, verdict: { kind: "retry", delayMs: -1 } };
+  expect(queue.enqueue("a b", [job("a")])).rejects.toThrow('requestId is "a b"');
+  expect(queue.enqueue("request", [job("a", { body: "12345678901" })])).rejects.toThrow("maxBodyBytes");
+  expect(queue.claim({ leaseId: "lease", max: 0, waitMs: 0 })).rejects.toThrow("max is 0");
+  expect(queue.settle([retry])).rejects.toThrow("delayMs is -1");
+  expect(queue.renew(["a|b"])).rejects.toThrow('leaseId is "a|b"');
+  expect(queue.exchange!({ settle: [retry], renew: [] })).rejects.toThrow("delayMs is -1");
+  expect(queue.exchange!({ settle: [], renew: [], remember: "é" })).rejects.toThrow("remember");
+  expect(queue.find!(undefined as never)).rejects.toThrow("id is undefined");
+  expect(await queue.enqueue("request", [])).toEqual([]);
+  expect(await queue.settle([])).toEqual([]);
+  expect(await queue.renew([])).toEqual([]);
+  expect(calls).toEqual([]);
+});
+
+test("errors arrive cut and well-formed, all else unchanged", async () => {
+  const { queue, calls } = recorded();
+  await queue.open();
+  const ack: Settlement = { delivery: DELIVERY, verdict: ACK };
+  const settle = async (...settlements: Settlement[]) => {
+    await queue.settle(settlements);
+    return calls.at(-1)?.[1];
+  };
+  expect(await settle(ack)).toEqual([ack]);
+  const error = `\ud800${"x".repeat(5000)}`;
+  expect(await settle(ack, { delivery: DELIVERY, verdict: { kind: "dead", error, attempts: 2 } })).toEqual([
+    ack,
+    {
+      delivery: DELIVERY,
+      verdict: { kind: "dead", error: `\ufffd${"x".repeat(MAX_ERROR_LENGTH - 1)}`, attempts: 2 },
+    },
+  ]);
+});
+
+test("a queue has the optional methods that the adapter has", () => {
+  expect(recorded().queue).not.toHaveProperty("exchange");
+  expect(recorded({ pause: async () => {} }).queue.pause).toBeFunction();
+});

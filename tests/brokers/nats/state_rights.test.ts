@@ -1,0 +1,65 @@
+/** The documented permissions for a queue's state are enough, and an error names each that is missing. */
+import { expect, test } from "bun:test";
+import { DEAD, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
+import { NatsBroker } from "../../../adapters/nats/mod.ts";
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
+import { eventually } from "../../support/eventually.ts";
+import { LONG } from "../../support/nats_fixture.ts";
+import { BLOCKS, type Entry, entriesOf, granted, tellsOf } from "../../support/nats_rights.ts";
+import { startNats } from "../../support/nats_server.ts";
+
+const WORKER = entriesOf(BLOCKS[0] ?? "").filter(({ part }) => part < 2);
+const STATE = entriesOf(BLOCKS[2] ?? "");
+
+async function work(queue: BrokerQueue) {
+  const next = () =>
+    eventually(
+      () => take(queue),
+      (got) => got.length > 0,
+    );
+  await queue.open();
+  await put(queue, "a");
+  await settle(queue, await next(), { ...DEAD, saved: "x".repeat(1_100_000) });
+  await queue.runNow!("a");
+  await queue.signal!("a", "x", "1");
+  const enqueue = [{ queue: queue.name, job: job("b"), dedupeWindowMs: 1_000 }];
+  await settle(queue, await next(), { kind: "ack", saved: "", keep: { forMs: 600_000, most: 1 }, enqueue });
+  return [(await queue.find!("a"))?.state, (await queue.find!("b"))?.state];
+}
+
+async function workWith(
+  entries: readonly Entry[],
+  use: (queue: BrokerQueue, broker: Broker) => Promise<unknown> = work,
+) {
+  const users = `{ user: admin, password: p }, { user: worker, password: p, ${granted([...WORKER, ...entries])} }`;
+  const server = await startNats({ config: `authorization { users: [${users}] }` });
+  const [admin, worker] = ["admin", "worker"].map(
+    (user) => new NatsBroker({ url: server.url, user, password: "p" }),
+  );
+  try {
+    await admin!.queue("emails", LONG).open();
+    return await use(worker!.queue("emails", LONG), worker!);
+  } finally {
+    await Promise.all([admin!.close(), worker!.close()]);
+    await server.stop();
+  }
+}
+
+test("they are enough", async () => {
+  expect(await workWith(STATE)).toEqual(["done", "ready"]);
+});
+
+test("without them, the broker does not claim commit once the queue is open", async () => {
+  const hasCommit = async (queue: BrokerQueue, broker: Broker) => {
+    await queue.open();
+    return broker.capabilities.has("commit");
+  };
+  expect([await workWith([], hasCommit), await workWith(STATE, hasCommit)]).toEqual([false, true]);
+});
+
+for (const entry of STATE) {
+  test(`${entry.subject} is needed`, async () => {
+    const error = await workWith(STATE.filter((one) => one !== entry)).catch((thrown) => thrown);
+    expect(tellsOf(error, entry.operation, entry.subject), String(error)).toBe(true);
+  });
+}

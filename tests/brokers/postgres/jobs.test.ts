@@ -1,0 +1,82 @@
+/** Many jobs at once, odd texts, and small pools. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import pg from "pg";
+import { DEAD, idsOf, job, put, settle, take } from "../../../adapters/conformance/steps.ts";
+import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
+import { bunPlatform } from "../../../runtimes/bun/mod.ts";
+import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
+import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+
+const SETTINGS = { leaseMs: 60_000, requestTimeoutMs: 20_000, dedupeWindowMs: 0 };
+
+let server: PostgresServer;
+
+beforeAll(async () => {
+  server = await startPostgres();
+});
+afterAll(() => server.stop());
+
+test("after thousands of dead letters came back, new jobs find a place", async () => {
+  const broker = server.connect();
+  const dead = broker.queue("dead", SETTINGS);
+  await dead.open();
+  for (const prefix of ["a", "b", "c"]) {
+    await put(dead, ...idsOf(prefix, 1_000));
+    await settle(dead, await take(dead, 1_000), DEAD);
+  }
+  expect(await dead.redrive!({ limit: Infinity })).toBe(3_000);
+  for (const id of idsOf("new", 5)) await put(dead, id);
+  expect(await dead.sizes!()).toMatchObject({ ready: 3_005, dead: 0 });
+  await broker.close();
+});
+
+test("an enqueue that waits for a lock holds none that others wait for", async () => {
+  const broker = server.connect();
+  const locked = broker.queue("locked", SETTINGS);
+  await locked.open();
+  const sql = server.client(1);
+  const plain = job("plain", { dedupe: true });
+  const latest = job("latest", { dedupe: true, unique: "latest", key: "k" });
+  await put(locked, plain, latest);
+  // Makes the job with a key the next one.
+  await locked.sizes!();
+  await sql.begin(async (other) => {
+    await other`select from eddy.seen for update`;
+    expect((await put(locked, plain))[0]?.duplicate).toBe(true);
+  });
+  let replacing: Promise<unknown> | undefined;
+  await sql.begin(async (other) => {
+    await other`select from eddy.queues for update`;
+    replacing = put(locked, latest);
+    const waits = () => other`select from pg_locks where not granted`;
+    while ((await waits()).length === 0);
+    expect(await other`select id from eddy.jobs where id = 'latest' for update nowait`).toHaveLength(1);
+  });
+  await replacing;
+  await sql.end();
+  await broker.close();
+});
+
+test("a search for half a character finds nothing", async () => {
+  const broker = server.connect();
+  const searched = broker.queue("searched", SETTINGS);
+  await searched.open();
+  await put(searched, "a");
+  expect(await searched.peek!("ready", 10, { search: "\ud83d" })).toEqual([]);
+  await broker.close();
+});
+
+test("a worker runs jobs with a pool of one connection", async () => {
+  const pool = new pg.Pool({ connectionString: server.url, max: 1 });
+  const broker = new PostgresBroker({ client: pool });
+  const platform = bunPlatform();
+  const numbers = queue<number>("numbers");
+  const ran = Promise.withResolvers<number>();
+  const handler = numbers.handle(({ body }) => ran.resolve(body), { pollMs: { min: 10 } });
+  const worker = await startWorker(defineWorker({ queues: [handler] }), { broker, platform });
+  await new Producer({ broker, platform }).enqueue(numbers, 1);
+  expect(await ran.promise).toBe(1);
+  await worker.stop();
+  await broker.close();
+  await pool.end();
+});

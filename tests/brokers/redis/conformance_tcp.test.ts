@@ -1,0 +1,18 @@
+/** The Redis adapter over TCP. */
+import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
+import { passRedisTime } from "../../support/redis_clock.ts";
+import { startRedis } from "../../support/redis_server.ts";
+import { EXPECTED, redisHarness } from "../conformance/harnesses.ts";
+import { conformance } from "../conformance/run.ts";
+
+conformance(
+  redisHarness(async () => {
+    const server = await startRedis();
+    return {
+      connect: () => new RedisTcpBroker({ url: server.url, onWarning: () => {} }),
+      passMs: (ms) => passRedisTime(server, ms),
+      stop: () => server.stop(),
+    };
+  }),
+  EXPECTED.redis,
+);

@@ -1,0 +1,69 @@
+/**
+ * Scenarios in which a producer follows a job by its id.
+ *
+ * @module
+ */
+import { queue } from "../../../src/mod.ts";
+import type { Scenario } from "./scenario.ts";
+import { untilIn } from "./waits.ts";
+
+export const LOOKUP_SCENARIOS: readonly Scenario[] = [
+  {
+    name: "a producer awaits one job's result, and another's failure",
+    app: ({ record }) => {
+      const quotes = queue<number>("quotes");
+      const handler = quotes.handle((job) => (job.body > 0 ? 2 * job.body : job.deadLetter("no amount")), {
+        keepDone: {},
+      });
+      return {
+        queues: [handler],
+        async start(producer) {
+          const jobs = await producer.enqueueMany(quotes, [{ body: 21, id: "Q-1" }, { body: 0 }]);
+          for (const { id } of jobs) record(await producer.result(quotes, id).catch((error) => error.name));
+        },
+      };
+    },
+    expected: {
+      recorded: [42, "JobFailedError"],
+      dead: [{ attempts: 1, error: "no amount" }],
+      results: { "Q-1": 42 },
+    },
+  },
+  {
+    name: "a sleeping job is found with its progress, and is cancelled",
+    app: ({ record }) => {
+      const backups = queue("backups");
+      const handler = backups.handle(async (job) => {
+        job.progress({ files: 3 });
+        await job.sleep("night", "8h");
+      });
+      return {
+        queues: [handler],
+        async start(producer) {
+          const { id } = await producer.enqueue(backups, null);
+          await untilIn("delayed", producer, backups, id);
+          record((await producer.find(backups, id))?.progress);
+          record(await producer.cancel(backups, id));
+          record((await producer.find(backups, id)) ?? "gone");
+        },
+      };
+    },
+    expected: { recorded: [{ files: 3 }, "delayed", "gone"] },
+  },
+  {
+    name: "a job that has not started is found, gets a signal, and is run now",
+    app: ({ record }) => {
+      const offers = queue("offers");
+      return {
+        queues: [offers.handle(async (job) => record(await job.waitFor("answer")))],
+        async start(producer) {
+          const { id } = await producer.enqueue(offers, null, { delay: "1h" });
+          record((await producer.find(offers, id))?.state);
+          record(await producer.signal(offers, id, "answer", "yes"));
+          await producer.runNow(offers, id);
+        },
+      };
+    },
+    expected: { recorded: ["delayed", "delivered", "yes"] },
+  },
+];

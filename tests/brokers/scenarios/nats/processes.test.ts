@@ -1,0 +1,51 @@
+/** Runs the scenarios on NATS with Bun, Deno and Node. Each runtime gets another version of the server. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { NatsBroker } from "../../../../adapters/nats/mod.ts";
+import { DENO, ROOT } from "../../../hosts/deno/process.ts";
+import { NODE } from "../../../hosts/node/process.ts";
+import { startNats } from "../../../support/nats_server.ts";
+import { sized } from "../../../support/sized.ts";
+import { RunningCommand } from "../../../surfaces/cli/process.ts";
+import { SCENARIOS } from "../list.ts";
+import { MODES } from "../play.ts";
+import { echo, expectOutcome } from "../run.ts";
+import type { Progress } from "../scenario.ts";
+import { NATS_SCENARIOS } from "./list.ts";
+
+test("scenarios are left out only for capabilities that NATS lacks", () => {
+  const { capabilities } = new NatsBroker({ url: "ws://127.0.0.1" });
+  expect(SCENARIOS.flatMap(({ needs = [] }) => needs).filter((need) => capabilities.has(need))).toEqual([]);
+});
+
+describe.each([
+  ["bun", "2.10", "drains", [process.execPath]],
+  [
+    "deno",
+    "2.9",
+    "a long-lived worker",
+    [DENO, "run", "--allow-net=127.0.0.1", "--allow-read", "--allow-env"],
+  ],
+  ["node", "newest", "drains", [NODE]],
+] as const)("on %s with NATS %s", (runtime, version, shortMode, command) => {
+  describe.each(sized([shortMode], [...MODES]))("in %s", (mode) => {
+    const stack = new AsyncDisposableStack();
+    let port: string | undefined;
+    beforeAll(async () => {
+      const nats = stack.adopt(await startNats({ version }), (one) => one.stop());
+      const args = [`${import.meta.dir}/program.ts`, runtime, mode, nats.url, echo.url.href];
+      const program = new RunningCommand([...command, ...args], {
+        cwd: ROOT,
+        env: { DENO_NO_UPDATE_CHECK: "1" },
+      });
+      [, port] = await stack.use(program).outputs(/port (\d+)\n/);
+    });
+    afterAll(() => stack.disposeAsync());
+
+    for (const [index, scenario] of NATS_SCENARIOS.entries()) {
+      test(scenario.name, async () => {
+        const response = await fetch(`http://127.0.0.1:${port}/${index}`);
+        expectOutcome(scenario, (await response.json()) as Progress);
+      });
+    }
+  });
+});

@@ -1,0 +1,25 @@
+import { afterAll, beforeAll } from "bun:test";
+import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
+import { testInWorkerd } from "./in_workerd.ts";
+import { KEY_SCENARIOS } from "./keys.ts";
+import { MODES } from "./play.ts";
+import { testScenarios } from "./run.ts";
+import { WAIT_SCENARIOS } from "./waits.ts";
+import { WORKFLOW_SCENARIOS } from "./workflows.ts";
+
+let engine: RedisOverHttp;
+beforeAll(async () => {
+  engine = await startRedisOverHttp();
+});
+afterAll(() => engine?.stop());
+
+for (const mode of MODES) {
+  testScenarios("Redis", mode, [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
+    await engine.server.command("FLUSHALL");
+    return engine.connect();
+  });
+}
+testInWorkerd("cron drains", [...KEY_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
+  await engine.server.command("FLUSHALL");
+  return engine;
+});

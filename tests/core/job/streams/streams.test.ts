@@ -1,0 +1,308 @@
+/** One job's stream, from `job.write` to the page, in simulated time. */
+import { describe, expect, test } from "bun:test";
+import { seededRandom } from "../../../../runtimes/simulated.ts";
+import { sendSignal } from "../../../../src/job/waits/signal.ts";
+import { type Job, PermanentError } from "../../../../src/mod.ts";
+import { define, drained } from "../../../support/draining.ts";
+import { noStrayRejections, World, type WorldOptions } from "../../../support/world.ts";
+import { Reader } from "./reader.ts";
+
+noStrayRejections();
+
+/** Writes a text, one character every 20 ms, and waits until the page can have it. */
+type Say = (text: string) => Promise<void>;
+const FREE_PLAN = { requests: 50, cpuMs: 10, wallMs: 60_000 };
+const LONG = Array.from({ length: 300 }, (_, n) => n).join(" ");
+
+function sayer({ platform }: World, job: Job): Say {
+  return async (text) => {
+    for (const character of text.split("")) {
+      job.write(character);
+      await platform.sleep(20);
+    }
+    await platform.sleep(500);
+  };
+}
+
+async function start(handler: (job: Job, say: Say) => unknown, options: WorldOptions = {}) {
+  const world = new World(options);
+  await world.add(1, { body: '"private body"' });
+  await world.start((job) => handler(job, sayer(world, job)), { backoff: () => 1_000, maxAttempts: 20 });
+  return world;
+}
+
+async function watch(...args: Parameters<typeof start>) {
+  return (await Reader.open(await start(...args))).untilClosed();
+}
+
+describe("with default options", () => {
+  test("text arrives as it is written, then the result, and the EventSource closes", async () => {
+    const odd = "\r\n\nevent: done\ndata: 1\n\n\0🎉";
+    const page = await watch(async (job, say) => {
+      job.progress(0.5);
+      await say(LONG + odd);
+      job.progress(1);
+      job.write("!");
+      return { words: 300 };
+    });
+    expect(page.text).toBe(`${LONG}${odd}!`);
+    expect(Math.max(...page.of("text").map((text) => String(text).length))).toBeLessThanOrEqual(12);
+    expect([page.of("progress"), page.of("reset"), page.of("done")]).toEqual([
+      [0.5, 1],
+      [],
+      [{ words: 300 }],
+    ]);
+    expect(page.status).toBe(204);
+  });
+
+  test.each<[string, (job: Job) => void, string]>([
+    ["text", (job) => job.write("all"), "all"],
+    ["empty text", (job) => job.write(""), ""],
+    ["progress", (job) => job.progress(1), ""],
+  ])("a job with %s can end before the page connects", async (_, report, text) => {
+    const world = await start((job) => {
+      report(job);
+      return 7;
+    });
+    await world.platform.pass(60_000);
+    const page = await (await Reader.open(world)).untilClosed();
+    expect([page.text, page.of("done")]).toEqual([text, [7]]);
+  });
+
+  test("other jobs are not kept", async () => {
+    const page = await watch((job) => job.step("quiet", () => 1));
+    expect(page.of("failed")).toMatchObject([{ code: "unknown-job" }]);
+  });
+
+  test("a failure shows its message, and no body, step, note or stack", async () => {
+    const page = await watch(async (job) => {
+      job.note("private note");
+      await job.step("private step", () => {
+        job.write("public");
+        return "private result";
+      });
+      throw new PermanentError("No credit\n    at private.ts:1");
+    });
+    expect(page.of("failed")).toEqual([{ code: "job-failed", message: "PermanentError: No credit" }]);
+    expect(page.raw).not.toMatch(/private|\.ts/);
+    expect([page.text, page.status]).toEqual(["public", 204]);
+  });
+
+  test.each<[string, (job: Job) => unknown, string]>([
+    ["no string", (job) => job.write(undefined as never), "expected a string"],
+    ["too much text", (job) => job.write("x".repeat(250_000)), "takes 250000 characters"],
+    ["a result that is no JSON", () => 1n, "cannot be written as JSON"],
+  ])("%s is reported", async (_, act, message) => {
+    const page = await watch((job) => {
+      job.write("x");
+      return act(job);
+    });
+    expect(page.of("failed")).toMatchObject([{ message: expect.stringContaining(message) }]);
+  });
+
+  test("a job may appear after the page, and its cancellation ends the stream", async () => {
+    const world = new World();
+    const page = await (await Reader.open(world)).pass(2_000);
+    await world.add(1);
+    await page.pass(2_000);
+    await (await world.engineQueue()).cancel!("job0");
+    await page.untilClosed();
+    expect(page.events.map(({ type }) => type)).toEqual(["state", "failed"]);
+  });
+});
+
+describe("when a job runs again", () => {
+  const failsOnce = async (job: Job, say: Say) => {
+    await say("intro ");
+    await job.step("saved", () => say("saved "));
+    await say(job.attempt === 1 ? "wrong" : "right");
+    if (job.attempt === 1) throw new Error("overloaded");
+  };
+
+  test("only the text behind its last step is discarded", async () => {
+    const page = await watch(failsOnce);
+    expect([page.text, page.of("reset")]).toEqual(["intro saved right", ["intro saved "]]);
+  });
+
+  test("a page can resume after any event", async () => {
+    const world = await start(failsOnce);
+    const { events } = await (await Reader.open(world)).untilClosed();
+    let shown = "";
+    for (const { type, data, id } of [{ type: "", data: "", id: "nonsense" }, ...events]) {
+      if (type === "text") shown += data;
+      if (type === "reset") shown = String(data);
+      const page = await Reader.open(world, { lastId: id });
+      page.text = shown;
+      expect((await page.untilClosed()).text).toBe("intro saved right");
+      expect(page.of("reset")).toHaveLength(shown.includes("w") ? 1 : 0);
+    }
+  });
+
+  test("text that differs is replaced in its place", async () => {
+    const page = await watch(async (job, say) => {
+      await say(`attempt ${job.attempt}, `);
+      await job.step("saved", () => say("saved"));
+      if (job.attempt === 1) throw new Error("overloaded");
+    });
+    expect(page.text).toBe("attempt 2, saved");
+  });
+
+  test("a fallback replaces the text of a failed step", async () => {
+    const page = await watch(async (job, say) => {
+      await job
+        .step("first", () => say("half").then(() => Promise.reject(new Error("cut off"))))
+        .catch(() => job.step("second", () => say("whole")));
+    });
+    expect([page.text, page.of("reset")]).toEqual(["whole", [""]]);
+  });
+
+  test("the text of parallel steps stays as it was mixed", async () => {
+    const page = await watch(async (job, say) => {
+      await Promise.all([job.step("a", () => say("aaa")), job.step("b", () => say("bbb"))]);
+      if (job.attempt === 1) throw new Error("overloaded");
+      job.write(".");
+    });
+    expect([page.text, page.of("reset")]).toEqual(["ababab.", []]);
+  });
+
+  test("a worker that goes silent is taken over without repeated text", async () => {
+    const world = await start(async (job, say) => {
+      await say("intro ");
+      await job.step("answer", () => say(job.attempt === 1 ? LONG : "second"));
+    });
+    const page = await (await Reader.open(world)).pass(2_000);
+    world.broker.fault = () => "lost";
+    await page.pass(40_000);
+    expect(page.text).toStartWith("intro 0 1 2");
+    world.broker.fault = () => undefined;
+    expect((await page.untilClosed()).text).toBe("intro second");
+  });
+
+  test("lost and repeated saves never garble the text", async () => {
+    const world = await start((_, say) => say(LONG));
+    world.broker.fault = ({ nth }) => (["lost", "replyLost", "repeated"] as const)[nth % 5];
+    const page = await (await Reader.open(world)).untilClosed();
+    expect([page.text, page.of("reset")]).toEqual([LONG, []]);
+  });
+
+  test("random failures and lost saves leave the text of one clean run", async () => {
+    for (let seed = 150; seed <= 200; seed++) {
+      const random = seededRandom(seed);
+      let failures = 0;
+      // Returns all that it and its steps wrote, which differs between runs.
+      const run = async (job: Job, say: Say, depth: number): Promise<string> => {
+        let all = "";
+        for (let n = 0; n < 3; n++) {
+          const text = ["", "a", "ab", "abc", "b", "ba"][Math.floor(random() * 6)]!;
+          await say(text);
+          all += text;
+          if (random() < 0.15 && failures++ < 5) throw new Error("overloaded");
+          if (n < depth) all += await job.step(`step ${n}`, () => run(job, say, depth - 1));
+        }
+        return all;
+      };
+      const faults = ["lost", "replyLost", "repeated"] as const;
+      const world = await start((job, say) => run(job, say, 2), { lacks: seed % 5 === 0 ? ["append"] : [] });
+      world.broker.fault = () => faults[Math.floor(random() * 12)];
+      const page = await (await Reader.open(world)).untilClosed();
+      expect([seed, ...page.of("done")]).toEqual([seed, page.text]);
+    }
+  });
+});
+
+describe("a job that waits", () => {
+  test("repeats neither text nor progress when it wakes", async () => {
+    const page = await watch(async (job, say) => {
+      for (const n of [1, 2, 3]) {
+        job.progress(n);
+        await say(`${n}`.repeat(40));
+        await job.step("line", () => job.write("\n"));
+        await job.sleep("pause", "20s");
+      }
+    });
+    expect(page.text).toBe([1, 2, 3].map((n) => `${`${n}`.repeat(40)}\n`).join(""));
+    expect([page.of("progress"), page.of("reset"), page.of("done")]).toEqual([[1, 2, 3], [], [null]]);
+  });
+
+  test("shows only the last attempt of a step with its own retries", async () => {
+    let tries = 0;
+    const page = await watch(async (job, say) => {
+      job.write("intro ");
+      const answer = async () => {
+        await say(`try ${++tries}`);
+        if (tries < 3) throw new Error("overloaded");
+      };
+      await job.step("answer", answer, { maxAttempts: 3, backoff: () => 10_000 });
+    });
+    expect([page.text, page.of("reset")]).toEqual(["intro try 3", ["intro ", "intro "]]);
+  });
+
+  test.each([{}, FREE_PLAN])("is polled rarely while it sleeps, and on time, with %j", async (limits) => {
+    const world = await start((job) => job.sleep("hour", "1h").then(() => job.write("awake")), {
+      simulated: { limits },
+    });
+    const page = await (await Reader.open(world)).pass(3_602_000, 500);
+    expect(page.text).toBe("awake");
+    expect(page.polls.reduce((sum, polls) => sum + polls)).toBeLessThan(170);
+  });
+
+  test("shows its answer to a signal within seconds", async () => {
+    const world = await start(async (job) => job.write(String(await job.waitFor("go"))));
+    const page = await (await Reader.open(world)).pass(600_000, 500);
+    await sendSignal(await world.engineQueue(), "job0", "go", "gone");
+    expect((await page.pass(5_500)).text).toBe("gone");
+  });
+});
+
+describe("limits", () => {
+  test.each([FREE_PLAN, { requests: 50 }, { wallMs: 5_000 }])("a response ends within %j", async (limits) => {
+    const page = await watch((_, say) => say(LONG), { simulated: { limits } });
+    expect([page.text, page.of("state"), page.of("reset")]).toEqual([LONG, ["held", "done"], []]);
+    expect(Math.max(...page.polls)).toBeLessThan(40);
+  });
+
+  test("a stream outlasts a broker that is down", async () => {
+    const page = await (await Reader.open(await start((_, say) => say(LONG)))).pass(1_000);
+    page.isBrokerDown = true;
+    await page.pass(10_000);
+    page.isBrokerDown = false;
+    expect((await page.untilClosed()).text).toBe(LONG);
+  });
+
+  test("an open stream ends with its token", async () => {
+    const world = await start((_, say) => say(LONG));
+    const page = await (await Reader.open(world, { expiresIn: "2s" })).untilClosed();
+    expect(page.status).toBe(401);
+    expect(page.text.length).toBeWithin(1, 101);
+  });
+
+  test("saves grow with the text, and not with its square", async () => {
+    const world = await start((_, say) => say(LONG.repeat(4)));
+    await world.platform.pass(100_000);
+    const saves = world.broker.log.flatMap(({ settle }) => settle.map(({ verdict }) => verdict.saved!));
+    expect(saves.join("").length / saves.length).toBeLessThan(150);
+  });
+
+  test("a drain with 50 requests streams, and keeps half of them", async () => {
+    const world = new World();
+    await world.add(1);
+    const page = await (await Reader.open(world)).pass(50);
+    const definition = define((job) => sayer(world, job)(LONG));
+    const { acked, requests } = await drained(world, definition, { budget: { maxRequests: 50 } });
+    expect([acked, (await page.untilClosed()).text]).toEqual([1, LONG]);
+    expect(requests).toBeLessThan(25);
+    expect(page.of("text").length).toBeGreaterThan(10);
+  });
+
+  test("a job that needs nearly all requests of a drain loses no attempt to its stream", async () => {
+    const world = new World({ simulated: { fetch: async () => new Response() } });
+    await world.add(1);
+    const handler = async (job: Job) => {
+      await sayer(world, job)(LONG);
+      for (let n = 0; n < 40; n++) await job.fetch("http://127.0.0.1/");
+    };
+    const drain = () => drained(world, define(handler, { maxAttempts: 1 }), { budget: { maxRequests: 50 } });
+    expect([await drain(), await drain()]).toMatchObject([{ released: 1 }, { acked: 1 }]);
+    expect((await (await Reader.open(world)).untilClosed()).text).toBe(LONG);
+  });
+});

@@ -1,0 +1,271 @@
+/** Tests jobs that a drain's budget cuts short: healthy ones finish, and those that never fit die. */
+import { describe, expect, test } from "bun:test";
+import { defineWorker, drain, type Job, PermanentError, queue } from "../../../src/mod.ts";
+import { define, drained } from "../../support/draining.ts";
+import { noStrayRejections, World } from "../../support/world.ts";
+
+noStrayRejections();
+
+function newWorld() {
+  const fetch = async () => {
+    await world.platform.sleep(5);
+    return new Response();
+  };
+  const world: World = new World({ simulated: { fetch, limits: { connections: 6 } } });
+  return world;
+}
+
+async function call(job: Job<unknown>, times: number) {
+  for (let index = 0; index < times; index++) await job.fetch("http://127.0.0.1/");
+}
+
+/** Runs drains a minute apart. Returns the number of jobs that they finished. */
+async function crons(world: World, worker: ReturnType<typeof define>, budget: object, runs: number) {
+  let acked = 0;
+  for (let run = 0; run < runs; run++) {
+    acked += (await drained(world, worker, { budget })).acked;
+    await world.platform.pass(60_000);
+  }
+  return acked;
+}
+
+describe.each([1, 5])("with concurrency %d", (concurrency) => {
+  test("a job with too many requests dies, and the others run", async () => {
+    const world = newWorld();
+    await world.add(1, { id: "large" });
+    await world.add(20);
+    const worker = define((job) => call(job, job.id === "large" ? 60 : 1), { concurrency, maxAttempts: 3 });
+    expect(await crons(world, worker, { maxRequests: 50 }, 7)).toBe(20);
+    expect(await world.peek("dead")).toMatchObject([
+      { id: "large", attempts: 3, error: expect.stringContaining("the budget of 50 requests") },
+    ]);
+  });
+
+  test.each([true, false])(
+    "a job that takes too long dies, and the others run. Heeds its signal: %p",
+    async (heeds) => {
+      const world = newWorld();
+      await world.add(20);
+      await world.add(1, { id: "large" });
+      await world.add(20);
+      const worker = define(
+        ({ id, signal }) =>
+          id === "large"
+            ? new Promise((_, reject) => heeds && signal.addEventListener("abort", reject))
+            : world.platform.sleep(300),
+        { concurrency, maxAttempts: 3 },
+      );
+      expect(await crons(world, worker, { maxMs: 10_000 }, 8)).toBe(40);
+      expect(await world.peek("dead")).toMatchObject([
+        { id: "large", attempts: 3, error: expect.stringContaining("the budget of 10000 ms") },
+      ]);
+    },
+  );
+
+  test("jobs that only fit one at a time finish with their only attempt", async () => {
+    const world = newWorld();
+    const names = ["a", "b", "c"];
+    for (const name of names) await world.add(3, {}, name);
+    const queues = names.map((name) =>
+      queue(name).handle((job) => call(job, 35), { concurrency, maxAttempts: 1 }),
+    );
+    expect(await crons(world, defineWorker({ queues }), { maxRequests: 50 }, 14)).toBe(9);
+  });
+});
+
+test("a long job that starts late and ignores its signal keeps its attempt, and gets a whole drain", async () => {
+  const world = newWorld();
+  await world.add(10);
+  await world.add(1, { id: "long" });
+  await world.add(10);
+  const worker = define(({ id }) => world.platform.sleep(id === "long" ? 8_000 : 400), { maxAttempts: 1 });
+  expect(await crons(world, worker, { maxMs: 10_000 }, 3)).toBe(21);
+});
+
+test.each([
+  ["retry", (job: Job<unknown>) => job.retry()],
+  ["deadLetter", (job: Job<unknown>) => job.deadLetter("failed")],
+  ["PermanentError", () => Promise.reject(new PermanentError("failed"))],
+])("a refused request costs no attempt if the handler answers it with %s", async (_, fail) => {
+  const world = newWorld();
+  await world.add(15);
+  await world.add(1, { id: "large" });
+  const worker = define((job) => call(job, job.id === "large" ? 30 : 1).catch(() => fail(job)), {
+    maxAttempts: 1,
+  });
+  expect(await crons(world, worker, { maxRequests: 50 }, 2)).toBe(16);
+});
+
+describe("steps", () => {
+  test.each([
+    ["time", { maxMs: 16_000 }, (world: World) => world.platform.sleep(6_000)],
+    ["requests", { maxRequests: 50 }, (_: World, job: Job<unknown>) => call(job, 20)],
+  ])("that would run out of %s start in the next drain, and run once", async (_, budget, work) => {
+    const world = newWorld();
+    await world.add(1);
+    const ran: number[] = [];
+    const worker = define(
+      async (job) => {
+        for (let step = 0; step < 14; step++)
+          await job.step(`${step}`, () => work(world, job).finally(() => ran.push(step)));
+      },
+      { maxAttempts: 1 },
+    );
+    expect(await crons(world, worker, budget, 7)).toBe(1);
+    expect(ran).toEqual([...Array(14).keys()]);
+  });
+
+  test("that were saved make an overrun free", async () => {
+    const world = newWorld();
+    await world.add(1);
+    const worker = define(
+      async (job) => {
+        for (const ms of [4_000, 13_000]) await job.step(`${ms}`, () => world.platform.sleep(ms));
+      },
+      { maxAttempts: 1 },
+    );
+    expect(await crons(world, worker, { maxMs: 16_000 }, 2)).toBe(1);
+  });
+
+  test("that were saved make a killed drain free, but not a failure", async () => {
+    const world = newWorld();
+    await world.add(1);
+    const attempts: number[] = [];
+    const worker = define(
+      async (job) => {
+        await job.step(`${attempts.push(job.attempt)}`, () => 1);
+        if (attempts.length > 4) throw new Error("failed");
+        await new Promise(() => {});
+      },
+      { maxAttempts: 2 },
+    );
+    for (let kills = 0; kills < 4; kills++) {
+      // The clock of this drain stops for good, so it renews nothing.
+      const { platform } = new World();
+      void drain(worker, { broker: world.broker.engine, platform });
+      await platform.pass(100);
+      await world.platform.pass(60_000);
+    }
+    await crons(world, worker, {}, 3);
+    expect(attempts).toEqual([1, 1, 1, 1, 1, 2]);
+    await (await world.engineQueue()).redrive?.({ limit: 1 });
+    await crons(world, worker, {}, 3);
+    expect(attempts.slice(6)).toEqual([1, 2]);
+  });
+});
+
+describe("a refusal that the handler catches", () => {
+  test.each([
+    ["ignores", () => {}],
+    ["gives up on", (job: Job<unknown>) => job.deadLetter("failed")],
+  ])("does not end a job that %s its step", async (_, caught) => {
+    const world = newWorld();
+    await world.add(1);
+    let notified = 0;
+    const worker = define(async (job) => {
+      await job.step("render", () => world.platform.sleep(5_000));
+      await job.step("notify", () => ++notified).catch(() => caught(job));
+    });
+    expect([await crons(world, worker, { maxMs: 10_000 }, 2), notified]).toEqual([1, 1]);
+  });
+
+  test("does not end a job whose requests are missing", async () => {
+    const world = newWorld();
+    await world.add(20);
+    await world.add(1, { id: "large" });
+    let sent = 0;
+    const worker = define(async (job) => {
+      const calls = Array.from({ length: job.id === "large" ? 35 : 1 }, () => call(job, 1));
+      sent = (await Promise.allSettled(calls)).filter(({ status }) => status === "fulfilled").length;
+    });
+    expect([await crons(world, worker, { maxRequests: 50 }, 2), sent]).toEqual([21, 35]);
+  });
+
+  test("ends a job that enqueues the rest of its work", async () => {
+    const world = newWorld();
+    await world.add(1, { body: "100" });
+    const worker = define(async (job) => {
+      let left = job.body as number;
+      try {
+        for (; left > 0; left--) await call(job, 1);
+      } catch {
+        await job.enqueue(queue("work"), left);
+      }
+    });
+    expect(await crons(world, worker, { maxRequests: 50 }, 4)).toBe(3);
+  });
+});
+
+test("50 parallel steps of two requests finish", async () => {
+  const world = newWorld();
+  await world.add(1);
+  const worker = define(
+    (job) => Promise.all(Array.from({ length: 50 }, (_, step) => job.step(`${step}`, () => call(job, 2)))),
+    { maxAttempts: 1 },
+  );
+  expect(await crons(world, worker, { maxRequests: 50 }, 5)).toBe(1);
+});
+
+test("a request that waits for a connection keeps its URL", async () => {
+  const sent: string[] = [];
+  const fetch = async (input: string | URL | Request) =>
+    Response.json(sent.push(new Request(input).url.slice(-1)));
+  const world = new World({ simulated: { fetch, limits: { connections: 6 } } });
+  await world.add(1);
+  const url = new URL("http://127.0.0.1/");
+  await drained(
+    world,
+    define((job) => Promise.all([..."012345678"].map((search) => job.fetch(Object.assign(url, { search }))))),
+  );
+  expect(sent.join("")).toBe("012345678");
+});
+
+test("a batch whose jobs became slow gets smaller, and loses no attempt", async () => {
+  const world = newWorld();
+  let ms = 10;
+  const attempts = new Set<number>();
+  const handler = queue("work").handleBatch(
+    async (jobs) => {
+      for (const { attempt } of jobs) attempts.add(attempt);
+      await world.platform.sleep(ms * jobs.length);
+    },
+    { batchSize: 20 },
+  );
+  const worker = defineWorker({ queues: [handler] });
+  await world.add(60);
+  await crons(world, worker, { maxMs: 10_000 }, 1);
+  ms = 1_000;
+  await world.add(20);
+  expect([await crons(world, worker, { maxMs: 10_000 }, 7), ...attempts]).toEqual([20, 1]);
+});
+
+test.each([
+  [7_000, 0],
+  [60_000, 1],
+])("a job of %d ms ends, although a high-priority job is first in each drain", async (ms, dead) => {
+  const world = newWorld();
+  await world.add(4);
+  await world.add(1, { id: "long" });
+  await world.add(5);
+  const worker = define(({ id }) => world.platform.sleep(id === "long" ? ms : 1_000), { maxAttempts: 2 });
+  for (let run = 0; run < 15; run++) {
+    await world.add(1, { priority: "high" });
+    await crons(world, worker, { maxMs: 10_000 }, 1);
+  }
+  expect(await world.sizes()).toMatchObject({ ready: 0, delayed: 0, dead });
+});
+
+test("a job that never fits dies even if a slow broker takes most of each drain", async () => {
+  const world = new World({ roundTripMs: 300 });
+  await world.add(1);
+  await crons(world, define(world.takes(9_000), { maxAttempts: 1 }), { maxMs: 2_000 }, 4);
+  expect(await world.sizes()).toMatchObject({ dead: 1 });
+});
+
+test("the deprecated noRoomFor says what did not fit", async () => {
+  const world = newWorld();
+  await world.add(3);
+  const { noRoomFor } = await drained(world, define(world.takes(6_000)), { budget: { maxMs: 10_000 } });
+  expect(noRoomFor?.jobMs).toBe(6_000);
+  expect(noRoomFor?.leftMs).toBeWithin(2_900, 3_001);
+});

@@ -1,0 +1,67 @@
+/** Checks of schedules when they are declared, and brokers that cannot keep them. */
+import { expect, test } from "bun:test";
+import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
+import { defineWorker, drain, queue } from "../../../src/mod.ts";
+import { cron, every, Schedules, schedules } from "../../../src/schedules/mod.ts";
+import { timesOf } from "../../../src/schedules/times.ts";
+import { FaultyBroker } from "../../support/faulty_broker.ts";
+
+const work = queue<unknown>("work");
+
+test("what cannot work is refused with the reason", () => {
+  const wrong: readonly [() => unknown, string][] = [
+    [() => every("a b", "5m", work, {}), 'Invalid name "a b" for a schedule: expected 1 to 100 of'],
+    [
+      () => every("a", "5 months", work, {}),
+      'Invalid interval "5 months" for schedule a: expected a number and a unit',
+    ],
+    [() => every("a", "0s", work, {}), 'Invalid interval "0s"'],
+    [
+      () => cron("a", "61 * * * *", work, {}),
+      'Invalid expression "61 * * * *" for schedule a: Invalid value',
+    ],
+    [() => cron("a", "0 0 30 2 *", work, {}), "it is never due"],
+    [() => cron("a", "0 0 * * *", work, {}, { timeZone: "Mars/Base" }), 'Invalid timeZone "Mars/Base"'],
+    [
+      () => every("a", "5m", work, {}, { missed: "never" as "once" }),
+      'Invalid missed "never" for schedule a',
+    ],
+    [() => every("a", "5m", work, {}, { timeZone: "UTC" } as object), "timeZone"],
+    [
+      () => schedules(every("a", "5m", work, {}), every("a", "1h", work, {})),
+      "a of queue work is given twice",
+    ],
+    [
+      () =>
+        defineWorker({
+          queues: [queue("b").handle(() => {})],
+          schedules: schedules(every("a", "5m", work, {})),
+        }),
+      "queue work has no handler here",
+    ],
+    [
+      () => defineWorker({ queues: [work.handle(() => {})], schedules: [] as never }),
+      "expected what schedules(…) of eddy/schedules returns",
+    ],
+  ];
+  for (const [declare, message] of wrong) expect(declare).toThrow(message);
+});
+
+test("days of the week are numbers from Sunday, or names", () => {
+  const friday = Date.UTC(2027, 2, 5, 12);
+  const next = (days: string) => new Date(timesOf({ cron: `0 9 * * ${days}` }).next(friday)).toUTCString();
+  for (const days of ["1-5", "MON-FRI", "mon-fri"]) expect(next(days)).toStartWith("Mon, 08 Mar");
+  for (const days of ["0", "7", "SUN"]) expect(next(days)).toStartWith("Sun, 07 Mar");
+});
+
+test("a broker without follow-up jobs is refused by name", async () => {
+  const platform = new SimulatedPlatform();
+  const broker = new FaultyBroker({ platform, lacks: ["followUps"] });
+  const worker = defineWorker({
+    queues: [work.handle(() => {})],
+    schedules: schedules(every("a", "5m", work, {})),
+  });
+  const message = "The faulty broker does not support schedules. Enqueue the jobs from a cron";
+  expect(platform.run(drain(worker, { broker, platform }))).rejects.toThrow(message);
+  expect(platform.run(new Schedules({ broker, platform }).list(work))).rejects.toThrow(message);
+});

@@ -1,0 +1,5 @@
+import { memoryHarness } from "../../brokers/conformance/harnesses.ts";
+import { testSchedules } from "./run.ts";
+
+testSchedules(memoryHarness);
+testSchedules(memoryHarness, true);

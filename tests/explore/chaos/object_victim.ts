@@ -1,0 +1,79 @@
+/**
+ * A Worker whose queues are Durable Objects, for kill tests. Before handlers take a step, they send a note to
+ * a server outside of workerd.
+ *
+ * @module
+ */
+import {
+  createWorkersHandler,
+  DurableObjectBroker,
+  type ObjectNamespace,
+  queueObject,
+} from "../../../runtimes/workers/mod.ts";
+import { defineWorker, type EddyEvent } from "../../../src/mod.ts";
+import { LEASE_MS, POISON_ATTEMPTS, poison, work } from "./settings.ts";
+
+interface Env {
+  readonly EDDY_QUEUE: ObjectNamespace;
+  readonly EDDY_TOKEN: string;
+  /** The URL of the server for notes. */
+  readonly EDDY_ACCOUNT: string;
+}
+
+let account = "";
+
+interface Noted {
+  readonly queue: string;
+  readonly id: string;
+  readonly attempt?: number;
+}
+
+async function note(word: string, { queue, id, attempt = 0 }: Noted): Promise<void> {
+  const answer = await fetch(`${account}/${word}/${queue}/${id}/${attempt}`, { method: "POST" });
+  await answer.body?.cancel();
+}
+
+/** The longest time of a job, in milliseconds. */
+const MOST_MS = 8;
+
+function definition(env: Env) {
+  account = env.EDDY_ACCOUNT;
+  return defineWorker({
+    queues: [
+      work.handle(
+        async (job) => {
+          await note("start", job);
+          await new Promise((resolve) => setTimeout(resolve, Math.random() * MOST_MS));
+          await note("end", job);
+        },
+        // Enough attempts that kills alone make no dead letter of an innocent job.
+        { leaseMs: LEASE_MS, concurrency: 4, maxAttempts: 1_000, backoff: () => 0 },
+      ),
+      poison.handle(
+        async (job) => {
+          // The server for notes kills workerd now.
+          await note("start", job);
+          await new Promise(() => {});
+        },
+        { leaseMs: LEASE_MS, prefetch: 1, maxAttempts: POISON_ATTEMPTS },
+      ),
+    ],
+  });
+}
+
+function heard(event: EddyEvent): void {
+  if (event.type !== "lost" && (event.type !== "settled" || event.verdict !== "ack")) return;
+  const { queue, jobId: id } = event;
+  // Nobody waits for this, because a killed process can send nothing.
+  note(event.type === "lost" ? "lost" : "ack", { queue, id }).catch(() => {});
+}
+
+export class EddyQueue extends queueObject<Env>({ definition, plan: "paid", on: heard }) {}
+
+export default createWorkersHandler<Env>({
+  definition,
+  broker: (env) => new DurableObjectBroker({ namespace: env.EDDY_QUEUE }),
+  token: (env) => env.EDDY_TOKEN,
+  drain: false,
+  plan: "paid",
+});

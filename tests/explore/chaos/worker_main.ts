@@ -1,0 +1,40 @@
+/**
+ * A worker of a chaos run. It writes a note about each step before it tells the broker.
+ *
+ * @module
+ */
+import { defineWorker } from "../../../src/mod.ts";
+import { Dice } from "../simulation/dice.ts";
+import { noteTaker } from "./notes.ts";
+import { beginProcess, runWorker } from "./process.ts";
+import { LEASE_MS, POISON_ATTEMPTS, poison, work } from "./settings.ts";
+import { watchStalls } from "./troubles.ts";
+
+const { settings, platform, broker } = await beginProcess();
+const note = noteTaker(settings.notes);
+const dice = new Dice(settings.seed, settings.name);
+watchStalls((ms) => note("stall", ["-"], ms));
+
+const definition = defineWorker({
+  graceMs: 5_000,
+  queues: [
+    work.handle(
+      async (job) => {
+        note("start", [job.id], job.attempt);
+        // Some jobs take longer than the time until a renewal.
+        await Bun.sleep(dice.chance(0.005) ? LEASE_MS / 2 : dice.whole(0, 8));
+        note("end", [job.id]);
+      },
+      // Enough attempts that kills alone make no dead letter of an innocent job.
+      { leaseMs: LEASE_MS, concurrency: 4, maxAttempts: 1_000, backoff: () => 0 },
+    ),
+    poison.handle(
+      (job) => {
+        note("start", [job.id], job.attempt);
+        process.kill(process.pid, "SIGKILL");
+      },
+      { leaseMs: LEASE_MS, prefetch: 1, maxAttempts: POISON_ATTEMPTS },
+    ),
+  ],
+});
+await runWorker({ settings, platform, broker }, definition, note);

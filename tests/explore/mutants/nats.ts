@@ -1,0 +1,119 @@
+/**
+ * The guards of the NATS adapter.
+ *
+ * @module
+ */
+import type { Mutant } from "./mutant.ts";
+
+const PULL = ["tests/brokers/nats/pull.test.ts"];
+const CONNECTION = ["tests/brokers/nats/connection.test.ts"];
+const REFUSALS = ["tests/brokers/nats/refusals.test.ts"];
+
+export const NATS: readonly Mutant[] = [
+  {
+    name: "nats-ack-policy",
+    loses: "a consumer whose acks are not explicit is refused",
+    file: "adapters/nats/config.ts",
+    search: "if (config.ack_policy !== nats.AckPolicy.Explicit) {",
+    replace: "if (config.ack_policy === nats.AckPolicy.NotSet) {",
+    tests: REFUSALS,
+  },
+  {
+    name: "nats-max-deliver",
+    loses: "a consumer that gives up jobs which still have attempts left is refused",
+    file: "adapters/nats/config.ts",
+    search: "if (maxDeliver > 0 && maxDeliver < leastMaxDeliver) {",
+    replace: "if (maxDeliver === 0) {",
+    tests: REFUSALS,
+  },
+  {
+    name: "nats-discard",
+    loses: "a stream that drops its oldest jobs when it is full is refused",
+    file: "adapters/nats/config.ts",
+    search: "if (limited.length > 0 && config.discard !== nats.DiscardPolicy.New) {",
+    replace: "if (limited.length < 0) {",
+    tests: REFUSALS,
+  },
+  {
+    name: "nats-max-age",
+    loses: "a stream that drops jobs by their age is refused",
+    file: "adapters/nats/config.ts",
+    search: "if (config.max_age > 0) {",
+    replace: "if (config.max_age < 0) {",
+    tests: REFUSALS,
+  },
+  {
+    name: "nats-gives-back-again",
+    loses: "a released job whose copy is stored is ended, even if the first attempt failed between the two",
+    file: "adapters/nats/settle.ts",
+    search: "this.releaseLater(helds);",
+    replace: "",
+    tests: ["tests/explore/chaos/ws_proxy.test.ts"],
+  },
+  {
+    name: "nats-strays-go-back",
+    loses: "jobs that come after their claim has failed are released at once",
+    file: "adapters/nats/claim.ts",
+    search: "if (this.chain === undefined) this.#late(message);",
+    replace: "if (this.chain === undefined) return;",
+    tests: PULL,
+  },
+  {
+    name: "nats-handed-to-nobody",
+    loses: "a delivery that reached nobody makes no suspect and uses no attempt",
+    file: "adapters/nats/claims.ts",
+    search: "message.received = receivedDeliveries(message.info.delivered, ageMs, leaseMs);",
+    replace: "void receivedDeliveries(message.info.delivered, ageMs, leaseMs);",
+    tests: PULL,
+  },
+  {
+    name: "nats-acks-are-read",
+    loses: "an ack counts only once the server is known to have read it",
+    file: "adapters/nats/settle.ts",
+    search: "const replies = await session.call(verb, leftMs, asked);",
+    replace: `session.call(verb, leftMs, asked).catch(() => {});
+    const replies = asked.map(() => null);`,
+    tests: CONNECTION,
+  },
+  {
+    name: "nats-dead-letter-first",
+    loses: "a dead letter is stored before its job is ended",
+    file: "adapters/nats/settle.ts",
+    search: "const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);",
+    replace: `await this.#end(session, copies.map(({ held }) => held), verb, timeoutMs);
+    const { acks, failure } = await tryPublish(session, verb, timeoutMs, copies);`,
+    tests: CONNECTION,
+  },
+  {
+    name: "nats-uncommitted",
+    loses: "a message that its stream has not committed is published again",
+    file: "adapters/nats/publish.ts",
+    search: `return seq === 0 && duplicate ? "unknown"`,
+    replace: `return seq < 0 ? "unknown"`,
+    tests: ["tests/brokers/nats/uncommitted.test.ts"],
+  },
+  {
+    name: "nats-watchdog",
+    loses: "a connection that hangs is abandoned",
+    file: "adapters/nats/link.ts",
+    search: "pingInterval: pingEveryMs,",
+    replace: "pingInterval: pingEveryMs + 3_600_000,",
+    tests: CONNECTION,
+  },
+  {
+    name: "nats-late-verdicts",
+    loses: "no verdict is sent once its lease's deadline has passed",
+    file: "adapters/nats/leases.ts",
+    search: "if (lease === undefined || now < lease.deadline) return lease;",
+    replace: "if (lease === undefined || now < Number.MAX_VALUE) return lease;",
+    tests: CONNECTION,
+  },
+  {
+    name: "nats-look-makes-none",
+    loses: "peek does not create a queue with a misspelt name",
+    file: "adapters/nats/provisioning.ts",
+    search: "if (found === undefined && !makes) this.#absent(wanted.name);",
+    replace: "if (found === undefined && wanted.name === undefined) this.#absent(wanted.name);",
+    tests: ["tests/brokers/nats/absent.test.ts"],
+  },
+];

@@ -1,0 +1,125 @@
+/**
+ * The state of one queue on one machine, and the checks for its claims and verdicts.
+ *
+ * @module
+ */
+
+import type { ClaimReply, ClaimRequest, Verdict } from "../../../src/broker.ts";
+import { JobTimeoutError } from "../../../src/errors.ts";
+import type { QueueModel } from "./model.ts";
+import type { QueuePlan } from "./plan.ts";
+import type { Run, RunRecord } from "./run_record.ts";
+import type { Fail } from "./violation.ts";
+
+/** A delivery as the machine received it. */
+export interface Received {
+  readonly order: number;
+  /** When it arrived, counted in starts and replies to claims. */
+  readonly at: number;
+  readonly attempt: number;
+  run: RunRecord | undefined;
+  /** True if its handler's end was reported, or it needs none. */
+  verdict: Verdict["kind"] | undefined;
+  lost: boolean;
+  cancelled: boolean;
+  /** True if its handler has ended, or it needs none. */
+  decided: boolean;
+  /** True if it has neither started nor been lost or decided. */
+  waits: boolean;
+}
+
+/** The state of one queue on one machine. */
+export interface QueueWatch {
+  readonly plan: QueuePlan;
+  readonly model: QueueModel;
+  readonly received: Map<string, Received>;
+  /**
+   * Claims without a reply, by lease: until when the loop may wait for them, on the machine's own clock, and
+   * how often they were sent.
+   */
+  readonly claims: Map<string, { until: number; sent: number }>;
+  /** Renewals without a reply, by lease: until when the loop may wait for them. */
+  readonly renewals: Map<string, number>;
+  refused: boolean;
+  /** Replies that arrived and were not processed yet, by lease. */
+  readonly replies: Map<string, ClaimReply>;
+  /** Received deliveries that wait. */
+  waiting: number;
+  /** Running handlers, without abandoned ones. */
+  running: Set<Run>;
+  lastAsked: number;
+  askedBefore: number;
+  lastGot: number;
+  lastStarted: number;
+  order: number;
+}
+
+/** Returns a delivery's name. */
+export const key = (leaseId: string, jobId: string) => `${leaseId} ${jobId}`;
+
+/** True if a claim may be sent: with a free slot, or for the one batch ahead. */
+export function checkRoom(queue: QueueWatch, request: ClaimRequest, isDrain: boolean, fail: Fail): void {
+  const { plan, waiting, running, lastAsked, lastGot } = queue;
+  if (running.size < plan.concurrency && waiting === 0) return;
+  const where = `asked for ${request.max} with ${running.size} running and ${waiting} waiting`;
+  if (isDrain) return fail("aheadInDrain", where);
+  if (!plan.claimAhead || lastGot < lastAsked) return fail("claimWithoutSlot", where);
+  // One batch ahead at most, so the waiting jobs are the rest of the last batch.
+  if (waiting >= Math.max(lastAsked, plan.batchSize)) fail("claimWithoutSlot", where);
+}
+
+/** True if the jobs in hand are within the limits. */
+export function checkHeld(queue: QueueWatch, maxInFlight: number, fail: Fail): void {
+  const { plan } = queue;
+  const perClaim =
+    plan.prefetch === "auto" ? 16 * plan.concurrency : Math.max(plan.prefetch, plan.concurrency);
+  const bound = 2 * perClaim + plan.concurrency * plan.batchSize;
+  let held = 0;
+  for (const one of queue.received.values())
+    if (!one.lost && !one.decided && one.verdict === undefined) held += 1;
+  if (held > bound || (maxInFlight > 0 && held > maxInFlight)) {
+    fail("tooManyHeld", `${held} jobs are held; ${Math.min(bound, maxInFlight || bound)} is the most`);
+  }
+}
+
+/** True if a verdict fits the handler's end. */
+export function checkJust(
+  queue: QueueWatch,
+  known: Received,
+  verdict: Verdict,
+  what: string,
+  fail: Fail,
+): void {
+  const { run, attempt } = known;
+  const { maxAttempts } = queue.plan;
+  const why = run === undefined ? "it never started" : run.describe();
+  const unjust = () => fail("unjustVerdict", `sent ${what}; ${why}`);
+  if (run?.wasCutShort) {
+    // That costs an attempt only if the job fits no budget. A handler that still runs gets a free retry.
+    const doesNotFit = "error" in verdict && verdict.error?.includes("does not fit into one drain");
+    if (doesNotFit && verdict.kind === (attempt < maxAttempts ? "retry" : "dead")) return;
+    if (run.outcome === undefined ? verdict.kind === "retry" && verdict.isFree : verdict.kind === "release")
+      return;
+  }
+  if (run?.seenAbort instanceof JobTimeoutError) {
+    if (verdict.kind === (attempt < maxAttempts ? "retry" : "dead")) return;
+  } else if (run?.seenAbort !== undefined) {
+    if (run.outcome === undefined ? verdict.kind === "retry" && verdict.isFree : verdict.kind === "release")
+      return;
+  }
+  switch (verdict.kind) {
+    case "ack":
+      if (run?.outcome !== "returned" || run.mustRepeat) unjust();
+      break;
+    case "release":
+      if (run !== undefined && !run.interrupted) unjust();
+      break;
+    case "retry":
+      if (run === undefined || !run.failed) unjust();
+      else if (run.outcome === "free" ? verdict.isFree !== true : attempt >= maxAttempts) unjust();
+      break;
+    case "dead":
+      if (run === undefined ? attempt <= maxAttempts : !run.mayDie(attempt, maxAttempts)) unjust();
+      break;
+  }
+}

@@ -1,0 +1,31 @@
+/** Runs some worlds in this process. `npm run simulate` runs ten thousand. */
+import { expect, test } from "bun:test";
+import { sized } from "../../support/sized.ts";
+import { generatePlan } from "./generate.ts";
+import { play } from "./world.ts";
+
+const SEEDS = sized(200, 700);
+const SEEDS_PER_TEST = 100;
+
+/**
+ * Later worlds with rare cases: the broker reports a new job during a claim, and a worker that was blocked
+ * between two steps has lost the job. In the last three, a job fits no budget, a drain vanishes after a step,
+ * and a batch runs out of time.
+ */
+const RARE_SEEDS = [1_016, 3_976, 894, 3_576, 808, 1_530, 6_611];
+
+async function playAll(seeds: readonly number[]): Promise<void> {
+  for (const seed of seeds) {
+    const { violation } = await play(generatePlan(seed));
+    expect(violation === undefined ? "" : `npm run simulate -- --seed ${seed}: ${violation.message}`).toBe(
+      "",
+    );
+  }
+}
+
+for (let from = 1; from <= SEEDS; from += SEEDS_PER_TEST) {
+  const seeds = Array.from({ length: SEEDS_PER_TEST }, (_, i) => from + i);
+  test(`worlds ${from} to ${seeds.at(-1)} break no promise`, () => playAll(seeds));
+}
+
+test("worlds with rare cases break no promise", () => playAll(RARE_SEEDS));

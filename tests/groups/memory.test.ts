@@ -1,4 +1,0 @@
-import { memoryHarness } from "../conformance/harnesses.ts";
-import { testGroups } from "./run.ts";
-
-testGroups(memoryHarness);

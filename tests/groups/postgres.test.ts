@@ -1,5 +1,0 @@
-import { postgresHarness } from "../conformance/harnesses.ts";
-import { startPostgres } from "../support/postgres_server.ts";
-import { testGroups } from "./run.ts";
-
-testGroups(postgresHarness(() => startPostgres()));

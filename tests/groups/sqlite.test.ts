@@ -1,5 +1,0 @@
-import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
-import { sqliteHarness } from "../conformance/harnesses.ts";
-import { testGroups } from "./run.ts";
-
-testGroups(sqliteHarness((file) => bunSqlite({ file, synchronous: "normal" })));

@@ -1,0 +1,54 @@
+/** A Worker that fills a queue, cancels one key, and lets jobs fail. */
+import { createJobs, queue } from "../../../runtimes/app/workers.ts";
+
+const mails = queue("mails").handle(() => {});
+const broken = queue("broken").workflow(() => Promise.reject(new Error("no")), {
+  keepDead: { most: 2, for: "3s" },
+});
+const jobs = createJobs({ queues: [mails, broken], log() {} });
+
+export const { QueueObject } = jobs;
+
+const ROUTES: Record<string, (value: string) => Promise<unknown>> = {
+  async fill(keys) {
+    await jobs.pauseQueue(mails);
+    const many = Array.from({ length: 2_000 }, (_, body) => ({
+      body,
+      key: `${body % Number(keys)}`,
+      delay: body < 1_000 ? "1d" : 0,
+    }));
+    return (await jobs.enqueueMany(mails, many)).length;
+  },
+  async cancel(given) {
+    let cursor = given || undefined;
+    const ended = await jobs
+      .bulk("cancel", { key: "4" }, { cursor, onProgress: (page) => (cursor = page.cursor) })
+      .then(
+        () => true,
+        () => false,
+      );
+    return { ended, cursor };
+  },
+  left: async () => ({
+    ...(await jobs.counts(mails)),
+    ofKey: [
+      (await jobs.peek(mails, { state: "ready", key: "4" })).jobs,
+      (await jobs.peek(mails, { state: "delayed", key: "4" })).jobs,
+    ].flat(),
+  }),
+  fail: () =>
+    jobs.enqueueMany(
+      broken,
+      Array.from({ length: 12 }, (_, body) => ({ body })),
+    ),
+  failed: async () =>
+    (await jobs.list()).runs.length + Object.values(await jobs.counts(broken)).reduce((a, b) => a + b),
+};
+
+export default {
+  async fetch({ url }: Request): Promise<Response> {
+    const [, name = "", value = ""] = new URL(url).pathname.split("/");
+    return Response.json(await ROUTES[name]!(value));
+  },
+  scheduled: jobs.scheduled,
+};

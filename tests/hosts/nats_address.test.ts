@@ -1,0 +1,107 @@
+/** The parameters of a NATS address reach the adapter, or are refused. */
+import { afterAll, expect, test } from "bun:test";
+import { NatsBroker } from "../../adapters/nats/mod.ts";
+import { createJobs, queue } from "../../runtimes/app/mod.ts";
+import { chooseBroker } from "../../runtimes/broker_spec.ts";
+import { bunPlatform, openBroker } from "../../runtimes/bun/mod.ts";
+import { startNats } from "../support/nats_server.ts";
+import { Operator } from "../support/nats_tap.ts";
+import { until } from "../support/until.ts";
+import { eddy } from "../surfaces/cli/process.ts";
+
+const nats = await startNats();
+afterAll(() => nats.stop());
+
+const cancel = (id: string) => eddy(["cancel", "mails", id, "--broker", nats.url]);
+
+test("any node's address may have it, and the server does not receive it", () => {
+  expect(chooseBroker("ws://a?index=true,ws://b", {})).toMatchObject({
+    urls: ["ws://a", "ws://b"],
+    index: true,
+  });
+});
+
+test("a command's job can be cancelled with index=true, but not with index=false", async () => {
+  for (const index of ["true", "false"])
+    await eddy(["enqueue", "mails", "1", "--id", index, "--broker", `${nats.url}?index=${index}`]);
+  expect(await cancel("true")).toMatchObject({ code: 0 });
+  expect(await cancel("false")).toMatchObject({ code: 1, err: expect.stringContaining("index") });
+});
+
+test("a job from createJobs can be cancelled", async () => {
+  const jobs = createJobs({ broker: `${nats.url}?index=true` });
+  const { id } = await jobs.enqueue(queue("mails"), 1).finally(() => jobs.close());
+  expect(await cancel(id)).toMatchObject({ code: 0 });
+});
+
+test("apps with different prefixes do not run each other's jobs", async () => {
+  const ran: string[] = [];
+  const app = (prefix: string) =>
+    createJobs({
+      queues: [queue<string>("posts").handle((job) => void ran.push(`${prefix} ran ${job.body}`))],
+      broker: `${nats.url}?prefix=${prefix}`,
+    });
+  const [shop, blog] = [app("shop"), app("blog")] as const;
+  try {
+    await shop.enqueue(queue("posts"), "the shop's job");
+    await blog.drain();
+    await shop.drain();
+  } finally {
+    await Promise.all([shop.close(), blog.close()]);
+  }
+  expect(ran).toEqual(["shop ran the shop's job"]);
+});
+
+test("storage holds for new streams", async () => {
+  await eddy(["enqueue", "brief", "1", "--broker", `${nats.url}?storage=memory`]);
+  const operator = await Operator.connect(nats.url);
+  const info = await operator.api("STREAM.INFO.EDDY_JOBS_brief").finally(() => operator.close());
+  expect(info).toMatchObject({ config: { storage: "memory" } });
+});
+
+test("connectTimeoutMs limits the wait for a server that says nothing", async () => {
+  const silent = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
+  const spec = chooseBroker(`ws://127.0.0.1:${silent.port}?connectTimeoutMs=23`, {});
+  const broker = await openBroker(spec, bunPlatform());
+  try {
+    await until("a try has timed out", async () =>
+      /within 23 ms/.test(String(await broker.queues?.(100).catch((error) => error))),
+    );
+  } finally {
+    await broker.close();
+    silent.stop(true);
+  }
+  expect(broker.requests).toBeGreaterThan(0);
+});
+
+test.each([
+  ["ws://a?replica=3", 'unknown parameter "replica" in the URL. Did you mean "replicas"?'],
+  ["ws://a?Prefix=x,ws://b", 'unknown parameter "Prefix" in the URL. Did you mean "prefix"?'],
+  ["ws://a?token=hush", 'unknown parameter "token" in the URL. Use one of prefix, replicas, maxBytes'],
+  ["ws://a?hush", "unknown parameter in the URL. Use one of"],
+  ["ws://a?constructor=1", 'unknown parameter "constructor"'],
+  ["ws://a?prefix=", "prefix=. Use 1 to 60 characters"],
+  ["ws://a?prefix=a.b", "prefix=a.b. Use 1 to 60 characters"],
+  ["ws://a?prefix=shop,ws://b?prefix=blog", "prefix has two values"],
+  ["ws://a?storage=disk", "storage=disk. Use ?storage=file or ?storage=memory"],
+  ["ws://a?connectTimeoutMs=5s", "connectTimeoutMs=5s. Use a number of milliseconds"],
+])("%s is refused", (url, message) => {
+  expect(() => chooseBroker(url, {})).toThrow(`Invalid --broker: ${message}`);
+  expect(() => chooseBroker(url, {})).not.toThrow("hush");
+});
+
+test.each([
+  [{}, 1],
+  [{ prefix: "shop" }, 0],
+])("NatsBroker with ?prefix=shop and the options %j warns %i times", async (options, count) => {
+  const warnings: string[] = [];
+  const url = `${nats.url}?prefix=shop`;
+  await new NatsBroker({ url, ...options, onWarning: (text) => warnings.push(text) }).close();
+  expect(warnings).toEqual(Array(count).fill(expect.stringContaining("Pass the option prefix")));
+});
+
+test("Redis over HTTP names a mistyped parameter in the same words", () => {
+  expect(() => chooseBroker("https://up.example?prefx=shop", { EDDY_BROKER_TOKEN: "token" })).toThrow(
+    'unknown parameter "prefx" in the URL. Did you mean "prefix"?',
+  );
+});

@@ -1,0 +1,92 @@
+/**
+ * The conformance cases as a Worker: `POST /run?cell=NAME` runs a cell's cases and returns the results.
+ *
+ * @module
+ */
+
+import { DurableObject } from "cloudflare:workers";
+import { Redis } from "@upstash/redis/cloudflare";
+import { MemoryBroker } from "../../../adapters/memory.ts";
+import { NatsBroker } from "../../../adapters/nats/mod.ts";
+import { RedisBroker } from "../../../adapters/redis/mod.ts";
+import { durableObjectSqlite } from "../../../adapters/sqlite/durable_object_driver.ts";
+import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
+import { DurableObjectBroker, type ObjectNamespace, queueObject } from "../../../runtimes/workers/mod.ts";
+import { natsEngine } from "../../brokers/conformance/nats_engine.ts";
+import { type CaseResult, CELLS, type CellName } from "./cells.ts";
+import { runCell } from "./run_cell.ts";
+
+interface Env {
+  readonly UPSTASH_REDIS_REST_URL: string;
+  readonly UPSTASH_REDIS_REST_TOKEN: string;
+  /** The address that lets time pass for Redis. */
+  readonly REDIS_CLOCK: string;
+  readonly NATS_URL: string;
+  readonly QUEUES: ObjectNamespace;
+  readonly INSIDE: ObjectNamespace;
+}
+
+/** An object that stores jobs and runs none. */
+export class Queues extends queueObject<Env>() {}
+
+/** Runs the cases within an object. */
+export class Inside extends DurableObject<Env> {
+  async run(): Promise<CaseResult[]> {
+    const database = durableObjectSqlite(this.ctx.storage);
+    let nowMs = 1_700_000_000_000;
+    return await runCell(CELLS["object's sqlite"], {
+      connect: () => new SqliteBroker({ database, wallNow: () => nowMs }),
+      passMs: async (ms) => {
+        nowMs += ms;
+      },
+      stop: async () => {},
+    });
+  }
+}
+
+const passReal = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
+
+async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<CaseResult[]> {
+  switch (name) {
+    case "memory": {
+      let nowMs = 0;
+      const engine = new MemoryBroker({ now: () => nowMs, wallNow: () => 1_700_000_000_000 + nowMs });
+      return await runCell(CELLS[name], {
+        connect: () => engine.connect(),
+        passMs: async (ms) => {
+          nowMs += ms;
+        },
+        stop: async () => {},
+      });
+    }
+    case "object's sqlite":
+      return await (env.INSIDE.get(env.INSIDE.idFromName("cases")) as Inside).run();
+    case "durable object":
+      return await runCell(CELLS[name], {
+        connect: () => new DurableObjectBroker({ namespace: env.QUEUES }),
+        passMs: passReal,
+        stop: async () => {},
+      });
+    case "redis":
+      return await runCell(CELLS[name], {
+        connect: () => new RedisBroker({ redis: Redis.fromEnv(env) }),
+        passMs: async (ms) => {
+          await fetch(env.REDIS_CLOCK, { method: "POST", body: String(ms) });
+        },
+        stop: async () => {},
+      });
+    case "nats":
+      return await runCell(
+        CELLS[name],
+        natsEngine((index) => new NatsBroker({ url: env.NATS_URL, index })),
+      );
+  }
+}
+
+export default {
+  async fetch(request: Request, env: Env): Promise<Response> {
+    const cell = new URL(request.url).searchParams.get("cell") ?? "";
+    if (!Object.hasOwn(CELLS, cell)) return new Response("no such cell", { status: 404 });
+    return Response.json(await runNamed(cell as Exclude<CellName, "postgres">, env));
+  },
+};

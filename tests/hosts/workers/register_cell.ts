@@ -1,0 +1,64 @@
+/**
+ * Registers one test on Bun for each conformance case that runs inside workerd.
+ *
+ * @module
+ */
+import { beforeAll, describe, expect, test } from "bun:test";
+import { resolve } from "node:path";
+import { applies } from "../../../adapters/conformance/case.ts";
+import { cases } from "../../../adapters/conformance/cases.ts";
+import { EXPECTED } from "../../brokers/conformance/harnesses.ts";
+import type { Workerd } from "../../support/workerd.ts";
+import { type CaseResult, CELLS, type CellName } from "./cells.ts";
+
+/** The number of cases that each cell must run, so that a missing one is noticed. */
+const COUNTS: Record<CellName, number> = {
+  memory: EXPECTED.memory,
+  "object's sqlite": EXPECTED.sqlite,
+  // Without the 13 for `wake`, the one for `queues`, and the four that need a clock which can be moved.
+  "durable object": EXPECTED.sqlite - 18,
+  redis: EXPECTED.redis,
+  postgres: EXPECTED.postgres,
+  nats: EXPECTED.nats,
+};
+const CELL_TIMEOUT_MS = 600_000;
+
+export const CELL_WORKER = {
+  entry: resolve(import.meta.dir, "conformance_worker.ts"),
+  objects: { QUEUES: "Queues", INSIDE: "Inside" },
+};
+
+/** Runs a cell in the Worker that `start` returns. The stack is disposed of when the cases have run. */
+export function registerCell(name: CellName, start: (stack: AsyncDisposableStack) => Promise<Workerd>): void {
+  const cell = CELLS[name];
+  describe(`conformance in workerd: ${name}`, () => {
+    let results: ReadonlyMap<string, CaseResult> = new Map();
+
+    beforeAll(async () => {
+      await using stack = new AsyncDisposableStack();
+      const workerd = stack.adopt(await start(stack), (one) => one.stop());
+      const answers = await workerd.json<CaseResult[]>(`/run?cell=${encodeURIComponent(name)}`, {
+        method: "POST",
+      });
+      results = new Map(answers.map((one) => [one.name, one]));
+    }, CELL_TIMEOUT_MS);
+
+    const expected = [
+      "declares what it has, and no more",
+      ...cases.filter((one) => applies(one, { ...cell, start: neverStarted })).map((one) => one.name),
+    ];
+    for (const one of expected) {
+      test(one, () => {
+        expect(results.get(one)).toEqual({ name: one, error: null });
+      });
+    }
+
+    test(`exactly ${COUNTS[name]} of ${cases.length} cases ran`, () => {
+      expect(results.size - 1).toBe(COUNTS[name]);
+    });
+  });
+}
+
+function neverStarted(): never {
+  throw new Error("Cells run in workerd");
+}

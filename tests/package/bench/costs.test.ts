@@ -1,0 +1,90 @@
+// needs: redis, release, solo
+/**
+ * Pins what the templates are billed for: each count meets its bar, and the page on costs is true.
+ * It runs alone, because drains size their batches by the time that jobs take.
+ */
+import { expect, test } from "bun:test";
+import type { Figure } from "../../../bench/cost/figure.ts";
+import { objectTemplateCosts } from "../../../bench/cost/object_template.ts";
+import { redisTemplateCosts } from "../../../bench/cost/redis_template.ts";
+import { redisWorkerCosts } from "../../../bench/cost/redis_worker.ts";
+import { startRedisOverHttp } from "../../support/gateway.ts";
+import { pageAt } from "../../support/pages.ts";
+
+/** Counts vary a little, for example if a new minute of history begins during a run. */
+const TOLERANCE = 0.15;
+/** Enough that Redis needs its index. */
+const SLEEPERS = 1_000;
+const TIMEOUT_MS = 300_000;
+
+/** The counts that the page leaves out. */
+const UNSTATED: Readonly<Record<string, number>> = {
+  "a job, at one a minute, in a new isolate": 32,
+  "a job, at one a minute, without history": 30,
+  "a job with five steps, at one a minute": 52,
+  "an empty drain with schedules and delayed jobs, in a new isolate": 3,
+  "the average of such drains over an hour": 3,
+  "a month of ten queues and 200 jobs a day": 343_000,
+  "a dashboard poll with history": 5,
+  "the first /health of a minute": 2,
+  "a repeated /health": 0,
+  "written per job, at 23 a minute, without history": 2.35,
+  "written per job, at four an hour": 4.0,
+  "written per job with five steps": 8,
+  "read per dashboard poll, beside 2,000 delayed jobs": 11,
+  "a job with a sleep": 76,
+  "a job with a sleep, in batches of 16": 7.6,
+  "a job with a signal": 80,
+  "a job with a signal, beside the sleepers": 93,
+  "a job with a child": 80,
+  "a job with a child in another queue": 106,
+  "one of 40 children": 3.1,
+  "an empty drain, beside the sleepers": 3,
+  "written per job with a sleep": 14,
+  "written per job with a signal": 18,
+  "written per job with a child": 15,
+  "written per child, among 40": 1.5,
+  "read or written in an idle day, beside the sleepers": 0,
+  "an order, with job.step and keepDone": 92,
+  "an order, with job.step": 88,
+  "a page of 50 runs, by state": 13,
+  "written per order, with job.step and keepDone": 22,
+  "written per order, with job.step": 21,
+  "written per order when it expires, among 20": 3.4,
+  "read per page of 50 runs, by state": 166,
+};
+
+/** Returns the counts in the page's table of this unit, by name. */
+function statedIn(unit: string): Map<string, number> {
+  const table =
+    pageAt("docs/costs.md").text.replace(/ +/g, " ").split(`| what | ${unit} |`)[1]?.split("\n\n")[0] ?? "";
+  const rows = [...table.matchAll(/^\| (.+?) \| ([\d.]+) /gm)];
+  return new Map(rows.map(([, name = "", value]) => [name, Number(value)]));
+}
+
+function check(unit: string, figures: Figure[]) {
+  const stated = statedIn(unit);
+  expect(figures.filter(({ value, most = Infinity }) => value > most)).toEqual([]);
+  const isExpected = ({ name, value }: Figure) =>
+    Math.abs(value - (stated.get(name) ?? UNSTATED[name] ?? Infinity)) <= value * TOLERANCE;
+  expect(figures.filter((figure) => !isExpected(figure))).toEqual([]);
+  expect([...stated.keys()].filter((name) => figures.every((figure) => figure.name !== name))).toEqual([]);
+}
+
+test(
+  "Redis commands",
+  async () => {
+    const redis = await startRedisOverHttp();
+    try {
+      check("commands", [
+        ...(await redisTemplateCosts(redis, 72, SLEEPERS)),
+        ...(await redisWorkerCosts(redis, 30)),
+      ]);
+    } finally {
+      await redis.stop();
+    }
+  },
+  TIMEOUT_MS,
+);
+
+test("rows of a Durable Object", async () => check("rows", await objectTemplateCosts(SLEEPERS)), TIMEOUT_MS);

@@ -1,0 +1,141 @@
+/** A project outside the checkout, with the packed Eddy and the frameworks of `tools/package.json`. */
+import { expect } from "bun:test";
+import { cp, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { cleanEnv, ROOT } from "../../hosts/inside/process.ts";
+import { freePort } from "../../support/kept_server.ts";
+import { pageAt } from "../../support/pages.ts";
+import manifest from "../../support/tools/package.json" with { type: "json" };
+import { until } from "../../support/until.ts";
+
+type Env = Record<string, string>;
+
+const FLAGS = "--ignore-scripts --prefer-offline";
+/** Installing and building take long on a busy machine. */
+export const SLOW_MS = 600_000;
+
+export class Project {
+  folder = "";
+
+  /** Packs `dist` as it is. Installs none of Eddy's optional packages. */
+  async create() {
+    this.folder = await mkdtemp(join(tmpdir(), "eddy-bundlers-"));
+    await cp(join(import.meta.dir, "tools"), this.folder, { recursive: true });
+    await this.run(`cd '${ROOT}' && bun pm pack --ignore-scripts --destination '${this.folder}'`);
+    await this.run(`npm install ${FLAGS} ./eddy-*.tgz`);
+  }
+
+  async add(...names: (keyof typeof manifest.devDependencies)[]) {
+    const packages = names.map((name) => `${name}@${manifest.devDependencies[name]}`);
+    await this.run(`npm install ${FLAGS} ${packages.join(" ")}`);
+  }
+
+  async write(files: Record<string, string>) {
+    for (const [file, text] of Object.entries(files)) await Bun.write(join(this.folder, file), text);
+  }
+
+  async writeGuide(name: string) {
+    for (const { file, body } of pageAt(`docs/guides/${name}.md`).blocks)
+      if (file) await this.write({ [file]: body });
+  }
+
+  /** Expects a command to succeed, and returns its output. */
+  async run(command: string, env: Env = {}) {
+    const child = this.#spawn(command, env);
+    const output = await new Response(child.stdout).text();
+    expect(await child.exited, `${command}\n${output}`).toBe(0);
+    return output;
+  }
+
+  /** Starts a server, and waits until it listens on `$PORT`. */
+  async serve(command: string, env: Env = {}) {
+    const PORT = String(await freePort());
+    const child = this.#spawn(command, { ...env, PORT, HOSTNAME: "127.0.0.1" });
+    let output = "";
+    void (async () => {
+      for await (const chunk of child.stdout) output += new TextDecoder().decode(chunk);
+    })();
+    const url = `http://127.0.0.1:${PORT}`;
+    const stop = async () => {
+      if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL");
+      await child.exited;
+    };
+    const waitFor = (what: string, isMet: () => boolean | Promise<boolean>) =>
+      until(what, () => (child.exitCode === null ? isMet() : Promise.reject("The server ended"))).catch(
+        async (error) => {
+          await stop();
+          throw new Error(`${error}\n${output}`);
+        },
+      );
+    const address = { hostname: "127.0.0.1", port: Number(PORT), socket: { data() {} } };
+    await waitFor("it listens", () =>
+      Bun.connect(address).then(
+        (socket) => {
+          socket.end();
+          return true;
+        },
+        () => false,
+      ),
+    );
+    const prints = (text: string) => waitFor(`it prints ${text}`, () => output.includes(text));
+    return {
+      url,
+      prints,
+      get: (path: string, token = "") => fetch(url + path, { headers: { authorization: `Bearer ${token}` } }),
+      /** Calls the route of the guides that enqueues, and waits for the job's handler. */
+      async signUp(path: string) {
+        const response = await fetch(url + path, { method: "POST", body: "Ada" });
+        expect(await response.text(), output).toContain('"id"');
+        await prints("Welcome, Ada!");
+      },
+      [Symbol.asyncDispose]: stop,
+    };
+  }
+
+  remove() {
+    return rm(this.folder, { recursive: true });
+  }
+
+  #spawn(command: string, env: Env) {
+    const PATH = `${this.folder}/node_modules/.bin:${ROOT}/node_modules/.bin:${process.env.PATH}`;
+    const quiet = { NEXT_TELEMETRY_DISABLED: "1", WRANGLER_SEND_METRICS: "false", CI: "true" };
+    const { NODE_ENV: _, ...all } = cleanEnv({ PATH, ...quiet, ...env });
+    return Bun.spawn(["bash", "-ec", `exec 2>&1; ${command}`], {
+      cwd: this.folder,
+      env: all,
+      stdio: ["ignore", "pipe", "ignore"],
+      detached: true,
+    });
+  }
+}
+
+/** A module whose `tryBrokers` returns the name of each broker, or why it is missing. It connects to none. */
+export const TRY_BROKERS = `
+import * as bun from "eddy/runtimes/bun";
+import * as deno from "eddy/runtimes/deno";
+import * as node from "eddy/runtimes/node";
+
+export async function tryBrokers() {
+  const { openBroker, chooseBroker, serveHttp } = globalThis.Bun ? bun : globalThis.Deno ? deno : node;
+  const opened = ["postgres", "http", "redis", "ws", "amqp"].map(async (scheme) => {
+    const spec = chooseBroker(scheme + "://127.0.0.1:9", { EDDY_BROKER_TOKEN: "token" });
+    return (await openBroker(spec, node.nodePlatform())).name;
+  });
+  const server = serveHttp({ host: "127.0.0.1", port: 0 }, () => new Response());
+  opened.push(server.then((one) => one.stop(0)).then(() => "server"));
+  return Promise.all(opened.map((one) => one.catch((error) => error.message)));
+}`;
+
+export const OPTIONAL = [
+  "postgres",
+  "@upstash/redis",
+  "@redis/client",
+  "nats.ws",
+  "@cloudamqp/amqp-client",
+  "@hono/node-server",
+] as const;
+export const ALL_MISSING = OPTIONAL.map(
+  (name) => `The package ${name} is missing. Run \`npm install ${name}\``,
+);
+export const ALL_FOUND = ["postgres", "redis", "redis", "nats", "rabbitmq", "server"];

@@ -1,0 +1,313 @@
+// needs: nats, postgres, rabbitmq, registry, solo
+/**
+ * The documentation works: programs are type-checked and run, and commands are run.
+ *
+ * Each page gets a folder of its own, like a reader's project, with the programs of the page.
+ */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { chmod, mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { basename, join, resolve } from "node:path";
+import { startNats } from "../support/nats_server.ts";
+import { Operator } from "../support/nats_tap.ts";
+import { type CodeBlock, type Page, pageAt, pages } from "../support/pages.ts";
+import { startPostgres } from "../support/postgres_server.ts";
+import { startRabbitMq } from "../support/rabbitmq_server.ts";
+import { Workerd } from "../support/workerd.ts";
+
+const ROOT = resolve(import.meta.dir, "../..");
+/** The addresses in examples. Tests use free ports. */
+const NATS_URL = "ws://127.0.0.1:8080";
+const POSTGRES_URL = "postgres://localhost/app";
+const RABBITMQ_URL = "amqp://localhost";
+const WITH_SERVER = [NATS_URL, POSTGRES_URL, RABBITMQ_URL];
+const HTTP_PORT = "8787";
+const POSTGRES_PAGES = ["docs/brokers/postgres.md", "docs/recipes/database.md"];
+
+let scratch: string;
+
+beforeAll(async () => {
+  scratch = await mkdtemp(join(tmpdir(), "eddy-docs-"));
+  const modules = join(scratch, "node_modules");
+  await mkdir(join(modules, ".bin"), { recursive: true });
+  for (const name of await readdir(join(ROOT, "node_modules"))) {
+    if (!name.startsWith(".")) await symlink(join(ROOT, "node_modules", name), join(modules, name));
+  }
+  await symlink(ROOT, join(modules, "eddy"));
+  // As npm does for a package's commands.
+  const main = join(ROOT, "dist/runtimes/main.js");
+  await chmod(main, 0o755);
+  await symlink(main, join(modules, ".bin/eddy"));
+  for (const page of pages) {
+    const folder = folderOf(page);
+    await mkdir(folder, { recursive: true });
+    for (const [index, block] of page.blocks.entries()) {
+      if (block.language === "ts") await Bun.write(join(folder, fileOf(block, index)), block.body);
+    }
+    await Bun.write(join(folder, "package.json"), '{ "private": true, "type": "module" }');
+    await symlink(modules, join(folder, "node_modules"));
+  }
+});
+afterAll(async () => {
+  await rm(scratch, { recursive: true });
+});
+
+const folderOf = ({ path }: Page) => join(scratch, path.replace(/\.md$/, "").replaceAll("/", "-"));
+const fileOf = ({ file }: CodeBlock, index: number) => file ?? `program_${index}.ts`;
+/** The page whose commands begin beside a clone, and create a project there. */
+const GETTING_STARTED = "docs/getting-started.md";
+
+/** Starts a command as on a machine with current versions of Node, Bun and Deno. */
+function start(cwd: string, command: string[]) {
+  return Bun.spawn(command, {
+    cwd,
+    env: { ...process.env, PATH: `${join(ROOT, "node_modules/.bin")}:${process.env.PATH}`, NO_COLOR: "1" },
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+}
+
+async function run(cwd: string, command: string[]): Promise<string> {
+  const child = start(cwd, command);
+  const [out, err] = await Promise.all([
+    new Response(child.stdout).text(),
+    new Response(child.stderr).text(),
+  ]);
+  expect({ command, code: await child.exited, err: child.exitCode === 0 ? "" : out + err }).toEqual({
+    command,
+    code: 0,
+    err: "",
+  });
+  return out;
+}
+
+describe("programs are well typed", () => {
+  // A declared context holds for a whole project, so each such page is a project of its own.
+  const declaring = pages.filter(({ text }) => text.includes("interface Register"));
+  for (const page of declaring) test(page.path, () => checkTypes(basename(folderOf(page)), [page]));
+  const others = pages.filter((page) => !declaring.includes(page));
+  test("the other pages", () => checkTypes("others", others));
+
+  async function checkTypes(name: string, project: readonly Page[]): Promise<void> {
+    const config = {
+      extends: join(ROOT, "tsconfig.json"),
+      compilerOptions: { typeRoots: [join(ROOT, "node_modules/@types")] },
+      include: ["globals/*.ts", ...project.map((page) => `${basename(folderOf(page))}/*.ts`)],
+      exclude: [],
+    };
+    const file = join(scratch, `tsconfig.${name}.json`);
+    await Bun.write(file, JSON.stringify(config));
+    const deno =
+      "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: (r: Request) => unknown): void";
+    await Bun.write(join(scratch, "globals/deno.d.ts"), `declare const Deno: { ${deno} };`);
+    const child = Bun.spawn([join(ROOT, "node_modules/.bin/tsc"), "-p", file], {
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    expect(await new Response(child.stdout).text()).toBe("");
+    expect(await child.exited).toBe(0);
+  }
+});
+
+describe("programs print what the page says", () => {
+  for (const page of pages) {
+    for (const [index, block] of page.blocks.entries()) {
+      const { body, output } = block;
+      if (output === undefined || WITH_SERVER.some((url) => body.includes(url))) continue;
+      test(`${page.path}, ${fileOf(block, index)}`, async () => {
+        expect(await run(folderOf(page), ["bun", fileOf(block, index)])).toBe(output);
+      });
+    }
+  }
+
+  test.each(POSTGRES_PAGES)("%s, with a server", async (path) => {
+    const page = pageAt(path);
+    const server = await startPostgres();
+    try {
+      for (const [index, block] of page.blocks.entries()) {
+        if (block.language !== "ts") continue;
+        const file = fileOf(block, index);
+        await Bun.write(join(folderOf(page), file), block.body.replace(POSTGRES_URL, server.url));
+        expect(await run(folderOf(page), ["bun", file])).toBe(block.output ?? "");
+      }
+    } finally {
+      await server.stop();
+    }
+  });
+
+  test("docs/recipes/webhook.md, with Stripe's signatures", async () => {
+    const folder = folderOf(pageAt("docs/recipes/webhook.md"));
+    const program = `
+      import { testJobs } from "eddy/testing";
+      import Stripe from "stripe";
+      import { jobs, orders, webhook } from "./webhook.ts";
+      const app = testJobs(jobs);
+      const object = { amount: 500, metadata: { order: (await jobs.enqueue(orders, { cents: 500 })).id } };
+      async function send(secret) {
+        const body = JSON.stringify({ type: "payment_intent.succeeded", data: { object } });
+        const signature = await Stripe.webhooks.generateTestHeaderStringAsync({ payload: body, secret });
+        const init = { method: "POST", body, headers: { "stripe-signature": signature } };
+        console.log(await (await webhook(new Request("http://localhost", init), "right")).text());
+      }
+      for (const secret of ["wrong", "right", "right"]) await send(secret);
+      console.log((await app.run())[0].result);
+      await send("right");
+      object.metadata.order = "missing";
+      await send("right");`;
+    expect(await run(folder, ["bun", "-e", program])).toBe(
+      "Invalid signature\ndelivered\nrepeated\npaid\nended\nUnknown order\n",
+    );
+  });
+
+  test("docs/brokers/durable-objects.md, in a Worker", async () => {
+    const printed = Promise.withResolvers<void>();
+    const workerd = await Workerd.start({
+      entry: join(folderOf(pageAt("docs/brokers/durable-objects.md")), "shop.ts"),
+      objects: { SHOP: "Shop" },
+      output: (text) => text.includes("Receipt for tea") && printed.resolve(),
+    });
+    try {
+      expect(await (await workerd.fetch("/")).text()).toBe("Thank you");
+      await printed.promise;
+    } finally {
+      await workerd.stop();
+    }
+  });
+
+  test("docs/brokers/rabbitmq.md, with a server", async () => {
+    const page = pageAt("docs/brokers/rabbitmq.md");
+    const { body = "", output } = page.blocks.find((block) => block.output !== undefined) ?? {};
+    const server = await startRabbitMq();
+    try {
+      await Bun.write(join(folderOf(page), "invoices.ts"), body.replace(RABBITMQ_URL, server.url));
+      expect(await run(folderOf(page), ["bun", "invoices.ts"])).toBe(output as string);
+    } finally {
+      await server.stop();
+    }
+    // The server starts slowly on a busy machine.
+  }, 180_000);
+
+  test("docs/brokers/nats.md, with a stream of orders", async () => {
+    const page = pageAt("docs/brokers/nats.md");
+    const { body = "", output } = page.blocks.find((block) => block.body.includes(NATS_URL)) ?? {};
+    const server = await startNats();
+    const operator = await Operator.connect(server.url);
+    try {
+      const stream = { name: "ORDERS", subjects: ["orders.new"], retention: "workqueue", discard: "new" };
+      await operator.api("STREAM.CREATE.ORDERS", stream);
+      const config = { durable_name: "eddy", ack_policy: "explicit" };
+      await operator.api("CONSUMER.DURABLE.CREATE.ORDERS.eddy", { stream_name: "ORDERS", config });
+      await operator.publish("orders.new", '{"id":7}');
+      await Bun.write(join(folderOf(page), "orders.ts"), body.replace(NATS_URL, server.url));
+      expect(await run(folderOf(page), ["bun", "orders.ts"])).toBe(output as string);
+    } finally {
+      await operator.close();
+      await server.stop();
+    }
+  });
+});
+
+describe("the other samples run", () => {
+  for (const page of pages) {
+    for (const [index, block] of page.blocks.entries()) {
+      const { language, body, output } = block;
+      // The tests in tests/package/bundlers run these with Deno and Next.js.
+      const needsHost = page.path.startsWith("docs/guides/") && /\bDeno\.|"@\//.test(body);
+      const hasOwnTest =
+        WITH_SERVER.some((url) => body.includes(url)) ||
+        page.blocks.some((one) => one.language === "sh" && one.body.includes(`node ${block.file}`));
+      if (language !== "ts" || output !== undefined || needsHost || hasOwnTest) continue;
+      test(`${page.path}, ${fileOf(block, index)}`, async () => {
+        const file = join(folderOf(page), fileOf(block, index));
+        if (
+          /"(eddy\/workers|eddy\/runtimes\/workers|cloudflare:workers)"/.test(body) &&
+          body.includes("export default")
+        )
+          return await runAsWorker(file, body);
+        const load = `await import(${JSON.stringify(file)}); process.exit()`;
+        const command = file.endsWith(".test.ts") ? [...testRunnerOf(body), file] : ["bun", "-e", load];
+        await run(folderOf(page), ["env", "EDDY_BROKER=memory:", ...command]);
+      });
+    }
+  }
+
+  const testRunnerOf = (body: string) =>
+    body.includes('"node:test"') ? ["node", "--test"] : ["bun", "test"];
+
+  async function runAsWorker(entry: string, body: string): Promise<void> {
+    const classes = [...body.matchAll(/^export class (\w+)/gm)].map(([, name = ""]) => name);
+    const bindingOf = (name: string) => name.replace(/\B[A-Z]/g, "_$&").toUpperCase();
+    const objects = Object.fromEntries(classes.map((name) => [bindingOf(name), name]));
+    const workerd = await Workerd.start({ entry, objects, bindings: { EDDY_TOKEN: "secret" } });
+    try {
+      expect((await workerd.fetch("/v1/queues")).status).not.toBe(500);
+    } finally {
+      await workerd.stop();
+    }
+  }
+});
+
+describe("commands", () => {
+  for (const page of pages.filter(({ path }) => path !== "README.md" && path !== GETTING_STARTED)) {
+    if (page.blocks.every(({ language }) => language !== "sh")) continue;
+    test.concurrent(page.path, () => follow(page, folderOf(page)));
+  }
+
+  // Builds Eddy anew, so nothing else may use it meanwhile.
+  test.serial(
+    GETTING_STARTED,
+    async () => {
+      const { blocks, ...page } = pageAt(GETTING_STARTED);
+      const begin = blocks.findIndex(({ file }) => file !== undefined);
+      // No folder above has packages that the project could use by mistake.
+      const folder = await mkdtemp(join(tmpdir(), "eddy-beginner-"));
+      const project = join(folder, "my-jobs");
+      try {
+        await symlink(ROOT, join(folder, "eddy"));
+        await follow({ ...page, blocks: blocks.slice(0, begin) }, folder);
+        for (const { file, body } of blocks)
+          if (file !== undefined) await Bun.write(join(project, file), body);
+        await follow({ ...page, blocks: blocks.slice(begin) }, project);
+      } finally {
+        await rm(folder, { recursive: true });
+      }
+      // Installs packages twice.
+    },
+    180_000,
+  );
+
+  /** Runs the page's commands in a folder. Workers run until the end of the page. */
+  async function follow({ blocks }: Page, folder: string): Promise<void> {
+    const port = await freePort();
+    const workers: ReturnType<typeof start>[] = [];
+    try {
+      for (const { body } of blocks.filter(({ language }) => language === "sh")) {
+        const script = body.replaceAll(HTTP_PORT, port).trim();
+        if (script.startsWith("npx eddy worker")) workers.push(await startWorker(folder, script));
+        else await run(folder, ["bash", "-euo", "pipefail", "-c", script]);
+      }
+    } finally {
+      for (const worker of workers) worker.kill();
+      for (const worker of workers) await worker.exited;
+    }
+  }
+
+  /** Starts a worker, and waits until it says that it is ready. */
+  async function startWorker(folder: string, command: string) {
+    const worker = start(folder, ["bash", "-c", command.replace("npx eddy", "exec node_modules/.bin/eddy")]);
+    const ready = command.includes("--http") ? "Serving HTTP" : "Ready";
+    let output = "";
+    for await (const chunk of worker.stdout) {
+      output += new TextDecoder().decode(chunk);
+      if (output.includes(ready)) return worker;
+    }
+    throw new Error(`The worker ended: ${output}${await new Response(worker.stderr).text()}`);
+  }
+});
+
+async function freePort(): Promise<string> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as { port: number };
+  await new Promise((resolve) => server.close(resolve));
+  return String(port);
+}

@@ -1,5 +1,0 @@
-import { memoryHarness } from "../conformance/harnesses.ts";
-import { testSchedules } from "./run.ts";
-
-testSchedules(memoryHarness);
-testSchedules(memoryHarness, true);

@@ -1,5 +1,0 @@
-import { postgresHarness } from "../conformance/harnesses.ts";
-import { startPostgres } from "../support/postgres_server.ts";
-import { testSchedules } from "./run.ts";
-
-testSchedules(postgresHarness(() => startPostgres()));

@@ -1,5 +1,0 @@
-import { bunSqlite } from "../../adapters/sqlite/bun_driver.ts";
-import { sqliteHarness } from "../conformance/harnesses.ts";
-import { testSchedules } from "./run.ts";
-
-testSchedules(sqliteHarness((file) => bunSqlite({ file, synchronous: "normal" })));

@@ -1,0 +1,9 @@
+/** The chats of `crowd.ts` in an object on the free plan. */
+import { createJobs } from "../../../runtimes/app/workers.ts";
+import { OPTIONS, route } from "./crowd.ts";
+
+const jobs = createJobs(OPTIONS);
+
+export const { QueueObject } = jobs;
+
+export default { fetch: (request: Request) => route(jobs, request) };

@@ -1,0 +1,62 @@
+// needs: redis, postgres
+/** Tests how `eddy move` takes groups from one kind of store to another. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { counted, finish, group, outcomeOf } from "../../../adapters/conformance/group_steps.ts";
+import { DEAD, put, settle, take } from "../../../adapters/conformance/steps.ts";
+import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
+import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
+import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
+import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+import { eddy, scratch } from "./process.ts";
+
+let redis: RedisOverHttp;
+let postgres: PostgresServer;
+
+beforeAll(async () => {
+  [redis, postgres] = await Promise.all([startRedisOverHttp(), startPostgres()]);
+});
+afterAll(() => Promise.all([redis?.stop(), postgres?.stop()]));
+
+function connect(kind: string, file: string) {
+  if (kind === "redis") return { broker: redis.connect(), address: redis.gateway.url };
+  if (kind === "postgres") return { broker: postgres.connect(), address: postgres.url };
+  return { broker: new SqliteBroker({ database: bunSqlite({ file }) }), address: `sqlite:${file}` };
+}
+
+async function open(kind: string, name: string, file: string) {
+  const { broker, address } = connect(kind, file);
+  const queue = broker.queue(name, { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
+  await queue.open();
+  return { queue, address, [Symbol.asyncDispose]: () => broker.close() };
+}
+
+test.each([
+  ["sqlite", "redis"],
+  ["redis", "postgres"],
+  ["postgres", "sqlite"],
+])("nested groups keep their counts, policy and pending job from %s to %s", async (source, target) => {
+  const name = `from-${source}`;
+  await using folder = await scratch();
+  await using from = await open(source, name, folder.file("old.sqlite"));
+  await using to = await open(target, name, folder.file("new.sqlite"));
+  const env = { EDDY_BROKER_TOKEN: redis.gateway.token, TO_EDDY_BROKER_TOKEN: redis.gateway.token };
+  const move = () => eddy(["move", name, "--from", from.address, "--to", to.address], { env });
+  const pending = { body: new Uint8Array([0, 255]), key: "k", priority: "low" } as const;
+  await put(from.queue, ...group(from.queue, "outer", 4, { onCancelled: "continue", pending }));
+  await finish(from.queue, ...group(from.queue, "inner", 1));
+  await settle(from.queue, await take(from.queue, 1), DEAD);
+  const held = await take(from.queue, 1);
+
+  expect((await move()).code).toBe(3);
+  await to.queue.cancel!("outer4");
+  await to.queue.redrive!({ limit: 1 });
+  expect([await finish(to.queue), await finish(to.queue)].sort()).toEqual(["inner1", "outer2"]);
+  await settle(from.queue, held, { kind: "ack", member: "done" });
+  expect((await move()).code).toBe(0);
+
+  expect(await outcomeOf(to.queue, "outer")).toBe("pending");
+  expect(await finish(to.queue)).toBe("after-inner");
+  expect(await outcomeOf(to.queue, "outer")).toEqual(counted({ size: 4, done: 3, cancelled: 1 }));
+  expect(await take(to.queue)).toMatchObject([pending]);
+  for (const { queue } of [from, to]) expect(await queue.groups!({ after: "", limit: 9 })).toEqual([]);
+});

@@ -1,0 +1,88 @@
+/**
+ * A Worker with two sets of objects. `createJobs` serves one below `/admin/jobs`. `createWorkersHandler`
+ * serves the other below `/other`. Tests call the producers and set faults at `test` below each.
+ *
+ * @module
+ */
+import type { OutboxBatch } from "../../../adapters/sqlite/outbox.ts";
+import { createDashboard, createJobs, createQueueObject } from "../../../runtimes/app/workers_mod.ts";
+import {
+  createWorkersHandler,
+  DurableObjectBroker,
+  type InvocationContext,
+  type ObjectNamespace,
+  queueObject,
+} from "../../../runtimes/workers/mod.ts";
+import type { FollowUpReceiver, ObjectCall } from "../../../runtimes/workers/object_protocol.ts";
+import { workersPlatform } from "../../../runtimes/workers/platform.ts";
+import { Producer } from "../../../src/mod.ts";
+import { every, Schedules } from "../../../src/schedules/mod.ts";
+import { reports, steps, worker } from "./move_objects_worker.ts";
+
+interface Env {
+  EDDY_QUEUE: ObjectNamespace;
+  OTHER: ObjectNamespace;
+  EDDY_TOKEN: string;
+}
+
+export interface Faults {
+  /** This queue's object takes nothing from the outboxes of others. */
+  readonly deaf?: string;
+  /** True if the objects refuse the verbs for moving, as those of earlier releases do. */
+  readonly isOld?: boolean;
+}
+
+let faults: Faults = {};
+
+const jobs = createJobs({ worker });
+const dashboard = createDashboard(jobs, { basePath: "/admin/jobs" });
+const other = createWorkersHandler<Env>({
+  definition: worker,
+  broker: (env) => new DurableObjectBroker({ namespace: env.OTHER }),
+  token: (env) => `other-${env.EDDY_TOKEN}`,
+  drain: false,
+});
+
+const Base = createQueueObject(jobs);
+
+export class EddyQueue extends Base {
+  override eddy(call: ObjectCall) {
+    return super.eddy(faults.isOld && call.verb.startsWith("move") ? { ...call, verb: "watch" } : call);
+  }
+
+  async eddyFollowUps(batch: OutboxBatch) {
+    if (faults.deaf === batch.target) throw new Error("down");
+    return await (Base.prototype as unknown as FollowUpReceiver).eddyFollowUps.call(this, batch);
+  }
+}
+
+export class Other extends queueObject<Env>({ definition: worker }) {}
+
+async function control(request: Request, namespace: ObjectNamespace, ctx: InvocationContext) {
+  const [method, name, ...args] = (await request.json()) as [string, ...unknown[]];
+  const ports = {
+    broker: new DurableObjectBroker({ namespace }),
+    platform: workersPlatform({ ctx, trigger: "request" }),
+  };
+  if (method === "steps") return steps;
+  if (method === "faults") {
+    faults = name as Faults;
+    return faults;
+  }
+  if (method === "schedule") return await new Schedules(ports).set(every("daily", "1d", reports, "daily"));
+  const producer = new Producer(ports);
+  const queue = worker.queues.find(({ handler }) => handler.queue.name === name)?.handler.queue;
+  return await Reflect.apply(Reflect.get(producer, method), producer, [queue, ...args]);
+}
+
+export default {
+  async fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response> {
+    const url = new URL(request.url);
+    const isOther = url.pathname.startsWith("/other/");
+    if (url.pathname.endsWith("/test"))
+      return Response.json({ value: await control(request, isOther ? env.OTHER : env.EDDY_QUEUE, ctx) });
+    if (!isOther) return await dashboard(request);
+    url.pathname = url.pathname.slice("/other".length);
+    return await other.fetch(new Request(url, request), env, ctx);
+  },
+};

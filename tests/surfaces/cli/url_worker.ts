@@ -1,0 +1,28 @@
+import * as v from "valibot";
+import { defineWorker, jobFor, queue } from "../../../src/mod.ts";
+import { every, schedules } from "../../../src/schedules/mod.ts";
+
+const mails = queue("mails", { body: v.object({ to: v.string() }) });
+const reports = queue<null>("reports");
+const clicks = queue<null>("clicks");
+
+export default defineWorker({
+  queues: [
+    mails.handle(() => {}),
+    reports.handle(() => {}),
+    clicks.handle((job) => job.waitFor("a click")),
+    queue("flows").handle((job) => job.invoke("ask", clicks, null), { keepDone: { for: "1h" } }),
+    queue("chats", { body: v.string() }).workflow(async (run) => [
+      run.body,
+      await run.receive("a/line"),
+      await run.receive("a/line"),
+    ]),
+    queue("broken").handle((job) => job.deadLetter("no such user")),
+    queue("albums").handle(async (job) => {
+      await job.enqueueMany(reports, [{ body: null, delayMs: 3_600_000 }], {
+        whenDone: jobFor(reports, null),
+      });
+    }),
+  ],
+  schedules: schedules(every("daily", "1d", reports, null)),
+});

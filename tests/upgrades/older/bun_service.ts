@@ -1,0 +1,44 @@
+/**
+ * Starts the service of `service.ts` on Bun.
+ *
+ * ```sh
+ * node_modules/.bin/bun tests/upgrades/older/bun_service.ts
+ * curl -d '{"email":"ada@example.com"}' http://127.0.0.1:8787/signup
+ * ```
+ *
+ * Set the broker with `EDDY_BROKER`, the address with `ADDRESS` (default 127.0.0.1:8787) and the API's token
+ * with `EDDY_HTTP_TOKEN`.
+ *
+ * @module
+ */
+import process from "node:process";
+import {
+  bunPlatform,
+  chooseBroker,
+  isLoopback,
+  openBroker,
+  parseAddress,
+  serveHttp,
+} from "../../../runtimes/bun/mod.ts";
+import { jsonLog, startService } from "./service.ts";
+
+const { env } = process;
+const address = parseAddress(env.ADDRESS ?? "127.0.0.1:8787");
+const token = env.EDDY_HTTP_TOKEN;
+if (token === undefined && !isLoopback(address)) {
+  throw new RangeError(
+    "Missing EDDY_HTTP_TOKEN: other machines can reach this ADDRESS. Set a token, or use 127.0.0.1",
+  );
+}
+const platform = bunPlatform();
+const broker = await openBroker(chooseBroker(undefined, env), platform);
+const service = await startService({ broker, platform, log: jsonLog, token });
+const server = await serveHttp(address, service.fetch);
+jsonLog("info", "Serving", { url: server.url });
+
+// After SIGTERM or SIGINT, running jobs finish and the others are released. Then the server and the broker
+// close.
+platform.onStop((reason) => void service.running.stop(reason));
+await service.running.done;
+await server.stop(1_000);
+await broker.close();
