@@ -134,6 +134,7 @@ export { type StreamSigner, type StreamTokenOptions, streamToken } from "./job/s
 export type { JobWait } from "./job/waits/details.ts";
 export type { Signalled } from "./job/waits/signal.ts";
 export type { Log, LogLevel, LogSink } from "./log.ts";
+export { AutoPrefetch } from "./loop/prefetch.ts";
 export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
@@ -153,7 +154,6 @@ export {
   drain,
 } from "./worker/drain/drain.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
-export { AutoPrefetch } from "./worker/prefetch.ts";
 export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";

@@ -8,8 +8,8 @@
 import * as v from "valibot";
 import { type Broker, type BrokerLimits, type QueueRules, type QueueSettings, supports } from "../broker.ts";
 import type { LogSink } from "../log.ts";
+import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../loop/lease_times.ts";
 import { type Duration, inMilliseconds } from "../util/duration.ts";
-import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../util/lease_times.ts";
 import { callable, flag, invalid, milliseconds, options, validate, whole } from "../util/validate.ts";
 import { BACKOFF_DURATIONS, type BackoffFunction, type BackoffOptions } from "./backoff_options.ts";
 import type { CreateContext } from "./context.ts";

@@ -8,9 +8,9 @@
  */
 
 import { BrokerError } from "../errors.ts";
+import { NOTHING_SPENT } from "../loop/budget/budget.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
-import { NOTHING_SPENT } from "../worker/drain/budget.ts";
 import { type BudgetOptions, type DrainEnd, type DrainReport, hostedDrain } from "../worker/drain/drain.ts";
 import { DRAIN_COUNTS, drainCounts } from "../worker/history/entries.ts";
 import type { Admit } from "./admission.ts";

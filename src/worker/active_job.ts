@@ -5,6 +5,10 @@
  */
 
 import type { Capability, Delivery, FollowUp, Priority, Verdict } from "../broker.ts";
+import { JobCalls } from "../compat/job_step/job_calls.ts";
+import { never } from "../compat/job_step/steps/call.ts";
+import { reportSkipped } from "../compat/job_step/steps/skipped.ts";
+import type { Steps } from "../compat/job_step/steps/steps.ts";
 import { type BodyFault, decodeBody, type ReadBody, readBody, toBytes, toText } from "../define/body.ts";
 import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
@@ -21,6 +25,7 @@ import { shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, Engine, PendingSave, RunEngine, Work } from "../job/running/engine.ts";
+import { type Enqueuer, FollowUps } from "../job/running/follow_ups.ts";
 import { JobSpending, type OutOfBudgetError } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
@@ -30,11 +35,6 @@ import { attemptOf, hasWaited, isRun, sendersHeaders } from "../job/saved.ts";
 import { storedForm } from "../job/streams/chunks.ts";
 import { LiveText } from "../job/streams/live.ts";
 import { LIVE_MS, saveWithinMs } from "../job/streams/pace.ts";
-import { type Enqueuer, FollowUps } from "../job_steps/follow_ups.ts";
-import { JobCalls } from "../job_steps/job_calls.ts";
-import { never } from "../job_steps/steps/call.ts";
-import { reportSkipped } from "../job_steps/steps/skipped.ts";
-import type { Steps } from "../job_steps/steps/steps.ts";
 import type { Log, LogLevel } from "../log.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";

@@ -10,12 +10,12 @@ import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
+import type { Run } from "../loop/records.ts";
 import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { outcomeAfterAbort } from "./interruptions.ts";
 import { outcomeOfInvalid } from "./invalid_bodies.ts";
-import type { Run } from "./records.ts";
 import { errorOf } from "./verdicts.ts";
 
 /** The outcome of a handler that returned nothing. */

@@ -9,10 +9,10 @@
 import type { Broker, Delivery, NewJob } from "../broker.ts";
 import { addLocalWorker, type LocalWorker, localWorkerOf } from "../job/local_workers.ts";
 import { outsideHandlers } from "../job/running/job_budget.ts";
-import { type Action, decide } from "./decide.ts";
+import { type Action, decide } from "../loop/decide.ts";
+import type { Request } from "../loop/records.ts";
+import { AT_ONCE } from "../loop/state.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
-import type { Request } from "./records.ts";
-import { AT_ONCE } from "./state.ts";
 
 interface Consumer {
   perform(action: Extract<Action, { kind: "send" }>, now: number): number;

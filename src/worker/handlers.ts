@@ -16,17 +16,17 @@ import { asExpired } from "../job/groups/nesting.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
+import { leaveAloneLine } from "../loop/last_chances.ts";
+import { FIRST_RENEWAL_SHARE } from "../loop/lease_times.ts";
+import { type HeldJob, Run } from "../loop/records.ts";
+import { type Budget, NEVER, type QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
-import { FIRST_RENEWAL_SHARE } from "../util/lease_times.ts";
 import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import { type QueueEvent, type QueueEvents, reportedAs } from "./events.ts";
-import { leaveAloneLine } from "./last_chances.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
-import { type HeldJob, Run } from "./records.ts";
-import { type Budget, NEVER, type QueueState } from "./state.ts";
 import {
   ACK,
   errorOf,

@@ -11,6 +11,8 @@ import type { BrokerQueue, HistoryWrite } from "../broker.ts";
 import { isSchedule } from "../define/schedule.ts";
 import type { DrainEnd } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
+import type { Request } from "../loop/records.ts";
+import type { QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "./events.ts";
@@ -24,8 +26,6 @@ import {
   named,
   summarize,
 } from "./history/entries.ts";
-import type { Request } from "./records.ts";
-import type { QueueState } from "./state.ts";
 
 /** A busy worker writes at least one note in each period of this length, in milliseconds. */
 const PERIOD_MS = 10_000;

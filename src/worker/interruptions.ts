@@ -6,8 +6,8 @@
  */
 import { JobTimeoutError } from "../errors.ts";
 import type { Outcome } from "../job/running/outcome.ts";
+import type { Run } from "../loop/records.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { Run } from "./records.ts";
 
 /** Returns the reason of an abort that the handler could see. */
 export function seenAbort({ jobs }: Run): Error | undefined {

@@ -4,9 +4,9 @@
  * @module
  */
 import type { FollowUp } from "../broker.ts";
+import type { Scope } from "../compat/job_step/steps/scope.ts";
+import type { Steps } from "../compat/job_step/steps/steps.ts";
 import { OutOfBudgetError } from "../job/running/job_budget.ts";
-import type { Scope } from "../job_steps/steps/scope.ts";
-import type { Steps } from "../job_steps/steps/steps.ts";
 import type { Log } from "../log.ts";
 
 interface AbortedJob {

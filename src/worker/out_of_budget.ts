@@ -7,9 +7,9 @@
 
 import { OutOfBudgetError, type Resource } from "../job/running/job_budget.ts";
 import type { Outcome } from "../job/running/outcome.ts";
+import type { Run } from "../loop/records.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { seenAbort } from "./interruptions.ts";
-import type { Run } from "./records.ts";
 
 /** How the budget ended a run. */
 export interface Cutoff {

@@ -12,18 +12,18 @@ import { BrokerError, type BrokerRefusedError, LeaseLostError, notSupported } fr
 import { OutOfBudgetError, outsideHandlers } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { LogSink } from "../log.ts";
+import type { ClaimSize } from "../loop/claim_size.ts";
+import type { QueueConsumer } from "../loop/queue_consumer.ts";
+import { type Budget, NEVER, type QueueState } from "../loop/state.ts";
+import type { WorkWatch } from "../loop/work_watch.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { withDeadline } from "../util/async.ts";
 import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { ClaimSize } from "./claim_size.ts";
 import type { Events, QueueEvents } from "./events.ts";
 import type { HandOver } from "./hand_over.ts";
-import type { QueueConsumer } from "./queue_consumer.ts";
 import { RecordKeeper } from "./record_keeper.ts";
-import { type Budget, NEVER, type QueueState } from "./state.ts";
-import type { WorkWatch } from "./work_watch.ts";
 
 export interface WorkerLoopDeps {
   readonly broker: Broker;

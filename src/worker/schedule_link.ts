@@ -13,12 +13,12 @@ import {
 } from "../broker.ts";
 import { isSchedule, type ScheduleHost } from "../define/schedule.ts";
 import { TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
+import type { HeldJob } from "../loop/records.ts";
+import { NEVER } from "../loop/state.ts";
 import { hasRate } from "../port/rules.ts";
 import type { Send } from "../util/async.ts";
 import { deleteDeadLetter, REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
-import type { HeldJob } from "./records.ts";
-import { NEVER } from "./state.ts";
 
 export class ScheduleLink implements ScheduleHost {
   readonly #deps: HandlerRunnerDeps;

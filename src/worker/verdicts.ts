@@ -40,12 +40,12 @@ import {
   whyOnlyByParent,
   withMessages,
 } from "../job/waits/answers.ts";
+import type { QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { plainError } from "../util/plain_error.ts";
 import { controlsIn } from "../workflow/journal/signals.ts";
 import { withListing } from "../workflow/list/commits.ts";
 import type { ActiveJob } from "./active_job.ts";
-import type { QueueState } from "./state.ts";
 
 export interface VerdictContext extends BackoffContext {
   readonly maxAttempts: number;

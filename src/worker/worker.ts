@@ -9,15 +9,15 @@ import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
 import { type BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
+import { WorkerLoop } from "../loop/loop.ts";
+import type { QueueState } from "../loop/state.ts";
+import { WorkWatch } from "../loop/work_watch.ts";
+import { WorkerClaimSize } from "../loop/worker_claim_size.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
 import { HandOver } from "./hand_over.ts";
 import { eventsOf, listenerIn } from "./listeners.ts";
-import { WorkerLoop } from "./loop.ts";
-import type { QueueState } from "./state.ts";
-import { WorkWatch } from "./work_watch.ts";
-import { WorkerClaimSize } from "./worker_claim_size.ts";
 
 export interface WorkerDeps {
   readonly broker: Broker;

@@ -8,21 +8,21 @@
 import type { WorkerDefinition } from "../../define/worker.ts";
 import { BrokerError, BrokerRefusedError, WorkerStoppedError } from "../../errors.ts";
 import { OutOfBudgetError } from "../../job/running/job_budget.ts";
+import { DrainBudget, NOTHING_SPENT } from "../../loop/budget/budget.ts";
+import { isLimitInDoubt } from "../../loop/budget/waiting.ts";
+import { ClaimSize } from "../../loop/claim_size.ts";
+import { WorkerLoop } from "../../loop/loop.ts";
+import type { QueueState } from "../../loop/state.ts";
 import type { InContext, Platform } from "../../platform.ts";
-import { ClaimSize } from "../claim_size.ts";
 import type { Events } from "../events.ts";
 import { eventsOf } from "../listeners.ts";
-import { WorkerLoop } from "../loop.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
-import type { QueueState } from "../state.ts";
-import { DrainBudget, NOTHING_SPENT } from "./budget.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
 import { type DrainDeps, type HostOptions, resolveOptions } from "./options.ts";
 import { recordEnd } from "./record_end.ts";
 import { buildReport, type DrainReport } from "./report.ts";
 import { Turns } from "./turns.ts";
-import { isLimitInDoubt } from "./waiting.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
 export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";

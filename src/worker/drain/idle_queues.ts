@@ -8,13 +8,13 @@
  */
 import type { QueueOutlook } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
-import type { WorkerLoop } from "../loop.ts";
-import { DUE_MARGIN_MS } from "../polling.ts";
+import type { DrainBudget } from "../../loop/budget/budget.ts";
+import { pollGapMs } from "../../loop/budget/waiting.ts";
+import type { WorkerLoop } from "../../loop/loop.ts";
+import { DUE_MARGIN_MS } from "../../loop/polling.ts";
+import { AT_ONCE, NEVER } from "../../loop/state.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
-import { AT_ONCE, NEVER } from "../state.ts";
-import type { DrainBudget } from "./budget.ts";
 import { survey } from "./survey.ts";
-import { pollGapMs } from "./waiting.ts";
 
 /** A smaller budget needs all of its requests for jobs. */
 const LEAST_REQUESTS = 20;

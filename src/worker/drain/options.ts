@@ -7,6 +7,7 @@ import * as v from "valibot";
 import type { Broker } from "../../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../../define/worker.ts";
 import type { LogSink } from "../../log.ts";
+import type { DrainLimits, Spent } from "../../loop/budget/budget.ts";
 import type { Platform } from "../../platform.ts";
 import {
   callable,
@@ -21,7 +22,6 @@ import {
 } from "../../util/validate.ts";
 import type { EventListener } from "../events.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
-import type { DrainLimits, Spent } from "./budget.ts";
 
 /** The limits of a drain. Default: those of one invocation on this platform. */
 export interface BudgetOptions {

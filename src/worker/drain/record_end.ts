@@ -4,10 +4,10 @@
  * @module
  */
 
+import type { DrainBudget } from "../../loop/budget/budget.ts";
 import type { Platform } from "../../platform.ts";
 import { settledWithin } from "../../util/async.ts";
 import type { HistoryRecorder } from "../history_recorder.ts";
-import type { DrainBudget } from "./budget.ts";
 import type { DrainReport } from "./report.ts";
 
 /** The longest time that a drain waits for its last notes, in milliseconds. */

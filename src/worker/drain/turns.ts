@@ -9,13 +9,13 @@
  */
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
+import type { DrainBudget } from "../../loop/budget/budget.ts";
+import { turnIn, withTurn } from "../../loop/budget/memo.ts";
+import type { BudgetLimits } from "../../loop/budget/planning.ts";
+import type { WorkerLoop } from "../../loop/loop.ts";
+import type { QueueState } from "../../loop/state.ts";
 import { withDeadline } from "../../util/async.ts";
-import type { WorkerLoop } from "../loop.ts";
 import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
-import type { QueueState } from "../state.ts";
-import type { DrainBudget } from "./budget.ts";
-import { turnIn, withTurn } from "./memo.ts";
-import type { BudgetLimits } from "./planning.ts";
 
 /** A drain begins with one queue for each ten requests of its budget. */
 const REQUESTS_PER_QUEUE = 10;

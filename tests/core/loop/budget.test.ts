@@ -7,7 +7,7 @@ import {
   reserveFor,
   type Spending,
   startRefused,
-} from "../../../src/worker/drain/planning.ts";
+} from "../../../src/loop/budget/planning.ts";
 import { noStrayRejections } from "../../support/world.ts";
 
 noStrayRejections();

@@ -4,8 +4,8 @@ import fc from "fast-check";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue } from "../../../src/define/queue.ts";
 import { defineWorker, type WorkerQueue } from "../../../src/define/worker.ts";
+import { WorkerClaimSize } from "../../../src/loop/worker_claim_size.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
-import { WorkerClaimSize } from "../../../src/worker/worker_claim_size.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();

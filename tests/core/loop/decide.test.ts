@@ -5,11 +5,10 @@ import type { BrokerLimits, Delivery } from "../../../src/broker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue as define } from "../../../src/define/queue.ts";
 import { defineWorker, type WorkerQueue } from "../../../src/define/worker.ts";
-import { Semaphore } from "../../../src/util/semaphore.ts";
-import { ClaimSize } from "../../../src/worker/claim_size.ts";
-import { type Action, decide } from "../../../src/worker/decide.ts";
-import { takeRenewals, takeVerdicts } from "../../../src/worker/next_request.ts";
-import { type Claim, type HeldJob, type Request, Run } from "../../../src/worker/records.ts";
+import { ClaimSize } from "../../../src/loop/claim_size.ts";
+import { type Action, decide } from "../../../src/loop/decide.ts";
+import { takeRenewals, takeVerdicts } from "../../../src/loop/next_request.ts";
+import { type Claim, type HeldJob, type Request, Run } from "../../../src/loop/records.ts";
 import {
   AT_ONCE,
   type Budget,
@@ -17,8 +16,9 @@ import {
   QueueState,
   type QueueStateOptions,
   WorkerState,
-} from "../../../src/worker/state.ts";
-import { WorkerClaimSize } from "../../../src/worker/worker_claim_size.ts";
+} from "../../../src/loop/state.ts";
+import { WorkerClaimSize } from "../../../src/loop/worker_claim_size.ts";
+import { Semaphore } from "../../../src/util/semaphore.ts";
 
 const LIMITS: BrokerLimits = {
   maxBatch: 1_000,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { nextPollMs } from "../../../src/worker/polling.ts";
+import { nextPollMs } from "../../../src/loop/polling.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();

@@ -5,7 +5,7 @@ import {
   renewalDue,
   renewalRetryAt,
   renewalWorthwhile,
-} from "../../../src/util/lease_times.ts";
+} from "../../../src/loop/lease_times.ts";
 import { abortOf } from "../../support/handling.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { AutoPrefetch } from "../../../src/worker/prefetch.ts";
+import { AutoPrefetch } from "../../../src/loop/prefetch.ts";
 import golden from "./prefetch-traces.json";
 
 describe("the 250 ms rule", () => {

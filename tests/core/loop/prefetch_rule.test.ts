@@ -6,7 +6,7 @@ import {
   FULL_CLAIMS_TO_GROW,
   LEAST_AVERAGE_MS,
   TARGET_MS,
-} from "../../../src/worker/prefetch.ts";
+} from "../../../src/loop/prefetch.ts";
 
 /** One round of a worker: it claims as many jobs as the rule says, gets some of them, and runs them. */
 const rounds = fc.array(

@@ -13,7 +13,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "lease-margin",
     loses: "a lease counts as lost before the broker's deadline",
-    file: "src/util/lease_times.ts",
+    file: "src/loop/lease_times.ts",
     search: "return sentAt + leaseMs - leaseMarginMs(leaseMs);",
     replace: "return sentAt + leaseMs + leaseMarginMs(leaseMs);",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -21,7 +21,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "deadline-anchor-at-send",
     loses: "a claim's deadline counts from its sending",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "state.addJobs(leaseId, deliveries, sentAt)",
     replace: "state.addJobs(leaseId, deliveries, now)",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -29,7 +29,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "renewal-anchor-at-send",
     loses: "a renewed deadline counts from the renewal's sending",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "state.extendLease(lease, sentAt);",
     replace: "state.extendLease(lease, this.#deps.platform.now());",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -37,7 +37,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "failed-renewal-repeated",
     loses: "a renewal that failed is repeated while it can succeed",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "renewalRetryAt(now, this.limits.leaseMs, lease.deadline) ?? NEVER",
     replace: "NEVER",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -45,7 +45,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "abort-on-loss",
     loses: "handlers are aborted when their lease is lost",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search:
       "this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(shownId(delivery.id), why));",
     replace: ";",
@@ -54,7 +54,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-start-after-loss",
     loses: "no job with an expired lease starts",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: 'if (lease.deadline <= now) return { kind: "loseLease", lease };',
     replace: "",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -62,7 +62,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-verdict-after-loss",
     loses: "no verdict is sent for an expired lease",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "this.verdicts = this.verdicts.filter(({ job }) => !isLost(job));",
     replace: "",
     tests: ["tests/core/loop/leases_lost.test.ts", "tests/core/loop/leases.test.ts"],
@@ -70,7 +70,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "renewal-awaited-before-settling",
     loses: "a renewal in flight and the settling of its lease never race",
-    file: "src/worker/next_request.ts",
+    file: "src/loop/next_request.ts",
     search: "return queue.requests.some(({ renew }) => renew.length > 0);",
     replace: "return false;",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -79,7 +79,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "blocked-leases-are-asked-for",
     loses: "a lease that expired while the event loop was blocked is not given up unasked",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "if (!this.can.fenced || ms < leaseMarginMs(this.limits.leaseMs)) return;",
     replace: "if (ms > 0) return;",
     tests: ["tests/core/loop/leases_lost.test.ts"],
@@ -87,7 +87,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-claim-while-late",
     loses: "nothing is claimed before the broker has answered for expired leases",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (queue.leases.some((lease) => lease.isLate)) return NEVER;",
     replace: "",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -95,7 +95,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-start-while-late",
     loses: "nothing starts before the broker has answered for its expired lease",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (next.lease.isLate) return undefined;",
     replace: "",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -103,7 +103,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "computing-handlers-wait",
     loses: "between handlers that compute, verdicts and renewals arrive",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (worker.isComputing && queue.requests.some(isAwaited)) return undefined;",
     replace: "",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -120,7 +120,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "claim-repeated-under-its-id",
     loses: "a claim whose reply was lost is sent again under the same lease id",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "if (claim !== undefined) claim.isResent = true;",
     replace: "if (claim !== undefined) state.unansweredClaim = undefined;",
     tests: ["tests/core/loop/errors.test.ts"],
@@ -128,7 +128,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-a-slot",
     loses: "nothing is claimed without a slot for it",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {",
     replace: "if (queue.freeSlots < 0) {",
     tests: ["tests/core/loop/claims.test.ts"],
@@ -136,7 +136,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "claims-never-overlap",
     loses: "two claims at one queue by one worker never overlap",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (!queue.takesJobs || queue.isClaiming) return NEVER;",
     replace: "if (!queue.takesJobs) return NEVER;",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -144,7 +144,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "held-bytes",
     loses: "a worker holds no more bytes than it may",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (held > 0 && heldBytes >= queue.maxBytes) return undefined;",
     replace: "",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -152,7 +152,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-batch-ahead",
     loses: "a worker with a hanging job does not claim the whole queue",
-    file: "src/worker/worker_claim_size.ts",
+    file: "src/loop/worker_claim_size.ts",
     search: "if (waiting >= this.#lastAsked) return undefined;",
     replace: "",
     tests: [REGRESSIONS],
@@ -160,7 +160,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-ahead-after-a-short-claim",
     loses: "after a short claim nothing is claimed ahead",
-    file: "src/worker/worker_claim_size.ts",
+    file: "src/loop/worker_claim_size.ts",
     search: "if (!this.lastFull || this.#lastAsked < 2) return undefined;",
     replace: "if (this.#lastAsked < 2) return undefined;",
     tests: ["tests/core/loop/claiming_ahead.test.ts", "tests/core/loop/claim_size.test.ts"],
@@ -168,7 +168,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "news-during-a-claim",
     loses: "a notification during a claim is not missed",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "else if (state.pollAt === NEVER) this.#planPoll(",
     replace: "else this.#planPoll(",
     tests: ["tests/core/loop/idle.test.ts"],
@@ -176,7 +176,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "watch-that-begins-during-a-claim",
     loses: "jobs that came before the broker reports new work are found",
-    file: "src/worker/work_watch.ts",
+    file: "src/loop/work_watch.ts",
     search: "      // Jobs may have come between the last claim and now.\n      this.#claimSoon(false);",
     replace: "",
     tests: ["tests/core/loop/idle.test.ts"],
@@ -184,7 +184,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "empty-answer-to-a-repeated-claim",
     loses: "a repeated claim that brings nothing is not taken for an empty queue",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "const isUnclear = got === 0 && isResent && !this.#wasUnclear;",
     replace: "const isUnclear = false;",
     tests: [REGRESSIONS],
@@ -192,7 +192,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "any-clock",
     loses: "a clock that shows less than zero holds nothing back",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "pausedUntil = AT_ONCE;",
     replace: "pausedUntil = 0;",
     tests: [REGRESSIONS],
@@ -200,7 +200,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "at-once-on-any-clock",
     loses: "requests leave at once on a clock that shows less than zero",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "export const AT_ONCE = Number.NEGATIVE_INFINITY;",
     replace: "export const AT_ONCE = 0;",
     tests: [REGRESSIONS],
@@ -209,7 +209,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "request-deadline",
     loses: "every request ends",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: 'if (request.deadline <= now) return { kind: "giveUpRequest", request };',
     replace: "",
     tests: ["tests/core/loop/errors.test.ts"],
@@ -225,7 +225,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "ack-is-retried-as-an-ack",
     loses: "a failed ack is sent again, and never becomes a retry of a finished job",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "if (again.length > 0) this.verdicts = [...again, ...this.verdicts];",
     replace:
       'if (again.length > 0) this.verdicts = [...again.map((one) => ({ ...one, verdict: { kind: "retry", delayMs: 0 } as const })), ...this.verdicts];',
@@ -234,7 +234,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "refusal-is-final",
     loses: "a broker that may lose jobs is not asked again",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "if (error instanceof BrokerRefusedError) return this.#refuse(error);",
     replace: "",
     tests: ["tests/core/loop/errors.test.ts"],
@@ -267,7 +267,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "what-comes-after-a-stop-goes-back",
     loses: "jobs that arrive after a stop are released, not started",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (!queue.takesJobs || isOthersTurn)",
     replace: "if (isOthersTurn)",
     tests: ["tests/core/loop/stop.test.ts"],
@@ -275,7 +275,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-claim-after-stop",
     loses: "nothing is claimed after a stop",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (!queue.takesJobs || queue.isClaiming) return NEVER;",
     replace: "if (queue.isClaiming) return NEVER;",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -283,7 +283,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "release-on-stop",
     loses: "jobs that did not start are released without using an attempt",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: 'state.addVerdict(job, { kind: "release",',
     replace: 'state.addVerdict(job, { kind: "retry", delayMs: 0,',
     tests: ["tests/core/loop/stop.test.ts"],
@@ -291,7 +291,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "settle-before-close",
     loses: "a stop awaits the last verdicts",
-    file: "src/worker/loop.ts",
+    file: "src/loop/loop.ts",
     search: "() => this.state.queues.every((queue) => queue.canClose)",
     replace: "() => true",
     tests: ["tests/core/loop/stop.test.ts"],
@@ -307,7 +307,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "abandon-on-stop",
     loses: "a claim without a reply is abandoned at a stop",
-    file: "src/worker/send_request.ts",
+    file: "src/loop/send_request.ts",
     search: "await queue.abandon?.([request.abandon as string]);",
     replace: "",
     tests: ["tests/core/loop/stop.test.ts"],
@@ -357,7 +357,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "last-chances-alone",
     loses: "a suspect on its last attempt runs alone",
-    file: "src/worker/records.ts",
+    file: "src/loop/records.ts",
     search: "return delivery.suspect && isNearEnd",
     replace: "return delivery.suspect && attempt === 0",
     tests: ["tests/core/loop/last_chances.test.ts"],
@@ -365,7 +365,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-starts-beside-a-last-chance",
     loses: "nothing starts while a last chance is in hand",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search:
       "if (next === undefined || queue.freeSlots === 0 || worker.idleLastChances > 0) return undefined;",
     replace: "if (next === undefined || queue.freeSlots === 0) return undefined;",
@@ -374,7 +374,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-last-chance-is-kept",
     loses: "two workers do not pass last chances back and forth for ever",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "else jobs = lastChances.slice(1);",
     replace: "else jobs = lastChances.length > 1 ? lastChances : [];",
     tests: ["tests/core/loop/decide.test.ts"],
@@ -382,7 +382,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "given-back-before-another-starts",
     loses: "another queue's last chance starts when ours has left",
-    file: "src/worker/last_chances.ts",
+    file: "src/loop/last_chances.ts",
     search: "queue.heldCount === (queue.lastChances[0] === job ? 1 : 0),",
     replace: "queue.heldCount >= 0,",
     tests: [REGRESSIONS],
@@ -390,7 +390,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "lost-last-chances-block-nothing",
     loses: "a last chance that is lost or released holds nothing back",
-    file: "src/worker/state.ts",
+    file: "src/loop/state.ts",
     search: "if (job.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;",
     replace: "",
     tests: [REGRESSIONS],
@@ -399,7 +399,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "ignored-end-charged",
     loses: "a handler that ignores the end of its run has used up an attempt",
-    file: "src/worker/loop.ts",
+    file: "src/loop/loop.ts",
     search: "for (const { handlers } of this.#consumers) handlers.leaveAll();",
     replace: "",
     tests: ["tests/core/loop/drain_of_time.test.ts", "tests/core/loop/stop.test.ts"],
@@ -407,7 +407,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "unconfirmed-counted",
     loses: "a report accounts for verdicts that the broker never confirmed",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: 'this.#loseAll("the worker has stopped");',
     replace: "",
     tests: ["tests/core/loop/drain_of_time.test.ts", "tests/core/loop/drain_of_requests.test.ts"],
@@ -432,7 +432,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "interrupted-settled-together",
     loses: "at a drain's end, interrupted and released jobs are settled in one request",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: 'if (phase === "interrupting") return NEVER;',
     replace: "",
     tests: ["tests/core/loop/drain_end.test.ts"],
@@ -457,7 +457,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "first-job-in-time",
     loses: "a drain tries its first job however slow the queue is known to be",
-    file: "src/worker/drain/planning.ts",
+    file: "src/loop/budget/planning.ts",
     search: "return measured === undefined && heldOfQueue === 0 ? 1 : 0;",
     replace: "return 0;",
     tests: ["tests/core/loop/budget.test.ts", "tests/core/loop/drain_of_time.test.ts"],
@@ -465,7 +465,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "own-jobs-count",
     loses: "a drain plans with the times of its own jobs, not of earlier ones",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "queue.claimSize.ownAverageMs,\n      requestsPerJob",
     replace: "queue.claimSize.averageMs,\n      requestsPerJob",
     tests: ["tests/core/loop/drain_of_time.test.ts", "tests/core/loop/drain_of_requests.test.ts"],
@@ -473,7 +473,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "first-claim-counts-twice",
     loses: "a first claim counts as two requests",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "queue.claimSize.roundTripMs === undefined ? 2 : 1;",
     replace: "queue.claimSize.roundTripMs === undefined ? 1 : 1;",
     tests: ["tests/core/loop/drain_of_requests.test.ts"],
@@ -481,7 +481,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "hopeless-budget-refused",
     loses: "a budget of requests that is too small for a job is rejected",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "if (this.#limits.maxRequests >= least) return;",
     replace: "if (!Number.isNaN(least)) return;",
     tests: ["tests/core/loop/drain_of_requests.test.ts"],
@@ -489,7 +489,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-time",
     loses: "a drain keeps time back to settle",
-    file: "src/worker/drain/planning.ts",
+    file: "src/loop/budget/planning.ts",
     search: "ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),",
     replace: "ms: 0 * Math.max(usualMs, slowMs),",
     tests: ["tests/core/loop/budget.test.ts", "tests/core/loop/drain_of_time.test.ts"],
@@ -497,7 +497,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-two-round-trips",
     loses: "a drain keeps time back for the request in flight at its end and one more",
-    file: "src/worker/drain/planning.ts",
+    file: "src/loop/budget/planning.ts",
     search: "const RESERVE_REQUESTS = 2 * 1.5;",
     replace: "const RESERVE_REQUESTS = 1.5;",
     tests: ["tests/core/loop/drain_end.test.ts"],
@@ -505,7 +505,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-as-measured",
     loses: "a drain's reserve depends on the measured requests",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "return requestTime(slowestMs,",
     replace: "return requestTime(undefined,",
     tests: ["tests/core/loop/drain_end.test.ts"],
@@ -513,7 +513,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-claimed-without-time",
     loses: "a drain that has no time for a claim, a job and its settling claims nothing",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "roundTripMs: queue.claimSize.roundTripMs ?? this.#requestMs,",
     replace: "roundTripMs: queue.claimSize.roundTripMs ?? 0,",
     tests: ["tests/core/loop/drain_end.test.ts"],
@@ -521,7 +521,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "reserve-of-requests",
     loses: "a drain keeps requests back to settle",
-    file: "src/worker/drain/planning.ts",
+    file: "src/loop/budget/planning.ts",
     search: "requests: isRemote ? 2 * queues : 0,",
     replace: "requests: 0,",
     tests: ["tests/core/loop/budget.test.ts", "tests/core/loop/drain_of_requests.test.ts"],
@@ -529,7 +529,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "fetches-count",
     loses: "a handler's requests are held to the budget",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: " || !this.hasRequests(1 + (this.isSettled ? 0 : this.reserve.requests))",
     replace: "",
     tests: ["tests/core/loop/drain_of_requests.test.ts", "tests/core/loop/drain.test.ts"],
@@ -537,7 +537,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-drain-ends-when-nothing-fits",
     loses: "a drain whose budget has no room for a job ends",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: 'return worker.holdsNoLease ? { kind: "stopTaking", why } : undefined;',
     replace: "return undefined;",
     tests: [
@@ -549,7 +549,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "claims-under-way-count",
     loses: "claims of two queues at one time do not spend one budget twice",
-    file: "src/worker/drain/budget.ts",
+    file: "src/loop/budget/budget.ts",
     search: "jobs += taken + (unansweredClaim?.max ?? 0);",
     replace: "jobs += taken;",
     tests: [REGRESSIONS],
@@ -607,7 +607,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-step-returns-when-stored",
     loses: "a step that returned never runs again",
-    file: "src/job_steps/steps/steps.ts",
+    file: "src/compat/job_step/steps/steps.ts",
     search: "await work.untilStored(store);",
     replace: "store();",
     tests: [SINGLE_JOBS],
@@ -615,7 +615,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-save-that-is-lost",
     loses: "a step does not return if its job was lost meanwhile",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: 'if (reply.settled[index] !== "lost") {',
     replace: "if (save !== undefined) {",
     tests: [SINGLE_JOBS],
@@ -623,7 +623,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "no-step-after-a-block",
     loses: "no step starts that another worker may have run",
-    file: "src/job_steps/steps/steps.ts",
+    file: "src/compat/job_step/steps/steps.ts",
     search: " || mayBeLost()",
     replace: "",
     tests: [SINGLE_JOBS],
@@ -631,7 +631,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-failed-save-is-sent-again",
     loses: "what a job saves is sent until the broker has it",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "for (const { job } of saves) if (job.canSave) state.saves.set(job, now);",
     replace: "",
     tests: [SINGLE_JOBS],
@@ -639,7 +639,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "progress-ends-no-drain",
     loses: "a drain does not stop its handlers to save their progress",
-    file: "src/worker/decide.ts",
+    file: "src/loop/decide.ts",
     search: "if (!isShort || job.stored.hasWaitingStep)",
     replace: "",
     tests: [SINGLE_JOBS],
@@ -647,7 +647,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "cancelled-under-its-lease",
     loses: "a cancellation does not end a newer job with the same id",
-    file: "src/worker/queue_consumer.ts",
+    file: "src/loop/queue_consumer.ts",
     search: "state.findUnfinished(jobId).find((one) => one.lease === lease);",
     replace: "state.findUnfinished(jobId)[0];",
     tests: [SINGLE_JOBS],

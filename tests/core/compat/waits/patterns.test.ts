@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { restoreError } from "../../../../src/job_steps/steps/saved_errors.ts";
+import { restoreError } from "../../../../src/compat/job_step/steps/saved_errors.ts";
 import { type Job, PermanentError } from "../../../../src/mod.ts";
 import { noStrayRejections } from "../../../support/world.ts";
 import { fail } from "../steps/run.ts";

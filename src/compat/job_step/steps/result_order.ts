@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { CancelTimer, Platform } from "../../platform.ts";
+import type { CancelTimer, Platform } from "../../../platform.ts";
 
 /** A turn ends after this many microtasks without a call. A timer would cost a millisecond per step. */
 const QUIET_TICKS = 50;

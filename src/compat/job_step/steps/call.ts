@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { StepRecord } from "../../job/saved.ts";
+import type { StepRecord } from "../../../job/saved.ts";
 
 /** How a wait ended. */
 export interface WaitEnd extends Pick<StepRecord, "child" | "failure"> {

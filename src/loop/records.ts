@@ -12,7 +12,7 @@ import { jobSize } from "../job/enqueue/new_jobs.ts";
 import type { PendingSave } from "../job/running/engine.ts";
 import { attemptOf, isNearLastAttempt, runsAlone } from "../job/saved.ts";
 import { Chained } from "../util/linked_list.ts";
-import type { ActiveJob } from "./active_job.ts";
+import type { ActiveJob } from "../worker/active_job.ts";
 
 /** One claim's lease. */
 export interface Lease {

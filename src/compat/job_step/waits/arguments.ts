@@ -4,9 +4,9 @@
  * @module
  */
 import * as v from "valibot";
-import type { WaitOptions } from "../../define/wait_options.ts";
-import { type Duration, durationMs } from "../../util/duration.ts";
-import { invalid, options, validate } from "../../util/validate.ts";
+import type { WaitOptions } from "../../../define/wait_options.ts";
+import { type Duration, durationMs } from "../../../util/duration.ts";
+import { invalid, options, validate } from "../../../util/validate.ts";
 
 const MOST_NAME_LENGTH = 200;
 /** A larger number is probably a point in time, such as `Date.now() + 1000`. */

@@ -3,17 +3,17 @@
  *
  * @module
  */
-import type { QueueRef } from "../../define/enqueue_options.ts";
-import { resolveStepOptions } from "../../define/options.ts";
-import type { InvokeOptions, StepOptions, WaitOptions } from "../../define/wait_options.ts";
-import { describeFailure, JobTimeoutError, PermanentError, TooLargeError } from "../../errors.ts";
-import { retryDelay } from "../../job/running/backoff.ts";
-import { isPermanent } from "../../job/running/permanent_errors.ts";
-import type { SavedWait } from "../../job/saved_waits.ts";
-import { errorOfChild } from "../../job/waits/answers.ts";
-import { storedName } from "../../job/waits/signal.ts";
-import type { Log } from "../../log.ts";
-import type { Duration } from "../../util/duration.ts";
+import type { QueueRef } from "../../../define/enqueue_options.ts";
+import { resolveStepOptions } from "../../../define/options.ts";
+import type { InvokeOptions, StepOptions, WaitOptions } from "../../../define/wait_options.ts";
+import { describeFailure, JobTimeoutError, PermanentError, TooLargeError } from "../../../errors.ts";
+import { retryDelay } from "../../../job/running/backoff.ts";
+import { isPermanent } from "../../../job/running/permanent_errors.ts";
+import type { SavedWait } from "../../../job/saved_waits.ts";
+import { errorOfChild } from "../../../job/waits/answers.ts";
+import { storedName } from "../../../job/waits/signal.ts";
+import type { Log } from "../../../log.ts";
+import type { Duration } from "../../../util/duration.ts";
 import type { StepCall, WaitEnd } from "../steps/call.ts";
 import { isCausedBy } from "../steps/causes.ts";
 import type { StepPromise } from "../steps/step_promise.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { StepRecord } from "../../job/saved.ts";
-import type { Platform } from "../../platform.ts";
+import type { StepRecord } from "../../../job/saved.ts";
+import type { Platform } from "../../../platform.ts";
 
 type Overtaken = NonNullable<StepRecord["overtaken"]>;
 

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { type FollowUp, MEMBER_HEADER } from "../../broker.ts";
-import type { SentBatch, SentFollowUps } from "../../job/saved_waits.ts";
-import { hashOf } from "../../util/hash.ts";
+import { type FollowUp, MEMBER_HEADER } from "../../../broker.ts";
+import type { SentBatch, SentFollowUps } from "../../../job/saved_waits.ts";
+import { hashOf } from "../../../util/hash.ts";
 
 /** One follow-up, or all members of a group. */
 type Unit = readonly FollowUp[];

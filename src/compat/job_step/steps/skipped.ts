@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { SavedWork } from "../../job/running/saved_work.ts";
-import { isFinal } from "../../job/saved.ts";
-import type { Log } from "../../log.ts";
+import type { SavedWork } from "../../../job/running/saved_work.ts";
+import { isFinal } from "../../../job/saved.ts";
+import type { Log } from "../../../log.ts";
 import type { Steps } from "./steps.ts";
 
 const SKIPPED =

@@ -8,9 +8,9 @@
  * @module
  */
 
-import { isPermanent } from "../../job/running/permanent_errors.ts";
-import type { SavedWork } from "../../job/running/saved_work.ts";
-import type { StepRecord } from "../../job/saved.ts";
+import { isPermanent } from "../../../job/running/permanent_errors.ts";
+import type { SavedWork } from "../../../job/running/saved_work.ts";
+import type { StepRecord } from "../../../job/saved.ts";
 import { isCausedBy, isTypeError, quotes } from "./causes.ts";
 import { hasLostClass } from "./error_classes.ts";
 import { saveError } from "./saved_errors.ts";

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { SavedError } from "../../job/saved.ts";
-import { plainCopy } from "../../util/plain_error.ts";
+import type { SavedError } from "../../../job/saved.ts";
+import { plainCopy } from "../../../util/plain_error.ts";
 import { restoreClass, saveClass } from "./error_classes.ts";
 
 /** The field that names the class of a saved error. */

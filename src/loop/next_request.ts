@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { renewalWorthwhile } from "../util/lease_times.ts";
+import { renewalWorthwhile } from "./lease_times.ts";
 import { type Lease, type OutgoingSave, type OutgoingVerdict, sizeOf } from "./records.ts";
 import { NEVER, type QueueState } from "./state.ts";
 

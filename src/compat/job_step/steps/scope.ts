@@ -5,10 +5,10 @@
  * @module
  */
 
-import type { SavedWork } from "../../job/running/saved_work.ts";
-import { isFinal } from "../../job/saved.ts";
-import type { Platform } from "../../platform.ts";
-import type { Enqueuer } from "../follow_ups.ts";
+import type { Enqueuer } from "../../../job/running/follow_ups.ts";
+import type { SavedWork } from "../../../job/running/saved_work.ts";
+import { isFinal } from "../../../job/saved.ts";
+import type { Platform } from "../../../platform.ts";
 import { Failures } from "./failures.ts";
 import { Races } from "./races.ts";
 import { ResultOrder } from "./result_order.ts";

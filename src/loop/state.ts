@@ -10,11 +10,11 @@ import type { ResolvedOptions } from "../define/options.ts";
 import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
 import type { BudgetEnd, JobBudget, Resource } from "../job/running/job_budget.ts";
 import type { InContext } from "../platform.ts";
-import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "../util/lease_times.ts";
 import { Chain } from "../util/linked_list.ts";
-import type { ActiveJob } from "./active_job.ts";
+import type { ActiveJob } from "../worker/active_job.ts";
 import { BlockWatch } from "./block_watch.ts";
 import type { ClaimSize, Measured } from "./claim_size.ts";
+import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
 import {
   type Claim,
   type HeldJob,

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { type Delivery, supports, type Verdict } from "../broker.ts";
-import type { Ending, Engine } from "../job/running/engine.ts";
-import { type JobSpending, OutOfBudgetError } from "../job/running/job_budget.ts";
-import type { Outcome } from "../job/running/outcome.ts";
-import type { SavedWork } from "../job/running/saved_work.ts";
-import { hasWaited } from "../job/saved.ts";
-import type { Log } from "../log.ts";
+import { type Delivery, supports, type Verdict } from "../../broker.ts";
+import type { Ending, Engine } from "../../job/running/engine.ts";
+import { type JobSpending, OutOfBudgetError } from "../../job/running/job_budget.ts";
+import type { Outcome } from "../../job/running/outcome.ts";
+import type { SavedWork } from "../../job/running/saved_work.ts";
+import { hasWaited } from "../../job/saved.ts";
+import type { Log } from "../../log.ts";
 import { never } from "./steps/call.ts";
 import { StepPromise } from "./steps/step_promise.ts";
 import { Steps, type StepsDeps } from "./steps/steps.ts";

@@ -4,14 +4,14 @@
  *
  * @module
  */
-import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../broker.ts";
-import { TooLargeError } from "../errors.ts";
-import { jobSize } from "../job/enqueue/new_jobs.ts";
-import type { SavedWork } from "../job/running/saved_work.ts";
-import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../job/saved.ts";
-import type { Platform } from "../platform.ts";
-import { StepPromise } from "./steps/step_promise.ts";
-import { SentJobs } from "./waits/sent_jobs.ts";
+import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../../broker.ts";
+import { StepPromise } from "../../compat/job_step/steps/step_promise.ts";
+import { SentJobs } from "../../compat/job_step/waits/sent_jobs.ts";
+import { TooLargeError } from "../../errors.ts";
+import type { Platform } from "../../platform.ts";
+import { jobSize } from "../enqueue/new_jobs.ts";
+import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../saved.ts";
+import type { SavedWork } from "./saved_work.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
 const MOST_FOLLOW_UPS = 1_000;

@@ -4,15 +4,15 @@
  * @module
  */
 
-import { decodeResult, type Encoding, encodeResult } from "../../define/step_result.ts";
-import { PermanentError, TooLargeError } from "../../errors.ts";
-import type { Outcome } from "../../job/running/outcome.ts";
-import { isPermanent } from "../../job/running/permanent_errors.ts";
-import type { SavedWork } from "../../job/running/saved_work.ts";
-import { isFinal, type StepRecord } from "../../job/saved.ts";
-import type { Log } from "../../log.ts";
-import type { Platform } from "../../platform.ts";
-import type { FollowUps } from "../follow_ups.ts";
+import { decodeResult, type Encoding, encodeResult } from "../../../define/step_result.ts";
+import { PermanentError, TooLargeError } from "../../../errors.ts";
+import type { FollowUps } from "../../../job/running/follow_ups.ts";
+import type { Outcome } from "../../../job/running/outcome.ts";
+import { isPermanent } from "../../../job/running/permanent_errors.ts";
+import type { SavedWork } from "../../../job/running/saved_work.ts";
+import { isFinal, type StepRecord } from "../../../job/saved.ts";
+import type { Log } from "../../../log.ts";
+import type { Platform } from "../../../platform.ts";
 import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";

@@ -9,8 +9,8 @@
  */
 
 import type { BudgetEnd } from "../job/running/job_budget.ts";
-import { claimWaitMs } from "../util/lease_times.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
+import { claimWaitMs } from "./lease_times.ts";
 import { hasSendable, sendable } from "./next_request.ts";
 import type { Claim, HeldJob, Lease, Request, Run } from "./records.ts";
 import { AT_ONCE, NEVER, type QueueState } from "./state.ts";

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { MEMBER_HEADER, type Verdict } from "../../broker.ts";
-import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../errors.ts";
-import { mustSupport } from "../../job/enqueue/new_jobs.ts";
-import { withoutTies } from "../../job/groups/headers.ts";
-import type { Outcome } from "../../job/running/outcome.ts";
-import { withMessages } from "../../job/waits/answers.ts";
-import { asError } from "../../util/async.ts";
+import { MEMBER_HEADER, type Verdict } from "../../../broker.ts";
+import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../../errors.ts";
+import { mustSupport } from "../../../job/enqueue/new_jobs.ts";
+import { withoutTies } from "../../../job/groups/headers.ts";
+import type { Outcome } from "../../../job/running/outcome.ts";
+import { withMessages } from "../../../job/waits/answers.ts";
+import { asError } from "../../../util/async.ts";
 import { never } from "../steps/call.ts";
 import type { StepPromise } from "../steps/step_promise.ts";
 import { type CallsDeps, WaitCalls } from "./calls.ts";

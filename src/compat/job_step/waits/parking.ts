@@ -6,9 +6,9 @@
  *
  * @module
  */
-import type { Signal } from "../../broker.ts";
-import type { CancelTimer, Platform } from "../../platform.ts";
-import { LONGEST_TIMER_MS } from "../../util/validate.ts";
+import type { Signal } from "../../../broker.ts";
+import type { CancelTimer, Platform } from "../../../platform.ts";
+import { LONGEST_TIMER_MS } from "../../../util/validate.ts";
 import type { WaitEnd } from "../steps/call.ts";
 import type { StepPromise } from "../steps/step_promise.ts";
 import type { Steps } from "../steps/steps.ts";

@@ -4,12 +4,12 @@
  *
  * @module
  */
-import type { FollowUp, JobMessage, JobRef, Signal, Wait } from "../../broker.ts";
-import type { SavedWork } from "../../job/running/saved_work.ts";
-import type { SavedChild, SavedWait, Suspension } from "../../job/saved_waits.ts";
-import { isResult, readAnswer } from "../../job/waits/answers.ts";
-import { signalValue } from "../../job/waits/signal.ts";
-import { storedId } from "../../names.ts";
+import type { FollowUp, JobMessage, JobRef, Signal, Wait } from "../../../broker.ts";
+import type { SavedWork } from "../../../job/running/saved_work.ts";
+import type { SavedChild, SavedWait, Suspension } from "../../../job/saved_waits.ts";
+import { isResult, readAnswer } from "../../../job/waits/answers.ts";
+import { signalValue } from "../../../job/waits/signal.ts";
+import { storedId } from "../../../names.ts";
 import type { WaitEnd } from "../steps/call.ts";
 
 /** A parent asks this often whether its children still exist, in milliseconds. */
