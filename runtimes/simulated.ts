@@ -24,7 +24,7 @@ export function seededRandom(seed: number): () => number {
  * The most timers that may be set or fired at one instant. More mean an endless loop, which no deadline in
  * simulated time could end.
  */
-const MOST_AT_ONE_INSTANT = 100_000;
+const MAX_AT_ONE_INSTANT = 100_000;
 
 interface Timer {
   readonly at: number;
@@ -230,10 +230,10 @@ export class SimulatedPlatform implements Platform {
 
   #countAtThisInstant(): void {
     this.#atThisInstant += 1;
-    if (this.#atThisInstant <= MOST_AT_ONE_INSTANT) return;
+    if (this.#atThisInstant <= MAX_AT_ONE_INSTANT) return;
     // Thrown here to end the loop. It is kept, because the loop's code may catch it.
     this.#livelock ??= new Error(
-      `The simulated world goes round in a circle: ${MOST_AT_ONE_INSTANT} timers were set or fired at ${this.#now} ms and the clock did not move`,
+      `The simulated world goes round in a circle: ${MAX_AT_ONE_INSTANT} timers were set or fired at ${this.#now} ms and the clock did not move`,
     );
     throw this.#livelock;
   }

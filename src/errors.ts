@@ -389,7 +389,7 @@ export function describeFailure(thrown: unknown): string {
 }
 
 /** How many causes of an error are read. */
-const MOST_CAUSES = 5;
+const MAX_CAUSES = 5;
 
 /**
  * Returns why a `fetch` failed. Node and Deno say that only in a cause. The URL is left out, because it may
@@ -397,7 +397,7 @@ const MOST_CAUSES = 5;
  */
 function fetchFault(thrown: Error): string | undefined {
   let error: unknown = thrown;
-  for (let n = 0; n < MOST_CAUSES && error instanceof Error; n += 1, error = error.cause) {
+  for (let n = 0; n < MAX_CAUSES && error instanceof Error; n += 1, error = error.cause) {
     const { message, cause } = error;
     if (message !== "fetch failed" || !(cause instanceof Error)) continue;
     // A host with several addresses has one error for each, and no message of its own.
@@ -411,7 +411,7 @@ function fetchFault(thrown: Error): string | undefined {
 export function stackOf(error: Error): string | undefined {
   const stacks: string[] = [];
   try {
-    for (let one: unknown = error; one instanceof Error && stacks.length <= MOST_CAUSES; one = one.cause)
+    for (let one: unknown = error; one instanceof Error && stacks.length <= MAX_CAUSES; one = one.cause)
       stacks.push(String(one.stack));
   } catch {
     // The stacks that could be read are shown.

@@ -48,4 +48,4 @@ export function looseLimits(leaseMs: number, maxBodyBytes: number): BrokerLimits
 }
 
 /** A batch of moved jobs ends with the job that exceeds this, so that it fits into one request. */
-export const MOST_MOVED_BYTES = 1_000_000;
+export const MAX_MOVED_BYTES = 1_000_000;

@@ -5,8 +5,8 @@
  */
 import {
   isJobId,
-  MOST_RECORDS,
-  MOST_RECORDS_LENGTH,
+  MAX_RECORDS,
+  MAX_RECORDS_LENGTH,
   type QueueRecord,
   type RecordPage,
   type RecordQuery,
@@ -18,12 +18,12 @@ import {
 export function pageOf(
   names: readonly string[],
   read: (name: string) => QueueRecord,
-  limit: number = MOST_RECORDS,
+  limit: number = MAX_RECORDS,
 ): RecordPage {
   const records: QueueRecord[] = [];
   let length = 0;
   for (const name of names) {
-    if (records.length === limit || length >= MOST_RECORDS_LENGTH) break;
+    if (records.length === limit || length >= MAX_RECORDS_LENGTH) break;
     const record = read(name);
     records.push(record);
     length += record.value.length;
@@ -33,7 +33,7 @@ export function pageOf(
 
 /** Returns the most records that the page for a range or for the due records may have. */
 export function limitOf(query: RecordQuery): number {
-  return Math.min((query.kind === "range" && query.limit) || MOST_RECORDS, MOST_RECORDS);
+  return Math.min((query.kind === "range" && query.limit) || MAX_RECORDS, MAX_RECORDS);
 }
 
 /** Returns the summary for a claim. `dueInMs` may be negative or `Infinity`. */
@@ -45,8 +45,8 @@ export function summaryOf(version: string | undefined, dueInMs: number): RecordS
 /** @throws {RangeError} if the writes break the contract. */
 export function checkRecordWrites(writes: readonly Omit<RecordWrite, "ifVersion">[]): void {
   const names = new Set(writes.map(({ name }) => name));
-  if (names.size < writes.length || names.size > MOST_RECORDS)
-    throw new RangeError(`Cannot write records: give at most ${MOST_RECORDS}, with different names`);
+  if (names.size < writes.length || names.size > MAX_RECORDS)
+    throw new RangeError(`Cannot write records: give at most ${MAX_RECORDS}, with different names`);
   for (const { name, version, dueInMs = 0 } of writes) {
     if (!isJobId(name) || !isJobId(version))
       throw new RangeError("Cannot write records: names and versions must have the form of a job's id");

@@ -8,8 +8,8 @@ import type { Api, MessageQuery, StoredMessage } from "./api.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
-export const MOST_READS = 40;
-const MOST_OTHERS = 1_000;
+export const MAX_READS = 40;
+const MAX_OTHERS = 1_000;
 /** A batch stays open for this many turns of the microtask queue. */
 const GATHER_TURNS = 8;
 
@@ -22,7 +22,7 @@ type Send<Item, Result> = (
 /** Returns a function that collects items by their key, and passes up to `most` at a time to `send`. */
 export function batched<Item, Result>(
   send: Send<Item, Result>,
-  most: number = MOST_OTHERS,
+  most: number = MAX_OTHERS,
 ): (api: Api, key: string, item: Item) => Promise<Result> {
   type Call = PromiseWithResolvers<Result> & { readonly item: Item };
   const open = new WeakMap<Api, Map<string, Call[]>>();
@@ -61,7 +61,7 @@ export function batched<Item, Result>(
 
 export const getMessage = batched<MessageQuery, StoredMessage | undefined>(
   (api, stream, queries) => api.get(stream, queries),
-  MOST_READS,
+  MAX_READS,
 );
 
 export const removeMessage = batched<number, void>(async (api, stream, sequences) => {

@@ -15,7 +15,7 @@ import { laterTail, levelTail, returnedTail } from "./names.ts";
 import type { QueueState } from "./queue_state.ts";
 
 /** The server refuses headers of 64 KiB. */
-const MOST_HEADER_BYTES = 65_000;
+const MAX_HEADER_BYTES = 65_000;
 /** Space for the headers that a later copy may add, in bytes. */
 const LATER_ROOM = 256;
 
@@ -70,7 +70,7 @@ export function withFailures(
   roomBytes: number,
 ): HeaderList {
   const all = [...headers, ...savedHeaders(failures)];
-  return sizeOf(all) <= Math.min(MOST_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
+  return sizeOf(all) <= Math.min(MAX_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
 }
 
 function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdict): Destination {

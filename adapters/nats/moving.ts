@@ -9,7 +9,7 @@
 
 import type { BrokerQueue, Delivery, MovedBatch, MovedJob } from "../../src/broker.ts";
 import { byteLength } from "../../src/define/body.ts";
-import { MOST_MOVED_BYTES } from "../kit/offers.ts";
+import { MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { deadLetters } from "./admin.ts";
 import type { Api, StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
@@ -69,8 +69,7 @@ export class Moving {
   async #claim(limit: number): Promise<readonly Delivery[]> {
     const max = Math.min(limit, this.#queue.limits.maxBatch);
     const leaseId = MOVE_LEASE + crypto.randomUUID();
-    return (await this.#queue.claim({ leaseId, max, maxBytes: MOST_MOVED_BYTES, waitMs: WAIT_MS }))
-      .deliveries;
+    return (await this.#queue.claim({ leaseId, max, maxBytes: MAX_MOVED_BYTES, waitMs: WAIT_MS })).deliveries;
   }
 
   /** Returns ready jobs under a lease. */
@@ -124,7 +123,7 @@ export class Moving {
       leaving.some(({ identity }) => identity.turn !== undefined) || (await store.has(api, `${JOB}.>`));
     const whole = await allEnded(leaving.map((one) => (hasRecords ? this.#leave(api, one) : one)));
     let count = 0;
-    for (let bytes = 0; count < whole.length && bytes < MOST_MOVED_BYTES; count += 1) {
+    for (let bytes = 0; count < whole.length && bytes < MAX_MOVED_BYTES; count += 1) {
       const { body = "", headers, saved, signals, wait } = whole[count]?.job ?? {};
       bytes += byteLength(body) + JSON.stringify([headers, saved, signals, wait]).length;
     }

@@ -38,7 +38,7 @@ import { Tracking } from "./tracking/tracking.ts";
 import { watchJob } from "./tracking/watch.ts";
 
 /** The most deliveries of one claim, and the most jobs of one enqueue. */
-const MOST_AT_ONCE = 1000;
+const MAX_AT_ONCE = 1000;
 
 /** The parts of a queue that all its handles on a connection share. */
 export class QueueParts {
@@ -83,8 +83,8 @@ export class NatsQueue implements BrokerQueue {
     const { queue, provisioning } = this.#parts;
     const { maxInFlight, maxBatch } = queue.limits;
     return {
-      maxBatch: Math.min(MOST_AT_ONCE, maxInFlight, maxBatch),
-      maxEnqueue: MOST_AT_ONCE,
+      maxBatch: Math.min(MAX_AT_ONCE, maxInFlight, maxBatch),
+      maxEnqueue: MAX_AT_ONCE,
       maxInFlight,
       renewable: true,
       exclusive: false,

@@ -8,7 +8,7 @@ import type { Api, StoredMessage } from "./api.ts";
 import { getMessage } from "./batched.ts";
 
 const LANE_LENGTH = 8;
-const MOST_LANES = 32;
+const MAX_LANES = 32;
 
 /** Yields the messages whose subjects match, from a sequence on, oldest first. No page is empty. */
 export async function* walk(
@@ -35,6 +35,6 @@ export async function* walk(
     );
     yield page.sort((a, b) => a.sequence - b.sequence);
     first = ends.at(-1);
-    lanes = Math.min(page.length, MOST_LANES);
+    lanes = Math.min(page.length, MAX_LANES);
   }
 }

@@ -19,7 +19,7 @@ const UNPREPARED = new Set(["26000", "42P05", "08P01"]);
 /** Another transaction was in the way, which is common in databases that are serializable by default. */
 const CONFLICT = new Set(["40001", "40P01"]);
 /** How often a statement with a conflict is repeated. */
-const MOST_REPEATS = 10;
+const MAX_REPEATS = 10;
 
 /** Null if there are no tables. False if they disappear when this transaction is rolled back. */
 const LASTS = `(
@@ -257,7 +257,7 @@ export class Connection {
         return row;
       } catch (error) {
         const state = sqlState(error) ?? "";
-        if (repeats === MOST_REPEATS || !(CONFLICT.has(state) || UNPREPARED.has(state))) throw error;
+        if (repeats === MAX_REPEATS || !(CONFLICT.has(state) || UNPREPARED.has(state))) throw error;
       }
     }
   }

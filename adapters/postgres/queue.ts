@@ -33,7 +33,7 @@ import type {
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { joinResults, splitAppends } from "../kit/appends.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
-import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
+import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { lowerCase } from "../kit/search.ts";
 import { ANY_JOB, type Connection } from "./connection.ts";
@@ -56,7 +56,7 @@ const SLICE = 1_000;
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /** The most rows that a statement returns. */
-const MOST_ROWS = 2 ** 31 - 1;
+const MAX_ROWS = 2 ** 31 - 1;
 
 /** A reply as its function in `sql` builds it, and the bodies of its jobs one after the other. */
 interface Reply<T> {
@@ -210,7 +210,7 @@ export class PostgresQueue implements BrokerQueue {
     const { search = "", newestFirst = false, withBodies = true } = options;
     // No job contains this character, and Postgres refuses it.
     if (search.includes("\0")) return [];
-    const most = Math.min(limit, MOST_ROWS);
+    const most = Math.min(limit, MAX_ROWS);
     const text = options.isKey && this.#connection.isBeforeVersion7 === false ? `\x01${search}\x01` : search;
     const args = { state, limit: most, search: lowerCase(text).toWellFormed(), newestFirst, withBodies };
     const { reply, bodies } = await this.#call<unknown>("peek", args);
@@ -321,7 +321,7 @@ export class PostgresQueue implements BrokerQueue {
   }
 
   async moveOut(limit: number, arrivedId?: string): Promise<MovedBatch | undefined> {
-    const args = { limit, arrivedId, maxBytes: MOST_MOVED_BYTES };
+    const args = { limit, arrivedId, maxBytes: MAX_MOVED_BYTES };
     const { reply, bodies } = await this.#call<{ id: string; jobs: unknown } | null>("moveOut", args, {
       name: "move_out",
     });

@@ -8,7 +8,7 @@ import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../../src/errors.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import { type Connection, closeSoon, pause, replyCode, within } from "./connection.ts";
-import { Lease, MOST_PENDING_ACKS } from "./lease.ts";
+import { Lease, MAX_PENDING_ACKS } from "./lease.ts";
 import { attemptsBefore, copied, deliveryOf, isSuspect, isUncounted } from "./message.ts";
 import type { Publisher } from "./publisher.ts";
 import { countReady, type Received, receive } from "./receive.ts";
@@ -179,7 +179,7 @@ export class Claims {
     if (last === undefined) return;
     await this.#copy(messages, timeoutMs);
     await channel.basicAck(last.deliveryTag, true);
-    this.#hadManyAcks ||= messages.length > MOST_PENDING_ACKS;
+    this.#hadManyAcks ||= messages.length > MAX_PENDING_ACKS;
     await countReady(channel, this.#queue);
   }
 

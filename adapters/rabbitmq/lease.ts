@@ -4,7 +4,7 @@ import { closeSoon } from "./connection.ts";
 import { deliveryOf } from "./message.ts";
 
 /** While a quorum queue stores this many acks, their channel holds others back. A close drops those. */
-export const MOST_PENDING_ACKS = 32;
+export const MAX_PENDING_ACKS = 32;
 
 /**
  * The jobs of one claim. They have a channel of their own: when it closes, for whatever reason, the server
@@ -36,7 +36,7 @@ export class Lease {
 
   /** True if the server may not have passed all acks on to the queue. */
   get hasManyAcks(): boolean {
-    return this.#acksSent > MOST_PENDING_ACKS;
+    return this.#acksSent > MAX_PENDING_ACKS;
   }
 
   get deliveries(): Delivery[] {

@@ -11,7 +11,7 @@ import { type Connection, closeSoon, LateError, replyCode, within } from "./conn
 import { DUE, declareDelays, LONGEST_DELAY_MS, routeOf } from "./delays.ts";
 
 /** The client keeps a buffer for each message that is on its way. */
-const MOST_ON_THE_WAY = 64;
+const MAX_ON_THE_WAY = 64;
 
 /** A message to publish. */
 export interface Outgoing {
@@ -141,8 +141,8 @@ class Session {
 
   async publishAll(queue: string, messages: readonly Outgoing[], longestDelayMs: number): Promise<void> {
     if (longestDelayMs > 0) await this.#prepareDelay(queue, longestDelayMs);
-    for (let at = 0; at < messages.length; at += MOST_ON_THE_WAY) {
-      const some = messages.slice(at, at + MOST_ON_THE_WAY);
+    for (let at = 0; at < messages.length; at += MAX_ON_THE_WAY) {
+      const some = messages.slice(at, at + MAX_ON_THE_WAY);
       await Promise.all(some.map((message) => this.#publish(queue, message)));
     }
   }

@@ -24,10 +24,10 @@ import { copied, deadLetterOf, propertiesOf } from "./message.ts";
 import { deadName, type Publisher } from "./publisher.ts";
 
 /** A classic queue sends at most 200 messages before it waits for the connection. */
-const MOST_AT_ONCE = 200;
+const MAX_AT_ONCE = 200;
 
 /** RabbitMQ 4 refuses larger messages, unless its `max_message_size` is raised. */
-const MOST_BODY_BYTES = 16 * 1024 * 1024;
+const MAX_BODY_BYTES = 16 * 1024 * 1024;
 
 /** How many dead letters are read at a time. */
 const PAGE = 100;
@@ -52,10 +52,10 @@ export class RabbitMqQueue implements BrokerQueue {
     this.#publisher = parts.publisher;
     this.#claims = parts.claims;
     this.limits = {
-      maxBatch: MOST_AT_ONCE,
+      maxBatch: MAX_AT_ONCE,
       maxEnqueue: 1000,
       maxInFlight: Infinity,
-      maxBodyBytes: MOST_BODY_BYTES,
+      maxBodyBytes: MAX_BODY_BYTES,
       leaseMs: settings.leaseMs,
     };
   }

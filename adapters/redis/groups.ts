@@ -8,14 +8,14 @@ import type { GroupChange, GroupQuery, StoredGroup } from "../../src/broker.ts";
 import { writeCounts } from "../../src/job/groups/headers.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { groupText } from "./enqueue_parts.ts";
-import { MOST_MOVED_BYTES } from "./scripts/head.ts";
+import { MAX_MOVED_BYTES } from "./scripts/head.ts";
 import { CHANGE_GROUP, LIST_GROUPS } from "./scripts/mod.ts";
 import type { Run } from "./search.ts";
 
 export async function listGroups(run: Run, query: GroupQuery): Promise<StoredGroup[]> {
   const [min, max, limit] =
     "id" in query ? [`[${query.id}`, `[${query.id}`, 1] : [`(${query.after}`, "+", query.limit];
-  const [, found, more] = await run(LIST_GROUPS, [min, max, String(limit), String(MOST_MOVED_BYTES)]);
+  const [, found, more] = await run(LIST_GROUPS, [min, max, String(limit), String(MAX_MOVED_BYTES)]);
   const groups = (found as GroupFields[]).map(readGroup);
   const last = groups.at(-1);
   if (more !== 1 || last === undefined) return groups;

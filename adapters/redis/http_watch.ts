@@ -55,7 +55,7 @@ export function allowedSilenceMs(beatMs: number | undefined, silenceMs: number):
   return Math.min(silenceMs, Math.max(MIN_SILENCE_MS, beatMs * MISSED_BEATS));
 }
 
-/** Longer lines end the subscription. There is room for a channel and `MOST_PUBLISHED_LENGTH` characters. */
+/** Longer lines end the subscription. There is room for a channel and `MAX_PUBLISHED_LENGTH` characters. */
 const MAX_LINE = 65_536;
 
 class Subscription {

@@ -7,7 +7,7 @@ import { DELIVER } from "./scripts/mod.ts";
 import type { Run } from "./search.ts";
 
 /** After this many requests, the workers deliver the rest. A Worker on Cloudflare's free plan has 50. */
-const MOST_REQUESTS = 20;
+const MAX_REQUESTS = 20;
 
 /** True if this part of a reply names queues with messages. */
 export function hasMessages(queues: unknown): queues is string[] {
@@ -16,5 +16,5 @@ export function hasMessages(queues: unknown): queues is string[] {
 
 export async function deliverMessages(run: Run, queues: unknown): Promise<void> {
   let left = queues;
-  for (let sent = 0; sent < MOST_REQUESTS && hasMessages(left); sent++) [, left] = await run(DELIVER, left);
+  for (let sent = 0; sent < MAX_REQUESTS && hasMessages(left); sent++) [, left] = await run(DELIVER, left);
 }

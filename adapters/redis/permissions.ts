@@ -7,7 +7,7 @@
  */
 
 /** Beyond this many, the oldest check is forgotten. */
-const MOST_REMEMBERED = 1000;
+const MAX_REMEMBERED = 1000;
 
 const passed = new Set<string>();
 
@@ -29,7 +29,7 @@ export class PermissionCheck {
 
   pass(): void {
     passed.add(this.#name);
-    if (passed.size > MOST_REMEMBERED) passed.delete(passed.values().next().value as string);
+    if (passed.size > MAX_REMEMBERED) passed.delete(passed.values().next().value as string);
   }
 
   forget(): void {

@@ -34,7 +34,7 @@ import type {
 import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
-import { looseLimits, MOST_MOVED_BYTES } from "../kit/offers.ts";
+import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { lowerCase } from "../kit/search.ts";
 import type { RedisClient } from "./client.ts";
 import type { Connection } from "./connection.ts";
@@ -388,7 +388,7 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async moveOut(limit: number, arrivedId = ""): Promise<MovedBatch | undefined> {
-    const maxBytes = Math.min(MOST_MOVED_BYTES, this.#connection.options.maxReplyBytes);
+    const maxBytes = Math.min(MAX_MOVED_BYTES, this.#connection.options.maxReplyBytes);
     const args = [String(limit), String(maxBytes), arrivedId, crypto.randomUUID()];
     const [, batch] = await this.#run("moveOut", MOVE_OUT, args);
     if (batch === "messages") {

@@ -9,7 +9,7 @@
 
 import type { MovedBatch, MovedJob } from "../../src/broker.ts";
 import { levelOf } from "../kit/levels.ts";
-import { MOST_MOVED_BYTES } from "../kit/offers.ts";
+import { MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS } from "../kit/remembered.ts";
 import { forgetDone } from "./done.ts";
 import type { SqlRow, SqlStatement } from "./driver.ts";
@@ -30,7 +30,7 @@ export function moveOut(
   now: number,
 ): MovedBatch | undefined {
   const { sql, queue } = tables;
-  if (limit === 0) takeBackRunOut(tables, now, Number.MAX_SAFE_INTEGER, MOST_MOVED_BYTES);
+  if (limit === 0) takeBackRunOut(tables, now, Number.MAX_SAFE_INTEGER, MAX_MOVED_BYTES);
   const batch = sql.batch.get(-queue);
   const seqs = batch === undefined ? [] : (JSON.parse(String(batch.held)) as number[]);
   if (batch !== undefined && batch.id !== arrivedId) {
@@ -45,7 +45,7 @@ export function moveOut(
 }
 
 function newBatch(tables: Tables, limit: number, now: number): MovedBatch | undefined {
-  takeBackRunOut(tables, now, limit, MOST_MOVED_BYTES);
+  takeBackRunOut(tables, now, limit, MAX_MOVED_BYTES);
   const { sql, queue } = tables;
   const rows: SqlRow[] = [];
   // Reads only their numbers. The saved work of all these jobs might not fit into memory.
@@ -64,7 +64,7 @@ function newBatch(tables: Tables, limit: number, now: number): MovedBatch | unde
     if (typeof row?.key === "string") keys.add(row.key);
     return row;
   };
-  const count = inSlice(rows, { get: putAside }, MOST_MOVED_BYTES);
+  const count = inSlice(rows, { get: putAside }, MAX_MOVED_BYTES);
   // Not earlier, because that gives the next job of the key another place.
   for (const key of keys) callNext(tables, key, now);
   const id = crypto.randomUUID();

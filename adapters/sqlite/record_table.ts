@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MAIN_RECORD, MOST_RECORDS } from "../../src/broker.ts";
+import { MAIN_RECORD, MAX_RECORDS } from "../../src/broker.ts";
 import type { Prepare } from "./uses.ts";
 
 export const RECORD_TABLE = `
@@ -29,7 +29,7 @@ const STATEMENTS = {
   version: "SELECT version FROM eddy_records WHERE queue = ? AND name = ?",
   range: "SELECT name FROM eddy_records WHERE queue = ? AND name > ? AND name < ? ORDER BY name LIMIT ?",
   due: `SELECT name FROM eddy_records INDEXED BY eddy_records_due WHERE queue = ? AND due_at <= ?
-    ORDER BY due_at LIMIT ${MOST_RECORDS + 1}`,
+    ORDER BY due_at LIMIT ${MAX_RECORDS + 1}`,
   put: "INSERT OR REPLACE INTO eddy_records (queue, name, version, due_at, value) VALUES (?, ?, ?, ?, ?)",
   replace: `UPDATE OR REPLACE eddy_records SET name = ?, version = ?, due_at = ?, value = ?
     WHERE queue = ? AND name = ? AND value = '' RETURNING 1`,

@@ -11,7 +11,7 @@ import { atMost, type Bench, type Context } from "../support/bench.ts";
 import { runChild } from "../support/child.ts";
 import { median } from "../support/figures.ts";
 
-const MOST_US = 3;
+const MAX_US = 3;
 const MB = 1024 * 1024;
 
 async function time(context: Context): Promise<void> {
@@ -45,7 +45,7 @@ async function time(context: Context): Promise<void> {
       value: loop - broker,
       unit: "µs/job",
       // The loop is made for batches. With batch 1 it sends a claim for each job.
-      ...(batch === 16 ? { bar: atMost(loop - broker, MOST_US, " µs") } : {}),
+      ...(batch === 16 ? { bar: atMost(loop - broker, MAX_US, " µs") } : {}),
     });
   }
 }

@@ -12,7 +12,7 @@ import { runChild } from "../support/child.ts";
 import { median } from "../support/figures.ts";
 import { newDatabase, Scratch, startRedisHttp } from "../support/servers.ts";
 
-const MOST_RATIO = 12;
+const MAX_RATIO = 12;
 
 export const growth: Bench = {
   name: "growth",
@@ -47,7 +47,7 @@ export const growth: Bench = {
             unit: "ms",
             against: "a tenth of them",
             ratio: large / small,
-            bar: atMost(large / small, MOST_RATIO, "×"),
+            bar: atMost(large / small, MAX_RATIO, "×"),
           });
         }
       }

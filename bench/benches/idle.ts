@@ -12,8 +12,8 @@ import { atMost, type Bench, type Context } from "../support/bench.ts";
 import { withoutWake } from "../support/brokers.ts";
 import { commandsOf } from "../support/redis_cost.ts";
 
-const MOST_WITH_WAKE = 2;
-const MOST_POLLING = 30;
+const MAX_WITH_WAKE = 2;
+const MAX_POLLING = 30;
 const HOUR_MS = 3_600_000;
 
 /** A broker that counts the calls that would be requests over HTTP. */
@@ -128,8 +128,8 @@ export const idle: Bench = {
 async function fromSimulation(context: Context): Promise<void> {
   const hours = context.pick(5, 3, 1);
   for (const [name, wakes, most] of [
-    ["with wake", true, MOST_WITH_WAKE],
-    ["polling", false, MOST_POLLING],
+    ["with wake", true, MAX_WITH_WAKE],
+    ["polling", false, MAX_POLLING],
   ] as const) {
     context.progress(`simulated, ${name}`);
     let sum = 0;

@@ -32,8 +32,8 @@ const DEAD_IN_LARGE = 51_000;
 const DEAD_IN_OTHERS = 1_000;
 const JOBS_PER_SECOND = 200;
 
-const MOST_MS = 100;
-const MOST_DROP = 0.05;
+const MAX_MS = 100;
+const MAX_DROP = 0.05;
 /** How often a dashboard asks, in milliseconds. */
 const ASKS_EVERY_MS = 2_000;
 /** The time in which throughput is measured, in milliseconds. A dashboard asks twice in it. */
@@ -161,7 +161,7 @@ async function measureRequests(url: string, rounds: number): Promise<boolean> {
       console.log(`     ${name}: the API does not have this`);
       continue;
     }
-    const isLate = name !== NOTHING && late > MOST_MS;
+    const isLate = name !== NOTHING && late > MAX_MS;
     passed &&= !isLate;
     const verdict = name === NOTHING ? "    " : isLate ? "FAIL" : "PASS";
     console.log(`${verdict} ${name}: median ${texts[0]}, p99 ${texts[1]}, processor ${texts[2]}`);
@@ -231,7 +231,7 @@ async function measureThroughput(
     console.log(`     ${speeds}: ${ratios.at(-1)!.toFixed(3)}`);
   }
   const ratio = quantile(ratios, 0.5);
-  const passed = 1 - ratio < MOST_DROP * dashboards;
+  const passed = 1 - ratio < MAX_DROP * dashboards;
   const cpu = `${quantile(cpuRatios, 0.5).toFixed(3)} of the processor time per job`;
   console.log(`${passed ? "PASS" : "FAIL"} throughput: ${ratio.toFixed(3)} with ${dashboards}, and ${cpu}`);
   return passed;

@@ -45,11 +45,11 @@ const WORK: Readonly<Record<string, Work>> = {
 const ENQUEUES = 1_000_000;
 const BROKERS = ["memory", "sqlite", "redis", "nats"];
 
-const MOST_WORKER_MB = 500;
-const MOST_GROWTH_MB = 50;
+const MAX_WORKER_MB = 500;
+const MAX_GROWTH_MB = 50;
 
 /** The most jobs that wait at a time in a memory broker, which keeps them in the worker's process. */
-const MOST_IN_MEMORY = 100;
+const MAX_IN_MEMORY = 100;
 /** The time limit of a worker, in milliseconds. The longest case should take two minutes. */
 const PATIENCE_MS = 200_000;
 
@@ -133,7 +133,7 @@ async function work({ name, broker: spec }: Task): Promise<Result> {
     },
   });
   setTimeout(done.resolve, PATIENCE_MS);
-  if (spec === "memory") await feed(broker, task, MOST_IN_MEMORY);
+  if (spec === "memory") await feed(broker, task, MAX_IN_MEMORY);
   await done.promise;
   const seconds = ((performance.now() - startedAt) / 1_000).toFixed(1);
   const peakBytes = process.resourceUsage().maxRSS * 1_024;
@@ -141,7 +141,7 @@ async function work({ name, broker: spec }: Task): Promise<Result> {
     text:
       `${counts.acked} of ${task.jobs} jobs done, ${counts.dead} dead, ${counts.runs} runs in ${seconds} s; ` +
       `${counts.failed} requests failed; peak memory ${megabytes(peakBytes)}`,
-    passed: counts.acked === task.jobs && counts.runs === task.jobs && peakBytes < MOST_WORKER_MB * 1_000_000,
+    passed: counts.acked === task.jobs && counts.runs === task.jobs && peakBytes < MAX_WORKER_MB * 1_000_000,
   };
 }
 
@@ -170,7 +170,7 @@ async function enqueue({ broker: spec }: Task): Promise<Result> {
     text:
       `${ENQUEUES} jobs enqueued in ${seconds.toFixed(1)} s; memory grew by ${megabytes(after - before)} ` +
       `from ${megabytes(before)}`,
-    passed: after - before < MOST_GROWTH_MB * 1_000_000,
+    passed: after - before < MAX_GROWTH_MB * 1_000_000,
   };
 }
 

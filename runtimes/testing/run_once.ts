@@ -21,7 +21,7 @@ import type { RunDetails } from "../../src/workflow/journal/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
 
-const MOST_LISTED = 10_000;
+const MAX_LISTED = 10_000;
 
 /** The end of one attempt. */
 export interface Attempt {
@@ -107,7 +107,7 @@ async function waitingJobs(broker: MemoryBroker): Promise<EnqueuedJob[]> {
     const queue = broker.queue(name, { leaseMs: 1_000, requestTimeoutMs: 1_000, dedupeWindowMs: 0 });
     await queue.open();
     for (const state of ["ready", "delayed"] as const) {
-      for (const { id, body, headers, dueAt, enqueuedAt } of (await queue.peek?.(state, MOST_LISTED)) ?? []) {
+      for (const { id, body, headers, dueAt, enqueuedAt } of (await queue.peek?.(state, MAX_LISTED)) ?? []) {
         const delayMs = dueAt === undefined ? 0 : Math.round(dueAt - enqueuedAt);
         jobs.push({
           id: shownId(id),

@@ -100,7 +100,7 @@ async function endlessWaits(
     const queue = broker.queue(handler.queue.name, options.settings) as Required<BrokerQueue>;
     await queue.open();
     // First, so that a job that comes due between the two calls is not missed by both.
-    const delayed = await queue.peek("delayed", MOST_JOBS);
+    const delayed = await queue.peek("delayed", MAX_JOBS);
     const { ready, waiting = 0, held } = await queue.sizes();
     if (ready - waiting + held > 0) return undefined;
     for (const job of delayed) {
@@ -122,7 +122,7 @@ function assertChildrenCanRun(waits: readonly JobWait[], { queues }: WorkerDefin
 }
 
 /** A run ends with an error after this many attempts: some job keeps enqueueing another one. */
-const MOST_JOBS = 10_000;
+const MAX_JOBS = 10_000;
 
 export interface TestOptions {
   /** The time at the start. Default: the current time. */
@@ -171,7 +171,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
       broker,
       platform,
       on: (event) => void (event.type === "finished" && ends.push(event)),
-      budget: { maxJobs: MOST_JOBS, maxWaitMs: 0 },
+      budget: { maxJobs: MAX_JOBS, maxWaitMs: 0 },
     });
     const runs = new Map<string, JobDetails | undefined>();
     for (const end of ends) {
@@ -193,12 +193,12 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
       const report = await drainOnce(definition);
       if (report.stopped === "signal") continue;
       if (report.stopped === "jobs")
-        throw new Error(`Jobs are left after ${MOST_JOBS} attempts. Does a job enqueue itself again?`);
+        throw new Error(`Jobs are left after ${MAX_JOBS} attempts. Does a job enqueue itself again?`);
       const waits = endAt === Infinity ? await endlessWaits(broker, definition) : undefined;
       if (waits !== undefined) return assertChildrenCanRun(waits, definition);
-      if (endAt === Infinity && rounds >= MOST_JOBS)
+      if (endAt === Infinity && rounds >= MAX_JOBS)
         throw new Error(
-          `Jobs are left after ${MOST_JOBS} waits. If a job sleeps in an endless loop, use pass`,
+          `Jobs are left after ${MAX_JOBS} waits. If a job sleeps in an endless loop, use pass`,
         );
       const { nextDueMs } = report;
       const leftMs = endAt - platform.now();

@@ -26,13 +26,13 @@ import type { MessageToSend, QueueBinding } from "./types.ts";
 /** The name of Cloudflare Queues in messages. */
 export const BROKER = "cloudflare-queues";
 /** The most messages in one request, and in one delivered batch. */
-export const MOST_MESSAGES = 100;
+export const MAX_MESSAGES = 100;
 /** The longest delay of a message, in seconds. */
 export const LONGEST_DELAY_S = 86_400;
 
 /** A message may have 128,000 bytes, and a request 256,000. Cloudflare adds up to 100 to each message. */
-const MOST_BODY_BYTES = 127_900;
-const MOST_REQUEST_BYTES = 256_000;
+const MAX_BODY_BYTES = 127_900;
+const MAX_REQUEST_BYTES = 256_000;
 const OWN_BYTES = 100;
 
 const BINDINGS = v.record(
@@ -102,10 +102,10 @@ class SendingQueue implements BrokerQueue {
   ) {
     this.name = name;
     this.limits = {
-      maxBatch: MOST_MESSAGES,
-      maxEnqueue: MOST_MESSAGES,
+      maxBatch: MAX_MESSAGES,
+      maxEnqueue: MAX_MESSAGES,
       maxInFlight: Number.POSITIVE_INFINITY,
-      maxBodyBytes: MOST_BODY_BYTES,
+      maxBodyBytes: MAX_BODY_BYTES,
       leaseMs,
     };
     // Only workers have rules.
@@ -172,7 +172,7 @@ function inRequests(jobs: readonly NewJob[]): MessageToSend[][] {
   for (const job of jobs) {
     const size = byteLength(job.body) + OWN_BYTES;
     bytes += size;
-    if (bytes > MOST_REQUEST_BYTES) {
+    if (bytes > MAX_REQUEST_BYTES) {
       requests.push([]);
       bytes = size;
     }

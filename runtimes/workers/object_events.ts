@@ -13,7 +13,7 @@ import { envContext } from "./env_context.ts";
 /** The level of a call from a Worker. */
 const FROM_WORKER = 2;
 /** The deepest level of Eddy's calls. The rest is for callers that it cannot see, and for handlers. */
-const MOST_DEPTH = 10;
+const MAX_DEPTH = 10;
 
 /** Holds the events of the object in which a handler runs. */
 export const objectContext = envContext("object");
@@ -67,7 +67,7 @@ export class ObjectEvents implements LimitRenewal {
 
   /** Calls an object as soon as that is not nested too deeply. `send` gets the level of the call. */
   async nested<T>(send: (depth: number) => Promise<T>): Promise<T> {
-    while (this.#depth >= MOST_DEPTH) await this.renew();
+    while (this.#depth >= MAX_DEPTH) await this.renew();
     return await send(this.#depth + 1);
   }
 }

@@ -45,7 +45,7 @@ import type { AlarmStorage } from "./types.ts";
 type RecordsDueMs = (queue: string, records: RecordSummary, dueAt: number) => number | undefined;
 
 /** The most queues that are kept open. Each combination of name and settings counts. */
-const MOST_HANDLES = 100;
+const MAX_HANDLES = 100;
 
 const VERBS: ReadonlySet<string> = new Set(OBJECT_VERBS);
 
@@ -188,7 +188,7 @@ export class ObjectQueues {
     const known = this.#handles.get(key);
     if (known !== undefined) return known;
     const opening = this.#opened(name, settings);
-    if (this.#handles.size >= MOST_HANDLES) this.#handles.clear();
+    if (this.#handles.size >= MAX_HANDLES) this.#handles.clear();
     this.#handles.set(key, opening);
     opening.catch(() => this.#handles.delete(key));
     return opening;

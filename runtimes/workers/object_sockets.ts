@@ -11,7 +11,7 @@
 export const CHANGED = "\n";
 
 /** The most unused tickets. One stays unused if its Worker ends between two requests. */
-const MOST_TICKETS = 10_000;
+const MAX_TICKETS = 10_000;
 
 /** A class with one of these may have sockets of its own, and must not get Eddy's. */
 const HANDLERS = ["fetch", "webSocketMessage", "webSocketClose", "webSocketError"] as const;
@@ -53,7 +53,7 @@ export class ObjectSockets {
   ticket(queue: string, id: string, wantsTexts: boolean): string | undefined {
     // The fields of a subclass are set after the constructor above has run.
     if (HANDLERS.some((name) => this.#object[name] !== this.#handlers[name])) return undefined;
-    if (this.#tickets.size >= MOST_TICKETS) this.#tickets.clear();
+    if (this.#tickets.size >= MAX_TICKETS) this.#tickets.clear();
     const url = `https://eddy.invalid/${crypto.randomUUID()}`;
     this.#tickets.set(url, [queue, wantsTexts ? [tagOf(id, false), tagOf(id, true)] : [tagOf(id, false)]]);
     return url;

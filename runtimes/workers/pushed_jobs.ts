@@ -19,7 +19,7 @@ import { toJson } from "../../src/define/body.ts";
 import type { WorkerQueue } from "../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../src/errors.ts";
 import type { LogLevel, LogSink } from "../../src/log.ts";
-import { BROKER, LONGEST_DELAY_S, MOST_MESSAGES } from "./cloudflare_queues.ts";
+import { BROKER, LONGEST_DELAY_S, MAX_MESSAGES } from "./cloudflare_queues.ts";
 import type { Retention } from "./retention.ts";
 import type { MessageBatch, MessageToSend, QueueBinding, QueueMessage } from "./types.ts";
 
@@ -47,7 +47,7 @@ export const BATCH_BROKER: Pick<Broker, "name" | "capabilities"> = {
 export function batchLimits({ options }: WorkerQueue): BrokerLimits {
   const { leaseMs } = options.settings;
   const maxInFlight = Number.POSITIVE_INFINITY;
-  return { maxBatch: MOST_MESSAGES, maxEnqueue: 0, maxInFlight, maxBodyBytes: 0, leaseMs };
+  return { maxBatch: MAX_MESSAGES, maxEnqueue: 0, maxInFlight, maxBodyBytes: 0, leaseMs };
 }
 
 export interface PushedJobsOptions {

@@ -11,7 +11,7 @@ import { envContext } from "./env_context.ts";
 
 const LIMIT_MESSAGE = /Too many (subrequests|API requests by single worker)/i;
 /** SDKs wrap errors. Causes are followed to this depth. */
-const MOST_CAUSES = 5;
+const MAX_CAUSES = 5;
 
 const context = envContext("interceptor");
 
@@ -48,7 +48,7 @@ export const requestMeter: RequestMeter = {
 
   isLimitError(error: unknown): boolean {
     try {
-      for (let depth = 0, one = error; depth < MOST_CAUSES && one instanceof Error; depth++, one = one.cause)
+      for (let depth = 0, one = error; depth < MAX_CAUSES && one instanceof Error; depth++, one = one.cause)
         if (LIMIT_MESSAGE.test(one.message)) return true;
     } catch {
       // Handlers can throw anything, also objects whose getters throw.

@@ -244,7 +244,7 @@ export function malformed(error: unknown): BodyFault {
 }
 
 /** The most issues that are reported for one body. */
-const MOST_ISSUES = 20;
+const MAX_ISSUES = 20;
 
 function checked(result: SchemaResult<unknown>, body: unknown): ReadBody {
   if (result.issues !== undefined) return { fault: describeIssues(result.issues, body) };
@@ -279,11 +279,11 @@ const DATE_HINT = "JSON turns dates into strings, so let the schema take an ISO 
 export function describeIssues(all: readonly SchemaIssue[], body?: unknown): BodyFault {
   const messageOf = messagesFor(body);
   const byPath = new Map<string, SchemaIssue>();
-  for (const issue of all.slice(0, MOST_ISSUES))
+  for (const issue of all.slice(0, MAX_ISSUES))
     if (!byPath.has(pathOf(issue))) byPath.set(pathOf(issue), issue);
   const found = [...byPath].map(([path, issue]) => ({ path, issue, message: messageOf(issue) }));
   const places = found.slice(0, 5).map(({ issue, message }) => placeOf(issue) + (message && ` (${message})`));
-  const others = found.length - places.length + Math.max(0, all.length - MOST_ISSUES);
+  const others = found.length - places.length + Math.max(0, all.length - MAX_ISSUES);
   const more = others > 0 ? ` and ${others} more` : "";
   const hint = found.some(({ issue }) => expectsDate(issue)) ? `. ${DATE_HINT}` : "";
   // A schema may reject a body without saying where.

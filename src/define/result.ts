@@ -13,7 +13,7 @@ import { hasRegisteredClasses, registeredNameOf } from "./value_classes.ts";
 import { decodeValue, type ValueUse } from "./values.ts";
 
 /** The longest result that is kept, in characters of JSON. */
-export const MOST_RESULT_LENGTH = 250_000;
+export const MAX_RESULT_LENGTH = 250_000;
 
 /** A result that cannot be kept is stored as an object with only this field, which holds the reason. */
 const LOST = "eddy:lost";
@@ -30,10 +30,10 @@ export function writeResult(job: Pick<Job, "log">, value: unknown): string | und
     job.log.warn(
       `The handler's result has an instance of ${other}, which becomes a plain object. Return plain data`,
     );
-  if (fault === undefined && length <= MOST_RESULT_LENGTH) return json;
+  if (fault === undefined && length <= MAX_RESULT_LENGTH) return json;
   const why = fault
     ? `${fault}. Return plain data`
-    : `has ${length} characters, and ${MOST_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
+    : `has ${length} characters, and ${MAX_RESULT_LENGTH} can be kept. Store the data elsewhere and return a reference to it`;
   const reason = `The handler's result ${why}`;
   job.log.warn(reason);
   return lostResult(reason);

@@ -14,7 +14,7 @@ import { dataOf, reducers, revivers } from "./value_copies.ts";
 export type ValueUse = "used" | "shown";
 
 const TAG = "eddy:value";
-const MOST_VALUE_BYTES = 1024 * 1024;
+const MAX_VALUE_BYTES = 1024 * 1024;
 /** The bytes that quotes or a tag may add to the largest value. */
 const WRAPPING_BYTES = 100;
 
@@ -29,7 +29,7 @@ const WRAPPING_BYTES = 100;
 export function encodeValue(
   value: unknown,
   what: string,
-  mostBytes: number = MOST_VALUE_BYTES,
+  mostBytes: number = MAX_VALUE_BYTES,
   source: string = what,
 ): string {
   let binaryBytes = 0;
@@ -48,7 +48,7 @@ export function encodeValue(
     );
   }
   // Bytes are stored in base 64.
-  const bytes = json.length * 3 < MOST_VALUE_BYTES ? 0 : byteLength(json) - Math.floor(binaryBytes / 3);
+  const bytes = json.length * 3 < MAX_VALUE_BYTES ? 0 : byteLength(json) - Math.floor(binaryBytes / 3);
   if (bytes <= mostBytes + WRAPPING_BYTES) return json;
   throw new TooLargeError(
     `${what} has ${bytes} bytes, and ${mostBytes} are allowed. Store the data elsewhere and return a reference to it`,

@@ -58,7 +58,7 @@ export interface RunsWorkflows {
 const DEFAULT_STEPS: StepSettings = { maxAttempts: 16, retryDelayMs: undefined, timeoutMs: 600_000 };
 const WEEK_MS = 7 * 86_400_000;
 /** A run is a dead letter after its worker has crashed this often in a row without storing anything. */
-export const MOST_CRASHES = 10;
+export const MAX_CRASHES = 10;
 
 const ANY = v.optional(v.unknown());
 const STEP = options({
@@ -100,7 +100,7 @@ export function resolveWorkflow(
     ? { most: 100_000, ...(keepDone.for === undefined && { forMs: WEEK_MS }), ...keepDone }
     : keepDone;
   // One more delivery lets the engine name the work that such a run leaves.
-  return { workflow, options: { ...rest, concurrency, maxAttempts: MOST_CRASHES + 1, keepDone: kept } };
+  return { workflow, options: { ...rest, concurrency, maxAttempts: MAX_CRASHES + 1, keepDone: kept } };
 }
 
 /** Checks a step's options, and fills in those of its workflow. */

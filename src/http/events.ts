@@ -21,7 +21,7 @@ const MAX_WAITING_BYTES = 262_144;
 /** Events are sent together, because each write to each reader takes time from the worker's jobs. */
 const COLLECT_MS = 50;
 /** But so many characters are sent at once. */
-const MOST_COLLECTED = 65_536;
+const MAX_COLLECTED = 65_536;
 
 const TYPES: Readonly<Record<EddyEvent["type"], true>> = {
   claimed: true,
@@ -141,7 +141,7 @@ function eventStream(options: EventStreamOptions): ReadableStream<Uint8Array> {
             else {
               if (collected === "") cancelSending = platform.setTimer(COLLECT_MS, () => send(controller));
               collected += textOf(event);
-              if (collected.length >= MOST_COLLECTED) send(controller);
+              if (collected.length >= MAX_COLLECTED) send(controller);
             }
           }
           if (event.type !== "stopped") return;

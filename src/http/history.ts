@@ -8,7 +8,7 @@ import type { Broker, QueueSizes } from "../broker.ts";
 import type { Platform } from "../platform.ts";
 import type { PastDrain } from "../worker/drain/past_drains.ts";
 import type { EddyEvent, QueueStats } from "../worker/events.ts";
-import { MOST_DRAINS, MOST_MINUTES, MINUTE_MS as STEP_MS } from "../worker/history/entries.ts";
+import { MAX_DRAINS, MAX_MINUTES, MINUTE_MS as STEP_MS } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { Histogram, SECONDS } from "./histogram.ts";
 
@@ -73,8 +73,8 @@ export class PastDrains {
   }
 
   add(drain: PastDrain, id: string): void {
-    addTo(this.#drains, drain, MOST_DRAINS);
-    addTo(this.#ids, id, MOST_DRAINS);
+    addTo(this.#drains, drain, MAX_DRAINS);
+    addTo(this.#ids, id, MAX_DRAINS);
   }
 }
 
@@ -190,18 +190,18 @@ export class WorkerHistory {
   /** Adds the minutes that are over to the past. After a sleep of the machine, they are many. */
   #endMinutes(): void {
     const minute = this.#minuteNow();
-    const ended = Math.min(minute - this.#minute, MOST_MINUTES);
+    const ended = Math.min(minute - this.#minute, MAX_MINUTES);
     this.#minute = minute;
     for (let i = 0; i < ended; i += 1) this.#endMinute();
   }
 
   #endMinute(): void {
     const { requests } = this.#broker;
-    addTo(this.#requests, requests - this.#requestsBefore, MOST_MINUTES);
+    addTo(this.#requests, requests - this.#requestsBefore, MAX_MINUTES);
     this.#requestsBefore = requests;
     for (const stats of this.#worker.stats()) {
       const record = this.#queues.get(stats.queue) as QueueRecord;
-      addTo(record.past, minuteOf(record, stats), MOST_MINUTES);
+      addTo(record.past, minuteOf(record, stats), MAX_MINUTES);
       record.before = { stats, wait: totalsOf(record.wait), run: totalsOf(record.run) };
       record.sizes = undefined;
     }

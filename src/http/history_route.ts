@@ -8,7 +8,7 @@ import * as v from "valibot";
 import { BrokerError } from "../errors.ts";
 import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
-import { MOST_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
+import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
@@ -17,7 +17,7 @@ import type { ReportHistory } from "./stored_history.ts";
 
 export const HISTORY = options({
   queue: v.optional(v.string("a queue's name")),
-  minutes: v.optional(wholeText(1, MOST_MINUTES), "60"),
+  minutes: v.optional(wholeText(1, MAX_MINUTES), "60"),
   cursor: v.optional(wholeText(0), "0"),
 });
 

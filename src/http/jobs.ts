@@ -45,9 +45,9 @@ import { asJson, shownJob, withoutData } from "./shown_job.ts";
 
 export const SHOW = options({ bodies: BODIES, calls: BODIES });
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
-const MOST_WAIT_MS = 30_000;
+const MAX_WAIT_MS = 30_000;
 export const RESULT = options({
-  timeoutMs: v.optional(wholeText(1, MOST_WAIT_MS, "whole milliseconds"), String(MOST_WAIT_MS)),
+  timeoutMs: v.optional(wholeText(1, MAX_WAIT_MS, "whole milliseconds"), String(MAX_WAIT_MS)),
 });
 
 export interface JobRouteOptions {

@@ -22,7 +22,7 @@ import { PAGE_CURSOR, pageOfJobs } from "../producer/job_pages.ts";
 import { peekJobs, withShownIds } from "../producer/peek.ts";
 import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
 import { clearQueue, countJobs, pauseQueue } from "../producer/queue_control.ts";
-import { MOST_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
+import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
 import { firstLines } from "../root_cause.ts";
 import { toBase64 } from "../util/base64.ts";
 import { searchFor } from "../util/search.ts";
@@ -34,7 +34,7 @@ import {
   type QueueReading,
   suspicionsOf,
 } from "../worker/history/activity.ts";
-import { MOST_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
+import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
 import { type RunDetails, runOf } from "../workflow/journal/details.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
@@ -56,7 +56,7 @@ import type { ReportHistory } from "./stored_history.ts";
 
 export const LIST = options({
   cursor: v.optional(wholeText(0), "0"),
-  minutes: v.optional(wholeText(1, MOST_MINUTES)),
+  minutes: v.optional(wholeText(1, MAX_MINUTES)),
   runs: v.optional(oneOf(["true", "false"]), "true"),
 });
 /** The parameter that adds bodies to the response. */
@@ -231,7 +231,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const { queue } = target;
     const { ids, limit } = await jsonOptionsOf(c.req.raw, REDRIVE);
     if (ids === undefined) {
-      return c.json({ queue: queue.name, ...(await redriveOldest(target, limit ?? MOST_REDRIVEN)) });
+      return c.json({ queue: queue.name, ...(await redriveOldest(target, limit ?? MAX_REDRIVEN)) });
     }
     if (limit !== undefined) {
       throw new Refusal(400, "invalid-option", "Use ids or limit, not both");

@@ -10,7 +10,7 @@ import { readSaved } from "../job/saved.ts";
 import { detailsOf, type JobDetails, wholeDetailsOf } from "../producer/single_jobs.ts";
 
 /** The values of a run's calls may have this many characters of JSON together. So may its messages. */
-const MOST_VALUES_LENGTH = 100_000;
+const MAX_VALUES_LENGTH = 100_000;
 
 /**
  * Returns a job with values that JSON can hold.
@@ -38,7 +38,7 @@ export async function shownJob(
 
 /** A value that no longer fits is replaced by its size. */
 function withShownValues<T extends { readonly value?: unknown }>(items: readonly T[]): T[] {
-  let left = MOST_VALUES_LENGTH;
+  let left = MAX_VALUES_LENGTH;
   return items.map((item) => {
     if (item.value === undefined) return item;
     const value = asJson(item.value);

@@ -17,7 +17,7 @@ import {
 } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
-import { MOST_SIGNAL_LENGTH } from "../job/waits/signal.ts";
+import { MAX_SIGNAL_LENGTH } from "../job/waits/signal.ts";
 import { isJobId, storedId } from "../names.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { flag, options } from "../util/validate.ts";
@@ -38,7 +38,7 @@ import {
 } from "./request.ts";
 
 /** A sender may write each character as an escape of six bytes. */
-const MOST_BYTES = 6 * MOST_SIGNAL_LENGTH;
+const MAX_BYTES = 6 * MAX_SIGNAL_LENGTH;
 
 const { id: MESSAGE_ID, unique: _, maxDelayMs: _maxDelayMs, ...START } = JOB_OPTIONS;
 export const MESSAGE = withDurations(
@@ -82,7 +82,7 @@ export function signalRoutes({
     return signalJob(target, id, name, value).catch(refuse);
   });
   route("message", async (c, queue, id, name) => {
-    const { value, keepMs, ...given } = await jsonOptionsOf(c.req.raw, MESSAGE, MOST_BYTES + maxBodyBytes);
+    const { value, keepMs, ...given } = await jsonOptionsOf(c.req.raw, MESSAGE, MAX_BYTES + maxBodyBytes);
     assertTakesMessages(await registry.target(queue), id);
     if (given.start && byteLength(encoded(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
       throw new TooLargeError(`The body is larger than ${maxBodyBytes} bytes`);
@@ -107,7 +107,7 @@ export function assertTakesMessages({ isWorkflow }: ControlTarget, id: string): 
 
 /** Returns undefined for an empty body. */
 async function readValue(request: Request): Promise<unknown> {
-  const bytes = await readLimited(request, MOST_BYTES).catch(refuse);
+  const bytes = await readLimited(request, MAX_BYTES).catch(refuse);
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
     return text.trim() === "" ? undefined : JSON.parse(text);
@@ -128,7 +128,7 @@ function refuse(error: unknown): never {
     throw new Refusal(404, "unknown-job", message);
   }
   if (error instanceof TooLargeError || (error instanceof Refusal && error.status === 413)) {
-    const message = `The signal is too large. A value may have ${MOST_SIGNAL_LENGTH} characters of JSON, and all signals of a job ${MOST_SIGNALS_LENGTH}. Store the data elsewhere and send a reference to it`;
+    const message = `The signal is too large. A value may have ${MAX_SIGNAL_LENGTH} characters of JSON, and all signals of a job ${MOST_SIGNALS_LENGTH}. Store the data elsewhere and send a reference to it`;
     throw new Refusal(413, "too-large", message);
   }
   if (error instanceof InvalidOptionError)

@@ -11,8 +11,8 @@ import {
   type Broker,
   type BrokerQueue,
   type Commit,
-  MOST_RECORD_LENGTH,
-  MOST_RECORDS,
+  MAX_RECORD_LENGTH,
+  MAX_RECORDS,
   type QueueRecord,
   type RecordPage,
   type RecordQuery,
@@ -89,7 +89,7 @@ export function pagesOf(run: string): { readonly after: string; readonly before:
 export function toPages(run: string, first: number, text: string): Write[] {
   const pages: Write[] = [];
   for (let start = 0; start < text.length; ) {
-    let value = text.slice(start, start + MOST_RECORD_LENGTH);
+    let value = text.slice(start, start + MAX_RECORD_LENGTH);
     if (!value.isWellFormed()) value = value.slice(0, -1);
     pages.push({ name: pageName(run, first + pages.length), version: PAGE_VERSION, value });
     start += value.length;
@@ -183,7 +183,7 @@ export async function deletePages(
     return send("writeRecords", async () => queue.writeRecords?.(writes, []));
   };
   const pages = Array.from({ length: known }, (_, n) => ({ name: pageName(run, n), version: PAGE_VERSION }));
-  while (pages.length > 0) if (!(await remove(pages.splice(0, MOST_RECORDS)))) break;
+  while (pages.length > 0) if (!(await remove(pages.splice(0, MAX_RECORDS)))) break;
   const queries: RecordQuery[] = [
     { kind: "range", ...pagesOf(run) },
     { kind: "named", names: [ownerName(run)] },

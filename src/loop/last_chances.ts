@@ -22,7 +22,7 @@ import type { HeldJob } from "./records.ts";
 import type { QueueState, WorkerState } from "./state.ts";
 
 /** A queue stops waiting for its last chances after it claimed this many other jobs alone. */
-const MOST_OTHERS_ALONE = 16;
+const MAX_OTHERS_ALONE = 16;
 
 /** True if this job is the only one in hand and no claim can bring another. */
 export function isAlone(job: HeldJob, worker: WorkerState): boolean {
@@ -47,7 +47,7 @@ export function joinAloneLine(queue: QueueState, got: number): void {
   } else if (isInLine) {
     queue.othersAlone += 1;
     // Another worker probably has those that were released.
-    if (got === 0 || queue.othersAlone >= MOST_OTHERS_ALONE) queue.releasedLastChances = 0;
+    if (got === 0 || queue.othersAlone >= MAX_OTHERS_ALONE) queue.releasedLastChances = 0;
   }
 }
 

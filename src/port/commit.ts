@@ -8,7 +8,7 @@ import type { RecordWrite } from "./records.ts";
 import type { JobMessage } from "./signals.ts";
 
 /** The most characters of a record that a commit writes. */
-export const MOST_RECORD_LENGTH = 200_000;
+export const MAX_RECORD_LENGTH = 200_000;
 
 /**
  * Takes effect if and only if its verdict or save does. So a commit has no effect after the job's lease is
@@ -21,7 +21,7 @@ export const MOST_RECORD_LENGTH = 200_000;
  */
 export interface Commit<FollowUp> {
   /**
-   * Up to `MOST_RECORDS` records of the job's queue, with different names. They are written whatever their
+   * Up to `MAX_RECORDS` records of the job's queue, with different names. They are written whatever their
    * version is. Each costs the same however many records the queue has. Watches need not be woken. A record that
    * has a due time must get one in each write.
    */

@@ -5,7 +5,7 @@
  */
 
 /** The most characters of a text for `publish`. */
-export const MOST_PUBLISHED_LENGTH = 64_000;
+export const MAX_PUBLISHED_LENGTH = 64_000;
 
 export interface JobListener {
   /** True if only an ack, a dead letter and a cancel matter. Otherwise every verdict and save does too. */

@@ -11,9 +11,9 @@
  */
 export const MAIN_RECORD = "main";
 /** The most records that one call reads or writes. */
-export const MOST_RECORDS = 1_000;
+export const MAX_RECORDS = 1_000;
 /** A read may end once its values have this many characters. */
-export const MOST_RECORDS_LENGTH = 500_000;
+export const MAX_RECORDS_LENGTH = 500_000;
 
 export interface QueueRecord {
   /** Has the form of a job's id. */

@@ -13,7 +13,7 @@ import { listAsReady } from "../workflow/list/outside_changes.ts";
 import { able } from "./queue_control.ts";
 
 /** The most dead letters that are redriven without a limit. */
-export const MOST_REDRIVEN = 1_000_000;
+export const MAX_REDRIVEN = 1_000_000;
 /** The number of dead letters that show whether a queue with an unknown handler has runs. */
 const SAMPLE = 20;
 /** The number of dead letters that one request redrives. */
@@ -94,7 +94,7 @@ export async function redriveByIds(
       done.refused = [...(done.refused ?? []), { id, reason }];
       continue;
     }
-    const count = await queue.redrive({ ids: [stored], limit: MOST_REDRIVEN });
+    const count = await queue.redrive({ ids: [stored], limit: MAX_REDRIVEN });
     done.redriven += count;
     if (count === 0) done.absent.push(id);
     else if (job) await listAsReady(target.queue, [job], target.platform.wallNow());

@@ -20,7 +20,7 @@ import {
 } from "./requests.ts";
 
 /** With two, one request that hangs does not hold up later calls. */
-const MOST_IN_FLIGHT = 2;
+const MAX_IN_FLIGHT = 2;
 
 interface Call extends EnqueueRequest {
   readonly bytes: number;
@@ -60,7 +60,7 @@ export class SharedRequests {
     this.#isPlanned = true;
     const flush = (): void => {
       this.#isPlanned = false;
-      this.#flush(MOST_IN_FLIGHT);
+      this.#flush(MAX_IN_FLIGHT);
     };
     const { defer } = this.#to.platform;
     if (isBusy && defer !== undefined) defer(flush);

@@ -22,7 +22,7 @@ import {
   type QueueState,
   type RedriveOptions,
 } from "./queue_control.ts";
-import { MOST_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "./redrive.ts";
+import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "./redrive.ts";
 import { detailsOf, type JobDetails } from "./single_jobs.ts";
 
 export interface PeekQuery {
@@ -87,7 +87,7 @@ export async function redriveQueue(target: ControlTarget, given: RedriveOptions)
   if (ids && limit) throw new InvalidOptionError(`Use ids or limit ${purpose}, not both`);
   return ids
     ? redriveByIds(target, ids)
-    : { absent: [], ...(await redriveOldest(target, limit ?? MOST_REDRIVEN)) };
+    : { absent: [], ...(await redriveOldest(target, limit ?? MAX_REDRIVEN)) };
 }
 
 export function pauseFor(target: ControlTarget, given: object): Promise<void> {

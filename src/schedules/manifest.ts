@@ -33,7 +33,7 @@ export type Phase = "starting" | "repeating" | "running";
 
 const ANSWER_WITHIN_MS = 30_000;
 const ASK_AGAIN_MS = 15_000;
-const MOST_VERSIONS = 50;
+const MAX_VERSIONS = 50;
 
 export type ManifestStep =
   /** `declare` stores the worker's declarations with the manifest, and `write` only the manifest. */
@@ -56,7 +56,7 @@ export function nextStep(manifest: Manifest, digest: string, phase: Phase, now: 
     if (askedAt === undefined) return { kind: "write", manifest: { ...manifest, askedAt: now } };
   }
   // A running version that has dropped out of the history is older than all others.
-  const all = isRunning || history.includes(digest) ? history : [...history, digest].slice(-MOST_VERSIONS);
+  const all = isRunning || history.includes(digest) ? history : [...history, digest].slice(-MAX_VERSIONS);
   return { kind: "declare", manifest: { digest, history: all, isReturning: isNewer || isRunning } };
 }
 

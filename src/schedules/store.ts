@@ -6,7 +6,7 @@
 import {
   type BrokerQueue,
   MAIN_RECORD,
-  MOST_RECORDS,
+  MAX_RECORDS,
   type NewJob,
   type QueueRecord,
   type RecordPage,
@@ -21,7 +21,7 @@ import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
 import { type Manifest, versionPrefix } from "./manifest.ts";
 
 /** The most characters of values, bodies and headers in one write. A single schedule may have more. */
-export const MOST_LENGTH = 250_000;
+export const MAX_LENGTH = 250_000;
 
 /** A write, and the jobs that go with it. */
 export interface Change {
@@ -49,8 +49,8 @@ export class ScheduleStore {
 
   async named(names: readonly string[]): Promise<Map<string, QueueRecord>> {
     const found = new Map<string, QueueRecord>();
-    for (let at = 0; at < names.length; at += MOST_RECORDS) {
-      const { records } = await this.read({ kind: "named", names: names.slice(at, at + MOST_RECORDS) });
+    for (let at = 0; at < names.length; at += MAX_RECORDS) {
+      const { records } = await this.read({ kind: "named", names: names.slice(at, at + MAX_RECORDS) });
       for (const record of records) found.set(record.name, record);
     }
     return found;
@@ -91,7 +91,7 @@ export class ScheduleStore {
     const writes = changes.map(({ write }) => write);
     const jobs = changes.flatMap((change) => change.jobs ?? []);
     // One request may not hold a large body twice. The ids of the jobs make it safe to send them ahead.
-    const isLarge = jobs.some(({ body }) => body.length > MOST_LENGTH / 2);
+    const isLarge = jobs.some(({ body }) => body.length > MAX_LENGTH / 2);
     if (isLarge) await this.send("enqueue", () => this.queue.enqueue(this.platform.randomId(), jobs));
     return await this.send("writeRecords", () => this.queue.writeRecords(writes, isLarge ? [] : jobs));
   }
@@ -111,8 +111,8 @@ export class ScheduleStore {
       const ownJobs = change.jobs?.length ?? 0;
       const ownLength = (change.write.value?.length ?? 0) * (1 + ownJobs);
       const isFull =
-        batch.length === MOST_RECORDS - 1 ||
-        length + ownLength > MOST_LENGTH ||
+        batch.length === MAX_RECORDS - 1 ||
+        length + ownLength > MAX_LENGTH ||
         jobs + ownJobs > this.queue.limits.maxEnqueue;
       if (isFull && batch.length > 0) {
         yield batch;

@@ -9,12 +9,12 @@ import { describeThrown } from "../errors.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
 import { type Entry, readEntry, toDueJob } from "./entry.ts";
-import { type Change, MOST_LENGTH, type ScheduleStore } from "./store.ts";
+import { type Change, MAX_LENGTH, type ScheduleStore } from "./store.ts";
 
 /** When to try a schedule again that this worker cannot read, in milliseconds. */
 const UNREADABLE_MS = 60_000;
 /** The most jobs that are looked up before a write, so that a short drain gets to write. */
-const MOST_LOOKUPS = 20;
+const MAX_LOOKUPS = 20;
 
 export type ScheduleLog = (
   level: "info" | "error",
@@ -57,7 +57,7 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Ti
   if (name === MAIN_RECORD) return store.manifestChange(version, JSON.parse(value));
   try {
     const entry = readEntry(record);
-    const most = Math.min(store.queue.limits.maxEnqueue, Math.ceil(MOST_LENGTH / value.length));
+    const most = Math.min(store.queue.limits.maxEnqueue, Math.ceil(MAX_LENGTH / value.length));
     const { skipsOverlap, last } = entry;
     const { runs, next } = advance(entry, store.platform.wallNow(), skipsOverlap ? Infinity : most);
     const jobs = (skipsOverlap ? runs.slice(-1) : runs).map((at) => toDueJob(entry, at));
@@ -87,7 +87,7 @@ async function writeTicks(store: ScheduleStore, ticks: readonly Tick[], log: Sch
       });
     if (unfinished) log("info", "Skipped a run, because the last one is unfinished", overlap.skipped.name);
     changes.push(unfinished ? store.change(tick.write.name, tick.write.ifVersion, overlap.skipped) : tick);
-    if (changes.length >= MOST_LOOKUPS && !(await store.write(changes.splice(0)))) return false;
+    if (changes.length >= MAX_LOOKUPS && !(await store.write(changes.splice(0)))) return false;
   }
   return await store.writeAll(changes);
 }

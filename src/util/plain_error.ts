@@ -8,9 +8,9 @@ import { causesOf } from "../root_cause.ts";
 import { isSecretField } from "./secret_fields.ts";
 
 /** Deep enough for `error.response.data.code`. */
-const MOST_DEPTH = 3;
+const MAX_DEPTH = 3;
 /** The most characters of names and values that are saved of an error. */
-const MOST_LENGTH = 2_000;
+const MAX_LENGTH = 2_000;
 /** The fields that `job.step` leaves out. Its handlers must see the same errors as in earlier releases. */
 const LEFT_OUT =
   /^(_.*|stack|config|options|request|req|client|socket|.*headers?)$|token|secret|password|auth|cookie/i;
@@ -56,12 +56,12 @@ export function plainCopy(
   for (const { from, to, depth } of pending) {
     for (const name of fieldNames(from)) {
       if (isLeftOut(name)) continue;
-      if (length > MOST_LENGTH) return top.thrown;
+      if (length > MAX_LENGTH) return top.thrown;
       const value: unknown = Reflect.get(from, name);
       if (typeof value === "string") to[name] = cutErrorText(value);
       else if (value === null || typeof value === "number" || typeof value === "boolean") to[name] = value;
       else if (depth > 0 && value instanceof Date) to[name] = value.toJSON();
-      else if (typeof value === "object" && depth < MOST_DEPTH && !isCollection(value)) {
+      else if (typeof value === "object" && depth < MAX_DEPTH && !isCollection(value)) {
         const copy = value instanceof Error ? fieldsOf(value) : Array.isArray(value) ? [] : {};
         to[name] = copy;
         pending.push({ from: value, to: copy as typeof top, depth: depth + 1 });

@@ -30,9 +30,9 @@ import {
 /** A busy worker writes at least one note in each period of this length, in milliseconds. */
 const PERIOD_MS = 10_000;
 /** The most notes of a period. After a full claim, more jobs are likely, and so is a later note. */
-const MOST_NOTES = { afterFullClaim: 3, otherwise: 6 } as const;
+const MAX_NOTES = { afterFullClaim: 3, otherwise: 6 } as const;
 /** With this many unconfirmed notes, new counts wait. */
-const MOST_UNCONFIRMED = 8;
+const MAX_UNCONFIRMED = 8;
 /** So many characters identify an entry. */
 const ID_LENGTH = 40;
 
@@ -91,7 +91,7 @@ export class HistoryRecorder {
 
     const mayBeLast = verdicts.length > 0 && state.unfinished === 0;
     const isNewPeriod = now >= this.#periodEndsAt;
-    const most = claim && state.claimSize.lastFull ? MOST_NOTES.afterFullClaim : MOST_NOTES.otherwise;
+    const most = claim && state.claimSize.lastFull ? MAX_NOTES.afterFullClaim : MAX_NOTES.otherwise;
     if (!isNewPeriod && !(mayBeLast && this.#notesInPeriod < most)) return undefined;
     // During a long job, a note shows that the queue still has a worker.
     const isHeartbeat = state.runs.size > 0 && now - this.#notedAt >= MINUTE_MS;
@@ -129,7 +129,7 @@ export class HistoryRecorder {
 
   #send(stopped: DrainEnd | null, now: number): SentHistory {
     const { platform, writer } = this.#deps;
-    if (this.#unconfirmed.length < MOST_UNCONFIRMED) this.#unconfirmed.push(this.#nextNote(stopped, now));
+    if (this.#unconfirmed.length < MAX_UNCONFIRMED) this.#unconfirmed.push(this.#nextNote(stopped, now));
     const last = this.#notes;
     // Readers skip all numbers below a writer's highest. So an entry repeats the unconfirmed notes.
     const write = { replace: this.#replace, add: JSON.stringify(this.#unconfirmed) };

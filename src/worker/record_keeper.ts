@@ -17,7 +17,7 @@ export const UNKNOWN_SCHEDULE =
 const UNKNOWN_PAUSE_MS = 60_000;
 
 /** A drain tries again at once, this often in all. Then it leaves the records to the next drain. */
-const MOST_DRAIN_FAILURES = 3;
+const MAX_DRAIN_FAILURES = 3;
 
 /** Ends the work when the worker stops or has no request left. */
 class Stopped extends Error {}
@@ -84,7 +84,7 @@ export class RecordKeeper implements ScheduleKeeper {
     }
     this.#failures += 1;
     const pauseMs = budget ? 0 : brokerBackoffMs(this.#failures, platform.random());
-    const givesUp = budget !== undefined && this.#failures >= MOST_DRAIN_FAILURES;
+    const givesUp = budget !== undefined && this.#failures >= MAX_DRAIN_FAILURES;
     this.retryAt = givesUp ? Infinity : platform.now() + pauseMs;
     host.failed(error, givesUp ? undefined : pauseMs);
   }

@@ -14,7 +14,7 @@ import {
 import { describeNotUndone, type FailedJob, type NotUndone } from "../define/failed_job.ts";
 import { namedError } from "../define/on_error.ts";
 import type { KeepDoneOptions } from "../define/options.ts";
-import { lostResult, MOST_RESULT_LENGTH } from "../define/result.ts";
+import { lostResult, MAX_RESULT_LENGTH } from "../define/result.ts";
 import { encodeValue } from "../define/values.ts";
 import { cutErrorText, type JobFailure } from "../errors.ts";
 import { storedHeaders } from "../job/enqueue/headers.ts";
@@ -196,10 +196,10 @@ function done(run: RunState, json: string): Verdict {
   }
   const next = nextRun(run);
   if (next !== undefined) return next;
-  const fits = json.length <= MOST_RESULT_LENGTH;
+  const fits = json.length <= MAX_RESULT_LENGTH;
   const result = fits
     ? json
-    : lostResult(`It has over ${MOST_RESULT_LENGTH} characters, so only jobs.result can read it`);
+    : lostResult(`It has over ${MAX_RESULT_LENGTH} characters, so only jobs.result can read it`);
   run.journal.add({ type: "finish", at: run.now, value: fits ? undefined : json });
   run.text.set({ status: "done" });
   return withAnswer(acked(run, "done", result), run, (parent) => resultMessage(parent, result));

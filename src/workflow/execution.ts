@@ -7,7 +7,7 @@
 import type { Verdict } from "../broker.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import { decodeValue } from "../define/values.ts";
-import { MOST_CRASHES, type Workflow } from "../define/workflow.ts";
+import { MAX_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
 import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
@@ -209,7 +209,7 @@ export class Execution implements RunEngine {
     if (this.#interruption) this.abort(this.#interruption);
     if (this.#journal.isFinished) return;
     if (isNew) setAlarm(this.#run);
-    if (attemptOf(delivery) > MOST_CRASHES) this.#ending = crashed(this.#run, MOST_CRASHES);
+    if (attemptOf(delivery) > MAX_CRASHES) this.#ending = crashed(this.#run, MAX_CRASHES);
     else if (isHeldBack(this.#run)) this.#replay.blocked = saved.reason ?? "";
     else await this.#callFunction(kept);
   }

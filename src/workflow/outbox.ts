@@ -17,8 +17,8 @@ import type { Call } from "./journal/journal.ts";
 import { controlValue } from "./journal/signals.ts";
 
 /** One request carries about this many jobs and messages, and this many characters of bodies. */
-const MOST_ITEMS = 500;
-const MOST_SIZE = 250_000;
+const MAX_ITEMS = 500;
+const MAX_SIZE = 250_000;
 /** A save is not repeated for longer than this, in milliseconds. */
 const REPEAT_MS = 600_000;
 
@@ -42,15 +42,15 @@ export class Outbox {
   }
 
   get isFull(): boolean {
-    return this.#jobs.length + this.#messages.length >= MOST_ITEMS || this.#size >= MOST_SIZE;
+    return this.#jobs.length + this.#messages.length >= MAX_ITEMS || this.#size >= MAX_SIZE;
   }
 
   /** Rejects if the job cannot be enqueued. */
   async check({ kind }: Call, { queue, job }: PlannedJob): Promise<void> {
     const { queue: own, options } = this.#context;
-    if (jobSize(job) > MOST_SIZE)
+    if (jobSize(job) > MAX_SIZE)
       throw new TooLargeError(
-        `The job's body has over ${MOST_SIZE} characters. Enqueue a reference to the data`,
+        `The job's body has over ${MAX_SIZE} characters. Enqueue a reference to the data`,
       );
     const sharesKey = queue.name === own.name && job.key !== undefined && job.key === this.#delivery.key;
     if (kind === "child" && sharesKey && options.settings.rules?.perKey?.ordered)

@@ -7,7 +7,7 @@
 import { TooLargeError } from "../errors.ts";
 import { STREAM_PAGE_LENGTH } from "../job/pages.ts";
 import type { Chunk, OutputEdit } from "../job/saved.ts";
-import { MOST_OUTPUT } from "../job/streams/chunks.ts";
+import { MAX_OUTPUT } from "../job/streams/chunks.ts";
 
 /** The characters that a stored chunk adds to its text. */
 const CHUNK_OVERHEAD = 16;
@@ -34,10 +34,10 @@ export class RunOutput {
     const at = this.length;
     if (
       at - this.#finalLength + text.length + Math.max(0, this.#chunks.length - 2) * CHUNK_OVERHEAD >
-      MOST_OUTPUT
+      MAX_OUTPUT
     )
       throw new TooLargeError(
-        `Cannot write more: run.write takes ${MOST_OUTPUT} characters at once, and as many while a step that has written runs. Split the work into several steps`,
+        `Cannot write more: run.write takes ${MAX_OUTPUT} characters at once, and as many while a step that has written runs. Split the work into several steps`,
       );
     this.#add(text, step);
     return at;

@@ -76,7 +76,7 @@ export type Command =
 const CLOCK_SLACK_MS = 1_000;
 
 /** Received messages may fill this many characters of the inbox before the run suspends to remove them. */
-const MOST_RECEIVED_LENGTH = 20_000;
+const MAX_RECEIVED_LENGTH = 20_000;
 
 /** The longest that a run keeps its worker for a value that is not stored, in milliseconds. */
 export const MAX_LATE_MS = 30_000;
@@ -153,7 +153,7 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   const outcomes = planOutcomes(journal, situation);
   if (outcomes.length > 0) return outcomes;
   const mayLeave = running.size + late.length === 0 && !fn.hasEnded && journal.received.size > 0;
-  if (mayLeave && lengthOf(signals.filter(([name]) => journal.received.has(name))) > MOST_RECEIVED_LENGTH)
+  if (mayLeave && lengthOf(signals.filter(([name]) => journal.received.has(name))) > MAX_RECEIVED_LENGTH)
     return [{ type: "suspend", until: now }];
   const work = [...open.filter(isUnstarted), ...cutOff(journal)].filter((call) => !running.has(call));
   const due = work.filter(({ kind, dueAt = 0 }) => kind === "child" || dueAt <= now);

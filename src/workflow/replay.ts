@@ -27,8 +27,8 @@ import { type Call, isValueLost, type Journal, type ScriptLine } from "./journal
 import type { PlannedJob } from "./outbox.ts";
 import { CURES, type FunctionState, STUCK } from "./plan.ts";
 
-const MOST_CALLS = 25_000;
-const MOST_BYTES = 32_000_000;
+const MAX_CALLS = 25_000;
+const MAX_BYTES = 32_000_000;
 
 const READ_FIRST =
   "allowReads does not cover reads beside an open call. Read before the branches, or in their steps";
@@ -358,9 +358,9 @@ export class Replay implements FunctionState {
 
   /** If the journal has no room for more of a call, fails the run and returns the error. */
   outgrows(call: NewCall, newCalls: number): Halt["error"] | undefined {
-    const fits = newCalls === 0 || this.#journal.calls.length + newCalls <= MOST_CALLS;
-    if (fits && this.#host.bytes() < MOST_BYTES) return undefined;
-    const message = `A run may have ${MOST_CALLS} calls and ${MOST_BYTES} bytes, and ${describe(call)} would exceed that. Use run.continue before, or store less`;
+    const fits = newCalls === 0 || this.#journal.calls.length + newCalls <= MAX_CALLS;
+    if (fits && this.#host.bytes() < MAX_BYTES) return undefined;
+    const message = `A run may have ${MAX_CALLS} calls and ${MAX_BYTES} bytes, and ${describe(call)} would exceed that. Use run.continue before, or store less`;
     const error = plainError(new TooLargeError(message));
     this.halt ??= { reason: "failed", error };
     return error;

@@ -16,8 +16,8 @@ import { type Call, isStep } from "./journal/journal.ts";
 import type { RunState } from "./suspension.ts";
 
 /** The most characters of a journal's lines together, and of one line. */
-const MOST_LOG_LENGTH = 50_000;
-const MOST_LINE_LENGTH = 1_000;
+const MAX_LOG_LENGTH = 50_000;
+const MAX_LINE_LENGTH = 1_000;
 const SAVE_WITHIN_MS = 1_000;
 
 const LOG_IS_FULL = { level: "warn", text: "Further lines are only in the worker's log" } as const;
@@ -33,11 +33,11 @@ export function reporting(
     (message, fields) => {
       job.log[level](message, fields);
       const { journal, now: at = 0 } = live() ?? {};
-      if (journal === undefined || journal.logLength > MOST_LOG_LENGTH) return;
+      if (journal === undefined || journal.logLength > MAX_LOG_LENGTH) return;
       const line = `${String(message)}${fields === undefined ? "" : ` ${asText(fields)}`}`;
-      const text = line.length > MOST_LINE_LENGTH ? `${line.slice(0, MOST_LINE_LENGTH)}…` : line;
+      const text = line.length > MAX_LINE_LENGTH ? `${line.slice(0, MAX_LINE_LENGTH)}…` : line;
       journal.add({ type: "log", at, level, text, step: attempts.current?.call.number });
-      if (journal.logLength > MOST_LOG_LENGTH) journal.add({ type: "log", at, ...LOG_IS_FULL });
+      if (journal.logLength > MAX_LOG_LENGTH) journal.add({ type: "log", at, ...LOG_IS_FULL });
       job.save(SAVE_WITHIN_MS, true);
     };
   return {

@@ -26,7 +26,7 @@ import {
 import { withAppHeaders } from "../job/enqueue/new_jobs.ts";
 import { entryOf } from "../job/list/entries.ts";
 import { changeSaved, readSaved } from "../job/saved.ts";
-import { MOST_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
+import { MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
 import type { Platform } from "../platform.ts";
 import { sleep, withDeadline } from "../util/async.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
@@ -35,7 +35,7 @@ import { entriesOf } from "./journal/details.ts";
 import {
   inheritanceOf,
   lengthOf,
-  MOST_INBOX_LENGTH,
+  MAX_INBOX_LENGTH,
   messageSignal,
   type NextRun,
   unreadIn,
@@ -104,7 +104,7 @@ const MAX_AGAIN_TRIES = 30;
 const TIMINGS = ["delay", "delayMs", "expires", "expiresMs"] as const;
 /** Each message with `again` carries that body in the inbox. */
 const MAX_NEXT_BODY_LENGTH = 16_000;
-const RESERVE = MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH;
+const RESERVE = MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH;
 
 /** See `Producer.send`. */
 export async function sendMessage(
@@ -130,9 +130,9 @@ export async function sendMessage(
       `${what}: the ${broker.name} broker does not support workflows. Use another broker`,
     );
   const json = encodeValue(value, `${what}: its value`, Infinity, `Message "${name}"`);
-  if (json.length > MOST_SIGNAL_LENGTH)
+  if (json.length > MAX_SIGNAL_LENGTH)
     throw new TooLargeError(
-      `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,
+      `${what}: its value has ${json.length} characters, and ${MAX_SIGNAL_LENGTH} are allowed. Store the data elsewhere and send a reference to it`,
     );
   const { again: givenAgain = false, ...job } = start ?? { body: undefined };
   const again = validateValue("again", flag, givenAgain, purpose);
@@ -217,7 +217,7 @@ class Sending {
     doneAt = 0,
   ): Promise<SendResult | undefined> {
     const early = [...unread, this.#signal];
-    if (lengthOf(early) > MOST_INBOX_LENGTH) throw this.#full();
+    if (lengthOf(early) > MAX_INBOX_LENGTH) throw this.#full();
     const saved = JSON.stringify(
       changeSaved({}, { early, inherits: last && inheritanceOf(last, early, this.#signal) }),
     );
@@ -252,7 +252,7 @@ class Sending {
       messages.filter((one) => one.signal[0] !== signal[0]);
     await this.#changeKept((messages) => {
       if (others(messages).length < messages.length) return messages;
-      if (lengthOf([signal, ...messages.map((one) => one.signal)]) > MOST_INBOX_LENGTH) throw this.#full();
+      if (lengthOf([signal, ...messages.map((one) => one.signal)]) > MAX_INBOX_LENGTH) throw this.#full();
       return [...messages, { signal, until: Math.floor(this.#to.platform.wallNow()) + forMs }];
     });
     // The run may have come, and looked for its messages, just before this one was stored.
@@ -284,7 +284,7 @@ class Sending {
 
   #full(): InboxFullError {
     return new InboxFullError(
-      `${this.#what}: its inbox is full, with up to ${MOST_INBOX_LENGTH} characters. Send it again when the run has received some`,
+      `${this.#what}: its inbox is full, with up to ${MAX_INBOX_LENGTH} characters. Send it again when the run has received some`,
     );
   }
 }

@@ -23,7 +23,7 @@ import type { RunText } from "./text.ts";
 /** The delay of a run whose waits have no end, in milliseconds. It then waits again. */
 const ENDLESS_MS = 365 * 86_400_000;
 /** Lists of jobs show this many of a run's waits. */
-const MOST_SHOWN_WAITS = 5;
+const MAX_SHOWN_WAITS = 5;
 /** The shortest and the longest time after which a blocked run is tried again, in milliseconds. */
 const BLOCKED_MS = { least: 1_000, most: 300_000 } as const;
 /** A parent asks this often whether its children still exist, in milliseconds. */
@@ -81,15 +81,13 @@ export function suspended(
   const isWaiting = until > now && !journal.isPaused && text.fields.status !== "blocked";
   text.set({
     awaits: isWaiting
-      ? waitsOf(journal, (journal.retries.at(-1)?.until ?? 0) > now).slice(0, MOST_SHOWN_WAITS)
+      ? waitsOf(journal, (journal.retries.at(-1)?.until ?? 0) > now).slice(0, MAX_SHOWN_WAITS)
       : [],
   });
   if (children.length > 0 || text.fields.listed) text.set({ listed: children.length > 0 ? started : 0 });
   if (text.fields.early?.length) text.set({ early: unreadIn(journal, text.fields.early) });
   // Producers and workers of earlier releases wake a job only by name.
-  const named = open
-    .filter((call) => isListening(call) && call.kind !== "message")
-    .slice(0, MOST_SHOWN_WAITS);
+  const named = open.filter((call) => isListening(call) && call.kind !== "message").slice(0, MAX_SHOWN_WAITS);
   const wait = {
     names: [ANY_SIGNAL, ...named.map(({ id, name }) => id ?? storedId(name)).filter(isJobId)],
     seen: signals.length,

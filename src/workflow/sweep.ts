@@ -30,7 +30,7 @@ import { sweepList } from "./list/sweep.ts";
 
 const LONGEST_GAP_MS = 86_400_000;
 /** One call handles this many owners, so that the queue's claims and schedules get their turn. */
-const MOST_OWNERS = 20;
+const MAX_OWNERS = 20;
 /** The gap between owners that are put off together, in milliseconds. */
 const SPREAD_MS = 1_000;
 
@@ -55,18 +55,18 @@ export function isOfRuns({ name }: QueueRecord): boolean {
 export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage): Promise<boolean> {
   const { queue, send } = deps;
   const alarms = records.filter(({ name }) => name.startsWith(ALARM_PREFIX));
-  for (const record of alarms.slice(0, MOST_OWNERS)) if (!(await ring(queue, send, record))) return false;
+  for (const record of alarms.slice(0, MAX_OWNERS)) if (!(await ring(queue, send, record))) return false;
   const owners = records.filter(({ name }) => name.startsWith(OWNERS.after));
   const ofList = records.find(({ name }) => name.startsWith(DUE));
   if (ofList !== undefined) await sweepList(deps, ofList);
   const kept = records.filter(({ name }) => name.startsWith(KEPT_PREFIX));
-  for (const record of kept.slice(0, MOST_OWNERS)) if (!(await dropKept(deps, record))) return false;
-  if (hasMore && owners.length > MOST_OWNERS) {
+  for (const record of kept.slice(0, MAX_OWNERS)) if (!(await dropKept(deps, record))) return false;
+  if (hasMore && owners.length > MAX_OWNERS) {
     // So many owners may hide a schedule that is due.
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
     return await send("writeRecords", () => queue.writeRecords(writes, []));
   }
-  for (const record of owners.slice(0, MOST_OWNERS)) {
+  for (const record of owners.slice(0, MAX_OWNERS)) {
     const owner = readOwner(record);
     const run = record.name.slice(OWNERS.after.length);
     if (owner.job === undefined) {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { MOST_RECORD_LENGTH, MOST_RECORDS, type Verdict } from "../broker.ts";
+import { MAX_RECORD_LENGTH, MAX_RECORDS, type Verdict } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { TooLargeError } from "../errors.ts";
 import {
@@ -26,22 +26,22 @@ import { lengthOf } from "./journal/inbox.ts";
 import { RunOutput } from "./output.ts";
 
 /** The most bytes of the first entries that stay with the job, if the broker can append. */
-const MOST_INLINE = 200_000;
+const MAX_INLINE = 200_000;
 /** The same for a run with a stream, whose readers fetch the job again and again. */
-const MOST_INLINE_IN_STREAM = 16_000;
+const MAX_INLINE_IN_STREAM = 16_000;
 /** If it cannot, each save uploads them again. So only this many characters of the last entries stay. */
-const MOST_TAIL = 2_000;
+const MAX_TAIL = 2_000;
 /** A run with a stream keeps a tail too, so that a chat does not write a page for each turn. */
-const MOST_TAIL_IN_STREAM = 8_000;
+const MAX_TAIL_IN_STREAM = 8_000;
 /** Lines may add this many characters besides entries before the text is rewritten. Streams read all lines. */
-const MOST_OVERHEAD = 500_000;
-const MOST_OVERHEAD_IN_STREAM = 2_000;
+const MAX_OVERHEAD = 500_000;
+const MAX_OVERHEAD_IN_STREAM = 2_000;
 /** One request reads pages of about this many bytes. */
 const PART_BYTES = 3_000_000;
 /** A run waits for the broker when this many bytes are on their way. */
-const MOST_UNCONFIRMED = 1_000_000;
+const MAX_UNCONFIRMED = 1_000_000;
 /** A function cannot wait between two writes, so those may go this far. */
-const MOST_WRITTEN_AT_ONCE = 3 * MOST_UNCONFIRMED;
+const MAX_WRITTEN_AT_ONCE = 3 * MAX_UNCONFIRMED;
 
 interface Fields extends Omit<Saved, "journal" | "output"> {
   /** The size of the journal's pages. 0.4.0 did not store it. */
@@ -98,7 +98,7 @@ export class RunText {
     for (const line of this.#inline) this.#inlineLength += line.length;
     this.#unpaged = fields.tail ?? "";
     const { pages = 0, parts = [], pageBytes } = this.fields;
-    this.#pageBytes = pageBytes ?? Math.min(pages * MOST_RECORD_LENGTH, parts.length * PART_BYTES);
+    this.#pageBytes = pageBytes ?? Math.min(pages * MAX_RECORD_LENGTH, parts.length * PART_BYTES);
     this.bytes = this.#inlineLength + this.#pageBytes + byteLength(this.#unpaged);
     this.#confirmed = this.version;
     this.#storedLength = text?.length ?? 0;
@@ -138,11 +138,11 @@ export class RunText {
   }
 
   get isFull(): boolean {
-    return this.#unconfirmedLength >= MOST_UNCONFIRMED;
+    return this.#unconfirmedLength >= MAX_UNCONFIRMED;
   }
 
   hasRoomFor(value: string): boolean {
-    return !this.isFull || this.#unconfirmedLength + value.length <= 2 * MOST_UNCONFIRMED;
+    return !this.isFull || this.#unconfirmedLength + value.length <= 2 * MAX_UNCONFIRMED;
   }
 
   /** A line cannot remove a field, so no value may be undefined. */
@@ -167,7 +167,7 @@ export class RunText {
     // The last worker may have published text that was never saved.
     if (this.fields.stream && !this.#hasOwnDraft) this.#beginDraft();
     this.#change();
-    const mostInline = Math.min(this.fields.stream ? MOST_INLINE_IN_STREAM : MOST_INLINE, roomBytes / 4);
+    const mostInline = Math.min(this.fields.stream ? MAX_INLINE_IN_STREAM : MAX_INLINE, roomBytes / 4);
     if (canAppend && !isPaged && this.bytes <= mostInline) {
       this.#inlineEdits.push([this.version, this.#inline.push(line) - 1]);
       this.#inlineLength += line.length;
@@ -176,7 +176,7 @@ export class RunText {
 
   /** Adds to the stream. `step` names the running step that writes. */
   write(text: string, step: string | undefined): void {
-    if (this.#unconfirmedLength > MOST_WRITTEN_AT_ONCE)
+    if (this.#unconfirmedLength > MAX_WRITTEN_AT_ONCE)
       throw new TooLargeError(
         "Cannot write more: the run has written megabytes at once. Await a step in between",
       );
@@ -264,7 +264,7 @@ export class RunText {
     const added = toPages(run, pages, this.#unpaged);
     const parts = [...(this.fields.parts ?? [0])];
     for (const [index, { value = "" }] of added.entries()) {
-      if (this.#partBytes >= PART_BYTES || pages + index - (parts.at(-1) as number) >= MOST_RECORDS) {
+      if (this.#partBytes >= PART_BYTES || pages + index - (parts.at(-1) as number) >= MAX_RECORDS) {
         parts.push(pages + index);
         this.#partBytes = 0;
       }
@@ -280,12 +280,12 @@ export class RunText {
   /** Returns all changes that the broker has not confirmed. A newer change thus makes up for a lost one. */
   changes(): TextChange {
     const { stream } = this.fields;
-    const mostTail = this.#staysSmall || !this.#deps.canAppend ? MOST_TAIL : stream ? MOST_TAIL_IN_STREAM : 0;
+    const mostTail = this.#staysSmall || !this.#deps.canAppend ? MAX_TAIL : stream ? MAX_TAIL_IN_STREAM : 0;
     if (this.#unpaged.length > mostTail) this.#cutPages();
     if (this.#unpaged !== (this.fields.tail ?? "")) this.set({ tail: this.#unpaged });
     const writes = this.#writes.length === 0 ? {} : { writes: this.#writes.map(([, write]) => write) };
     const needed = this.#inlineLength + this.#output.length + lengthOf(this.fields.early ?? []);
-    const overhead = stream || this.#staysSmall ? Math.max(MOST_OVERHEAD_IN_STREAM, needed) : MOST_OVERHEAD;
+    const overhead = stream || this.#staysSmall ? Math.max(MAX_OVERHEAD_IN_STREAM, needed) : MAX_OVERHEAD;
     const isBloated = this.#storedLength - needed > Math.min(overhead, this.#deps.roomBytes / 4);
     if (this.#mustRewrite || isBloated || !this.#deps.canAppend)
       return { saved: this.#line(this.fields, 0, this.#output.length > 0 ? 0 : Infinity), ...writes };

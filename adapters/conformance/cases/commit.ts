@@ -8,8 +8,8 @@ import {
   type BrokerQueue,
   type Commit,
   type FollowUp,
-  MOST_RECORD_LENGTH,
-  MOST_RECORDS,
+  MAX_RECORD_LENGTH,
+  MAX_RECORDS,
   MOST_SIGNALS_LENGTH,
   type NewJob,
   type Settlement,
@@ -145,7 +145,7 @@ export const commitCases: readonly ConformanceCase[] = [
     async run({ queue, other }) {
       await put(queue, "a");
       const names = idsOf("big:", 6);
-      const value = '"€\n\\'.repeat(MOST_RECORD_LENGTH / 4);
+      const value = '"€\n\\'.repeat(MAX_RECORD_LENGTH / 4);
       const writes = names.map((name) => ({ name, version: "1", value }));
       await queue.settle([{ delivery: await takeOne(queue), verdict: { ...SAVE, writes } }]);
       that(
@@ -219,7 +219,7 @@ export const commitCases: readonly ConformanceCase[] = [
       await put(queue, ...jobs);
       for (const [start, limit, hasMore] of [
         [0, 1, true],
-        [0, MOST_RECORDS, true],
+        [0, MAX_RECORDS, true],
         [2_990, 9, true],
         [2_990, 11, false],
       ] as const) {

@@ -1,4 +1,4 @@
-import { type BrokerQueue, MOST_PUBLISHED_LENGTH, type Settlement } from "../../../src/broker.ts";
+import { type BrokerQueue, MAX_PUBLISHED_LENGTH, type Settlement } from "../../../src/broker.ts";
 import { same } from "../assert.ts";
 import type { CaseContext, ConformanceCase } from "../case.ts";
 import { ACK, DEAD, job, put, RETRY, settle, take, takeOne } from "../steps.ts";
@@ -110,7 +110,7 @@ export const jobWatchCases: readonly ConformanceCase[] = [
         "e a",
         "cancelled a",
         '"\\n😀\u2028',
-        "語".repeat(MOST_PUBLISHED_LENGTH),
+        "語".repeat(MAX_PUBLISHED_LENGTH),
       ];
       for (const text of texts) same(await queue.publish!(id, text), true, "the result of publish");
       await queue.publish!("a", "last");

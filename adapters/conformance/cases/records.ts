@@ -1,7 +1,7 @@
 import {
   type BrokerQueue,
   MAIN_RECORD,
-  MOST_RECORDS,
+  MAX_RECORDS,
   type NewJob,
   type RecordQuery,
   type RecordSummary,
@@ -58,14 +58,14 @@ export const recordCases: readonly ConformanceCase[] = [
     name: "records: a range comes in pages, in the order of the names' bytes",
     needs: ["writeRecords"],
     async run({ queue }) {
-      const many = Array.from({ length: MOST_RECORDS }, (_, n) => record(`b${n}`));
+      const many = Array.from({ length: MAX_RECORDS }, (_, n) => record(`b${n}`));
       const large = ["bZ", "b_", "ba", "bb"].map((name) => record(name, { value: "x".repeat(200_000) }));
       await queue.writeRecords!(many, []);
       await queue.writeRecords!([record("b"), record("c"), ...large], []);
       const found: string[] = [];
       for (let hasMore = true; hasMore; ) {
         const page = await queue.readRecords!({ kind: "range", after: found.at(-1) ?? "b", before: "c" });
-        that(page.records.length <= MOST_RECORDS, "a page has too many records");
+        that(page.records.length <= MAX_RECORDS, "a page has too many records");
         found.push(...page.records.map(({ name }) => name));
         hasMore = page.hasMore;
       }

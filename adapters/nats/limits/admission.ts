@@ -24,8 +24,8 @@ import {
 import type { ThrottledQueue } from "./throttle.ts";
 
 /** One reservation covers at most this many claims, and this many milliseconds of the rate. */
-const MOST_CLAIMS = 16;
-const MOST_SHARE_MS = 125;
+const MAX_CLAIMS = 16;
+const MAX_SHARE_MS = 125;
 
 interface OwnReservation {
   readonly id: string;
@@ -65,7 +65,7 @@ export class Admission {
     const wanted = this.#toReserve(max);
     if (this.#reserved === 0) {
       await this.#queue.throttle.refresh(api);
-      const isScarce = this.room.jobs < max * MOST_CLAIMS;
+      const isScarce = this.room.jobs < max * MAX_CLAIMS;
       if (this.expectsJobs && (isScarce || wanted > max)) await this.#reserve(api, wanted, wanted > max);
       else await this.#count(api, 0);
     }
@@ -100,11 +100,11 @@ export class Admission {
   #toReserve(max: number): number {
     if (this.#admittedAt !== undefined) {
       const fitting = Math.floor(RESERVED_MS / 2 / (this.#queue.now() - this.#admittedAt));
-      this.#claims = Math.max(1, Math.min(MOST_CLAIMS, 2 * this.#claims, fitting));
+      this.#claims = Math.max(1, Math.min(MAX_CLAIMS, 2 * this.#claims, fitting));
       this.#admittedAt = undefined;
     }
     const { jobs = 0, perMs = 1 } = this.#queue.throttle.ledger.value?.rate ?? {};
-    return Math.max(max, Math.min(max * this.#claims, Math.floor((jobs * MOST_SHARE_MS) / perMs)));
+    return Math.max(max, Math.min(max * this.#claims, Math.floor((jobs * MAX_SHARE_MS) / perMs)));
   }
 
   async #reserve(api: Api, wanted: number, isForSeveral: boolean): Promise<void> {

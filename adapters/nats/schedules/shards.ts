@@ -10,7 +10,7 @@ import type { Entry, StateStore } from "../state/store.ts";
 import { changedShards, type RecordsByName, type Root, recordsOf, type Shard } from "./root.ts";
 
 /** A shard stays in memory if its values have at most this many characters. */
-const MOST_CACHED_LENGTH = 64_000;
+const MAX_CACHED_LENGTH = 64_000;
 
 export class Shards {
   readonly #store: StateStore;
@@ -62,7 +62,7 @@ export class Shards {
 
   #remember(number: string, entry: Entry<Shard> | undefined): void {
     const length = entry?.value.records.reduce((sum, { value }) => sum + value.length, 0) ?? 0;
-    if (entry === undefined || length > MOST_CACHED_LENGTH) this.#cache.delete(number);
+    if (entry === undefined || length > MAX_CACHED_LENGTH) this.#cache.delete(number);
     else this.#cache.set(number, entry);
   }
 }

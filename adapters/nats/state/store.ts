@@ -35,7 +35,7 @@ const PARTS = "Eddy-Parts";
 /** The first token of a part's key: `part.WRITE.NUMBER.KEY`. */
 export const PART = "part";
 const HEADER_ROOM = 1_024;
-const MOST_PART_BYTES = 1_048_576;
+const MAX_PART_BYTES = 1_048_576;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -253,7 +253,7 @@ export class StateStore {
     const writeId = crypto.randomUUID();
     const headers: HeaderList = [...conditions, [WRITE, writeId]];
     const bytes = encoder.encode(JSON.stringify(value));
-    const most = Math.min(api.session.maxPayload, MOST_PART_BYTES) - HEADER_ROOM;
+    const most = Math.min(api.session.maxPayload, MAX_PART_BYTES) - HEADER_ROOM;
     if (bytes.length <= most) {
       const { sequence } = await this.#publish(api, key, bytes, headers);
       return { key, value, revision: sequence, writeId, parts: [] };

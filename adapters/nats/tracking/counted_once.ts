@@ -12,7 +12,7 @@ import type { StateStore } from "../state/store.ts";
 import type { HasOutbox, Sender } from "./outbox.ts";
 
 /** A group forgets events when it lists more than this. */
-const MOST_LISTED = 64;
+const MAX_LISTED = 64;
 
 export interface Receipt extends Sender {
   /** The id of the effect, followed by a suffix if that has several events. */
@@ -44,7 +44,7 @@ export class CountedOnce {
     events: readonly Receipt[],
     { listed, epoch }: Receipts = { listed: [], epoch: 0 },
   ): Promise<{ readonly fresh: Set<string>; readonly receipts: Receipts }> {
-    const forgets = listed.length > MOST_LISTED && !this.#hasCheckedListed;
+    const forgets = listed.length > MAX_LISTED && !this.#hasCheckedListed;
     await this.#check([...(epoch === this.#checkedEpoch ? [] : events), ...(forgets ? listed : [])]);
     this.#checkedEpoch = epoch;
     this.#hasCheckedListed ||= forgets;

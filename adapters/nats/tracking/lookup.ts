@@ -13,7 +13,7 @@ import type { Groups } from "./groups.ts";
 import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
-import { MOST_ROUNDS, MOST_SCANNED, Scan } from "./scan.ts";
+import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
 
 export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or ?index=true in the address";
 
@@ -111,7 +111,7 @@ export class Lookup {
     const isKnown = entries.some(({ value }) => isTracked(value) && value.state !== "done");
     if (isCertain || index || (done ? await this.#isRecent(api, done.job) : isKnown))
       return done && states.includes("done") ? { kind: "done", state: "done", job: done.job } : undefined;
-    const why = `queue ${this.#queue.name} has over ${MOST_SCANNED} jobs or dead letters, which is too many to search`;
+    const why = `queue ${this.#queue.name} has over ${MAX_SCANNED} jobs or dead letters, which is too many to search`;
     throw new BrokerError("nats", api.verb, `Cannot look up job ${id}: ${why}. ${USE_INDEX}`, {
       unchanged: true,
     });
@@ -135,7 +135,7 @@ export class Lookup {
     for (let round = 1; ; round += 1) {
       const { removed } = this.#dead;
       const found = await search();
-      if (found !== undefined || this.#dead.removed === removed || round === MOST_ROUNDS) return found;
+      if (found !== undefined || this.#dead.removed === removed || round === MAX_ROUNDS) return found;
     }
   }
 

@@ -25,9 +25,9 @@ import type { Ending } from "./results.ts";
 
 /** The first token of a record's key. */
 export const JOB = "job";
-const MOST_FORMER = 4;
+const MAX_FORMER = 4;
 /** How many forgotten answers a record still recognises. Each save uploads their hashes. */
-const MOST_FORGOTTEN = 64;
+const MAX_FORGOTTEN = 64;
 
 export interface JobRecord extends HasOutbox {
   readonly id: string;
@@ -129,12 +129,12 @@ export function startedWith(record: JobRecord | undefined, identity: Identity): 
 
 /** Returns the record after its move. */
 export function arrived(record: JobRecord, message: Location): JobRecord {
-  return { ...record, message, former: trailOf(record).slice(-MOST_FORMER), move: undefined };
+  return { ...record, message, former: trailOf(record).slice(-MAX_FORMER), move: undefined };
 }
 
 /** Returns the parked message that the record forgets with its move. */
 export function leavingTrail(record: JobRecord): Location | undefined {
-  const oldest = record.move && trailOf(record).at(-MOST_FORMER - 1);
+  const oldest = record.move && trailOf(record).at(-MAX_FORMER - 1);
   return oldest?.state === "ready" ? undefined : oldest;
 }
 
@@ -159,7 +159,7 @@ export function withWait(record: JobRecord, wait: Wait): JobRecord {
   const children = wait.keepsChildren ? record.children : wait.children;
   if (wait.forgets === undefined) return { ...record, children };
   const left = signalsAfter(wait, record.signals ?? []);
-  const answers = record.answers?.slice(-left.length - MOST_FORGOTTEN);
+  const answers = record.answers?.slice(-left.length - MAX_FORGOTTEN);
   return { ...record, children, answers, signals: left.length === 0 ? undefined : left };
 }
 

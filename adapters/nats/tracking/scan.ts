@@ -11,11 +11,11 @@ import type { QueueNames } from "../names.ts";
 import { walk } from "../walk.ts";
 
 /** Of a stream with more messages, only the newest are read. */
-export const MOST_SCANNED = 10_000;
+export const MAX_SCANNED = 10_000;
 /** How many of the newest sequences are read before all others. Most lookups are for a new job. */
 const NEWEST = [8, 1_000];
 /** How often a search reads the messages that came meanwhile. A busy stream always has more. */
-export const MOST_ROUNDS = 8;
+export const MAX_ROUNDS = 8;
 
 /**
  * How much of a stream was read.
@@ -83,7 +83,7 @@ export class Scan {
         messages = await known();
       }
       // A job that moves gets a new message at the end. That may be gone again before it can be loaded.
-      for (let round = 0; messages.length === 0 && coverage === "whole" && round < MOST_ROUNDS; round += 1) {
+      for (let round = 0; messages.length === 0 && coverage === "whole" && round < MAX_ROUNDS; round += 1) {
         coverage = await this.#readInTurn(api, "", Infinity);
         messages = await accepted(search.seen.splice(0));
       }
@@ -117,11 +117,11 @@ export class Scan {
     this.removed = state.last_seq - state.messages;
     if (state.messages === 0) return "exact";
     const end = state.last_seq + 1;
-    const isLong = state.messages > MOST_SCANNED;
+    const isLong = state.messages > MAX_SCANNED;
     const from = Math.max(state.first_seq, end - (isLong ? Math.min(count, Math.max(...NEWEST)) : count));
-    const isOutdated = created !== this.#created || end < this.#to || this.#sequences.size > 3 * MOST_SCANNED;
+    const isOutdated = created !== this.#created || end < this.#to || this.#sequences.size > 3 * MAX_SCANNED;
     if (isOutdated) this.#sequences.clear();
-    if (isOutdated || (isLong && end - this.#to > MOST_SCANNED))
+    if (isOutdated || (isLong && end - this.#to > MAX_SCANNED))
       [this.#created, this.#from, this.#to] = [created, end, end];
     const hasAllNewer = await this.#readRange(api, this.#to, end);
     this.#to = end;

@@ -15,7 +15,7 @@ import { hasEnded, isSettling, isTracked, type JobRecord, keyOf } from "./record
 /** A write can arrive before the stream has stored it. Its report is repeated after these pauses. */
 const REPEATS_MS: readonly number[] = [25, 100, 400];
 /** The subscription downloads every write, so a larger record ends it. */
-const MOST_BYTES = 32_768;
+const MAX_BYTES = 32_768;
 /** Further callers poll, because an account may allow only 100 subscriptions, and workers need some. */
 const MAX_WATCHES = 64;
 
@@ -63,7 +63,7 @@ export async function watchJob(
 /** Returns undefined for a large record. The message of a record in parts is empty. */
 function recordIn(message: Msg): JobRecord | undefined {
   try {
-    return message.data.length > MOST_BYTES ? undefined : (message.json<JobRecord | null>() ?? undefined);
+    return message.data.length > MAX_BYTES ? undefined : (message.json<JobRecord | null>() ?? undefined);
   } catch {
     return undefined;
   }

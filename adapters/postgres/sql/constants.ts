@@ -26,4 +26,4 @@ export const COMMIT_DURABLY = `if current_setting('synchronous_commit') = 'off' 
   end if;`;
 
 /** The most expired rows of one table that a claim deletes. */
-export const MOST_SWEPT = 10_000;
+export const MAX_SWEPT = 10_000;

@@ -6,7 +6,7 @@
  */
 
 /** Fewer delayed jobs than this are counted one by one, which is also right after changes by other SQL. */
-const MOST_COUNTED = 1_000;
+const MAX_COUNTED = 1_000;
 
 export const DELAY_TABLE = `
 create table eddy.delay_counts (queue int not null, jobs int not null);
@@ -29,8 +29,8 @@ create or replace function eddy.delayed(_queue int, _now bigint) returns bigint 
 declare _jobs bigint;
 begin
   select count(*) into _jobs from (select from eddy.jobs
-    where queue = _queue and state = 'delayed' and due_at > _now order by due_at limit ${MOST_COUNTED}) j;
-  if _jobs < ${MOST_COUNTED} then return _jobs; end if;
+    where queue = _queue and state = 'delayed' and due_at > _now order by due_at limit ${MAX_COUNTED}) j;
+  if _jobs < ${MAX_COUNTED} then return _jobs; end if;
   return greatest(_jobs, (select sum(jobs) from eddy.delay_counts where queue = _queue)
     - (select count(*) from eddy.jobs where queue = _queue and state = 'delayed' and due_at <= _now));
 end $$;

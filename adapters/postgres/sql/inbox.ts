@@ -3,11 +3,11 @@ import { newInLine } from "./floors.ts";
 import { WAITS_AS_UNIQUE } from "./ids.ts";
 
 /** The most rows of each kind that one request takes on. The largest claim needs no more. */
-const MOST_ROWS = 1_000;
+const MAX_ROWS = 1_000;
 /** How long a parked job waits between two tries, in milliseconds. */
 const RETRY_MS = 1_000;
 /** A request stops trying parked jobs after this many were still blocked. */
-const MOST_FAILURES = 10;
+const MAX_FAILURES = 10;
 
 /** True if jobs with a key wait to be called. */
 export const HAS_NEW_KEYS = `exists (select from generate_series(0, 2) l, lateral (${newInLine("l", 1)}) k)`;
@@ -71,7 +71,7 @@ begin
   if not _queue.is_serial then return _queue; end if;
   for _key in with called as (
     delete from eddy.new_in_line where ctid = any (array(
-      select k.ctid from generate_series(0, 2) l, lateral (${newInLine("l", MOST_ROWS)}) k
+      select k.ctid from generate_series(0, 2) l, lateral (${newInLine("l", MAX_ROWS)}) k
     )) returning key
   ) select distinct key from called loop
     perform eddy.call_next(_queue, _key, _now, true);
@@ -89,7 +89,7 @@ declare
 begin
   for _note in select ctid, n, replaces from eddy.inbox
     where queue = _queue.name and due_at <= _now and replaces is not null
-    order by due_at, n limit ${MOST_ROWS} for update skip locked
+    order by due_at, n limit ${MAX_ROWS} for update skip locked
   loop
     if left(_note.replaces, 1) = '|' then
       perform eddy.forget_done(_queue.n, substr(_note.replaces, 2), _note.n);
@@ -157,10 +157,10 @@ declare
   _parked eddy.inbox;
   _failures int := 0;
 begin
-  for _ in 1..${MOST_ROWS} loop
+  for _ in 1..${MAX_ROWS} loop
     select * into _parked from eddy.inbox where queue = _queue.name and due_at <= _now and job is not null
     order by due_at, n limit 1 for update skip locked;
-    exit when not found or _failures = ${MOST_FAILURES};
+    exit when not found or _failures = ${MAX_FAILURES};
     if eddy.try_add(_queue.name, _parked.job, _parked.body, _parked.parked_at, 1) then
       delete from eddy.inbox where (queue, due_at, n) = (_parked.queue, _parked.due_at, _parked.n);
     else

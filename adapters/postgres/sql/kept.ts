@@ -1,4 +1,4 @@
-import { MOST_SWEPT, NEVER } from "./constants.ts";
+import { MAX_SWEPT, NEVER } from "./constants.ts";
 import { WAITS_AS_UNIQUE } from "./ids.ts";
 
 /** By how much this transaction has changed the number of kept jobs, and not yet stored it. */
@@ -109,7 +109,7 @@ declare
   _deleted int;
 begin
   delete from eddy.jobs where place = any (array(
-    select place from ${expiredIn("_queue")} limit ${MOST_SWEPT} for update skip locked));
+    select place from ${expiredIn("_queue")} limit ${MAX_SWEPT} for update skip locked));
   get diagnostics _deleted = row_count;
   insert into eddy.kept as k (queue, jobs) values (_queue, ${CHANGE} - _deleted)
   on conflict (queue) do update set jobs = k.jobs + excluded.jobs returning jobs into _count;
@@ -118,7 +118,7 @@ begin
     -- Only the index jobs_ended has this order.
     delete from eddy.jobs where place = any (array(
       select place from eddy.jobs where queue = _queue and state in ('dead', 'done') and state >= 'done'
-      order by state, place limit least(_count - _most, ${MOST_SWEPT}) for update skip locked));
+      order by state, place limit least(_count - _most, ${MAX_SWEPT}) for update skip locked));
     get diagnostics _deleted = row_count;
     update eddy.kept set jobs = jobs - _deleted where queue = _queue;
   end if;

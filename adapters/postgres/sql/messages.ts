@@ -17,7 +17,7 @@ import { SAME_ID } from "./ids.ts";
 import { NOT_DONE } from "./signals.ts";
 
 /** The most jobs that get their messages in one request. */
-const MOST_RECEIVERS = 2_000;
+const MAX_RECEIVERS = 2_000;
 
 /** How soon a worker tries again to deliver to a locked job, in milliseconds. */
 export const REDELIVER_MS = 100;
@@ -203,7 +203,7 @@ create or replace function eddy.deliver(_name text) returns boolean
 language plpgsql ${PLANS} set lock_timeout = '500ms' as $$
 declare
   _now bigint := eddy.clock();
-  _left int := ${MOST_RECEIVERS};
+  _left int := ${MAX_RECEIVERS};
   _before int;
   _to text;
 begin

@@ -1,4 +1,4 @@
-import { MAIN_RECORD, MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
+import { MAIN_RECORD, MAX_RECORDS, MAX_RECORDS_LENGTH } from "../../../src/broker.ts";
 import { COMMIT_DURABLY, NEVER, PLANS } from "./constants.ts";
 
 export const RECORD_TABLE = `
@@ -24,7 +24,7 @@ declare
   _queue int := (select n from eddy.queues where name = _name);
   _now bigint := eddy.clock();
   _kind text := _query->>'kind';
-  _most int := least((_query->>'limit')::int, ${MOST_RECORDS});
+  _most int := least((_query->>'limit')::int, ${MAX_RECORDS});
   _names text[];
 begin
   if _kind = 'named' then
@@ -43,7 +43,7 @@ begin
     select r.*, at, sum(octet_length(value)) over (order by at) - octet_length(value) as start
     from unnest(_names) with ordinality wanted (name, at),
       lateral (select * from eddy.records where queue = _queue and name = wanted.name limit 1) r
-  ) page where _kind = 'named' or at <= _most and start < ${MOST_RECORDS_LENGTH};
+  ) page where _kind = 'named' or at <= _most and start < ${MAX_RECORDS_LENGTH};
 end $$;
 
 -- Locks records in the order of their names. Call it after everything that may wait for a job, a lease or an id.

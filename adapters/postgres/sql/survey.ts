@@ -1,4 +1,4 @@
-import { MOST_SWEPT, NEVER, PLANS } from "./constants.ts";
+import { MAX_SWEPT, NEVER, PLANS } from "./constants.ts";
 import { OPEN_LEASES } from "./floors.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
@@ -38,6 +38,6 @@ declare _now bigint := eddy.clock();
 begin
   select coalesce(jsonb_agg(eddy.outlook(q->>'name', q, _now) order by n), '[]') into outlooks
   from jsonb_array_elements(_queues) with ordinality a (q, n);
-  perform eddy.delete_expired(${MOST_SWEPT}, _now);
+  perform eddy.delete_expired(${MAX_SWEPT}, _now);
 end $$;
 `;

@@ -1,5 +1,5 @@
 import { REMEMBER_LEASE_MS } from "../../kit/remembered.ts";
-import { MOST_SWEPT, PLANS } from "./constants.ts";
+import { MAX_SWEPT, PLANS } from "./constants.ts";
 import { expiredIn } from "./kept.ts";
 
 /** The time between two sweeps by the claims of one queue, in milliseconds. */
@@ -35,9 +35,9 @@ begin
   perform from eddy.queues where n = _queue.n and swept_at = _queue.swept_at for no key update skip locked;
   if not found then return; end if;
   update eddy.queues set swept_at = _now, floor = 0 where n = _queue.n;
-  ${deleteSome("leases", `queue = _queue.n and ${OLD_LEASES}`, MOST_SWEPT)};
+  ${deleteSome("leases", `queue = _queue.n and ${OLD_LEASES}`, MAX_SWEPT)};
   perform eddy.sum_delayed(_queue.n);
-  perform eddy.delete_expired(${MOST_SWEPT}, _now);
+  perform eddy.delete_expired(${MAX_SWEPT}, _now);
 end $$;
 
 -- Busy workers call this before a vacuum. Returns false while another worker runs one.

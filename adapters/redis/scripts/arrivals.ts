@@ -55,7 +55,7 @@ end
 local function move_source(limit)
   if not SOURCE then return false end
   local pop, format = ARGV[2], ARGV[3]
-  local most = math.max(1, math.min(limit, math.floor(MOST_MOVED / state.largest)))
+  local most = math.max(1, math.min(limit, math.floor(MAX_MOVED / state.largest)))
   local elements = pop == 'LPOP' and call('LRANGE', SOURCE, 0, most - 1) or call('LRANGE', SOURCE, -most, -1)
   if #elements == 0 then return false end
   local number, records = places(state, #elements), {}

@@ -1,18 +1,18 @@
-import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
+import { LOOKUP, MAX_UNINDEXED } from "./id_index.ts";
 import { exposing, lua } from "./lua.ts";
 import { script } from "./script.ts";
 
 /** One request indexes about this many jobs or bytes, so that it does not block Redis for long. */
-const MOST_JOBS = 4_000;
-const MOST_BYTES = 1_500_000;
+const MAX_JOBS = 4_000;
+const MAX_BYTES = 1_500_000;
 
 const STEPS = lua`
 local seen, bytes = 0, 0
 
 -- Returns how many jobs to read next, or 0 if this request has read enough.
 local function page_size()
-  if bytes >= ${MOST_BYTES} then return 0 end
-  return math.min(${MOST_JOBS} - seen, math.max(1, seen, math.floor(${MOST_BYTES} / state.largest)))
+  if bytes >= ${MAX_BYTES} then return 0 end
+  return math.min(${MAX_JOBS} - seen, math.max(1, seen, math.floor(${MAX_BYTES} / state.largest)))
 end
 
 local function count(record)
@@ -56,7 +56,7 @@ end
 
 local function move_list(key)
   local length = call('LLEN', key)
-  if length < ${MOST_UNINDEXED / 2} then return 0 end
+  if length < ${MAX_UNINDEXED / 2} then return 0 end
   while length > 0 and page_size() > 0 do
     local records = call('LRANGE', key, 0, page_size() - 1)
     for i, record in ipairs(records) do

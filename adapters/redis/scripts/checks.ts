@@ -3,7 +3,7 @@ import { lua } from "./lua.ts";
 
 /** For how long Redis remembers a passed check of permissions, and for how many tokens. */
 const REMEMBER_CHECK_MS = 24 * 3_600_000;
-const MOST_CHECKS = 8;
+const MAX_CHECKS = 8;
 
 /** The Lua code that reads the server's settings. */
 export const INFO = lua`
@@ -59,7 +59,7 @@ local function check_permissions(name)
   for check, other, time in string.gmatch(state.checked or '', '( (%x+):(%d+))') do
     if now() - tonumber(time) < ${REMEMBER_CHECK_MS} then
       if other == name then return '' end
-      if #checks < ${MOST_CHECKS} then checks[#checks + 1] = check end
+      if #checks < ${MAX_CHECKS} then checks[#checks + 1] = check end
     end
   end
   local denied, full = try_commands()

@@ -20,7 +20,7 @@ end
 -- Returns the jobs of expired leases to the queue, as suspects, from this one on. Returns the next deadline.
 local function take_back_expired(id, limit)
   local leases, jobs, bytes, deadline = 0, 0, 0, now()
-  while deadline <= now() and jobs < limit and bytes < MOST_MOVED do
+  while deadline <= now() and jobs < limit and bytes < MAX_MOVED do
     local count, size = take_back(id, true)
     leases = leases + 1
     jobs = jobs + count
@@ -33,7 +33,7 @@ end
 -- Makes delayed jobs ready, from this one on. Returns when the next one is due, and true if all were plain.
 local function move_due(record, limit)
   local records, bytes, due, is_plain = {}, 0, now(), not state.keys
-  while due <= now() and #records < limit and bytes < MOST_MOVED do
+  while due <= now() and #records < limit and bytes < MAX_MOVED do
     records[#records + 1] = record
     bytes = bytes + #record
     is_plain = is_plain and level_of(record) == '1'
@@ -59,7 +59,7 @@ local function gather(max, found)
   end
   if not found.is_plain then
     move(function()
-      if move_inbox(limit, MOST_MOVED) then expect(now()) end
+      if move_inbox(limit, MAX_MOVED) then expect(now()) end
       if move_source(max) then expect(now()) end
     end)
   end

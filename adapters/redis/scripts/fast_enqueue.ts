@@ -10,7 +10,7 @@ import { REMEMBER_REQUEST_MS } from "../../kit/remembered.ts";
 import { FORMAT, SPREAD_FORMAT } from "../format.ts";
 import { INFO } from "./checks.ts";
 import { lua } from "./lua.ts";
-import { MOST_ITEMS } from "./writes.ts";
+import { MAX_ITEMS } from "./writes.ts";
 
 export const FAST_ENQUEUE = lua`
 do
@@ -35,8 +35,8 @@ if is_plain then
   local records, ids, texts, names, scored, is_pushed = {}, {}, {}, {}, {}, false
   local is_noted, own_generation, persistence = false, nil, ''
   local function in_parts(send, command, key, items)
-    for at = 1, #items, ${MOST_ITEMS} do
-      send(command, prefix .. key, unpack(items, at, math.min(at + ${MOST_ITEMS - 1}, #items)))
+    for at = 1, #items, ${MAX_ITEMS} do
+      send(command, prefix .. key, unpack(items, at, math.min(at + ${MAX_ITEMS - 1}, #items)))
     end
   end
   -- Returns the digits of the reply, or nil if the queue needs the whole script.

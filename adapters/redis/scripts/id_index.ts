@@ -1,7 +1,7 @@
 /**
  * The indexes that find a waiting job by its id.
  *
- * A queue has none until a search meets more than {@linkcode MOST_UNINDEXED} jobs in one key, so other queues
+ * A queue has none until a search meets more than {@linkcode MAX_UNINDEXED} jobs in one key, so other queues
  * pay nothing. `build_index.ts` then sets the field `indexed`, and from there on `write` keeps them current.
  *
  * The keys `delayed`, `returned` and `lines` each have one, named `KEY:ids`. It is a sorted set of
@@ -16,7 +16,7 @@
 import { lua } from "./lua.ts";
 
 /** A search reads at most this many jobs of a key before it asks for an index. */
-export const MOST_UNINDEXED = 500;
+export const MAX_UNINDEXED = 500;
 
 /** The part that keeps indexes current. */
 export const INDEXING = lua`

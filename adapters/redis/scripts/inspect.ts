@@ -5,19 +5,19 @@
  */
 
 import { ARRIVALS } from "./arrivals.ts";
-import { MOST_MOVED_BYTES } from "./head.ts";
+import { MAX_MOVED_BYTES } from "./head.ts";
 import { lua } from "./lua.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 
 /** People inspect a queue rarely, so a peek may move more than a claim. */
-const MOST_PEEKED_INBOX_BYTES = 4 * MOST_MOVED_BYTES;
-const MOST_PEEKED_SOURCE = 1_000;
+const MAX_PEEKED_INBOX_BYTES = 4 * MAX_MOVED_BYTES;
+const MAX_PEEKED_SOURCE = 1_000;
 /** Without bodies, a peek may look at this many times more bytes. */
 const HEADS_BYTES = 8;
 /** One request of a search looks at this many jobs or bytes. That blocks Redis for about 20 ms. */
-const MOST_SEARCHED = 4_000;
-const MOST_SEARCHED_BYTES = 1_500_000;
+const MAX_SEARCHED = 4_000;
+const MAX_SEARCHED_BYTES = 1_500_000;
 
 /**
  * Arguments: generation; state; limit; how many jobs to skip; the most bytes, roughly; `1` for bodies; `1`
@@ -41,8 +41,8 @@ local wanted = cjson.decode(wanted_json)
 local searches = wanted ~= ''
 local is_key = arg() == '1'
 local scale = tonumber(arg()) or 1
-local most_seen = searches and scale * ${MOST_SEARCHED} or math.huge
-local most_bytes = searches and scale * math.min(reply_bytes, ${MOST_SEARCHED_BYTES}) or
+local most_seen = searches and scale * ${MAX_SEARCHED} or math.huge
+local most_bytes = searches and scale * math.min(reply_bytes, ${MAX_SEARCHED_BYTES}) or
   reply_bytes * (with_bodies and 1 or ${HEADS_BYTES})
 local page = {found = {}, to_skip = skip, shown = 0, seen = 0, bytes = 0, more = 0}
 
@@ -122,8 +122,8 @@ end
 if where == 'ready' then
   if skip == 0 then
     optional(function()
-      move_inbox(limit, ${MOST_PEEKED_INBOX_BYTES})
-      move_source(math.min(limit, ${MOST_PEEKED_SOURCE}))
+      move_inbox(limit, ${MAX_PEEKED_INBOX_BYTES})
+      move_source(math.min(limit, ${MAX_PEEKED_SOURCE}))
     end)
   end
   local due = searches and {} or call('ZRANGEBYSCORE', DELAYED, '-inf', whole(now()), 'LIMIT', 0, skip + limit)

@@ -10,17 +10,17 @@ import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
 import { GROUPS } from "./groups.ts";
-import { MOST_MOVED_BYTES } from "./head.ts";
+import { MAX_MOVED_BYTES } from "./head.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
 import { SWEEP } from "./sweep.ts";
 
 /** A redrive only copies, so it may move more than a claim. */
-const MOST_REDRIVEN_BYTES = 16 * MOST_MOVED_BYTES;
+const MAX_REDRIVEN_BYTES = 16 * MAX_MOVED_BYTES;
 /** One call of CLEAR reads up to this many jobs or bytes, so that it does not block the server for long. */
-const MOST_CLEARED = 10_000;
-const MOST_CLEARED_BYTES = 64 * MOST_MOVED_BYTES;
+const MAX_CLEARED = 10_000;
+const MAX_CLEARED_BYTES = 64 * MAX_MOVED_BYTES;
 
 /** Ends leases and returns their jobs. Arguments: generation; the leases' ids. Reply: `ok`. */
 export const ABANDON = script(
@@ -70,7 +70,7 @@ export const CLEAR = script(
   lua`
 local wanted, removed = {}, 0
 for name in arg do wanted[name] = true end
-local sweep = {jobs = ${MOST_CLEARED}, bytes = ${MOST_CLEARED_BYTES}, taken = {}}
+local sweep = {jobs = ${MAX_CLEARED}, bytes = ${MAX_CLEARED_BYTES}, taken = {}}
 prepare()
 
 while wanted.done and has_room(sweep) and call('EXISTS', DONE) == 1 do
@@ -144,7 +144,7 @@ if next(is_named) then table.sort(candidates) else candidates = call('ZRANGE', D
 prepare()
 local fields, stored, revived, bytes = {}, {}, {}, 0
 local wanted = math.min(limit, #candidates)
-while #fields < wanted and bytes < ${MOST_REDRIVEN_BYTES} do
+while #fields < wanted and bytes < ${MAX_REDRIVEN_BYTES} do
   local field = candidates[#fields + 1]
   local _, record = split_letter(call('HGET', DEAD, field) or SETTLED)
   fields[#fields + 1] = field

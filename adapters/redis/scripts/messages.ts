@@ -24,12 +24,12 @@ import { SIGNAL_NAMES } from "./waits.ts";
 /** One change delivers this many messages. */
 const BATCH = 250;
 /** A script stops after this many, so that it does not block Redis for long. */
-const MOST_MESSAGES = 2_000;
+const MAX_MESSAGES = 2_000;
 /** A smaller batch counts as this many, for the jobs that its search reads. */
 const LEAST_COUNTED = 20;
 
 const DELIVERY = lua`
-local messages_left = ${MOST_MESSAGES}
+local messages_left = ${MAX_MESSAGES}
 
 -- Makes q the queue that state and the names of keys stand for. Code that runs there may not call ready,
 -- lease_key and the like. In gopher-lua they stay with the first queue if the fast path has caught an error.

@@ -20,7 +20,7 @@ import { script } from "./script.ts";
 import { SWEEP } from "./sweep.ts";
 
 /** One call takes back this many expired leases. */
-const MOST_LEASES = 100;
+const MAX_LEASES = 100;
 
 /**
  * Arguments: generation; the most jobs; their most bytes, roughly; the id of the batch that has arrived, or
@@ -33,7 +33,7 @@ local sweep = {jobs = tonumber(arg()), bytes = tonumber(arg()), taken = {}}
 local arrived, name = arg(), arg()
 local BATCH = PREFIX .. 'batch'
 if arrived ~= '' and call('LINDEX', BATCH, 0) == arrived then call('UNLINK', BATCH) end
-local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now()), 'LIMIT', 0, ${MOST_LEASES})
+local expired = call('ZRANGEBYSCORE', LEASES, '-inf', whole(now()), 'LIMIT', 0, ${MAX_LEASES})
 local function end_expired()
   for _, id in ipairs(expired) do take_back(id, true) end
 end

@@ -4,7 +4,7 @@ import { NEW_RATES } from "./new_rates.ts";
 import { script } from "./script.ts";
 
 /** New rules take effect at once for the keys of this many jobs, and for the others when one of them ends. */
-const MOST_CALLED = 10_000;
+const MAX_CALLED = 10_000;
 
 /**
  * Opens the queue. Arguments: generation; the generation to set if there is none; `''` if a missing queue is
@@ -36,7 +36,7 @@ local function set_rules()
   if state.keys and is_looser then under_new_key_rate(new) end
   -- The old limit may have held jobs back. conclude calls those of the touched keys.
   if had_limit and state.keys then
-    local keys = keys_of((in_line(state, 0, ${MOST_CALLED})))
+    local keys = keys_of((in_line(state, 0, ${MAX_CALLED})))
     load(state, keys)
     for _, key in ipairs(keys) do line_of(state, key) end
   end

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { MOST_RECORDS, MOST_RECORDS_LENGTH } from "../../../src/broker.ts";
+import { MAX_RECORDS, MAX_RECORDS_LENGTH } from "../../../src/broker.ts";
 import { SPREAD_FORMAT } from "../format.ts";
 import { ADD } from "./add.ts";
 import { lua } from "./lua.ts";
@@ -79,12 +79,12 @@ local function other_args()
 end
 
 local kind = arg()
-if kind == 'named' then return read_page(other_args(), ${MOST_RECORDS}, math.huge) end
+if kind == 'named' then return read_page(other_args(), ${MAX_RECORDS}, math.huge) end
 if kind ~= 'write' then
   local most = tonumber(arg())
   local names = kind == 'due' and call('ZRANGEBYSCORE', DUE, '-inf', whole(now()), 'LIMIT', 0, most + 1)
     or names_between(arg(), arg(), most + 1)
-  return read_page(names, most, ${MOST_RECORDS_LENGTH})
+  return read_page(names, most, ${MAX_RECORDS_LENGTH})
 end
 
 local window, expected, new = arg(), {}, {names = {}, texts = {}, times = {}}

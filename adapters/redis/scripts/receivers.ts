@@ -1,8 +1,8 @@
-import { MOST_UNINDEXED } from "./id_index.ts";
+import { MAX_UNINDEXED } from "./id_index.ts";
 import { lua } from "./lua.ts";
 
 /** Without an index, a search reads about this many bytes of one key. */
-const MOST_BYTES = 1_500_000;
+const MAX_BYTES = 1_500_000;
 /** Each message lets it read this many more jobs. So cancelling 1,000 ready children needs no index. */
 const JOBS_PER_MESSAGE = 4;
 
@@ -53,11 +53,11 @@ local function search_key(search, command, key)
   if not next(search.open) or command == 'ZRANGE' and search_index(search, key) then return end
   local seen, bytes = 0, 0
   while next(search.open) do
-    if not search.reads_all and (seen >= search.most or bytes >= ${MOST_BYTES}) then
+    if not search.reads_all and (seen >= search.most or bytes >= ${MAX_BYTES}) then
       search.is_partial = true
       return
     end
-    local most = math.min(search.most, math.max(1, seen, math.floor(${MOST_BYTES} / state.largest)))
+    local most = math.min(search.most, math.max(1, seen, math.floor(${MAX_BYTES} / state.largest)))
     local some, fields = read_from_end(command, key, seen, most)
     for i = #some, 1, -1 do
       seen = seen + 1
@@ -73,7 +73,7 @@ end
 
 -- Sets the job of each message whose receiver exists. Returns false if that needs an index.
 local function find_receivers(messages, reads_all)
-  local most = ${MOST_UNINDEXED} + ${JOBS_PER_MESSAGE} * #messages
+  local most = ${MAX_UNINDEXED} + ${JOBS_PER_MESSAGE} * #messages
   local search = {open = {}, ids = {}, most = most, reads_all = reads_all}
   for _, message in ipairs(messages) do
     if not search.open[message.id] then table.insert(search.ids, message.id) end

@@ -43,7 +43,7 @@ end
 
 -- Calls visit with the key of each job that is up next in a list or a sorted set.
 local function each_up_next(q, command, name, visit)
-  local from, size = 0, math.max(16, math.floor(16 * MOST_MOVED / q.largest))
+  local from, size = 0, math.max(16, math.floor(16 * MAX_MOVED / q.largest))
   repeat
     local records = call(command, q.prefix .. name, from, from + size - 1)
     for _, record in ipairs(records) do

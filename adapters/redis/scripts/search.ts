@@ -4,7 +4,7 @@ import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
 import { FOUND_JOBS } from "./found_jobs.ts";
 import { GROUPS } from "./groups.ts";
-import { LOOKUP, MOST_UNINDEXED } from "./id_index.ts";
+import { LOOKUP, MAX_UNINDEXED } from "./id_index.ts";
 import { exposing, lua } from "./lua.ts";
 import { ID_PATTERN } from "./records.ts";
 import { APPENDED } from "./saves.ts";
@@ -15,13 +15,13 @@ import { SIGNAL_NAMES } from "./waits.ts";
  * One request of a search reads ready and delayed jobs until it has seen this many jobs or bytes. That blocks
  * Redis for about 14 ms.
  */
-const MOST_SEEN = 8_000;
-const MOST_SEEN_BYTES = 1_500_000;
+const MAX_SEEN = 8_000;
+const MAX_SEEN_BYTES = 1_500_000;
 
 /** Finds most held and finished jobs before the script's libraries are defined. `fast_path.ts` says why. */
 const FAST_FIND = lua`
 local deed, id, states, start, skip = arg(), arg(), arg(), tonumber(arg()), tonumber(arg())
-local most_read = arg() == '1' and math.huge or ${MOST_UNINDEXED}
+local most_read = arg() == '1' and math.huge or ${MAX_UNINDEXED}
 local function wants(where) return contains(states, where) end
 local function found(where, detail, due) return {'ok', 0, 0, where, detail, due} end
 
@@ -141,9 +141,9 @@ local function seek(command, key)
     local record, is_known, field = indexed_job(key, id, entry)
     if is_known then return record, true, field end
   end
-  while seen.jobs < ${MOST_SEEN} and seen.bytes < ${MOST_SEEN_BYTES} and skip < most_read do
-    local fitting = math.max(1, seen.jobs, math.floor(${MOST_SEEN_BYTES} / state.largest))
-    local most = math.min(${MOST_SEEN}, most_read - skip, fitting)
+  while seen.jobs < ${MAX_SEEN} and seen.bytes < ${MAX_SEEN_BYTES} and skip < most_read do
+    local fitting = math.max(1, seen.jobs, math.floor(${MAX_SEEN_BYTES} / state.largest))
+    local most = math.min(${MAX_SEEN}, most_read - skip, fitting)
     local some, fields = read_from_end(command, key, skip, most)
     for i = #some, 1, -1 do
       if id_of(some[i]) == id then return some[i], true, fields and fields[i], i - #some - skip - 1 end

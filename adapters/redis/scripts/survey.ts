@@ -22,7 +22,7 @@ import { lua } from "./lua.ts";
  */
 export const OUTLOOK_MS = { upgraded: 15 * 60_000, usual: 6 * 3_600_000 } as const;
 /** The most queues in one command. The stack of gopher-lua holds 5,120 values. */
-const MOST_QUEUES = 250;
+const MAX_QUEUES = 250;
 
 /** The part of every other script that keeps outlooks true. */
 export const FORGET_OUTLOOK = lua`
@@ -125,9 +125,9 @@ local function find_busy(queues, first, last, count)
 end
 
 local replies, total = {}, (#ARGV - 1) / 4
-for first = 1, total, ${MOST_QUEUES} do
+for first = 1, total, ${MAX_QUEUES} do
   local queues, keys, not_due = {}, {}, {}
-  for i = first, math.min(total, first + ${MOST_QUEUES - 1}) do
+  for i = first, math.min(total, first + ${MAX_QUEUES - 1}) do
     local rules, digest, flags, source = unpack(ARGV, 4 * i - 2, 4 * i + 1)
     local needs_due = string.find(flags, 'd')
     local prefix = string.sub(KEYS[i], 1, -6)

@@ -10,7 +10,7 @@ import { SPREAD_FORMAT } from "../format.ts";
 import { lua } from "./lua.ts";
 
 /** A shorter tail stays in its record, which saves three commands for each wait. In bytes. */
-const MOST_TAIL_BYTES = 2_000;
+const MAX_TAIL_BYTES = 2_000;
 
 export const TAILS = lua`
 -- Call before storing something that the earlier format has no place for.
@@ -29,10 +29,10 @@ local function whole_size(record) return #record + (select(2, tail_of(state, rec
 
 -- Returns the record to store in a shared key. The name is a new place, by default that of the record.
 local function detach(record, name)
-  local at = #record > ${MOST_TAIL_BYTES} and level_of(record) and string.find(record, '[\t\n]')
+  local at = #record > ${MAX_TAIL_BYTES} and level_of(record) and string.find(record, '[\t\n]')
   local tail = at and string.sub(record, at) or ''
   -- Only runs, so that earlier releases can go on using the queues of plain jobs.
-  if #tail <= ${MOST_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail, 1) ~= 9 then return record end
+  if #tail <= ${MAX_TAIL_BYTES} or not contains(tail, '\\"run\\":') or string.byte(tail, 1) ~= 9 then return record end
   name = name or string.match(record, '^%d+')
   raise_format()
   must({'SET', PREFIX .. 'tail:' .. name, tail})

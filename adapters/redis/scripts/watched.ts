@@ -15,7 +15,7 @@ import { HEAD } from "./head.ts";
 import { lua } from "./lua.ts";
 
 /** A field that has this many characters watches all jobs, instead of growing further. */
-const MOST_LENGTH = 4_000;
+const MAX_LENGTH = 4_000;
 
 /**
  * Arguments: generation; the job's id; the kind; for how many milliseconds.
@@ -33,7 +33,7 @@ local may_have_ended = kind ~= 'e' or state.keys == '2' or
   call('ZRANGEBYLEX', DEAD_IDS, '[' .. id .. '|', '(' .. id .. '}')[1]
 local last, from = string.match(state.watched or '0', '^(%d+)()')
 local entries = string.sub(state.watched or '', from)
-if #entries > ${MOST_LENGTH} then id = '' end
+if #entries > ${MAX_LENGTH} then id = '' end
 entries = string.gsub(entries, ' ([^|]*)|(.)|(%d+)', function(other, other_kind, time)
   local is_same = other == id and other_kind == kind
   if is_same then ends = math.max(ends, tonumber(time)) end

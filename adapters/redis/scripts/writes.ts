@@ -20,7 +20,7 @@ import { lua } from "./lua.ts";
 import { FORGET_OUTLOOK } from "./survey.ts";
 
 /** The most items in one command. The stack of gopher-lua holds 5,120 values. Even, so pairs stay whole. */
-export const MOST_ITEMS = 1024;
+export const MAX_ITEMS = 1024;
 
 export const WRITES = lua`
 ${FORGET_OUTLOOK}
@@ -78,8 +78,8 @@ end
 
 -- Calls send with as many commands as it takes to carry all items.
 local function in_parts(send, name, key, items)
-  for first = 1, #items, ${MOST_ITEMS} do
-    send({name, key, unpack(items, first, math.min(first + ${MOST_ITEMS - 1}, #items))})
+  for first = 1, #items, ${MAX_ITEMS} do
+    send({name, key, unpack(items, first, math.min(first + ${MAX_ITEMS - 1}, #items))})
   end
 end
 
@@ -95,9 +95,9 @@ end
 -- Like table.concat, but in parts, because gopher-lua puts the items and the separators on its stack.
 local function join(items, separator)
   local text = ''
-  for at = 1, #items, ${MOST_ITEMS} do
+  for at = 1, #items, ${MAX_ITEMS} do
     if at > 1 then text = text .. separator end
-    text = text .. table.concat(items, separator, at, math.min(at + ${MOST_ITEMS - 1}, #items))
+    text = text .. table.concat(items, separator, at, math.min(at + ${MAX_ITEMS - 1}, #items))
   end
   return text
 end

@@ -49,8 +49,8 @@ type Retry = [
 const SHARED = "level, attempts, enqueued_at, id, headers, saved, body";
 const SHARED_VALUES = "?, ?, ?, ?, ?, ?, ?";
 
-const MOST_JOBS = 128;
-const MOST_CHARACTERS = 64_000;
+const MAX_JOBS = 128;
+const MAX_CHARACTERS = 64_000;
 /** Leaves `seq`s free for jobs that the application inserts with SQL of its own. */
 const SEQ_GAP = 100_000;
 
@@ -69,7 +69,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
   );
   const smallJob = using(JOBS)(
     `SELECT queue, dedupe_ms, error, mailbox, ${SHARED} FROM eddy_jobs WHERE seq = ?
-      AND key IS NULL AND urgent IS NULL AND length(body) + coalesce(length(saved), 0) <= ${MOST_CHARACTERS}`,
+      AND key IS NULL AND urgent IS NULL AND length(body) + coalesce(length(saved), 0) <= ${MAX_CHARACTERS}`,
   );
   const remove = using(JOBS | DELETES)("DELETE FROM eddy_jobs WHERE seq = ?");
   const jobs = () => row.read().jobs;
@@ -80,7 +80,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
     );
   const withId = (queue: number, id: string) => jobs().filter((job) => job.queue === queue && job.id === id);
   const hasRoom = (characters: number) =>
-    jobs().reduce((sum, job) => sum + lengthOf(job), characters) <= MOST_CHARACTERS;
+    jobs().reduce((sum, job) => sum + lengthOf(job), characters) <= MAX_CHARACTERS;
 
   /** Returns a job's row with the bytes that it adds to a claim. */
   function measured(job: BufferedJob): SqlRow {
@@ -101,7 +101,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
   /** Puts a ready job behind all others. Returns undefined if it belongs in the table. */
   function push(job: Unbuffered): BufferedJob | undefined {
     // Behind a backlog a job would stay for long, and be written again with each transaction.
-    if (counts.of(job.queue).ready > 0 || jobs().length >= MOST_JOBS || !hasRoom(lengthOf(job))) return;
+    if (counts.of(job.queue).ready > 0 || jobs().length >= MAX_JOBS || !hasRoom(lengthOf(job))) return;
     const seq = (jobs().at(-1)?.seq ?? Number(table.lastSeq.get()?.seq) + SEQ_GAP) + 1;
     const { body } = job;
     const isBase64 = typeof body !== "string";
@@ -189,7 +189,7 @@ export function bufferedJobs(row: BufferRow, table: Statements, counts: JobCount
       const job = jobAt(seq);
       if (job !== undefined && hasRoom(text.length)) return save(job, (job.saved ?? "") + text);
       // A small job takes the text in its own row, which saves a billed one.
-      if (job === undefined && table.appendToSmall.get(text, MOST_CHARACTERS - text.length, seq)) return;
+      if (job === undefined && table.appendToSmall.get(text, MAX_CHARACTERS - text.length, seq)) return;
       // A job with rows in `eddy_appends` has to be in the table, or later texts would overtake them.
       if (job !== undefined) spill();
       table.append.run(seq, part, text);

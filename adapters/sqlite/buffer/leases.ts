@@ -13,7 +13,7 @@ import type { BufferPart } from "./part.ts";
 import { RecentEntries } from "./recent.ts";
 import type { BufferRow } from "./row.ts";
 
-const MOST_LEASES = 96;
+const MAX_LEASES = 96;
 
 const byDeadline = (a: SqlRow, b: SqlRow): number => Number(a.until) - Number(b.until);
 
@@ -50,7 +50,7 @@ export function bufferedLeases(
     addLease(queue: number, id: string, ended: number, until: number, held: string | null) {
       const n = Number((leases().at(-1) ?? last.get())?.n) + 1;
       row.edit().leases.push({ n, queue, id, ended, until, held });
-      spill(leases().length - MOST_LEASES);
+      spill(leases().length - MAX_LEASES);
     },
     lease(queue: number, id: string) {
       const found = leases().find((lease) => lease.queue === queue && lease.id === id);

@@ -11,7 +11,7 @@ import type { BufferPart, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";
 
 /** For all queues of the object together. */
-const MOST_CHARACTERS = 24_000;
+const MAX_CHARACTERS = 24_000;
 
 export function bufferedQueues(row: BufferRow, table: Statements): BufferPart {
   const get = (name: StatementName) => (queue: number) => {
@@ -22,7 +22,7 @@ export function bufferedQueues(row: BufferRow, table: Statements): BufferPart {
   function set(queue: number, columns: QueueColumns): void {
     const { queues } = row.edit();
     queues[queue] = { ...queues[queue], ...columns };
-    if (JSON.stringify(queues).length > MOST_CHARACTERS) spill();
+    if (JSON.stringify(queues).length > MAX_CHARACTERS) spill();
   }
 
   function spill(): void {

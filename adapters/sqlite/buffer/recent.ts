@@ -10,7 +10,7 @@ import type { Entry, RecentContents } from "./contents.ts";
 import type { BufferRow } from "./row.ts";
 
 const PAGE_ENTRIES = 64;
-const MOST_PAGES = 96;
+const MAX_PAGES = 96;
 
 export class RecentEntries {
   readonly #row: BufferRow;
@@ -40,7 +40,7 @@ export class RecentEntries {
   /** Adds an entry with a new key. Returns false if there is no room. */
   add(...entry: Entry): boolean {
     const { newest, pages } = this.#edit();
-    if (pages.length >= MOST_PAGES) return false;
+    if (pages.length >= MAX_PAGES) return false;
     if (newest.push(entry) >= PAGE_ENTRIES) this.#addPage(newest.splice(0));
     return true;
   }

@@ -16,7 +16,7 @@ import { type Api, ApiError, request } from "../store/api.ts";
 import { apiStore, queueReports } from "../store/api_store.ts";
 
 /** The most jobs that the HTTP API lists. */
-export const MOST_LISTED = 1_000;
+export const MAX_LISTED = 1_000;
 
 export interface ListedRun {
   readonly id: string;
@@ -77,7 +77,7 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
     name,
     async list(state, withSteps) {
       const queue = await apiStore(api, []).open(name, false);
-      const jobs = await queue.peek(state, MOST_LISTED, { withBodies: false });
+      const jobs = await queue.peek(state, MAX_LISTED, { withBodies: false });
       const hasStepsOf = async (id: string): Promise<"job.step" | undefined> => {
         const { steps = {}, waitingFor, children } = (await queue.job(id, false)) ?? {};
         const hasWork = Object.keys(steps).length > 0 || (waitingFor ?? children) !== undefined;
@@ -91,8 +91,8 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
         return "run" in job || withSteps ? [{ id, read }] : [];
       });
       // Without a count, a full list may lack any number of jobs.
-      const count = state === "done" || sizes === null ? MOST_LISTED + 1 : sizes[state];
-      return { runs, unlisted: jobs.length < MOST_LISTED ? 0 : Math.max(0, count - MOST_LISTED) };
+      const count = state === "done" || sizes === null ? MAX_LISTED + 1 : sizes[state];
+      return { runs, unlisted: jobs.length < MAX_LISTED ? 0 : Math.max(0, count - MAX_LISTED) };
     },
   }));
 }

@@ -10,7 +10,7 @@ import { CHECKING } from "../../app/previews.ts";
 import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
 import { type CheckReport, checkQueues, type Finding } from "../check/report.ts";
-import { MOST_LISTED, queuesOfApi, queuesOfBroker, type StoredQueue } from "../check/stored_runs.ts";
+import { MAX_LISTED, queuesOfApi, queuesOfBroker, type StoredQueue } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
@@ -19,7 +19,7 @@ import { assertThere, withBroker } from "../queues.ts";
 import { chosenApi } from "../store/api.ts";
 
 /** The most ids that are printed for one reason, unless as JSON. */
-const MOST_IDS = 10;
+const MAX_IDS = 10;
 
 export default defineCommand({
   name: "check",
@@ -89,8 +89,8 @@ function chosen(
 function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[] {
   const runs = (count: number, kind = ""): string => `${count} ${kind}${count === 1 ? "run" : "runs"}`;
   const section = (title: string, { reason, ids }: Finding): string[] => {
-    const more = ids.length > MOST_IDS ? ` and ${ids.length - MOST_IDS} more` : "";
-    return [title, `  ${reason}`, `  ${ids.slice(0, MOST_IDS).join(", ")}${more}`, ""];
+    const more = ids.length > MAX_IDS ? ` and ${ids.length - MAX_IDS} more` : "";
+    return [title, `  ${reason}`, `  ${ids.slice(0, MAX_IDS).join(", ")}${more}`, ""];
   };
   const misfits = problems.reduce((sum, { ids }) => sum + ids.length, 0);
   return [
@@ -105,7 +105,7 @@ function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[]
     ),
     ...unchecked.map(
       ({ queue, jobs }) =>
-        `${queue}: ${jobs} of its jobs could not be checked, because the HTTP API lists ${MOST_LISTED} of each state. Use --broker, or choose other queues with --queue`,
+        `${queue}: ${jobs} of its jobs could not be checked, because the HTTP API lists ${MAX_LISTED} of each state. Use --broker, or choose other queues with --queue`,
     ),
     `Checked ${runs(checked, "unfinished ")}: ${misfits === 0 ? "none" : misfits} would be blocked or fail`,
   ];

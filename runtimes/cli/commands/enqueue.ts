@@ -43,7 +43,7 @@ const NOTHING = "Nothing to enqueue: pass a BODY, or one job per line on standar
 const RAISE_LIMIT = ". Raise the limit with --max-body-bytes";
 
 /** The most ids in the summary. Standard input may be endless. */
-const MOST_IDS = 1_000;
+const MAX_IDS = 1_000;
 
 interface JobFlags {
   readonly delayMs?: number;
@@ -65,7 +65,7 @@ export default defineCommand({
   about: `Each BODY is one job. Without a BODY, each line of standard input is one job (NDJSON), or each element
 of a JSON array that spans several lines. Invalid jobs are reported and skipped.
 Put a BODY that begins with - after all flags and --. With --json the summary has the jobs' ids (only the
-first ${MOST_IDS.toLocaleString("en")} for standard input).`,
+first ${MAX_IDS.toLocaleString("en")} for standard input).`,
   exits: {
     0: "all jobs were accepted",
     1: `some jobs were rejected, there were none, or the command ${FAILED_HELP}`,
@@ -308,7 +308,7 @@ async function takeIn(source: Source, totals: Totals): Promise<boolean> {
     for (const line of step.accepted) {
       if (line.duplicate) totals.duplicates += 1;
       else totals.accepted += 1;
-      if (line.id !== undefined && totals.ids.length < MOST_IDS) totals.ids.push(line.id);
+      if (line.id !== undefined && totals.ids.length < MAX_IDS) totals.ids.push(line.id);
     }
     progress(() => {
       const { accepted, rejected } = totals;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MOST_REDRIVEN, type RefusedRun } from "../../../src/producer/redrive.ts";
+import { MAX_REDRIVEN, type RefusedRun } from "../../../src/producer/redrive.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { counted, printable } from "../printable.ts";
@@ -22,7 +22,7 @@ anything after its failure, such as an undo, stays a dead letter and is named on
       kind: "count",
       unit: "jobs",
       least: 1,
-      help: `maximum number of dead letters if no ID is given (default ${MOST_REDRIVEN})`,
+      help: `maximum number of dead letters if no ID is given (default ${MAX_REDRIVEN})`,
     },
   },
   check({ flags, rest }) {
@@ -36,7 +36,7 @@ anything after its failure, such as an undo, stays a dead letter and is named on
         io.err(printable(`Cannot resume run ${id}: ${reason}. Use restart`));
     };
     if (rest.length === 0) {
-      const limit = flags.limit ?? MOST_REDRIVEN;
+      const limit = flags.limit ?? MAX_REDRIVEN;
       const { redriven, refused } = await showingProgress(
         () => queue.redriveOldest(limit),
         (sizes) => sizes.dead,

@@ -24,7 +24,7 @@ const REPORTS = 24;
 const REPORTS_BEFORE_CRASH = 8;
 const CLICKS = 300;
 /** The longest list of batches, in characters, so that it fits into a line. */
-const MOST_SIZES = 60;
+const MAX_SIZES = 60;
 
 /** The parts that all scenes share. */
 export interface Stage {
@@ -178,7 +178,7 @@ async function showBatches(stage: Stage, worker: WorkerProcess): Promise<Check> 
   }
   const sizes = runLengths(batches);
   // A busy machine takes many batches.
-  io.out(`   Batches of ${sizes.length > MOST_SIZES ? `${sizes.slice(0, MOST_SIZES)}…` : sizes}`);
+  io.out(`   Batches of ${sizes.length > MAX_SIZES ? `${sizes.slice(0, MAX_SIZES)}…` : sizes}`);
   io.out(
     done(
       io,

@@ -37,7 +37,7 @@ const PAUSE_MS = 60_000;
 const WAIT_MS = 5_000;
 const POLL_MS = 200;
 /** How many jobs of each state are searched for members in advance. Others are found in their batch. */
-const MOST_SEARCHED = 1_000;
+const MAX_SEARCHED = 1_000;
 /** The most lookups in flight. */
 const CONCURRENCY = 16;
 
@@ -93,9 +93,9 @@ export class FamilyMove {
     // A member deep in a long queue is not found here, but a relative that would run soon elsewhere is.
     const sources = [...this.#sources.values()];
     const sizes = await Promise.all(sources.map((source) => source.sizes()));
-    const isLong = sizes.some(({ ready, delayed, dead }) => Math.max(ready, delayed, dead) > MOST_SEARCHED);
+    const isLong = sizes.some(({ ready, delayed, dead }) => Math.max(ready, delayed, dead) > MAX_SEARCHED);
     for (const queue of isLong ? await openAll() : sources)
-      for (const state of NOT_DONE) found.push(await peekLinks(queue, state, MOST_SEARCHED));
+      for (const state of NOT_DONE) found.push(await peekLinks(queue, state, MAX_SEARCHED));
     const links = found.flat().filter((link) => queuesOf(link).some((name) => this.#sources.has(name)));
     this.#assertMovable(links);
     await this.#stop(this.#sources, links);

@@ -16,7 +16,7 @@ import type { MovingQueue } from "../../../src/job/groups/moving.ts";
 import { shownId } from "../../../src/names.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { ScheduleStore } from "../../../src/schedules/store.ts";
-import { lengthOf, MOST_INBOX_LENGTH } from "../../../src/workflow/journal/inbox.ts";
+import { lengthOf, MAX_INBOX_LENGTH } from "../../../src/workflow/journal/inbox.ts";
 import {
   changeKept,
   KEPT_PREFIX,
@@ -86,12 +86,12 @@ async function copy(
     all.filter(({ signal }) => !names.has(signal[0]));
   await change((all) => {
     const merged = [...messages, ...others(all)];
-    if (lengthOf(merged.map(({ signal }) => signal)) > MOST_INBOX_LENGTH) throw full;
+    if (lengthOf(merged.map(({ signal }) => signal)) > MAX_INBOX_LENGTH) throw full;
     return merged;
   });
   // A run that is at the new broker may have looked for its messages already.
   for (const { signal } of messages) {
-    const result = await queue.signal(id, ...signal, MOST_SIGNALS_LENGTH - MOST_INBOX_LENGTH);
+    const result = await queue.signal(id, ...signal, MOST_SIGNALS_LENGTH - MAX_INBOX_LENGTH);
     if (result === "unknown") return;
     if (result === "full") throw full;
   }

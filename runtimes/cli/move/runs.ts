@@ -29,7 +29,7 @@ import { Journal } from "../../../src/workflow/journal/journal.ts";
 type SavedJob = Pick<MovedJob, "id" | "saved">;
 
 /** How many jobs of each state are searched for runs in advance. Others are found in their batch. */
-const MOST_SEARCHED = 1_000;
+const MAX_SEARCHED = 1_000;
 /** Copied pages wait for their job as long as an interrupted move can be repeated, in milliseconds. */
 const ARRIVING_MS = 31 * 86_400_000;
 
@@ -47,11 +47,7 @@ export async function assertRunsCanMove(
   if (worker?.queues.some(({ handler }) => handler.queue.name === source.name && handler.workflow))
     throw notSupported(to, `workflows, and queue ${source.name} has one`);
   for (const state of ["held", "ready", "delayed", "dead"] as const)
-    assertTakesRuns(
-      to,
-      source.name,
-      (await source.peek?.(state, MOST_SEARCHED, { withBodies: false })) ?? [],
-    );
+    assertTakesRuns(to, source.name, (await source.peek?.(state, MAX_SEARCHED, { withBodies: false })) ?? []);
 }
 
 export function assertTakesRuns(to: Broker, queue: string, jobs: readonly SavedJob[]): void {

@@ -51,7 +51,7 @@ const RETRY_MS = { first: 250, most: 3_000 } as const;
 /** The server sends something every five seconds, so a connection that is silent for this long is broken. */
 const SILENCE_MS = 20_000;
 /** The server may refuse this many new tokens in a row. */
-const MOST_REFUSALS = 3;
+const MAX_REFUSALS = 3;
 
 export class JobStream<Value = unknown, Result = unknown> {
   /** All text and values so far, in order. No text part follows another. */
@@ -188,7 +188,7 @@ export class JobStream<Value = unknown, Result = unknown> {
     if (body && response.ok && response.headers.get("content-type")?.startsWith("text/event-stream"))
       return body.pipeThrough(new TextDecoderStream()).getReader();
     if (status === 401) this.#token = undefined;
-    const needsToken = status === 401 && typeof token === "function" && this.#refusals <= MOST_REFUSALS;
+    const needsToken = status === 401 && typeof token === "function" && this.#refusals <= MAX_REFUSALS;
     throw await errorOf(response, "for the stream", needsToken);
   }
 }

@@ -45,7 +45,7 @@ interface ChatSettings extends Settings, Pick<ChatOptions, "prepareAnswer"> {
 type StoredTurn = (ModelMessage & { readonly id?: string | undefined })[];
 
 /** The history has to fit into a body of 1 MiB, at three bytes per character. */
-const MOST_HISTORY = 300_000;
+const MAX_HISTORY = 300_000;
 /** Each delivery replays the journal. It begins anew after this many messages, or characters of answers. */
 const JOURNAL = { messages: 25, length: 200_000 } as const;
 
@@ -77,7 +77,7 @@ export function chat<Tools extends ToolSet, Body = unknown>(
 
 function checked<Tools extends ToolSet>(given: ChatOptions<Tools>): ChatSettings {
   const { maxHistory = 200_000, prepareAnswer, ...options } = given as unknown as ChatOptions;
-  validateValue("maxHistory", whole(0, MOST_HISTORY), maxHistory, PURPOSE);
+  validateValue("maxHistory", whole(0, MAX_HISTORY), maxHistory, PURPOSE);
   if (prepareAnswer !== undefined && typeof prepareAnswer !== "function")
     throw invalid("prepareAnswer", prepareAnswer, PURPOSE, "expected a function");
   return { ...resolveOptions(options), maxHistory, prepareAnswer };

@@ -10,7 +10,7 @@ import { readBody } from "../../define/body.ts";
 import type { QueueRef } from "../../define/enqueue_options.ts";
 import { InvalidOptionError, isEddyError } from "../../errors.ts";
 import { Refusal, readLimited } from "../../http/request.ts";
-import { MOST_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
+import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
 import { isJobId, storedId } from "../../names.ts";
 import type { SendOptions } from "../../workflow/sending.ts";
 import type { Post, Sent, UserMessage } from "./protocol.ts";
@@ -103,7 +103,7 @@ export async function chatResponse<Input>(
   if (!headers.get("content-type")?.startsWith("application/json"))
     return refusal(415, "wrong-type", "Send the content type application/json");
   try {
-    const text = new TextDecoder().decode(await readLimited(request, MOST_SIGNAL_LENGTH));
+    const text = new TextDecoder().decode(await readLimited(request, MAX_SIGNAL_LENGTH));
     const post = v.safeParse(v.pipe(v.string(), v.parseJson(), POST), text);
     if (!post.success) {
       const place = v.getDotPath(post.issues[0]) ?? "the body";

@@ -13,7 +13,7 @@ import {
 } from "ai";
 import type { Step } from "../../define/run.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
-import { MOST_OUTPUT, storedForm } from "../../job/streams/chunks.ts";
+import { MAX_OUTPUT, storedForm } from "../../job/streams/chunks.ts";
 import type { SdkOptions } from "./options.ts";
 
 export interface ToolCall {
@@ -85,8 +85,8 @@ export async function callTool(
     for await (result of outputs) onPreliminary(result);
   }
   const shown = JSON.parse(JSON.stringify(result) ?? "null");
-  if (storedForm(chunkOf(call, { shown }), "run.write").length > MOST_OUTPUT)
-    throw new TooLargeError(`Tool ${toolName} has run, but its result has over ${MOST_OUTPUT} characters`);
+  if (storedForm(chunkOf(call, { shown }), "run.write").length > MAX_OUTPUT)
+    throw new TooLargeError(`Tool ${toolName} has run, but its result has over ${MAX_OUTPUT} characters`);
   const output = await tool.toModelOutput?.({ toolCallId, input, output: result });
   return { shown, ...(output && { output: JSON.parse(JSON.stringify(output)) }) };
 }

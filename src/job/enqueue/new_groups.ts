@@ -23,7 +23,7 @@ import { changeSaved, toSavedFollowUp } from "../saved.ts";
 import { assertQueue, checkAndEncode, mustSupport, type Target } from "./new_jobs.ts";
 
 /** The most characters of a job that follows a group. */
-const MOST_PENDING_LENGTH = 100_000;
+const MAX_PENDING_LENGTH = 100_000;
 
 const POLICY = options({
   onDead: v.optional(oneOf(["wait", "continue", "cancel"]), "wait"),
@@ -111,9 +111,9 @@ function assertCanGroup(
     throw invalid("id", shownId(own.id), `${purpose}, with whenDone`, why);
   }
   const { length } = JSON.stringify(pending);
-  if (length <= MOST_PENDING_LENGTH) return;
+  if (length <= MAX_PENDING_LENGTH) return;
   throw new TooLargeError(
-    `The job in whenDone ${purpose} has ${length} characters, and ${MOST_PENDING_LENGTH} are allowed. Store the data elsewhere and enqueue a reference to it`,
+    `The job in whenDone ${purpose} has ${length} characters, and ${MAX_PENDING_LENGTH} are allowed. Store the data elsewhere and enqueue a reference to it`,
   );
 }
 

@@ -43,13 +43,13 @@ import { APP_HEADERS, type JobHeaders, storedHeaders } from "./headers.ts";
 const HEADER_NAME_HELP = "a name of letters, digits, _ and -, which does not begin with eddy-";
 const HEADER_VALUE_HELP = "printable ASCII text of at most 4,000 characters";
 /** Headers within these limits fit into one AMQP frame. */
-const MOST_HEADERS = 1_000;
-const MOST_HEADERS_LENGTH = 64_000;
+const MAX_HEADERS = 1_000;
+const MAX_HEADERS_LENGTH = 64_000;
 const HEADERS = v.pipe(
   v.custom<Record<string, string>>(isRecord, "an object of names and texts"),
   v.check(
     areHeadersSmall,
-    `at most ${MOST_HEADERS} headers, with at most ${MOST_HEADERS_LENGTH} characters in all names and values`,
+    `at most ${MAX_HEADERS} headers, with at most ${MAX_HEADERS_LENGTH} characters in all names and values`,
   ),
   v.record(
     v.pipe(
@@ -69,9 +69,9 @@ const HEADERS = v.pipe(
 
 function areHeadersSmall(headers: Record<string, string>): boolean {
   const names = Object.keys(headers);
-  if (names.length > MOST_HEADERS) return false;
+  if (names.length > MAX_HEADERS) return false;
   return (
-    names.reduce((sum, name) => sum + name.length + (headers[name]?.length ?? 0), 0) <= MOST_HEADERS_LENGTH
+    names.reduce((sum, name) => sum + name.length + (headers[name]?.length ?? 0), 0) <= MAX_HEADERS_LENGTH
   );
 }
 

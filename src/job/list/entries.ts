@@ -37,7 +37,7 @@ export const ENDS = "list:ends:";
 export const LAST = "~";
 const TIME_DIGITS = 9;
 const LATEST = 36 ** TIME_DIGITS - 1;
-const MOST_AT_ONCE = 36 ** 3 - 1;
+const MAX_AT_ONCE = 36 ** 3 - 1;
 
 function digits(number: number, length: number): string {
   return Math.max(0, Math.floor(number)).toString(36).padStart(length, "0");
@@ -54,7 +54,7 @@ export function timeOf(place: string): number {
 
 /** @param count orders the runs of one millisecond. */
 export function placeAt(queue: string, id: string, at: number, count = 0): string {
-  return placesFrom(at) + digits(MOST_AT_ONCE - count, 3) + hashOf(`${queue}|${id}`);
+  return placesFrom(at) + digits(MAX_AT_ONCE - count, 3) + hashOf(`${queue}|${id}`);
 }
 
 /** Returns the place that a job got at its enqueue. If it got none, the broker's time counts. */

@@ -10,8 +10,8 @@ import type { MovedJob, QueueRecord } from "../../broker.ts";
 import { type Blocker, PAUSES, type PauseStore, readPauses, stampOf, wakeAt, writePauses } from "./store.ts";
 
 /** One call handles this many, so that a short drain gets to write. */
-const MOST_WAKES = 4;
-const MOST_REPORTS = 500;
+const MAX_WAKES = 4;
+const MAX_REPORTS = 500;
 /** How far from the end of its pause a blocker can be due, in milliseconds. */
 const SLACK_MS = { sameStamp: 600_000, otherStamp: 5_000 } as const;
 
@@ -19,14 +19,14 @@ const SLACK_MS = { sameStamp: 600_000, otherStamp: 5_000 } as const;
 export async function tendBlockers(store: PauseStore, due: readonly QueueRecord[]): Promise<boolean> {
   const own = due.filter(({ name }) => name.startsWith(PAUSES));
   if (own.length === 0) return true;
-  const reports = own.filter(({ name }) => name !== PAUSES).slice(0, MOST_REPORTS);
+  const reports = own.filter(({ name }) => name !== PAUSES).slice(0, MAX_REPORTS);
   const pauses = await readPauses(store);
   const listed = [...pauses.blockers, ...reports.map(({ value }): Blocker => JSON.parse(value))];
   // A job can be put back any number of times. Its last report counts.
   const all = new Set(new Map(listed.map((one) => [`${one.id} ${one.key} ${one.until}`, one])).values());
   const now = store.platform.wallNow();
   const early = [...all].filter((blocker) => blocker.until > now && wakeAt(pauses, blocker) <= now);
-  for (const blocker of early.slice(0, MOST_WAKES)) {
+  for (const blocker of early.slice(0, MAX_WAKES)) {
     blocker.hiddenUntil = await wake(store, blocker, now);
     if (blocker.hiddenUntil === undefined) all.delete(blocker);
   }

@@ -42,7 +42,7 @@ interface Change {
 const lines = new WeakMap<BrokerQueue, Change[]>();
 
 /** They all have to fit into one record. */
-const MOST_KEYS = 1_000;
+const MAX_KEYS = 1_000;
 
 export const FOR_MS = v.optional(whole(1, undefined, "whole milliseconds"));
 const PAUSE = options({ forMs: FOR_MS });
@@ -58,11 +58,11 @@ export async function pauseKey(
   const end = Math.min(ENDLESS, Math.ceil(target.platform.wallNow() + forMs));
   let fits = false;
   const known = await change(target, key, (ends, stored) => {
-    fits = ends.has(stored) || ends.size < MOST_KEYS;
+    fits = ends.has(stored) || ends.size < MAX_KEYS;
     if (fits) ends.set(stored, Math.max(end, ends.get(stored) ?? 0));
   });
   if (fits) return known;
-  throw new TooLargeError(`A queue can have ${MOST_KEYS} paused keys. Resume some, or pause the queue`);
+  throw new TooLargeError(`A queue can have ${MAX_KEYS} paused keys. Resume some, or pause the queue`);
 }
 
 export function resumeKey(target: KeyTarget, key: string): Promise<KnownPauses> {

@@ -14,8 +14,8 @@ import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "..
 import type { SavedWork } from "./saved_work.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
-const MOST_FOLLOW_UPS = 1_000;
-const MOST_FOLLOW_UP_BYTES = 250_000;
+const MAX_FOLLOW_UPS = 1_000;
+const MAX_FOLLOW_UP_BYTES = 250_000;
 
 /** A follow-up, and the `order` of the last step that had returned when it was enqueued. */
 type Placed = readonly [after: number, followUp: FollowUp];
@@ -145,9 +145,9 @@ export class FollowUps {
   reserve(followUps: readonly FollowUp[]): void {
     const count = this.#count + followUps.length;
     const bytes = this.#bytes + bytesOf(followUps);
-    if (count > MOST_FOLLOW_UPS || bytes > MOST_FOLLOW_UP_BYTES) {
+    if (count > MAX_FOLLOW_UPS || bytes > MAX_FOLLOW_UP_BYTES) {
       throw new TooLargeError(
-        `Cannot enqueue from job ${this.#jobId}: it would enqueue ${count} jobs with ${bytes} bytes, and ${MOST_FOLLOW_UPS} with ${MOST_FOLLOW_UP_BYTES} are allowed. Use a Producer for more`,
+        `Cannot enqueue from job ${this.#jobId}: it would enqueue ${count} jobs with ${bytes} bytes, and ${MAX_FOLLOW_UPS} with ${MAX_FOLLOW_UP_BYTES} are allowed. Use a Producer for more`,
       );
     }
     this.#count = count;

@@ -13,9 +13,9 @@ import { Output } from "../streams/output.ts";
 import type { PendingSave } from "./engine.ts";
 
 /** Lines that replace fields may add this many characters, or double the text, before it is rewritten. */
-const MOST_REPLACED = 50_000;
+const MAX_REPLACED = 50_000;
 /** The same for a job with output, whose streams read all lines with each poll. */
-const MOST_REPLACED_IN_STREAM = 2_000;
+const MAX_REPLACED_IN_STREAM = 2_000;
 
 export type SavedFields = Omit<Saved, "steps" | "records">;
 
@@ -68,7 +68,7 @@ export class SavedText {
   }
 
   #roomAfter(wholeLength: number): number {
-    return Math.max(this.output ? MOST_REPLACED_IN_STREAM : MOST_REPLACED, wholeLength);
+    return Math.max(this.output ? MAX_REPLACED_IN_STREAM : MAX_REPLACED, wholeLength);
   }
 
   /** Returns the output, which the first call creates. */
@@ -79,7 +79,7 @@ export class SavedText {
   }
 
   #openOutput(chunks: readonly Chunk[]): Output {
-    this.#room = Math.min(this.#room, MOST_REPLACED_IN_STREAM);
+    this.#room = Math.min(this.#room, MAX_REPLACED_IN_STREAM);
     this.output = new Output(chunks, this.records, (...change) => this.#outputChanged(...change));
     return this.output;
   }

@@ -13,15 +13,15 @@ import type { JobSize } from "./job_size.ts";
 import { type SavedFields, SavedText, type TextSave } from "./saved_text.ts";
 
 /** The most characters of a job's results, progress and notes. */
-const MOST_SAVED = 250_000;
+const MAX_SAVED = 250_000;
 /** The most characters of the names and records of its steps. */
-const MOST_RECORDS = 600_000;
-const MOST_NOTES = 20;
-const MOST_NOTE_LENGTH = 500;
-const MOST_STACK_LENGTH = 2_000;
+const MAX_RECORDS = 600_000;
+const MAX_NOTES = 20;
+const MAX_NOTE_LENGTH = 500;
+const MAX_STACK_LENGTH = 2_000;
 /** Of earlier attempts, only the beginning of the message is kept. */
-const MOST_EARLIER_FAILURES = 10;
-const MOST_EARLIER_LENGTH = 200;
+const MAX_EARLIER_FAILURES = 10;
+const MAX_EARLIER_LENGTH = 200;
 
 const GO_ON = "go on in a new job: call job.enqueue, and return";
 
@@ -265,12 +265,12 @@ export class SavedWork implements Work {
   repeatsNote(text: string, lastStep: number): boolean {
     const { notes = [] } = this.#saved;
     if (!this.isReturning(lastStep)) return false;
-    return notes.length === MOST_NOTES || notes.some((note) => note.text === text.slice(0, MOST_NOTE_LENGTH));
+    return notes.length === MAX_NOTES || notes.some((note) => note.text === text.slice(0, MAX_NOTE_LENGTH));
   }
 
   addNote(note: JobNote): void {
-    const cut = { ...note, text: note.text.slice(0, MOST_NOTE_LENGTH) };
-    const notes = [...(this.#saved.notes ?? []), cut].slice(-MOST_NOTES);
+    const cut = { ...note, text: note.text.slice(0, MAX_NOTE_LENGTH) };
+    const notes = [...(this.#saved.notes ?? []), cut].slice(-MAX_NOTES);
     this.#size?.add("a note", this.#text, notes, this.#saved.notes);
     this.#makeRoom("a note", { notes: lengthOf(notes) });
     this.#add({ notes });
@@ -278,12 +278,12 @@ export class SavedWork implements Work {
 
   setFailure(failure: JobFailure): void {
     const { stack } = failure;
-    const cut = stack === undefined ? failure : { ...failure, stack: stack.slice(0, MOST_STACK_LENGTH) };
+    const cut = stack === undefined ? failure : { ...failure, stack: stack.slice(0, MAX_STACK_LENGTH) };
     const { failure: last, failures = [] } = this.#saved;
     if (last === undefined) return this.#add({ failure: cut });
     const { attempt, at, message } = last;
-    const earlier = [...failures, { attempt, at, message: message.slice(0, MOST_EARLIER_LENGTH) }];
-    this.#add({ failure: cut, failures: earlier.slice(-MOST_EARLIER_FAILURES) });
+    const earlier = [...failures, { attempt, at, message: message.slice(0, MAX_EARLIER_LENGTH) }];
+    this.#add({ failure: cut, failures: earlier.slice(-MAX_EARLIER_FAILURES) });
   }
 
   /** Call when the run has a verdict, and so was not killed. */
@@ -320,14 +320,14 @@ export class SavedWork implements Work {
   #makeRoom(what: string, change: Readonly<Record<string, number>>): void {
     const lengths = { ...this.#lengths, ...change };
     const saved = lengths.results + lengths.progress + lengths.notes;
-    if (saved > MOST_SAVED) {
+    if (saved > MAX_SAVED) {
       throw new TooLargeError(
-        `Cannot save ${what} of job ${this.#jobId}: after ${this.records.size} steps it would have ${saved} characters saved, and ${MOST_SAVED} are allowed. Store large data elsewhere and save a reference to it. If the steps are many, ${GO_ON}`,
+        `Cannot save ${what} of job ${this.#jobId}: after ${this.records.size} steps it would have ${saved} characters saved, and ${MAX_SAVED} are allowed. Store large data elsewhere and save a reference to it. If the steps are many, ${GO_ON}`,
       );
     }
-    if (lengths.records > MOST_RECORDS) {
+    if (lengths.records > MAX_RECORDS) {
       throw new TooLargeError(
-        `Cannot save ${what} of job ${this.#jobId}: it has too many steps. The names, errors and follow-ups of its ${this.records.size} steps and waits would have ${lengths.records} characters, and ${MOST_RECORDS} are allowed. Before it gets there, ${GO_ON}`,
+        `Cannot save ${what} of job ${this.#jobId}: it has too many steps. The names, errors and follow-ups of its ${this.records.size} steps and waits would have ${lengths.records} characters, and ${MAX_RECORDS} are allowed. Before it gets there, ${GO_ON}`,
       );
     }
     this.#lengths = lengths;

@@ -9,7 +9,7 @@ import type { Chunk } from "../saved.ts";
 import { storedJson, storedText } from "./parts.ts";
 
 /** The most characters of a job's output, and of the part of a run's stream that is not final. */
-export const MOST_OUTPUT = 250_000;
+export const MAX_OUTPUT = 250_000;
 
 /** Returns the argument of `write` as it is stored. */
 export function storedForm(content: unknown, method: string): string {

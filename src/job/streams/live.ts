@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { MOST_PUBLISHED_LENGTH } from "../../broker.ts";
+import { MAX_PUBLISHED_LENGTH } from "../../broker.ts";
 import type { CancelTimer, Platform } from "../../platform.ts";
 import { LIVE_MS, PUBLISH_BURST, PUBLISH_MS, SAVE_PUBLISHED_MS } from "./pace.ts";
 
@@ -62,7 +62,7 @@ export class LiveText {
     this.#cancelTimer = undefined;
     const text = JSON.stringify(unsaved());
     if (text === undefined || affordedMs() === Infinity) return;
-    if (text.length > MOST_PUBLISHED_LENGTH) return save(0);
+    if (text.length > MAX_PUBLISHED_LENGTH) return save(0);
     // A reader that connects later gets this text only with the next one, or with a save.
     this.#cancelQuiet = platform.setTimer(SAVE_PUBLISHED_MS.quiet, () => unsaved() && save(0));
     if (await publish(text).catch(() => false)) this.#unheard = 0;

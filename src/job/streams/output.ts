@@ -9,7 +9,7 @@
 import type { Verdict } from "../../broker.ts";
 import { TooLargeError } from "../../errors.ts";
 import { type Chunk, isFinal, type OutputEdit, type StepRecord } from "../saved.ts";
-import { MOST_OUTPUT } from "./chunks.ts";
+import { MAX_OUTPUT } from "./chunks.ts";
 
 /** The characters that a stored chunk adds to its text and its step's key. */
 const CHUNK_OVERHEAD = 10;
@@ -58,9 +58,9 @@ export class Output {
    * @throws {TooLargeError} if the output has no room for the text.
    */
   write([text, after, step]: Chunk, makeRoom: (added: Chunk) => void): void {
-    if (this.#size + text.length > MOST_OUTPUT + CHUNK_OVERHEAD) {
+    if (this.#size + text.length > MAX_OUTPUT + CHUNK_OVERHEAD) {
       throw new TooLargeError(
-        `Cannot write more text: job.write takes ${MOST_OUTPUT} characters per job. Store the text elsewhere and return a reference to it`,
+        `Cannot write more text: job.write takes ${MAX_OUTPUT} characters per job. Store the text elsewhere and return a reference to it`,
       );
     }
     const rest = this.#skipRepeated(text, after, step);

@@ -7,11 +7,11 @@
 import type { BrokerQueue } from "../../broker.ts";
 import { pageName, STREAM_PAGE_LENGTH } from "../pages.ts";
 import type { Saved } from "../saved.ts";
-import { MOST_OUTPUT, textOf } from "./chunks.ts";
+import { MAX_OUTPUT, textOf } from "./chunks.ts";
 import type { UnsavedText } from "./live.ts";
 
 /** One read has to cover the reader's text that is not final, and the longest value after that. */
-const MOST_PAGES = Math.ceil((2.5 * MOST_OUTPUT) / STREAM_PAGE_LENGTH);
+const MAX_PAGES = Math.ceil((2.5 * MAX_OUTPUT) / STREAM_PAGE_LENGTH);
 
 /** A stretch of a stream. Positions count characters from the stream's beginning. */
 export interface StreamText {
@@ -34,7 +34,7 @@ export async function readStream(
 ): Promise<StreamText> {
   const { id = "", pages = 0 } = stream ?? {};
   const first = Math.min(pages, Math.floor(from / STREAM_PAGE_LENGTH));
-  const length = Math.min(pages - first, MOST_PAGES);
+  const length = Math.min(pages - first, MAX_PAGES);
   const names = Array.from({ length }, (_, page) => pageName(id, first + page));
   const { records = [] } = (length > 0 && (await queue.readRecords?.({ kind: "named", names }))) || {};
   if (records.length < length) throw new Error("The store lacks a page of the stream");

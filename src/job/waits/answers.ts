@@ -20,7 +20,7 @@ import type { Leftover } from "../saved_run.ts";
 import type { ChildFailure } from "../saved_waits.ts";
 
 /** A parent saves the failures of up to 1,000 children. Their dead letters have the whole text. */
-const MOST_MESSAGE_LENGTH = 200;
+const MAX_MESSAGE_LENGTH = 200;
 
 /** The first character of an answer says what the JSON behind it is. */
 const RESULT = "+";
@@ -55,7 +55,7 @@ export function resultMessage(parent: JobRef, json = "null"): JobMessage {
 }
 
 export function failureMessage(parent: JobRef, failure: ChildFailure): JobMessage {
-  const message = failure.message?.slice(0, MOST_MESSAGE_LENGTH).toWellFormed();
+  const message = failure.message?.slice(0, MAX_MESSAGE_LENGTH).toWellFormed();
   return { ...parent, kind: "answer", value: FAILURE + JSON.stringify({ ...failure, message }) };
 }
 

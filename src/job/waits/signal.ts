@@ -19,7 +19,7 @@ import { readSaved } from "../saved.ts";
 import { whyOnlyByParent } from "./answers.ts";
 
 /** The longest value of a signal, in characters of JSON. */
-export const MOST_SIGNAL_LENGTH = 64_000;
+export const MAX_SIGNAL_LENGTH = 64_000;
 
 /** Stands before the JSON of a user's value. */
 const VALUE = "=";
@@ -61,9 +61,9 @@ export async function sendSignal(
     ? encodeValue(value, `${what}: its value`, Infinity, `Signal "${name}"`)
     : plainJson(value, what);
   const advice = "Store the data elsewhere and send a reference to it";
-  if (json.length > MOST_SIGNAL_LENGTH)
+  if (json.length > MAX_SIGNAL_LENGTH)
     throw new TooLargeError(
-      `${what}: its value has ${json.length} characters, and ${MOST_SIGNAL_LENGTH} are allowed. ${advice}`,
+      `${what}: its value has ${json.length} characters, and ${MAX_SIGNAL_LENGTH} are allowed. ${advice}`,
     );
   const result = await signalUnlessOver(queue, ...stored, (isRun ? SENT_AT + sentAt : "") + VALUE + json);
   if (result === "unknown") throw unknownReceiver(queue.name, id);

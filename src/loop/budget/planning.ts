@@ -53,13 +53,13 @@ export interface Spending {
  * The share of a drain's time that is usually kept back, and the most that this comes to, in milliseconds.
  */
 const RESERVE_SHARE = 0.1;
-const MOST_RESERVE_MS = 2_000;
+const MAX_RESERVE_MS = 2_000;
 /**
  * On a slow link, this keeps back the time of two requests, because one may be in flight at the end. Each is
  * planned with 1.5 times the slowest so far. Together they get at most half of the drain.
  */
 const RESERVE_REQUESTS = 2 * 1.5;
-const MOST_RESERVE_SHARE = 0.5;
+const MAX_RESERVE_SHARE = 0.5;
 
 /**
  * The least time that a request is planned with, in milliseconds. Timers are late, and the first calls are
@@ -92,8 +92,8 @@ export function reserveFor(
   isRemote: boolean,
   requestMs: number,
 ): BudgetReserve {
-  const usualMs = Math.min(MOST_RESERVE_MS, maxMs * RESERVE_SHARE);
-  const slowMs = Math.min(RESERVE_REQUESTS * requestMs, maxMs * MOST_RESERVE_SHARE);
+  const usualMs = Math.min(MAX_RESERVE_MS, maxMs * RESERVE_SHARE);
+  const slowMs = Math.min(RESERVE_REQUESTS * requestMs, maxMs * MAX_RESERVE_SHARE);
   return {
     ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),
     requests: isRemote ? 2 * queues : 0,

@@ -23,7 +23,7 @@ export interface RenewingPlatform extends Platform {
 }
 
 /** After more refusals by the platform, the drain ends. The next one runs a job alone, to see if it fits. */
-const MOST_REFUSALS = 3;
+const MAX_REFUSALS = 3;
 
 export class RenewedLimits {
   /** The jobs that were claimed before the last renewal. */
@@ -44,7 +44,7 @@ export class RenewedLimits {
 
   /** False if the drain has to end like any other. */
   get goesOn(): boolean {
-    return this.#refusals <= MOST_REFUSALS;
+    return this.#refusals <= MAX_REFUSALS;
   }
 
   /** Call with a handler's request, and with 0 when a job has ended. */

@@ -49,7 +49,7 @@ export function assertSchedules(broker: Pick<Broker, "name" | "capabilities">): 
 }
 
 /** The most jobs of a state that are searched for schedules. Schedules come first among the ready ones. */
-const MOST_JOBS = 10_000;
+const MAX_JOBS = 10_000;
 /** Where to search. A schedule that was held at first is delayed again at the end. */
 const PLACES = ["delayed", "ready", "held", "delayed"] as const satisfies readonly JobState[];
 
@@ -208,7 +208,7 @@ async function cancel(queue: BrokerQueue, id: string): Promise<void> {
 async function findAll(queue: BrokerQueue, places: readonly JobState[] = PLACES): Promise<Found[]> {
   const found = new Map<string, Found>();
   for (const state of places) {
-    const jobs = (await queue.peek?.(state, MOST_JOBS, { withBodies: false })) ?? [];
+    const jobs = (await queue.peek?.(state, MAX_JOBS, { withBodies: false })) ?? [];
     for (const one of jobs.flatMap(foundIn)) found.set(one.job.id, one);
   }
   return [...found.values()].sort((a, b) => (a.schedule.name < b.schedule.name ? -1 : 1));

@@ -28,8 +28,8 @@ import { assertSchedules, replaceOld, toScheduleJob } from "./editor.ts";
  */
 const ENDING_MS = 600_000;
 /** The most jobs, and characters of their bodies and headers, that one ack adds. The next ack continues. */
-const MOST_JOBS = 1_000;
-const MOST_LENGTH = 250_000;
+const MAX_JOBS = 1_000;
+const MAX_LENGTH = 250_000;
 
 /**
  * Returns the delayed job that stands for a schedule in its queue.
@@ -110,7 +110,7 @@ function take(delivery: Delivery, { queue, context, isOld, startedAt }: Taking):
     schedule = { ...schedule, declaredAt: startedAt, endsAt: undefined };
   }
   const length = delivery.body.length + JSON.stringify(delivery.headers).length;
-  const most = Math.max(1, Math.min(MOST_JOBS, Math.floor(MOST_LENGTH / length)));
+  const most = Math.max(1, Math.min(MAX_JOBS, Math.floor(MAX_LENGTH / length)));
   const { runs, next } = advance(schedule, now, most);
   const jobs = runs.map((at) => toDueJob({ ...delivery, ...schedule }, at));
   if (next !== undefined) {

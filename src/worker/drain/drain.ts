@@ -29,7 +29,7 @@ export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";
 export type { DrainReport } from "./report.ts";
 
 /** A drain gives up on a broker after this many failed requests in a row. */
-const MOST_FAILURES = 6;
+const MAX_FAILURES = 6;
 
 /**
  * Drains queues within a budget.
@@ -106,7 +106,7 @@ async function runDrain(
     if (platform.requestMeter?.isLimitError(event.error)) return budget.hitRequestLimit(true);
     if (event.retryInMs === undefined) return;
     failures += 1;
-    if (failures >= MOST_FAILURES) failure ??= event.error;
+    if (failures >= MAX_FAILURES) failure ??= event.error;
   });
 
   const loopDeps = {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { DRAIN_COUNTS, drainCounts, MOST_DRAINS, type StoredHistory } from "../history/entries.ts";
+import { DRAIN_COUNTS, drainCounts, MAX_DRAINS, type StoredHistory } from "../history/entries.ts";
 import type { DrainReport } from "./report.ts";
 
 export interface PastDrain {
@@ -32,7 +32,7 @@ export function joinDrains(parts: readonly PastDrain[]): PastDrain[] {
     const other = drains.get(part.id);
     drains.set(part.id ?? part, other === undefined ? part : joined(other, part));
   }
-  return [...drains.values()].sort((a, b) => a.at - b.at).slice(-MOST_DRAINS);
+  return [...drains.values()].sort((a, b) => a.at - b.at).slice(-MAX_DRAINS);
 }
 
 function joined(first: PastDrain, second: PastDrain): PastDrain {

@@ -22,7 +22,7 @@ const REQUESTS_PER_QUEUE = 10;
 /** The requests to expect for storing a queue's changed schedules, or for enqueuing their jobs. */
 const SCHEDULE_REQUESTS = 4;
 /** The most queues that a memo names. */
-const MOST_NOTED = 10;
+const MAX_NOTED = 10;
 
 type TurnsDeps = WorkerLoopDeps & { readonly budget: DrainBudget };
 
@@ -137,7 +137,7 @@ export class Turns {
     const missed = others.filter((queue) => !this.#wasServed(queue));
     const line = [...missed, ...this.#unopened.map(({ handler }) => handler.queue)];
     if (line.length === 0) return [(names.indexOf(first.name) + 1) % names.length];
-    return line.slice(0, MOST_NOTED).map(({ name }) => names.indexOf(name));
+    return line.slice(0, MAX_NOTED).map(({ name }) => names.indexOf(name));
   }
 
   #wasServed(queue: QueueState): boolean {

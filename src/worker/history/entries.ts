@@ -7,10 +7,10 @@
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 
 export const MINUTE_MS = 60_000;
-export const MOST_MINUTES = 360;
-export const MOST_DRAINS = 20;
+export const MAX_MINUTES = 360;
+export const MAX_DRAINS = 20;
 /** A repeated note is recognized until this many other workers and drains have written. */
-const MOST_WRITERS = 200;
+const MAX_WRITERS = 200;
 
 /** The failures of runs. They are not stored or reported while they are 0. */
 const RUN_COUNTS = ["failedSteps", "blocked", "notUndone"] as const;
@@ -118,14 +118,14 @@ export function readEntries(entries: readonly string[]): StoredHistory {
  */
 export function summarize(entries: readonly string[], id: string, wallNow: number): string {
   const { lastAt, totals, minutes, drains, writers } = readEntries(entries);
-  const oldest = minuteAt(wallNow) - MOST_MINUTES;
+  const oldest = minuteAt(wallNow) - MAX_MINUTES;
   return JSON.stringify({
     id,
     lastAt,
     totals,
-    minutes: [...minutes].filter(([minute]) => minute > oldest).slice(-MOST_MINUTES),
-    drains: [...drains].slice(-MOST_DRAINS),
-    writers: [...writers].slice(-MOST_WRITERS),
+    minutes: [...minutes].filter(([minute]) => minute > oldest).slice(-MAX_MINUTES),
+    drains: [...drains].slice(-MAX_DRAINS),
+    writers: [...writers].slice(-MAX_WRITERS),
   });
 }
 

@@ -14,9 +14,9 @@ import type { Journal } from "./journal.ts";
 /** Begins the value of a message's signal. */
 const MESSAGE = ">";
 /** A run's unread messages may have this many characters. The rest of its signals' room is for other uses. */
-export const MOST_INBOX_LENGTH = 200_000;
+export const MAX_INBOX_LENGTH = 200_000;
 /** `run.continue` keeps the ids of this many received messages. */
-const MOST_REMEMBERED = 10_000;
+const MAX_REMEMBERED = 10_000;
 const MAX_REMEMBERED_BY_NEXT = 1_000;
 
 export interface Message {
@@ -78,7 +78,7 @@ export function inheritanceOf(journal: Journal, unread: readonly Signal[], start
   const starters = new Set([...journal.starters, starter?.[0]]);
   const notUndone = journal.notUndone();
   return {
-    received: some([...journal.received].slice(starter ? -MAX_REMEMBERED_BY_NEXT : -MOST_REMEMBERED)),
+    received: some([...journal.received].slice(starter ? -MAX_REMEMBERED_BY_NEXT : -MAX_REMEMBERED)),
     starters: some(unread.flatMap(([name]) => (starters.has(name) ? name : []))),
     notUndone: some(starter ? notUndone.map((one) => ({ ...one, isEarlier: true })) : notUndone),
   };

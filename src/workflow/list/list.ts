@@ -4,7 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { type Broker, type BrokerQueue, MOST_RECORDS, type RecordQueue } from "../../broker.ts";
+import { type Broker, type BrokerQueue, MAX_RECORDS, type RecordQueue } from "../../broker.ts";
 import { isUsersQueue } from "../../diagnostics.ts";
 import { NotSupportedError, notSupported } from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
@@ -105,7 +105,7 @@ export async function findRuns(
   let after: string | undefined = cursor !== undefined && cursor > start ? cursor : start;
   const found: Found[] = [];
   const running = filter.state === "running" ? await Promise.all(targets.map(runningRuns)) : [];
-  for (let size = limit; after !== undefined && found.length < limit && requests > 0; size = MOST_RECORDS) {
+  for (let size = limit; after !== undefined && found.length < limit && requests > 0; size = MAX_RECORDS) {
     const range: Range = { after, before, limit: size };
     const scans = await Promise.all(sources.map(({ target, facets }) => scan(target.queue, facets, range)));
     // Beyond this place, the runs of some queue are still unknown.

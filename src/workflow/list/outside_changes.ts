@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type BrokerQueue, type Delivery, MOST_RECORDS, type RecordWrite } from "../../broker.ts";
+import { type BrokerQueue, type Delivery, MAX_RECORDS, type RecordWrite } from "../../broker.ts";
 import { LISTED_HEADER } from "../../define/checked.ts";
 import { BrokerError } from "../../errors.ts";
 import {
@@ -22,7 +22,7 @@ import type { Send } from "../../util/async.ts";
 import { entriesAt } from "./list.ts";
 
 /** The records of this many runs fit into one request. */
-export const RUNS_PER_WRITE: number = MOST_RECORDS / 25;
+export const RUNS_PER_WRITE: number = MAX_RECORDS / 25;
 
 type StoredJob = IndexedJob & Pick<Delivery, "saved" | "enqueuedAt">;
 

@@ -14,7 +14,7 @@ import { entriesAt, scan } from "./list.ts";
 import { placeOf, RUNS_PER_WRITE, unlist } from "./outside_changes.ts";
 
 /** One round looks up at most this many jobs. */
-const MOST_LOOKUPS = 10;
+const MAX_LOOKUPS = 10;
 /** A broker may drop runs in another order if they ended within this time, in milliseconds. */
 const ORDER_SLACK_MS = 1_000;
 /** The states of the jobs of each kind of run. */
@@ -68,7 +68,7 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
       (kind === undefined || kind === kindOf(entry)) && (!onlyUnsure || entry.isChild || entry.version < 1),
   );
   const isEmpty =
-    kind && !onlyUnsure && entries.length > MOST_LOOKUPS && (await hasNone(deps, JOB_STATES[kind]));
+    kind && !onlyUnsure && entries.length > MAX_LOOKUPS && (await hasNone(deps, JOB_STATES[kind]));
   const { gone, count } = isEmpty
     ? { gone: entries.slice(0, RUNS_PER_WRITE), count: Math.min(entries.length, RUNS_PER_WRITE) }
     : await lookUp(deps, entries);
@@ -105,7 +105,7 @@ async function lookUp(
   const gone: RunEntry[] = [];
   let [kept, count]: [RunEntry | undefined, number] = [undefined, 0];
   try {
-    for (const entry of entries.slice(0, MOST_LOOKUPS)) {
+    for (const entry of entries.slice(0, MAX_LOOKUPS)) {
       if (kept && isBeyond?.(entry, kept)) break;
       const job = await send("find", () => queue.find(storedId(entry.id), JOB_STATES[kindOf(entry)]));
       // Several dead letters can share an id, and a lookup shows only one of them.

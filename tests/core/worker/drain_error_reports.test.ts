@@ -8,7 +8,7 @@ import { type Broker, defineWorker, PermanentError, Producer, queue } from "../.
 import type { FetchInterceptor, RequestMeter } from "../../../src/platform.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 
-const MOST_REQUESTS = 50;
+const MAX_REQUESTS = 50;
 
 /** Drains a job that makes this many requests and then fails. Each report takes one more. */
 async function drainFailing(requests: number, concurrency: number) {
@@ -17,7 +17,7 @@ async function drainFailing(requests: number, concurrency: number) {
     intercept: (one, run) => current.run(one, run),
     isLimitError: () => false,
   };
-  const platform = Object.assign(new SimulatedPlatform({ limits: { requests: MOST_REQUESTS } }), {
+  const platform = Object.assign(new SimulatedPlatform({ limits: { requests: MAX_REQUESTS } }), {
     requestMeter,
   });
   const sent: string[] = [];
@@ -55,9 +55,9 @@ async function drainFailing(requests: number, concurrency: number) {
 }
 
 test.each([1, 10])("a job that has left no request is reported, at concurrency %d", async (concurrency) => {
-  for (let requests = 35; requests <= MOST_REQUESTS; requests++) {
+  for (let requests = 35; requests <= MAX_REQUESTS; requests++) {
     const { failures, reports, total } = await drainFailing(requests, concurrency);
     expect({ requests, failures, reports }).toEqual({ requests, failures: 1, reports: 1 });
-    expect(total).toBeLessThanOrEqual(MOST_REQUESTS);
+    expect(total).toBeLessThanOrEqual(MAX_REQUESTS);
   }
 });

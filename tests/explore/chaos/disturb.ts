@@ -19,7 +19,7 @@ const DEEDS: readonly (readonly [number, Deed])[] = [
 /** The pause between two disturbances, in milliseconds. */
 const PAUSE_MS = [100, 1_500] as const;
 /** The longest time that a server is down, in milliseconds. */
-const MOST_DOWN_MS = 800;
+const MAX_DOWN_MS = 800;
 
 export interface Counts {
   /** The weights of each kind: killing and freezing processes, ending and freezing the server. */
@@ -72,7 +72,7 @@ export async function disturb(
       void last(one.freeze(lastsMs));
     } else if (deed === "restart" && server === undefined) {
       counts.restarts += 1;
-      toServer(engine.restart?.(dice.whole(0, MOST_DOWN_MS), dice.chance(0.5)));
+      toServer(engine.restart?.(dice.whole(0, MAX_DOWN_MS), dice.chance(0.5)));
     } else if (deed === "freezeServer" && server === undefined) {
       counts.serverFreezes += 1;
       toServer(engine.freeze?.(lastsMs));

@@ -22,7 +22,7 @@ export interface Eye {
   close(): Promise<void>;
 }
 
-const MOST_DEAD = 10_000;
+const MAX_DEAD = 10_000;
 const REQUEST_TIMEOUT_MS = 5_000;
 
 /** Reads with its own broker, which it closes at the end. */
@@ -66,6 +66,6 @@ async function leftOf(asked: BrokerQueue): Promise<string[]> {
 }
 
 async function deadOf(asked: BrokerQueue): Promise<DeadLetter[]> {
-  const dead = (await asked.peek?.("dead", MOST_DEAD, { withBodies: false })) ?? [];
+  const dead = (await asked.peek?.("dead", MAX_DEAD, { withBodies: false })) ?? [];
   return dead.map(({ id, error = "no reason" }) => ({ id, error }));
 }

@@ -34,7 +34,7 @@ async function note(word: string, { queue, id, attempt = 0 }: Noted): Promise<vo
 }
 
 /** The longest time of a job, in milliseconds. */
-const MOST_MS = 8;
+const MAX_MS = 8;
 
 function definition(env: Env) {
   account = env.EDDY_ACCOUNT;
@@ -43,7 +43,7 @@ function definition(env: Env) {
       work.handle(
         async (job) => {
           await note("start", job);
-          await new Promise((resolve) => setTimeout(resolve, Math.random() * MOST_MS));
+          await new Promise((resolve) => setTimeout(resolve, Math.random() * MAX_MS));
           await note("end", job);
         },
         // Enough attempts that kills alone make no dead letter of an innocent job.

@@ -12,10 +12,10 @@ import { PLANTED_LIMITS } from "./planted_limits.ts";
 import { shrink } from "./shrink.ts";
 import { play } from "./world.ts";
 
-const MOST_SEEDS = 400;
+const MAX_SEEDS = 400;
 
 describe("a broker is caught that", () => {
-  const plans = Array.from({ length: MOST_SEEDS }, (_, index) => generatePlan(index + 1));
+  const plans = Array.from({ length: MAX_SEEDS }, (_, index) => generatePlan(index + 1));
   for (const planted of PLANTED) test(planted.name, () => isCaught(planted, plans));
   const limited = plans.filter(hasLimits);
   for (const planted of PLANTED_LIMITS) test(planted.name, () => isCaught(planted, limited));
@@ -50,7 +50,7 @@ test("a failing world is shrunk and still breaks the same promise", async () => 
   // A broker that accepts every verdict, which is a very simple fault.
   const planted = PLANTED.find(({ breaks }) => breaks.includes("lateFence"));
   const tamper = (queue: Parameters<typeof twisted>[0]) => twisted(queue, planted?.twist() ?? {});
-  for (let seed = 1; seed <= MOST_SEEDS; seed += 1) {
+  for (let seed = 1; seed <= MAX_SEEDS; seed += 1) {
     const plan = generatePlan(seed);
     const { violation } = await play(plan, { tamper });
     if (violation === undefined) continue;

@@ -10,7 +10,7 @@ import type { Promised } from "./violation.ts";
 import { type Played, play } from "./world.ts";
 
 /** The most attempts. Enough for most plans, and each costs as much as one world. */
-const MOST_PLAYS = 1_500;
+const MAX_PLAYS = 1_500;
 
 /** Returns the smallest plan found that breaks the same promise. */
 export async function shrink(
@@ -20,11 +20,11 @@ export async function shrink(
 ): Promise<Plan> {
   let smallest = plan;
   let plays = 0;
-  for (let again = true; again && plays < MOST_PLAYS; ) {
+  for (let again = true; again && plays < MAX_PLAYS; ) {
     again = false;
     for (const smaller of smallerPlans(smallest)) {
       plays += 1;
-      if (plays >= MOST_PLAYS) break;
+      if (plays >= MAX_PLAYS) break;
       if ((await playing(smaller)).violation?.promised !== promised) continue;
       smallest = smaller;
       again = true;

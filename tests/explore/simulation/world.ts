@@ -25,9 +25,9 @@ import { type Promised, Violation } from "./violation.ts";
 /** Ids chosen by callers are taken for longer than any world lasts, in milliseconds. */
 export const DEDUPE_WINDOW_MS = 86_400_000;
 /** How long a world may wait for jobs after the probe, in milliseconds. */
-const MOST_IDLE_MS = 3_000;
+const MAX_IDLE_MS = 3_000;
 /** A failed request may take a timeout, and is followed by a pause. */
-const MOST_PAUSE_MS = 10_000 + 10_000;
+const MAX_PAUSE_MS = 10_000 + 10_000;
 
 export interface PlayOptions {
   /** Receives each event as a line. */
@@ -277,7 +277,7 @@ export class World implements HandlerWorld {
     const watching = workers.some((member) => member.watching(queue.name));
     const trip = 4 * latencyMs[1] + 500;
     // A worker whose request failed just before the calm pauses for this long.
-    const pauseMs = faults.length === 0 ? 0 : Math.max(0, calmMs + MOST_PAUSE_MS - now);
+    const pauseMs = faults.length === 0 ? 0 : Math.max(0, calmMs + MAX_PAUSE_MS - now);
     return (watching || waits ? trip : queue.pollMs[1] + trip) + pauseMs;
   }
 
@@ -303,7 +303,7 @@ export class World implements HandlerWorld {
   /** A job that comes while all workers are idle must start soon. */
   async #probe(production: Production): Promise<void> {
     for (const [index, queue] of this.plan.queues.entries()) {
-      await this.base.sleep(production.dice.pick([0, 1, 10, 100, MOST_IDLE_MS]));
+      await this.base.sleep(production.dice.pick([0, 1, 10, 100, MAX_IDLE_MS]));
       const { pausedUntil } = this.models.get(queue.name) as QueueModel;
       if (pausedUntil > this.base.now()) await this.base.sleep(pausedUntil - this.base.now());
       const from = this.base.now();

@@ -45,7 +45,7 @@ export interface Scenario {
 }
 
 const LEASE_MS = 3_000;
-const MOST_MS = 200_000;
+const MAX_MS = 200_000;
 const RAW = { leaseMs: LEASE_MS, requestTimeoutMs: 500, dedupeWindowMs: 0 };
 
 export const runs = queue<number>("runs");
@@ -89,7 +89,7 @@ export class World {
     const sessions = async () => {
       while (!(await this.#isIdle())) await this.#session();
     };
-    await this.clock.run(sessions(), MOST_MS).catch(async (error) => {
+    await this.clock.run(sessions(), MAX_MS).catch(async (error) => {
       throw new Error(`The run is stranded: ${JSON.stringify((await this.find()).run).slice(0, 3_000)}`, {
         cause: error,
       });

@@ -14,7 +14,7 @@ const CHATS = sized(20, 5_000);
 /** A lease holds whole runs, so few may run at once under a small limit. */
 const AT_ONCE = sized(2, 10);
 const TURNS = 20;
-const MOST_KEY_BYTES = CHATS * 20_000;
+const MAX_KEY_BYTES = CHATS * 20_000;
 const SIZES = `local all, largest = 0, 0
 for _, key in ipairs(redis.call('KEYS', '*')) do
   local bytes = redis.call('MEMORY', 'USAGE', key, 'SAMPLES', 0)
@@ -25,7 +25,7 @@ return {all, largest}`;
 test(
   `${CHATS} chats of twenty 2 kB turns go on under the limit of a key`,
   async () => {
-    upstash.refuse({ kind: "bytes", bytes: MOST_KEY_BYTES });
+    upstash.refuse({ kind: "bytes", bytes: MAX_KEY_BYTES });
     let answers = 0;
     const model = scripted(function* ({ said }) {
       answers += 1;
@@ -59,8 +59,8 @@ test(
     }
     const [all, largest] = (await redis.server.command("EVAL", SIZES, "0")) as [number, number];
     console.log(`${CHATS} chats: ${all} bytes in all, ${largest} in the largest key`);
-    expect(all).toBeGreaterThan(3 * MOST_KEY_BYTES);
-    expect(largest).toBeLessThan(MOST_KEY_BYTES);
+    expect(all).toBeGreaterThan(3 * MAX_KEY_BYTES);
+    expect(largest).toBeLessThan(MAX_KEY_BYTES);
 
     await say(["chat-0"], [TURNS]);
     const prompt = JSON.stringify(model.doStreamCalls[0]?.prompt);

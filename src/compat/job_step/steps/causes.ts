@@ -5,13 +5,13 @@
  * @module
  */
 
-const MOST_DEPTH = 5;
+const MAX_DEPTH = 5;
 
 /** True if `thrown` is the error, has it as a cause or lists it. */
 export function isCausedBy(thrown: unknown, error: unknown, depth = 0): boolean {
   if (thrown === error) return true;
   try {
-    if (!(thrown instanceof Error) || depth > MOST_DEPTH) return false;
+    if (!(thrown instanceof Error) || depth > MAX_DEPTH) return false;
     const { cause, errors } = thrown as AggregateError;
     const causes: unknown[] = [cause, ...(Array.isArray(errors) ? errors : [])];
     return causes.some((one) => one !== undefined && isCausedBy(one, error, depth + 1));

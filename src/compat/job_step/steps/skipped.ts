@@ -11,7 +11,7 @@ import type { Steps } from "./steps.ts";
 
 const SKIPPED =
   "The handler no longer calls a saved step or wait. If it has a new name, it runs again. If it was a fallback or an undo, check its effects";
-const MOST_NAMES = 10;
+const MAX_NAMES = 10;
 
 /** Call when the handler has returned or begun to wait. Names each step only once in a job's life. */
 export function reportSkipped(work: SavedWork, run: Steps | undefined, log: Log): void {
@@ -23,7 +23,7 @@ export function reportSkipped(work: SavedWork, run: Steps | undefined, log: Log)
   const waits = Object.entries(work.waiting.waits ?? {}).filter(([key, wait]) => isNew(key, wait));
   const keys = [...steps, ...waits].map(([key]) => key);
   if (keys.length === 0) return;
-  log.warn(SKIPPED, { steps: keys.slice(0, MOST_NAMES).join(", "), count: keys.length });
+  log.warn(SKIPPED, { steps: keys.slice(0, MAX_NAMES).join(", "), count: keys.length });
   for (const [key] of steps) work.amendStep(key, { wasSkipped: true });
   const marked = waits.map(([key, wait]) => [key, { ...wait, wasSkipped: true }]);
   if (marked.length > 0) work.setWaiting({ waits: { ...work.waiting.waits, ...Object.fromEntries(marked) } });

@@ -8,7 +8,7 @@ import type { WaitOptions } from "../../../define/wait_options.ts";
 import { type Duration, durationMs } from "../../../util/duration.ts";
 import { invalid, options, validate } from "../../../util/validate.ts";
 
-const MOST_NAME_LENGTH = 200;
+const MAX_NAME_LENGTH = 200;
 /** A larger number is probably a point in time, such as `Date.now() + 1000`. */
 const LONGEST_WAIT_MS = 20 * 366 * 86_400_000;
 
@@ -18,12 +18,12 @@ const ISO_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)$/;
 const WAIT = options({ timeout: v.optional(v.unknown()) });
 
 export function checkName(name: string, call: string): void {
-  if (typeof name !== "string" || name === "" || name.length > MOST_NAME_LENGTH)
+  if (typeof name !== "string" || name === "" || name.length > MAX_NAME_LENGTH)
     throw invalid(
       "name",
       name,
       `for ${call}`,
-      `expected a text of 1 to ${MOST_NAME_LENGTH} characters as the first argument`,
+      `expected a text of 1 to ${MAX_NAME_LENGTH} characters as the first argument`,
     );
 }
 

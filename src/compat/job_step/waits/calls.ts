@@ -22,7 +22,7 @@ import { checkName, endOf, timeoutOf } from "./arguments.ts";
 import { Children, type ChildrenDeps } from "./children.ts";
 import type { Parking } from "./parking.ts";
 
-const MOST_OPEN_WAITS = 2_000;
+const MAX_OPEN_WAITS = 2_000;
 
 export interface CallsDeps extends ChildrenDeps {
   readonly steps: Steps;
@@ -132,9 +132,9 @@ export class WaitCalls {
 
   #wait(caller: Caller, saved: SavedWait, hooks: Partial<StepCall> = {}): Promise<unknown> {
     const { steps, open, parking } = this.#deps;
-    if (Math.max(steps.openCalls, open.skipped) >= MOST_OPEN_WAITS)
+    if (Math.max(steps.openCalls, open.skipped) >= MAX_OPEN_WAITS)
       throw new TooLargeError(
-        `A job can have ${MOST_OPEN_WAITS} waits that have not ended. Split the work into several jobs, and give each wait the same name in every run`,
+        `A job can have ${MAX_OPEN_WAITS} waits that have not ended. Split the work into several jobs, and give each wait the same name in every run`,
       );
     const wait = (key: string): Promise<WaitEnd | undefined> => {
       if (!open.all.has(key)) open.set(key, saved);

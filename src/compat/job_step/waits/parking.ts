@@ -22,7 +22,7 @@ const FETCHING_POLL_MS = 100;
 /** The pause after the broker could not be asked for signals, in milliseconds. */
 const ASK_AGAIN_MS = 5_000;
 /** The share of its remaining time that a run may spend on either. */
-const MOST_SHARE = 0.8;
+const MAX_SHARE = 0.8;
 
 export interface ParkingDeps {
   readonly platform: Platform;
@@ -129,7 +129,7 @@ export class Parking {
   #staysForRequest(now: number): boolean {
     const { isFetching, deadline } = this.#deps;
     if (!isFetching()) return false;
-    this.#fetchingUntil ??= now + Math.min(FETCHING_MS, (deadline - now) * MOST_SHARE);
+    this.#fetchingUntil ??= now + Math.min(FETCHING_MS, (deadline - now) * MAX_SHARE);
     return now < this.#fetchingUntil;
   }
 
@@ -153,7 +153,7 @@ export class Parking {
     const isCertain = last === undefined || needed.some(([, { promise }]) => last.isJoinedWith(promise));
     const latenessMs = Math.max(0, ...open.lateness);
     if (isCertain && latenessMs === 0 && this.#fetchingUntil === undefined) return 0;
-    return Math.min(SILENCE_MS + 2 * latenessMs, (deadline - now) * MOST_SHARE);
+    return Math.min(SILENCE_MS + 2 * latenessMs, (deadline - now) * MAX_SHARE);
   }
 
   #close(): void {

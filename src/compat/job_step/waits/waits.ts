@@ -18,8 +18,8 @@ import { OpenWaits } from "./open_waits.ts";
 import { Parking } from "./parking.ts";
 
 /** A handler that goes on later than this after its suspension does not wake its job, in milliseconds. */
-const MOST_LATE_MS = 60_000;
-const MOST_LATE_RUNS = 5;
+const MAX_LATE_MS = 60_000;
+const MAX_LATE_RUNS = 5;
 
 export interface WaitsDeps extends Omit<CallsDeps, "open" | "parking"> {
   readonly deadline: number;
@@ -115,7 +115,7 @@ export class Waits {
     const lateMs = Math.max(1, Math.ceil(context.platform.now() - suspended.at));
     log.warn("The handler was busy outside of steps when the job began to wait. Put that work into job.step");
     // If more time did not help, waking again would never end.
-    if (lateMs > MOST_LATE_MS || this.#open.lateness.length >= MOST_LATE_RUNS) return;
+    if (lateMs > MAX_LATE_MS || this.#open.lateness.length >= MAX_LATE_RUNS) return;
     context.signal(delivery.id, this.#open.lateSignal, String(lateMs)).catch((error: unknown) => {
       log.error("That work goes on only when the wait ends", { error: describeThrown(error) });
     });

@@ -232,7 +232,7 @@ async function removeIn(queue: string, state: JobState, id: string): Promise<Rem
 }
 
 /** So many found jobs are changed at a time. */
-const MOST_FOUND = 500;
+const MAX_FOUND = 500;
 
 /** Finds all jobs that fit a search, and asks whether to change them. */
 export async function changeFound(
@@ -240,13 +240,13 @@ export async function changeFound(
   search: string,
   change: (jobs: SomeJobs) => void,
 ): Promise<void> {
-  const parameters = new URLSearchParams({ search, limit: String(MOST_FOUND) });
+  const parameters = new URLSearchParams({ search, limit: String(MAX_FOUND) });
   if (state === "dead") parameters.set("newest", "true");
   try {
     const path = `${queuePath(queue, state)}?${parameters}`;
     const { jobs } = await call<{ jobs: readonly { readonly id: string }[] }>("GET", path);
     if (jobs.length === 0) throw new Error("No job fits the search any more.");
-    const rest = jobs.length === MOST_FOUND ? " (there may be more, for the next time)" : "";
+    const rest = jobs.length === MAX_FOUND ? " (there may be more, for the next time)" : "";
     change({ queue, state, ids: jobs.map(({ id }) => id), about: `with “${search}”${rest}` });
   } catch (error) {
     await act(() => Promise.reject(error));

@@ -73,7 +73,7 @@ export function failingCall(
   );
 }
 
-const MOST_TICKS = 6;
+const MAX_TICKS = 6;
 /** A label needs this share of the axis. */
 const LABEL_SHARE = 0.09;
 
@@ -104,6 +104,6 @@ export function marksOf({ place, cuts }: TimeAxis, whole: Span): Mark[] {
 
 function roundStep(totalMs: number): number {
   const unit = totalMs > 7_200_000 ? 3_600_000 : totalMs > 120_000 ? 60_000 : 1;
-  const power = unit * 10 ** Math.max(0, Math.floor(Math.log10(totalMs / unit / MOST_TICKS)));
-  return [1, 2, 5].map((n) => n * power).find((ms) => ms * MOST_TICKS >= totalMs) ?? 10 * power;
+  const power = unit * 10 ** Math.max(0, Math.floor(Math.log10(totalMs / unit / MAX_TICKS)));
+  return [1, 2, 5].map((n) => n * power).find((ms) => ms * MAX_TICKS >= totalMs) ?? 10 * power;
 }

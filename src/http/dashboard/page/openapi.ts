@@ -68,13 +68,13 @@ export function pathWith(values: Readonly<Record<string, string>>, path: string)
 }
 
 /** Deeper fields are left out. Schemas can contain themselves. */
-const MOST_DEPTH = 5;
+const MAX_DEPTH = 5;
 
 /** Writes a schema like a type of TypeScript, with comments. */
 export function typeText(document: Description, given: Schema, indent = "", depth = 0): string {
   const schema = resolve(document, given);
   const inner = (one: Schema) => typeText(document, one, indent, depth + 1);
-  if (depth > MOST_DEPTH) return "…";
+  if (depth > MAX_DEPTH) return "…";
   if (schema.const !== undefined) return JSON.stringify(schema.const);
   if (schema.enum !== undefined) return schema.enum.map((one) => JSON.stringify(one)).join(" | ");
   const options = schema.anyOf ?? schema.oneOf;

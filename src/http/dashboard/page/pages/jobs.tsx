@@ -92,9 +92,9 @@ const EMPTY: Record<JobState, string> = {
 };
 
 /** So many causes are shown at first. */
-const MOST_CAUSES = 5;
+const MAX_CAUSES = 5;
 /** The API lists so many jobs at a time. */
-const MOST_JOBS = 1_000;
+const MAX_JOBS = 1_000;
 const FAILURES_POLL_MS = 10_000;
 
 interface CausesProps {
@@ -106,7 +106,7 @@ interface CausesProps {
 function Causes({ queue, total = 0 }: CausesProps) {
   const [isWhole, setWhole] = useState(false);
   const { data } = usePolled<{ jobs: readonly ListedJob[] }>(
-    `${queuePath(queue, "dead")}?limit=${MOST_JOBS}&newest=true`,
+    `${queuePath(queue, "dead")}?limit=${MAX_JOBS}&newest=true`,
     FAILURES_POLL_MS,
   );
   const jobs = data?.jobs ?? [];
@@ -122,24 +122,24 @@ function Causes({ queue, total = 0 }: CausesProps) {
   return (
     <>
       <ul class="causes" aria-label="Most frequent errors">
-        {sorted.slice(0, isWhole ? undefined : MOST_CAUSES).map(([name, { search, many }]) => (
+        {sorted.slice(0, isWhole ? undefined : MAX_CAUSES).map(([name, { search, many }]) => (
           <li key={name}>
             <a href={linkTo(["queues", queue, "dead"], search)}>
               <strong>{many}</strong> {visible(name)}
             </a>
           </li>
         ))}
-        {sorted.length > MOST_CAUSES && (
+        {sorted.length > MAX_CAUSES && (
           <li>
             <button type="button" class="quiet" aria-expanded={isWhole} onClick={() => setWhole(!isWhole)}>
-              {isWhole ? "Show fewer" : `${count(sorted.length - MOST_CAUSES)} more`}
+              {isWhole ? "Show fewer" : `${count(sorted.length - MAX_CAUSES)} more`}
             </button>
           </li>
         )}
       </ul>
-      {jobs.length === MOST_JOBS && total > MOST_JOBS && (
+      {jobs.length === MAX_JOBS && total > MAX_JOBS && (
         <p class="intro">
-          Counted over the newest {count(MOST_JOBS)} of {count(total)} failed jobs.
+          Counted over the newest {count(MAX_JOBS)} of {count(total)} failed jobs.
         </p>
       )}
     </>

@@ -20,7 +20,7 @@ import { BulkActions } from "../parts/bulk.tsx";
 import { RunFilterFields } from "../parts/run_filter.tsx";
 import { StatusChip, Tags } from "../parts/status.tsx";
 import { linkTo } from "../route.ts";
-import { filterOf, linkToRuns, MOST_RUNS, readRuns, runsPath } from "../run_list.ts";
+import { filterOf, linkToRuns, MAX_RUNS, readRuns, runsPath } from "../run_list.ts";
 
 const PAGE_RUNS = 50;
 /** A page costs about two requests to the broker for each workflow. */
@@ -87,7 +87,7 @@ const FIRST_GROUPS = 5;
 
 function useStuck(filter: RunFilter, state: (typeof FAILING)[number]) {
   const isWanted = (filter.state ?? state) === state;
-  const path = runsPath({ ...filter, state }, MOST_RUNS);
+  const path = runsPath({ ...filter, state }, MAX_RUNS);
   const { data } = usePolled(isWanted ? path : undefined, FAILURES_POLL_MS, readRuns);
   return isWanted ? data : undefined;
 }
@@ -121,7 +121,7 @@ function Failures({ filter }: { readonly filter: RunFilter }) {
         </button>
       )}
       {pages.some((page) => page?.cursor) && (
-        <p class="intro">Counted over the newest {count(MOST_RUNS)} runs of each state.</p>
+        <p class="intro">Counted over the newest {count(MAX_RUNS)} runs of each state.</p>
       )}
     </section>
   );

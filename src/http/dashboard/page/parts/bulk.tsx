@@ -9,7 +9,7 @@ import { ACTS_ON, type BulkPage, type RunFilter } from "../../../../job/list/typ
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";
-import { linkToRuns, MOST_RUNS, readRuns, runsPath } from "../run_list.ts";
+import { linkToRuns, MAX_RUNS, readRuns, runsPath } from "../run_list.ts";
 import { Modal } from "./dialog.tsx";
 import { Icon } from "./icon.tsx";
 import { JobLink, ShortList } from "./waits.tsx";
@@ -66,7 +66,7 @@ function useBulk(action: Action, filter: RunFilter) {
   async function countAll(signal: AbortSignal): Promise<void> {
     let cursor: string | undefined;
     do {
-      const page = await readRuns(runsPath(filter, MOST_RUNS, cursor), signal);
+      const page = await readRuns(runsPath(filter, MAX_RUNS, cursor), signal);
       const runs = page.runs.filter(({ state }) => ACTS_ON[action].includes(state));
       const { total, until = runs[0] && runs[0].enqueuedAt + 1 } = tally.current;
       update({ total: total + runs.length, until });

@@ -10,16 +10,16 @@ import { counted, duration } from "../format.ts";
 /** A claim asks for about so much work for each free slot, in milliseconds. */
 const TARGET_MS = 250;
 /** But never for more jobs. */
-const MOST_JOBS = 16;
+const MAX_JOBS = 16;
 /** The picture ends here, in milliseconds. Longer jobs run out of it. */
-const MOST_MS = 600;
+const MAX_MS = 600;
 
 export function ClaimPicture(stats: QueueStats): JSX.Element | null {
   const { averageMs, prefetch, roundTripMs = 0 } = stats;
   if (averageMs === undefined) return null;
-  const most = Math.max(prefetch, Math.min(MOST_JOBS, Math.max(1, Math.floor(TARGET_MS / averageMs))));
+  const most = Math.max(prefetch, Math.min(MAX_JOBS, Math.max(1, Math.floor(TARGET_MS / averageMs))));
   const endMs = roundTripMs + Math.max(TARGET_MS, most * averageMs);
-  const scaleMs = Math.min(MOST_MS, endMs * 1.04);
+  const scaleMs = Math.min(MAX_MS, endMs * 1.04);
   const width = (ms: number) => ({ width: `${(ms / scaleMs) * 100}%` });
   return (
     <section class="claim">
@@ -63,14 +63,14 @@ function reasonFor(averageMs: number, prefetch: number, most: number): string {
   if (prefetch < most)
     return `They come in small numbers now. When more are waiting, a claim takes up to ${most} for each free slot.`;
   const size =
-    prefetch >= MOST_JOBS
+    prefetch >= MAX_JOBS
       ? "the most that a free slot gets"
       : `about ${TARGET_MS} ms of work for each free slot`;
   return `That is ${size}, with a single request. Eddy measures the jobs, and adapts.`;
 }
 
 /** So many dots are drawn. */
-const MOST_DOTS = 120;
+const MAX_DOTS = 120;
 
 function Slots({ running, held }: QueueStats): JSX.Element {
   const waiting = Math.max(0, held - running);
@@ -85,7 +85,7 @@ function Slots({ running, held }: QueueStats): JSX.Element {
         )}
       </p>
       <div class="dots" aria-hidden="true">
-        {Array.from({ length: Math.min(MOST_DOTS, held) }, (_, i) => (
+        {Array.from({ length: Math.min(MAX_DOTS, held) }, (_, i) => (
           <i key={i} class={i < running ? "running" : undefined} />
         ))}
       </div>

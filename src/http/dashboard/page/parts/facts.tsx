@@ -104,11 +104,11 @@ export function Body({ queue, id }: Job): JSX.Element | null {
 }
 
 /** Larger texts stay as they are, in characters. */
-const MOST_PRETTY = 100_000;
+const MAX_PRETTY = 100_000;
 
 /** Returns JSON with a line for each field. Leaves other texts, and JSON that this would change. */
 function pretty(body: string | undefined): string | undefined {
-  if (body === undefined || body.length > MOST_PRETTY) return body;
+  if (body === undefined || body.length > MAX_PRETTY) return body;
   try {
     const value: unknown = JSON.parse(body);
     return JSON.stringify(value) === body ? JSON.stringify(value, null, 2) : body;
