@@ -144,6 +144,16 @@ export class WorkerStoppedError extends Error {
   }
 }
 
+/** Reason of an aborted `job.signal`: the drain's budget is used up. */
+export class OutOfBudgetError extends WorkerStoppedError {
+  readonly resource: "time" | "requests";
+
+  constructor(resource: "time" | "requests") {
+    super(`the drain's ${resource === "time" ? "time" : "budget of requests"} is used up`);
+    this.resource = resource;
+  }
+}
+
 /** Reason of an aborted `job.signal`: the handler ran longer than its `timeoutMs`. The job is retried. */
 export class JobTimeoutError extends Error {
   override name = "JobTimeoutError";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { LimitRenewal } from "../../src/loop/budget/renewal.ts";
+import type { LimitRenewal } from "../../src/loop/budget/renewed_limits.ts";
 import { envContext } from "./env_context.ts";
 
 /** The level of a call from a Worker. */

@@ -11,6 +11,7 @@
 
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
+import type { JobTraits } from "../loop/records.ts";
 import type { Entry, SavedRun } from "./saved_run.ts";
 import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 
@@ -206,11 +207,12 @@ export function changeSaved({ version = FIRST_VERSION, ...rest }: Saved, change:
   return { version: version + 1, ...rest, ...change };
 }
 
-/** Returns the text without its note of an overrun, or undefined if it has none. */
-export function withoutOverrun(text: string | undefined): string | undefined {
-  const saved = readSaved(text);
+/** Returns the job's note that it outlasted a drain, with a release that removes the note. */
+export function overrunOf({ saved: text }: Delivery): JobTraits["overrun"] {
+  const saved = text?.includes('"overranAfterMs":') ? readSaved(text) : {};
   if (!saved.overranAfterMs) return undefined;
-  return JSON.stringify(changeSaved(saved, { overranAfterMs: undefined }));
+  const without = JSON.stringify(changeSaved(saved, { overranAfterMs: undefined }));
+  return { afterMs: saved.overranAfterMs, release: { kind: "release", saved: without } };
 }
 
 export function toSavedFollowUp({ job, ...rest }: FollowUp): SavedFollowUp {

@@ -1,9 +1,8 @@
 /**
- * How many jobs a queue's claims ask for: what was measured of its jobs and of the link.
+ * Sizes a queue's claims. It feeds the 250 ms rule (prefetch.ts) with measured times, and applies it to each slot.
  *
  * @module
  */
-import type { ResolvedOptions } from "../define/options.ts";
 import { AutoPrefetch, movingAverage } from "./prefetch.ts";
 
 /** A queue's figures from an earlier drain. */
@@ -16,11 +15,24 @@ export interface Measured {
 
 /** The slowest of this many round trips counts: enough to see jitter, few enough to forget a hiccup. */
 const RECENT_TRIPS = 8;
+/** A round trip shorter than this share of a batch's work is not worth hiding. */
+const WORTH_HIDING = 1 / 50;
 
-/** The claims of a drain. `WorkerClaimSize` adds the rules of a worker. */
+export interface ClaimOptions {
+  /** The number of slots: how many handler calls run at a time. */
+  readonly concurrency: number;
+  /** A fixed size of claims, or `"auto"` for the 250 ms rule. */
+  readonly prefetch: number | "auto";
+  /** The most jobs per slot that the rule asks for. Undefined for its own ceiling. */
+  readonly autoCeiling: number | undefined;
+  /** True if a worker may claim before a slot is free, to hide the round trip. */
+  readonly claimAhead: boolean;
+}
+
 export class ClaimSize {
-  readonly #options: ResolvedOptions;
+  readonly #options: ClaimOptions;
   readonly #clockStops: boolean;
+  readonly #isDrain: boolean;
   readonly #rule: AutoPrefetch;
   readonly #recentTrips: number[] = [];
   #ownAverageMs: number | undefined;
@@ -28,14 +40,18 @@ export class ClaimSize {
   #prefetch: number;
   #lastAsked = 1;
   #lastGot = 0;
+  /** Jobs per slot since the queue last ran dry, and in the two bursts before that. */
+  #burst = 0;
+  #lastBursts: readonly [number, number] = [0, 0];
   /** Where the clock stops during computation: the times of jobs that ended at `#unmeasuredAt`. */
   #unmeasured: number[] = [];
   #unmeasuredAt = 0;
 
   /** @param clockStops True if the platform's clock stands still while code computes. */
-  constructor(options: ResolvedOptions, clockStops: boolean, measured?: Measured) {
+  constructor(options: ClaimOptions, clockStops: boolean, isDrain: boolean, measured?: Measured) {
     this.#options = options;
     this.#clockStops = clockStops;
+    this.#isDrain = isDrain;
     this.#rule = new AutoPrefetch(measured?.averageMs, measured?.prefetch, options.autoCeiling);
     this.#prefetch = this.#rule.current;
   }
@@ -45,7 +61,7 @@ export class ClaimSize {
     return this.#rule.averageMs;
   }
 
-  /** The same for jobs of this run alone. */
+  /** The same for the jobs of this worker or drain alone. */
   get ownAverageMs(): number | undefined {
     return this.#ownAverageMs;
   }
@@ -85,18 +101,39 @@ export class ClaimSize {
   claimed(asked: number, got: number, slots: number): void {
     this.#lastAsked = asked;
     this.#lastGot = got;
+    const perSlot = Math.ceil(got / slots);
+    this.#burst += perSlot;
     if (got >= asked) return this.#rule.claimed(1, 1);
-    const size = Math.max(Math.ceil(got / slots), this.keptOf(this.#rule.current));
+    if (this.#burst > 0) this.#lastBursts = [this.#lastBursts[1], this.#burst];
+    this.#burst = 0;
+    // A drain keeps its size, because jobs pile up until the next one. A worker keeps no more than its share
+    // of the last two bursts, which leaves the rest to other workers.
+    const { current } = this.#rule;
+    const size = Math.max(perSlot, this.#isDrain ? current : Math.min(current, ...this.#lastBursts));
     this.#rule.claimed(size + 1, size);
   }
 
-  /** Returns the batch size that outlasts a short claim. Jobs pile up until the next drain, so it is all. */
-  protected keptOf(size: number): number {
-    return size;
+  /**
+   * Returns in how many milliseconds to send the next claim although no slot is free, so that its reply
+   * arrives when the jobs in hand end. Undefined for not before a slot is free.
+   *
+   * @param runningForMs How long the running jobs have been running, added up.
+   */
+  aheadInMs(waiting: number, running: number, runningForMs: number): number | undefined {
+    const { claimAhead, concurrency } = this.#options;
+    const { averageMs, roundTripMs } = this;
+    // A drain never claims ahead, because it may end before it gets to those jobs.
+    if (this.#isDrain || !claimAhead || averageMs === undefined || roundTripMs === undefined)
+      return undefined;
+    // After a short claim the queue is probably empty. Claims for one job leave the rest to other workers.
+    if (!this.lastFull || this.#lastAsked < 2) return undefined;
+    // One batch ahead at most. Otherwise a job that hangs would let its worker take the whole queue.
+    if (waiting >= this.#lastAsked) return undefined;
+    if (roundTripMs < (averageMs * this.#lastAsked * WORTH_HIDING) / concurrency) return undefined;
+    const workMs = Math.max(0, (waiting + running) * averageMs - runningForMs) / concurrency;
+    // Whole milliseconds, so that the estimate cannot shrink for ever without becoming 0.
+    return Math.max(0, Math.ceil(workMs - roundTripMs * 1.25));
   }
-
-  /** See `WorkerClaimSize`. A drain never claims ahead: it may end before it gets to those jobs. */
-  aheadInMs?(waiting: number, running: number, runningForMs: number): number | undefined;
 
   /** Records how long a request took that the broker answered at once. */
   tookRoundTrip(ms: number): void {

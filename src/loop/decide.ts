@@ -1,6 +1,6 @@
 /**
  * The rules of the consume loop, in order of precedence. `decide` reads a queue's state and returns the next
- * action. It changes nothing but caches. The `WorkerLoop` has the action performed and asks again, until
+ * action. It changes nothing but caches. The `Loop` has the action performed and asks again, until
  * the answer is to wait. The functions whose names begin with `plan` also only return actions.
  *
  * The rules about `aloneLine` are for last chances (last_chances.ts). The line is usually empty.
@@ -8,14 +8,14 @@
  * @module
  */
 
-import type { BudgetEnd } from "../job/running/job_budget.ts";
+import type { BudgetEnd } from "./budget/planning.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
 import { claimWaitMs } from "./lease_times.ts";
-import { hasSendable, sendable } from "./next_request.ts";
-import type { Claim, HeldJob, Lease, Request, Run } from "./records.ts";
+import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
+import { hasSendable, sendable } from "./requests.ts";
 import { AT_ONCE, NEVER, type QueueState } from "./state.ts";
 
-export type Action =
+export type Action<Call = never> =
   /** Nothing to do before this time, unless something happens. */
   | { readonly kind: "wait"; readonly until: number }
   /** Let the event loop send, receive and fire timers. */
@@ -23,7 +23,7 @@ export type Action =
   | { readonly kind: "loseLease"; readonly lease: Lease }
   | { readonly kind: "giveUpRequest"; readonly request: Request }
   /** Abort a handler that ran too long or, if it ignored that, take its slot back. */
-  | { readonly kind: "timeOut"; readonly run: Run }
+  | { readonly kind: "timeOut"; readonly call: Call }
   /** Abort the queue's handlers: the drain has no request left to renew their leases. */
   | { readonly kind: "interrupt" }
   /** Release jobs that have not started. */
@@ -37,7 +37,7 @@ export type Action =
   /** The drain has no request left for its verdicts. */
   | { readonly kind: "dropVerdicts" }
   /** Have the broker reply to a claim that waits for a first job. */
-  | { readonly kind: "endClaimWait" }
+  | { readonly kind: "endClaimWait"; readonly claim: Claim }
   /** Give up the lease of a claim that got no reply. */
   | { readonly kind: "abandon"; readonly leaseId: string }
   /** The queue no longer needs the worker to itself. */
@@ -46,7 +46,7 @@ export type Action =
   | { readonly kind: "stopTaking"; readonly why: BudgetEnd | "empty" };
 
 /** A claim to send. It gets an id when it is sent for the first time. */
-export type PlannedClaim = Omit<Claim, "leaseId"> & Partial<Pick<Claim, "leaseId">>;
+export type PlannedClaim = Claim | Omit<Claim, "leaseId">;
 
 const YIELD: Action = Object.freeze({ kind: "yield" });
 const SEND: Action = Object.freeze({ kind: "send" });
@@ -59,7 +59,7 @@ const FEW_VERDICTS = 64;
 /**
  * Returns the next action for a queue. The rules are tried in order, and the first one that applies counts.
  */
-export function decide(queue: QueueState, now: number): Action {
+export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: number): Action<Call> {
   // Nothing is sent to a broker that refused the worker.
   if (queue.isRefused) return { kind: "wait", until: NEVER };
   // Code kept the event loop busy. Replies may have arrived that nobody has read.
@@ -75,7 +75,7 @@ export function decide(queue: QueueState, now: number): Action {
   if (queue.worker.aloneLine.length > 0 && isDoneAlone(queue)) return { kind: "leaveAloneLine" };
   // A drain ends when claims find its queues empty, and it neither holds a job nor waits for one.
   if (queue.foundEmpty && queue.takesJobs && queue.holdsNoLease && !queue.worker.hasWork)
-    return { kind: "stopTaking", why: queue.schedules?.isCutShort ? "requests" : "empty" };
+    return { kind: "stopTaking", why: queue.upkeep?.isCutShort ? "requests" : "empty" };
 
   const claimAt = nextClaimAt(queue, now);
   const next = claimAt <= now ? planClaim(queue, now) : undefined;
@@ -85,7 +85,7 @@ export function decide(queue: QueueState, now: number): Action {
   const saveAt = savesAt(queue);
   if (saveAt <= now) return isDownToReserve(queue) ? planEndForRequests(queue) : SEND;
   const abandonAt = abandonsAt(queue);
-  if (abandonAt <= now) return { kind: "abandon", leaseId: (queue.failedClaim as Claim).leaseId };
+  if (abandonAt <= now && queue.failedClaim) return { kind: "abandon", leaseId: queue.failedClaim.leaseId };
   // A claim that is due but has no room waits for something to happen.
   const fullAt = queue.isFillingBatch(now) ? queue.batchWaitsUntil : NEVER;
   const until = Math.min(
@@ -102,7 +102,10 @@ export function decide(queue: QueueState, now: number): Action {
 // --- deadlines ---
 
 /** Ends leases, requests and handlers that have run out of time, and renews the leases that are due. */
-function planOverdue(queue: QueueState, now: number): Action | undefined {
+function planOverdue<Call extends HandlerCall>(
+  queue: QueueState<Call>,
+  now: number,
+): Action<Call> | undefined {
   if (now < queue.attentionAt) return undefined;
   let next = NEVER;
   for (const lease of queue.leases) {
@@ -122,9 +125,9 @@ function planOverdue(queue: QueueState, now: number): Action | undefined {
     next = Math.min(next, request.deadline);
   }
   if (queue.options.timeoutMs !== undefined) {
-    for (const run of queue.runs.all()) {
-      if (run.timeoutAt <= now) return { kind: "timeOut", run };
-      next = Math.min(next, run.timeoutAt);
+    for (const call of queue.calls.all()) {
+      if (call.timeoutAt <= now) return { kind: "timeOut", call };
+      next = Math.min(next, call.timeoutAt);
     }
   }
   queue.attentionAt = next;
@@ -164,8 +167,8 @@ function planRelease(queue: QueueState): Action | undefined {
 /** Starts the next jobs. If a drain's budget has no room for them, it takes no more jobs of the queue. */
 function planStart(queue: QueueState, now: number): Action | undefined {
   const jobs = startable(queue, now);
-  if (jobs === undefined) return undefined;
-  const end = queue.worker.budget?.refusesStart(queue, jobs[0] as HeldJob, now);
+  if (jobs?.[0] === undefined) return undefined;
+  const end = queue.worker.budget?.refusesStart(queue, jobs[0], now);
   if (end === "later") return undefined;
   return end === undefined ? { kind: "start", jobs } : { kind: "stopTaking", why: end };
 }
@@ -193,15 +196,17 @@ function startable(queue: QueueState, now: number): readonly HeldJob[] | undefin
 /** Ends a claim's wait at the broker when the worker stops, or when a queue needs the worker to itself. */
 function planEndOfClaimWait({ worker, unansweredClaim }: QueueState): Action | undefined {
   const isOver = worker.phase !== "running" || worker.aloneLine.length > 0;
-  return isOver && unansweredClaim?.isWaiting === true ? { kind: "endClaimWait" } : undefined;
+  return isOver && unansweredClaim?.isWaiting === true
+    ? { kind: "endClaimWait", claim: unansweredClaim }
+    : undefined;
 }
 
 /** Returns when to send the next claim. */
 function nextClaimAt(queue: QueueState, now: number): number {
   const { worker, waiting } = queue;
   if (!queue.takesJobs || queue.isClaiming) return NEVER;
-  // A drain saves a request if its claim finds the jobs that schedules are adding.
-  if (worker.isDrain && queue.schedules?.isBusy) return NEVER;
+  // A drain saves a request if its claim finds the jobs that upkeep is adding.
+  if (worker.isDrain && queue.upkeep?.isBusy) return NEVER;
   // A claim would take back the jobs of a lease that expired while the event loop was blocked.
   if (queue.leases.some((lease) => lease.isLate)) return NEVER;
   if (now < queue.pausedUntil) return queue.pausedUntil;
@@ -209,7 +214,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (worker.aloneLine.length > 0)
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
-    const inMs = queue.claimSize.aheadInMs?.(waiting.length, queue.runs.size, queue.runningForMs(now));
+    const inMs = queue.claimSize.aheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
     return inMs === undefined ? NEVER : now + inMs;
   }
   // Verdicts are about to be sent, and one request can do both.
@@ -284,7 +289,7 @@ function verdictsAt(queue: QueueState): number {
 function patientUntil(queue: QueueState, since: number): number {
   const { worker, can, claimSize, options } = queue;
   const { budget, phase } = worker;
-  const isBusy = queue.runs.size > 0 || queue.waiting.length > 0;
+  const isBusy = queue.calls.size > 0 || queue.waiting.length > 0;
   const comesMore = isBusy || queue.isClaiming;
   if (budget !== undefined && comesMore) {
     // At its end, a drain has time or requests for few round trips. So it sends the last verdicts together.
@@ -303,10 +308,10 @@ function patientUntil(queue: QueueState, since: number): number {
 function savesAt(queue: QueueState): number {
   const { saves, isSaving, pausedUntil } = queue;
   if (saves.size === 0 || isSaving) return NEVER;
-  // A drain does not end for progress and notes. Without a request to spare, they are sent with the verdict.
+  // A drain does not end for a save that no job awaits. Without a request to spare, the verdict takes it.
   const isShort = isDownToReserve(queue);
   let next = NEVER;
-  for (const [job, dueAt] of saves) if (!isShort || job.stored.hasWaitingStep) next = Math.min(next, dueAt);
+  for (const [job, dueAt] of saves) if (!isShort || job.awaitsSave) next = Math.min(next, dueAt);
   return Math.max(pausedUntil, next);
 }
 

@@ -1,14 +1,8 @@
 /**
- * Last chances: jobs that lost their worker before and have one attempt left.
+ * Last chances: jobs that lost their worker before and have few attempts left. The runner tells which these are.
  *
  * Such a job may be the one that kills its workers. So it runs with nothing else in hand. Then it takes no
  * other job with it, and no other job can use up its last attempt.
- *
- * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a
- * healthy one would otherwise die of a single crash that it did not cause.
- *
- * A run charges a crash to its steps, so the same rule counts their attempts. The run saves such steps in
- * `aloneFor`, and is a last chance until they have ended.
  *
  * A queue that claims a last chance joins a line, and the first queue in the line has the worker to itself.
  * Other queues release the jobs that wait, and claim nothing. A last chance that has other jobs beside it is
@@ -28,7 +22,7 @@ const MAX_OTHERS_ALONE = 16;
 export function isAlone(job: HeldJob, worker: WorkerState): boolean {
   return worker.queues.every(
     (queue) =>
-      queue.runs.size === 0 &&
+      queue.calls.size === 0 &&
       queue.requests.length === 0 &&
       queue.unansweredClaim === undefined &&
       queue.heldCount === (queue.lastChances[0] === job ? 1 : 0),

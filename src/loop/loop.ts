@@ -1,28 +1,40 @@
 /**
- * The consume loop. It asks `decide` for the next action of each queue, and has the queue's consumer perform
- * it. Workers and drains use the same loop.
+ * The consume loop. It knows the two contracts (`broker.ts`, `platform.ts`) and a {@linkcode Runner}, which
+ * calls the handlers. Each queue has a `QueueState`. After every change, the loop asks `decide` for the queue's
+ * next action and has its `QueueConsumer` perform it, until all queues wait. One timer ends that wait.
+ *
+ * A job goes this way:
+ *
+ * 1. **Claim.** A slot is free, so `planClaim` in decide.ts asks for about 250 ms of work for it
+ *    (claim_size.ts, prefetch.ts). The consumer sends the request (requests.ts).
+ * 2. **Lease.** The reply reaches `QueueConsumer.#claimed`. `QueueState.addJobs` holds its jobs under one
+ *    lease, which counts from when the claim was sent. The runner admits them, and they wait for a slot.
+ * 3. **Start.** `planStart` picks the next job, and `Runner.start` calls its handler.
+ * 4. **Renewal.** `planOverdue` renews the lease after a third of its time (lease_times.ts). If the lease is
+ *    lost all the same, its handlers are aborted, and the broker delivers its jobs again.
+ * 5. **Verdict.** The handler ends, and the runner adds an ack, a retry or a dead letter to the state.
+ *    `verdictsAt` lets it wait for the next claim, so that one request does both.
+ * 6. **Settled.** The broker confirms the verdict, and `QueueConsumer.#settled` forgets the job. The lease
+ *    ends with its last job.
+ *
+ * A worker goes on until {@linkcode Loop.stop}. A drain is the same loop with a budget (budget/budget.ts),
+ * which `decide` asks before each claim, start and request. drain.ts stops it when its queues are empty or
+ * the budget is used up.
  *
  * @module
  */
 
-import { type BrokerQueue, offers, supports } from "../broker.ts";
-import type { Job } from "../define/job.ts";
-import type { WorkerQueue } from "../define/worker.ts";
+import { type Broker, type BrokerQueue, offers, supports } from "../broker.ts";
 import type { WorkerStoppedError } from "../errors.ts";
-import { outsideHandlers } from "../job/running/job_budget.ts";
 import type { CancelTimer, Platform } from "../platform.ts";
-import { settledWithin } from "../util/async.ts";
-import { addRunner, type JobRunner } from "../util/running_jobs.ts";
-import { QueueEvents } from "../worker/events.ts";
-import { FailureLog } from "../worker/failure_log.ts";
-import { hasHistory } from "../worker/history/activity.ts";
-import { newWriter } from "../worker/history/entries.ts";
-import { HistoryRecorder } from "../worker/history_recorder.ts";
-import { contextOf, type OpenedQueue, prepareQueue, type WorkerLoopDeps } from "../worker/queue_setup.ts";
+import { outsideHandlers, settledWithin } from "../util/async.ts";
+import { ClaimSize } from "./claim_size.ts";
 import { decide } from "./decide.ts";
-import { QueueConsumer, type QueueConsumerDeps } from "./queue_consumer.ts";
-import { NEVER, QueueState, WorkerState } from "./state.ts";
-import type { WorkWatch } from "./work_watch.ts";
+import type { LoopEvent } from "./events.ts";
+import { QueueConsumer } from "./queue_consumer.ts";
+import type { HandlerCall } from "./records.ts";
+import type { Runner } from "./runner.ts";
+import { type Budget, type LoopOptions, NEVER, QueueState, WorkerState } from "./state.ts";
 
 /** How soon after an action the loop checks whether the event loop was blocked, in milliseconds. */
 const CHECK_MS = 10;
@@ -41,25 +53,28 @@ export interface StopTimes {
   readonly overAt?: number | undefined;
 }
 
-/**
- * The consume loop of all queues of a worker or a drain. `startWorker` and `drain` open, start and stop it.
- * It has one timer, and one {@linkcode QueueConsumer} for each queue.
- */
-export class WorkerLoop implements JobRunner {
+export interface QueueToConsume<Call extends HandlerCall> {
+  readonly broker: Broker;
+  /** The queue, after its `open`. */
+  readonly queue: BrokerQueue;
+  readonly options: LoopOptions;
+  /** The most bytes of bodies to hold. */
+  readonly maxBytes: number;
+  /** Begins the ids of leases. */
+  readonly leasePrefix?: string | undefined;
+  readonly emit: (event: LoopEvent) => void;
+  readonly createRunner: (state: QueueState<Call>) => Runner<Call>;
+}
+
+/** The consume loop of all queues of a worker or a drain. */
+export class Loop {
   readonly state: WorkerState;
-  readonly brokerQueues: BrokerQueue[] = [];
   /** In the order of `state.queues`. */
-  readonly queueEvents: QueueEvents[] = [];
-  readonly recorders: HistoryRecorder[] = [];
-  /** Identifies this loop in the histories. */
-  #writer: string | undefined;
-  readonly #deps: WorkerLoopDeps;
+  readonly brokerQueues: BrokerQueue[] = [];
   readonly #platform: Platform;
   readonly #consumers: QueueConsumer[] = [];
   /** The consumers in the order in which they act. */
   #inTurn: readonly QueueConsumer[] = [];
-  /** The subscriptions to news of the queues, if the broker reports new work. */
-  readonly #watches: WorkWatch[] = [];
   #cancelTimer: CancelTimer | undefined;
   #firesAt = NEVER;
   readonly #waiters = new Set<() => void>();
@@ -69,60 +84,62 @@ export class WorkerLoop implements JobRunner {
   #isStale = false;
   /** Set while the loop pauses, so that the runtime can do I/O and fire timers. */
   #cancelYield: CancelTimer | undefined;
-  #removeRunner: (() => void) | undefined;
   #isClosed = false;
 
-  constructor(deps: WorkerLoopDeps) {
-    const { log } = deps;
-    if (log !== undefined)
-      deps.events.on(
-        new FailureLog(deps.platform, (...line) => this.state.apart(() => log(...line))).listener,
-      );
-    this.#deps = deps;
-    this.#platform = deps.platform;
-    this.state = new WorkerState(deps.budget);
+  constructor(platform: Platform, budget?: Budget) {
+    this.#platform = platform;
+    this.state = new WorkerState(budget);
   }
 
-  /**
-   * Opens queues and checks each against what the broker can do. Nothing is claimed before `start`.
-   *
-   * @param known A queue that is open already.
-   * @throws whatever opening or checking throws.
-   */
-  async open(queues: readonly WorkerQueue[], known?: BrokerQueue): Promise<void> {
-    const deps = this.#deps;
-    const all = await Promise.all(queues.map((queue) => prepareQueue(deps, queue, known)));
-    for (const [index, opened] of all.entries()) {
-      const consumer = this.#consumerOf(deps, queues[index] as WorkerQueue, opened);
-      this.brokerQueues.push(opened.queue);
-      this.#consumers.push(consumer);
-    }
+  /** Adds a queue. Nothing is claimed before `start` or `poll`. */
+  add<Call extends HandlerCall>(toConsume: QueueToConsume<Call>): QueueConsumer<Call> {
+    const { broker, queue, options, maxBytes, leasePrefix = "", emit, createRunner } = toConsume;
+    const platform = this.#platform;
+    const { budget, isDrain } = this.state;
+    const waits = supports(broker, "waits");
+    const state = new QueueState<Call>(this.state, {
+      name: queue.name,
+      options,
+      limits: queue.limits,
+      claimSize: new ClaimSize(options, platform.clockStopsDuringCpu, isDrain, budget?.readMemo(queue)),
+      // A claim that waits at the broker would delay the verdicts that are sent with it.
+      exchanges: supports(broker, "exchange") && !waits,
+      waits,
+      abandons: offers(queue, "abandon"),
+      fenced: supports(broker, "fenced"),
+      saves: supports(broker, "save"),
+      maxBytes,
+    });
+    const runner = createRunner(state);
+    const { changed } = this;
+    const consumer = new QueueConsumer({
+      platform,
+      broker: broker.name,
+      queue,
+      state,
+      runner,
+      leasePrefix,
+      emit,
+      changed,
+    });
+    this.brokerQueues.push(queue);
+    this.#consumers.push(consumer);
     this.#inTurn = this.#consumers;
+    return consumer;
+  }
+
+  async start(): Promise<void> {
+    this.changed();
   }
 
   /** Polls queues now, also those that a drain has found empty. Call only after `start`. */
   poll(names: readonly string[]): void {
     for (const name of names) this.state.pollAgain(name);
-    this.#pass();
-  }
-
-  /** Begins to consume. Resolves when the broker has been asked to report new work. */
-  async start(): Promise<void> {
-    // Lets a producer warn if it enqueues the id of a job that is running here.
-    this.#removeRunner = addRunner(this);
-    for (const { handOver } of this.#consumers) handOver?.start();
-    this.#pass();
-    await Promise.all(this.#watches.map((watch) => watch.start()));
+    this.changed();
   }
 
   get running(): number {
     return this.state.running;
-  }
-
-  /** Returns the job with this id if a handler has it now. */
-  findRunning(queue: string, jobId: string): Job | undefined {
-    const runs = this.state.queues.find(({ name }) => name === queue)?.runs.all() ?? [];
-    return runs.flatMap(({ jobs }) => jobs).find(({ id }) => id === jobId);
   }
 
   /**
@@ -149,8 +166,12 @@ export class WorkerLoop implements JobRunner {
     return Math.max(0, platform.now() - at);
   }
 
-  /** Lets the queues act until all of them wait. Called after every change of the state. */
-  readonly #pass = (now?: number): void => {
+  /**
+   * Makes a pass: lets the queues act until all of them wait. Call after every change of the state.
+   *
+   * @param now The time, if the caller has just read the clock.
+   */
+  readonly changed = (now?: number): void => {
     if (this.#isClosed || this.#cancelYield !== undefined) return;
     this.#isStale = true;
     // A handler or a listener made the change during a pass. That pass goes on until nothing is stale.
@@ -204,7 +225,7 @@ export class WorkerLoop implements JobRunner {
       this.#firesAt = NEVER;
       const now = this.#platform.now();
       // Rounding may make the timer fire a little early. Without this, the loop would set it again and again.
-      this.#pass(at - now < ROUNDING_MS ? Math.max(at, now) : now);
+      this.changed(at - now < ROUNDING_MS ? Math.max(at, now) : now);
     });
   }
 
@@ -226,7 +247,7 @@ export class WorkerLoop implements JobRunner {
       state.noticeBlock(movedTo);
       state.blocks.hadTurn();
       for (const { claimSize } of state.queues) claimSize.clockMoved(movedTo);
-      this.#pass(movedTo);
+      this.changed(movedTo);
     });
   }
 
@@ -234,7 +255,7 @@ export class WorkerLoop implements JobRunner {
 
   /**
    * Claims and starts nothing from now on, even if called from within a handler. Call {@linkcode
-   * WorkerLoop.stop} next.
+   * Loop.stop} next.
    *
    * @param graceMs How long handlers may go on.
    */
@@ -243,9 +264,9 @@ export class WorkerLoop implements JobRunner {
     this.state.phase = graceMs > 0 ? "stopping" : "interrupting";
     for (const consumer of this.#consumers) {
       consumer.hurry();
-      consumer.handlers.interruptUncalled();
+      consumer.giveUpCalls("unstarted");
     }
-    this.#pass();
+    this.changed();
   }
 
   /**
@@ -270,7 +291,7 @@ export class WorkerLoop implements JobRunner {
     if (!isDone()) {
       const abortedAt = platform.now();
       this.state.phase = "interrupting";
-      for (const { handlers } of this.#consumers) handlers.abortAll(reason);
+      for (const consumer of this.#consumers) consumer.abortAll(reason);
       // Even with no time left, handlers that end at once get one turn of the event loop.
       await new Promise<void>((resolve) => {
         platform.setTimer(0, resolve);
@@ -278,82 +299,18 @@ export class WorkerLoop implements JobRunner {
       // The time spent in abort listeners does not shorten the next waits.
       overAt += platform.now() - abortedAt;
       await wait(times.abortWaitMs, isDone);
-      for (const { handlers } of this.#consumers) handlers.leaveAll();
+      for (const consumer of this.#consumers) consumer.giveUpCalls("all");
     }
     this.state.phase = "flushing";
-    this.#pass();
+    this.changed();
     await wait(times.settleWaitMs, () => this.state.queues.every((queue) => queue.canClose));
-    await settledWithin(platform, atMost(CLOSE_WAIT_MS), this.#close());
+    await settledWithin(platform, atMost(CLOSE_WAIT_MS), this.close());
   }
 
-  async #close(): Promise<void> {
+  protected async close(): Promise<void> {
     this.#isClosed = true;
-    this.#removeRunner?.();
     this.#stopTimer();
     this.#cancelYield?.();
-    await Promise.all([...this.#consumers, ...this.#watches].map((one) => one.close()));
-    // A drain sends its last notes when it has its report.
-    if (this.state.isDrain) return;
-    for (const recorder of this.recorders) recorder.warnOfRefusedEnds();
-    await Promise.all(this.recorders.filter(({ isBehind }) => isBehind).map((one) => one.flush(null)));
-  }
-
-  // --- setting up the queues ---
-
-  #consumerOf(
-    deps: WorkerLoopDeps,
-    workerQueue: WorkerQueue,
-    { queue, takeSchedule, keeper }: OpenedQueue,
-  ): QueueConsumer {
-    const { broker, platform, events, queues, maxHeldBytes, refused, budget } = deps;
-    const { handler, options } = workerQueue;
-    const waits = supports(broker, "waits");
-    const state = new QueueState(this.state, {
-      name: queue.name,
-      options,
-      limits: queue.limits,
-      claimSize: new deps.claimSize(options, platform.clockStopsDuringCpu, budget?.readMemo(queue)),
-      // A claim that waits at the broker would delay the verdicts that are sent with it.
-      exchanges: supports(broker, "exchange") && !waits,
-      waits,
-      abandons: offers(queue, "abandon"),
-      fenced: supports(broker, "fenced"),
-      saves: supports(broker, "save"),
-      maxBytes: Math.ceil(maxHeldBytes / queues.length),
-    });
-    state.schedules = keeper;
-    const queueEvents = new QueueEvents(queue.name, events);
-    this.queueEvents.push(queueEvents);
-    const consumerDeps: QueueConsumerDeps = {
-      platform,
-      broker: broker.name,
-      queue,
-      state,
-      callback: handler.callback,
-      around: deps.around,
-      takeSchedule,
-      context: contextOf(deps, workerQueue, queue, state, queueEvents, () => consumer, this.#pass),
-      events: queueEvents,
-      recorder: this.#recorderOf(queue, state, queueEvents),
-      leasePrefix: deps.leasePrefix ?? "",
-      changed: this.#pass,
-      refused,
-    };
-    const consumer: QueueConsumer = new QueueConsumer(consumerDeps);
-    // Claims that wait at the broker bring new jobs themselves.
-    if (deps.watch && supports(broker, "wake") && !waits)
-      this.#watches.push(new deps.watch(consumer, consumerDeps));
-    if (deps.handOver && broker.together && state.can.exchanges)
-      consumer.handOver = new deps.handOver(broker, consumer, consumerDeps);
-    return consumer;
-  }
-
-  #recorderOf(queue: BrokerQueue, state: QueueState, events: QueueEvents): HistoryRecorder | undefined {
-    const { broker, platform, history, log } = this.#deps;
-    if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
-    this.#writer ??= this.#deps.writer ?? newWriter(platform);
-    const recorder = new HistoryRecorder({ platform, queue, state, events, log, writer: this.#writer });
-    this.recorders.push(recorder);
-    return recorder;
+    await Promise.all(this.#consumers.map((consumer) => consumer.close()));
   }
 }

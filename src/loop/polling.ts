@@ -1,8 +1,9 @@
 /**
- * When a worker polls an empty queue. Where the broker can, it also wakes the worker: see `work_watch.ts`.
+ * When a worker or a drain polls an empty queue, and which jobs a drain waits for. Pure.
  *
  * @module
  */
+import { NEVER, type QueueState } from "./state.ts";
 
 /**
  * A job that is due is claimed this much later, in milliseconds, so that the broker's clock has passed its
@@ -30,4 +31,70 @@ export function nextPollMs(
     : Math.min(limits.pollMaxMs, limits.pollMinMs * 2 ** Math.min(emptyPolls - 1, 30));
   const jitteredMs = gapMs * (0.75 + random * 0.25);
   return nextDueMs === undefined ? jitteredMs : Math.min(jitteredMs, Math.max(0, nextDueMs) + DUE_MARGIN_MS);
+}
+
+// --- drains ---
+
+/** A delayed job is worth waiting for if it is due within this time, in milliseconds. */
+const NEAR_MS = 10_000;
+/** Brokers make the period of a rate a little longer. */
+const RATE_SLACK = 1.1;
+/** The gaps between polls that cost no request, and between those that do, in milliseconds. */
+const LOCAL_GAP_MS = 1_000;
+const REMOTE_GAP_MS = { least: 1_000, most: 5_000 } as const;
+
+/** True if the queue's last claim probably came back empty because of a rate limit. */
+export function isRateLimited({ options, dueInMs, hasBacklog }: QueueState): boolean {
+  const { rate, perKey } = options.settings.rules ?? {};
+  const keyGapMs = perKey?.rate === undefined ? 0 : perKey.rate.perMs / perKey.rate.jobs;
+  return hasBacklog !== false && dueInMs < Math.max(rate?.perMs ?? 0, keyGapMs) * RATE_SLACK;
+}
+
+/** True if a distant due time may come from a lease or a delayed job, and not from the rate limit. */
+export function isLimitInDoubt(queue: QueueState): boolean {
+  const { foundEmpty, takesJobs, holdsNoLease, hasBacklog, dueInMs } = queue;
+  return (
+    foundEmpty &&
+    takesJobs &&
+    holdsNoLease &&
+    hasBacklog === undefined &&
+    dueInMs > NEAR_MS &&
+    isRateLimited(queue)
+  );
+}
+
+/**
+ * Returns when the next job is due that is worth waiting for.
+ *
+ * @param withDelayed True if retries and delayed jobs are. Otherwise only rate-limited jobs are.
+ */
+export function awaitedAt(queue: QueueState, withDelayed: boolean): number {
+  const { dueAt, dueInMs, retryAt, limits } = queue;
+  if (!withDelayed) return isRateLimited(queue) ? dueAt : NEVER;
+  return Math.min(retryAt, isNear(dueInMs, limits.leaseMs) || isRateLimited(queue) ? dueAt : NEVER);
+}
+
+/** True if a job that is due in this time is worth waiting for. */
+export function isNear(dueInMs: number, leaseMs: number): boolean {
+  // The end of another worker's lease is reported like a due job. While it is renewed, it is further away.
+  return dueInMs > 0 && dueInMs <= Math.min(NEAR_MS, leaseMs / 2);
+}
+
+/** Returns the gap before the next poll, in milliseconds. It grows while the queue stays empty. */
+export function pollGapMs(
+  { options }: Pick<QueueState, "options">,
+  emptyPolls: number,
+  isRemote: boolean,
+): number {
+  const leastMs = Math.max(options.pollMinMs, isRemote ? REMOTE_GAP_MS.least : 0);
+  const mostMs = Math.min(options.pollMaxMs, isRemote ? REMOTE_GAP_MS.most : LOCAL_GAP_MS);
+  return Math.max(leastMs, Math.min(mostMs, leastMs * 2 ** (emptyPolls - 1)));
+}
+
+/** Returns when a poll costs no extra request, because it takes the place of a renewal. */
+export function freePollAt({ can, leases }: QueueState, now: number): number {
+  if (!can.exchanges) return NEVER;
+  // Earlier than the renewal, even if the timer is late.
+  const times = leases.map(({ renewAt, sentAt }) => sentAt + (renewAt - sentAt) * 0.95);
+  return Math.min(...times.filter((at) => at > now));
 }

@@ -26,7 +26,7 @@ export class AutoPrefetch {
   #fullClaims = 0;
 
   /**
-   * @param averageMs The job time that an earlier run measured, in milliseconds.
+   * @param averageMs The job time that an earlier drain measured, in milliseconds.
    * @param current The batch size that it had reached.
    * @param ceiling The most jobs that a claim asks for per slot.
    */

@@ -1,18 +1,12 @@
 /**
- * The records in a worker's state: leases, held jobs, runs of handlers, and requests in flight. All times are
+ * The records in the loop's state: leases, held jobs, calls of handlers, and requests in flight. All times are
  * milliseconds on the platform's clock.
  *
  * @module
  */
 
-import type { Delivery, Save, Settlement, Verdict } from "../broker.ts";
-import type { BodyFault } from "../define/body.ts";
-import { isSchedule } from "../define/schedule.ts";
-import { jobSize } from "../job/enqueue/new_jobs.ts";
-import type { PendingSave } from "../job/running/engine.ts";
-import { attemptOf, isNearLastAttempt, runsAlone } from "../job/saved.ts";
+import type { Delivery, NewJob, Save, Settlement, Verdict } from "../broker.ts";
 import { Chained } from "../util/linked_list.ts";
-import type { ActiveJob } from "../worker/active_job.ts";
 
 /** One claim's lease. */
 export interface Lease {
@@ -38,14 +32,25 @@ export interface Lease {
   isLost: boolean;
 }
 
+/** How the loop has to treat a delivery. The runner reads that from what the job has stored. */
+export interface JobTraits {
+  /** True if it is the runner's own work, and no user's job. It gets no events. */
+  readonly isUpkeep: boolean;
+  /** True if it may kill the worker, so that it has to run alone. See last_chances.ts. */
+  readonly isLastChance: boolean;
+  /** Set if it was too long for the rest of an earlier drain. `release` makes the broker forget that. */
+  readonly overrun: { readonly afterMs: number; readonly release: Verdict } | undefined;
+}
+
+export const ORDINARY_JOB: JobTraits = { isUpkeep: false, isLastChance: false, overrun: undefined };
+
 /** A job that the worker has claimed and not settled. */
 export interface HeldJob {
   readonly delivery: Delivery;
   readonly lease: Lease;
+  readonly traits: JobTraits;
   /** When its claim was sent, or `-Infinity` if it has got a signal since. */
   claimedAt: number;
-  /** See last_chances.ts. */
-  readonly isLastChance: boolean;
   /** True once a handler was called with it. */
   isStarted: boolean;
   /** True once the broker reported its cancellation. Its verdict then only makes room for other jobs. */
@@ -62,38 +67,29 @@ export interface PendingEnd {
   conclude(isRefused: boolean): void;
 }
 
-/** True for a job that lost its worker before and has few attempts left. See last_chances.ts. */
-export function isLastChance(delivery: Delivery, maxAttempts: number): boolean {
-  if (runsAlone(delivery)) return true;
-  const isNearEnd = isNearLastAttempt(attemptOf(delivery), maxAttempts);
-  return delivery.suspect && isNearEnd && !isSchedule(delivery);
-}
-
-/** One call of a handler. It takes one slot. */
-export class Run extends Chained {
+/** One call of a handler, with one job or the jobs of a batch. It takes one slot. */
+export class HandlerCall extends Chained {
   readonly held: readonly HeldJob[];
-  /** The same jobs as the handler sees them. */
-  readonly jobs: readonly ActiveJob[];
   readonly startedAt: number;
-  /** When its signal is aborted and, if it ignores that, when its slot is taken back. */
-  timeoutAt: number;
+  /** When its signals are aborted and, if it ignores that, when its slot is taken back. */
+  timeoutAt = Number.POSITIVE_INFINITY;
   isTimedOut = false;
-  /** The jobs that the handler was called with. Empty while bodies are validated. */
-  called: readonly HeldJob[] = [];
-  /** The reason why each job's body is invalid. */
-  faults: readonly (BodyFault | undefined)[] = [];
-  /** Makes the handler return or throw, as `around` sees it. Undefined without `around`. */
-  leave: ((error?: Error) => void) | undefined;
-  /** True once the handler has ended or was left, if it has steps. */
-  isEnding = false;
   isOver = false;
 
-  constructor(held: readonly HeldJob[], jobs: readonly ActiveJob[], startedAt: number, timeoutAt: number) {
+  constructor(held: readonly HeldJob[], startedAt: number) {
     super();
     this.held = held;
-    this.jobs = jobs;
     this.startedAt = startedAt;
-    this.timeoutAt = timeoutAt;
+  }
+
+  /** False until the handler has got a job. The runner may have to validate bodies first. */
+  get hasStarted(): boolean {
+    return this.held.some(({ isStarted }) => isStarted);
+  }
+
+  /** The number of requests that the handler has made. A runner that counts them overrides this. */
+  get requests(): number {
+    return 0;
   }
 }
 
@@ -106,21 +102,45 @@ export interface OutgoingVerdict extends Settlement {
   readonly since: number;
 }
 
-/** A text that a running job saves, in flight. */
+/** A running job that saves its work with the broker. */
+export interface SavingJob {
+  readonly delivery: Delivery;
+  /** False once it has ended or was aborted. Its verdict then takes its work along. */
+  readonly canSave: boolean;
+  /** True if it cannot go on until the broker has its next save. */
+  readonly awaitsSave: boolean;
+  /** Returns a save with all changes that the broker has not confirmed. */
+  nextSave(): PendingSave;
+  confirmSave(save: PendingSave, hasUnseenSignals: boolean): void;
+}
+
+export interface PendingSave {
+  readonly verdict: Save;
+  readonly version: number;
+}
+
+/** A save in flight. */
 export interface OutgoingSave {
-  readonly job: ActiveJob;
+  readonly job: SavingJob;
   readonly save: PendingSave;
   readonly size: number;
 }
 
 /** Returns how many characters a verdict carries besides the decision. */
-export function sizeOf(verdict: Verdict | Save): number {
+export function verdictSize(verdict: Verdict | Save): number {
   const text = verdict.saved?.length ?? 0;
   const saved = verdict.writes?.reduce((sum, { value = "" }) => sum + value.length, text) ?? text;
-  const { keep, enqueue, messages } = verdict as Extract<Verdict, { kind: "ack" }>;
+  const { enqueue, messages } = verdict;
+  const keep = verdict.kind === "ack" ? verdict.keep : undefined;
   if (keep === undefined && enqueue === undefined && messages === undefined) return saved;
   const followUps = enqueue?.reduce((sum, { job }) => sum + jobSize(job), 0) ?? 0;
   return saved + followUps + (keep?.result?.length ?? 0) + (JSON.stringify(messages)?.length ?? 0);
+}
+
+/** Returns how many characters a new job adds to a request. */
+export function jobSize({ body, saved, opens, records }: NewJob): number {
+  const carried = (opens ?? records) ? JSON.stringify([opens, records]).length : 0;
+  return body.length + (saved?.length ?? 0) + carried;
 }
 
 export interface Claim {
@@ -139,14 +159,20 @@ export interface Claim {
 
 /** A request in flight. Any part may be empty. */
 export interface Request {
+  /** The broker's method that takes all of its parts. */
+  readonly verb: "exchange" | "claim" | "settle" | "renew" | "abandon";
   readonly verdicts: readonly OutgoingVerdict[];
   readonly saves: readonly OutgoingSave[];
   readonly renew: readonly Lease[];
   readonly claim: Claim | undefined;
   /** The id of a lease to give up, known to the worker or not. */
   readonly abandon: string | undefined;
+  /** Ends the broker's wait for a first job. */
+  readonly signal?: AbortSignal | undefined;
+  /** A text to keep with the queue for the next drain. */
+  readonly memo?: string | undefined;
   readonly sentAt: number;
-  /** The queue whose claim was sent along with this request. */
+  /** The queue that claims right behind this request. It needs no poll for the jobs that this one brings. */
   followedBy?: string;
   /** When the worker stops waiting for the reply. */
   deadline: number;

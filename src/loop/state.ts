@@ -5,40 +5,32 @@
  * @module
  */
 
-import type { BrokerLimits, BrokerQueue, Delivery, Verdict } from "../broker.ts";
-import type { ResolvedOptions } from "../define/options.ts";
-import type { ScheduleBudget, ScheduleKeeper } from "../define/schedule.ts";
-import type { BudgetEnd, JobBudget, Resource } from "../job/running/job_budget.ts";
+import type { BrokerLimits, BrokerQueue, Delivery, QueueSettings, Verdict } from "../broker.ts";
 import type { InContext } from "../platform.ts";
 import { Chain } from "../util/linked_list.ts";
-import type { ActiveJob } from "../worker/active_job.ts";
 import { BlockWatch } from "./block_watch.ts";
-import type { ClaimSize, Measured } from "./claim_size.ts";
+import type { BudgetEnd, Resource } from "./budget/planning.ts";
+import type { ClaimOptions, ClaimSize, Measured } from "./claim_size.ts";
 import { leaseDeadline, leaseMarginMs, renewalDue, renewalRetryAt } from "./lease_times.ts";
 import {
   type Claim,
+  type HandlerCall,
   type HeldJob,
-  isLastChance,
+  type JobTraits,
   type Lease,
+  ORDINARY_JOB,
   type OutgoingVerdict,
   type Request,
-  type Run,
-  sizeOf,
+  type SavingJob,
+  verdictSize,
 } from "./records.ts";
 
 export const NEVER = Number.POSITIVE_INFINITY;
 /** A time that has come on any clock. A clock may start below zero. */
 export const AT_ONCE = Number.NEGATIVE_INFINITY;
 
-/** Bounds a drain. A worker has none. */
-export interface Budget extends JobBudget, ScheduleBudget {
-  /** The requests and the time that the drain has used so far. */
-  readonly requests: number;
-  readonly elapsedMs: number;
-  /** True if the broker is reached by requests. */
-  readonly isRemote: boolean;
-  /** How long opening the queues may take. */
-  readonly openWithinMs: number;
+/** The questions that the loop asks of a drain's budget. `DrainBudget` answers them. A worker has no budget. */
+export interface Budget {
   /** Returns how many of the `wanted` jobs a claim may ask for now, or what is used up. */
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd;
   /** Returns what is used up if a job in hand may not start any more, or `"later"` if it may not yet. */
@@ -49,21 +41,38 @@ export interface Budget extends JobBudget, ScheduleBudget {
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
   waitsFor(queue: QueueState): boolean;
-  /** Returns by when handlers have to be done, in Unix milliseconds. */
-  workEndsAtWall(): number;
   /** Call when a claim has returned. */
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void;
-  started(queue: QueueState, run: Run): void;
+  started(queue: QueueState, call: HandlerCall): void;
   /**
-   * Call when a run has ended. Returns its failure if a whole budget was too small for it.
+   * Call when a handler call has ended. Returns its failure if a whole budget was too small for it.
    *
-   * @param lacked What ran out before the handler or one of its steps finished.
+   * @param wasRefused True if the budget refused it a request or a step.
    */
-  ran(queue: QueueState, run: Run, lacked: Resource | undefined): string | undefined;
+  ran(queue: QueueState, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined;
   /** Returns what an earlier drain measured of a queue and left in its memo. */
   readMemo(queue: BrokerQueue): Measured | undefined;
   /** Returns a text to keep with the queue for the next drain. */
   memo(queue: QueueState): string | undefined;
+}
+
+/** Describes a call that the end of the budget interrupted before it had saved any work. */
+export interface CutShort {
+  readonly lacked: Resource;
+  /** True if it made requests that it leaves out after a long call. It may fit then. */
+  readonly hadOptionalRequests: boolean;
+  /** Stores that its jobs used much of a budget in vain. Returns how often they all have. */
+  countLongCall(): number;
+}
+
+/** The runner's own work on a queue, beside its jobs. A drain does not end while that is busy. */
+export interface Upkeep {
+  /** True while it has a request in flight. */
+  readonly isBusy: boolean;
+  /** True if it left work undone, because the worker stopped or had no request left. */
+  readonly isCutShort: boolean;
+  /** True if it has nothing left to do after the last claim. */
+  readonly isDone: boolean;
 }
 
 export class WorkerState {
@@ -127,7 +136,7 @@ export class WorkerState {
 
   get running(): number {
     let running = 0;
-    for (const queue of this.queues) running += queue.runs.size;
+    for (const queue of this.queues) running += queue.calls.size;
     return running;
   }
 
@@ -136,7 +145,7 @@ export class WorkerState {
     return this.queues.some(
       (queue) =>
         queue.heldCount > 0 ||
-        queue.runs.size > 0 ||
+        queue.calls.size > 0 ||
         (queue.takesJobs && (!queue.wasEmpty || this.budget?.waitsFor(queue))),
     );
   }
@@ -146,9 +155,27 @@ export class WorkerState {
   }
 }
 
+/** The options of a queue that the loop needs. Times are in milliseconds. */
+export interface LoopOptions extends ClaimOptions {
+  /** The most jobs of one handler call, and how long a worker waits for that many. */
+  readonly batchSize: number;
+  readonly batchWaitMs: number;
+  /** How long a handler may run before it is aborted. */
+  readonly timeoutMs: number | undefined;
+  /** How long a verdict may wait for a request that takes it along. */
+  readonly settleWithinMs: number;
+  /** The first and the longest gap between polls, and the gap while the broker reports new work. */
+  readonly pollMinMs: number;
+  readonly pollMaxMs: number;
+  readonly safetyPollMs: number;
+  /** False if leases are never renewed. */
+  readonly renew: boolean;
+  readonly settings: QueueSettings;
+}
+
 export interface QueueStateOptions {
   readonly name: string;
-  readonly options: ResolvedOptions;
+  readonly options: LoopOptions;
   readonly limits: BrokerLimits;
   readonly claimSize: ClaimSize;
   /** True if one request can settle, renew and claim. */
@@ -165,30 +192,29 @@ export interface QueueStateOptions {
   readonly maxBytes: number;
 }
 
-export class QueueState {
+export class QueueState<Call extends HandlerCall = HandlerCall> {
   readonly worker: WorkerState;
   readonly name: string;
-  readonly options: ResolvedOptions;
+  readonly options: LoopOptions;
   readonly limits: BrokerLimits;
   readonly claimSize: ClaimSize;
   readonly can: Pick<QueueStateOptions, "exchanges" | "waits" | "abandons" | "fenced" | "saves">;
   readonly maxBytes: number;
-  /** Set if the queue has records. */
-  schedules: ScheduleKeeper | undefined;
+  upkeep: Upkeep | undefined;
 
-  // --- what is in hand ---
+  // --- jobs in hand ---
   readonly leases: Lease[] = [];
   /** Jobs to start, in order. */
   waiting: HeldJob[] = [];
   /** Last chances to start. They are not in `waiting`. */
   lastChances: HeldJob[] = [];
-  readonly runs = new Chain<Run>();
-  /** The starting times of all runs, added up. */
+  readonly calls = new Chain<Call>();
+  /** The starting times of all calls, added up. */
   #startedAtSum = 0;
   /** Verdicts to send, oldest first. */
   verdicts: OutgoingVerdict[] = [];
   /** Running jobs with work to save, and by when to send it. Usually an earlier request takes it along. */
-  readonly saves = new Map<ActiveJob, number>();
+  readonly saves = new Map<SavingJob, number>();
   /** The number of jobs claimed and not settled. */
   heldCount = 0;
   /** The bytes of their bodies. */
@@ -200,6 +226,8 @@ export class QueueState {
   readonly requests: Request[] = [];
   /** The claim in flight, or one that failed. It may hold jobs that the worker does not know of. */
   unansweredClaim: Claim | undefined;
+  /** Failed requests in a row. */
+  failures = 0;
   /** Nothing but renewals is sent before this time. Set after a failure. */
   pausedUntil = AT_ONCE;
   /** No deadline, renewal or timeout is due before this time. May be too early, never too late. */
@@ -210,14 +238,18 @@ export class QueueState {
 
   // --- when to claim ---
   pollAt = AT_ONCE;
+  /** Polls in a row that found the queue empty. */
+  emptyPolls = 0;
+  /** True while the broker reports new work, so that polling is only a safety net. */
+  isWatched = false;
   /** When a job comes due that this worker sent back for a retry. */
   retryAt = NEVER;
   /**
-   * Set after a hand-over, whose claim has probably emptied the queue. Until this time verdicts take no claim
-   * along, so that the next hand-over can save one.
+   * Set after a claim that travelled with an enqueue, and has probably emptied the queue. Until this time
+   * verdicts take no claim along, so that the next enqueue can save one.
    */
   lateClaimAt = NEVER;
-  /** True until the broker has reported the work that was handed over. */
+  /** True until the broker has reported the work of that enqueue. */
   expectsWake = false;
   /** The number of last chances that were released, to be claimed again with nothing beside them. */
   releasedLastChances = 0;
@@ -231,7 +263,7 @@ export class QueueState {
   wasEmpty = false;
   /** When the next job is due, as far as the last claim could tell. */
   dueAt = NEVER;
-  /** How far ahead that was then. */
+  /** Milliseconds from the last claim until the next job is due. */
   dueInMs = NEVER;
   /** Whether jobs are ready although claims bring none. Undefined if the broker was not asked. */
   hasBacklog: boolean | undefined;
@@ -257,7 +289,7 @@ export class QueueState {
   }
 
   get freeSlots(): number {
-    return this.options.concurrency - this.runs.size;
+    return this.options.concurrency - this.calls.size;
   }
 
   get isClaiming(): boolean {
@@ -280,7 +312,7 @@ export class QueueState {
    */
   get isIdle(): boolean {
     return (
-      this.runs.size === 0 && this.heldCount === 0 && this.requests.length === 0 && !this.schedules?.isBusy
+      this.calls.size === 0 && this.heldCount === 0 && this.requests.length === 0 && !this.upkeep?.isBusy
     );
   }
 
@@ -304,7 +336,7 @@ export class QueueState {
 
   /** How long the running handlers have been running, added up. */
   runningForMs(now: number): number {
-    return this.runs.size * now - this.#startedAtSum;
+    return this.calls.size * now - this.#startedAtSum;
   }
 
   /** Makes sure that {@linkcode QueueState.attentionAt} is no later than `at`. */
@@ -319,10 +351,15 @@ export class QueueState {
     this.wasEmpty = false;
   }
 
-  // --- a job's life: addJobs, addRun, removeRun, addVerdict, forgetJob ---
+  // --- a job's life: addJobs, lineUp, addCall, removeCall, addVerdict, forgetJob ---
 
-  /** Adds the jobs that a claim brought, under one lease. The caller decides which of them may start. */
-  addJobs(leaseId: string, deliveries: readonly Delivery[], sentAt: number): HeldJob[] {
+  /** Adds the jobs that a claim brought, under one lease. */
+  addJobs(
+    leaseId: string,
+    deliveries: readonly Delivery[],
+    sentAt: number,
+    traits?: readonly JobTraits[],
+  ): HeldJob[] {
     const { leaseMs } = this.limits;
     const jobs = deliveries.length;
     const lease: Lease = {
@@ -341,20 +378,25 @@ export class QueueState {
     this.attendAt(Math.min(lease.renewAt, lease.deadline));
     this.heldCount += jobs;
     this.taken += jobs;
-    return deliveries.map((delivery) => {
-      const isLast = isLastChance(delivery, this.options.maxAttempts);
-      if (isLast) this.worker.idleLastChances += 1;
+    return deliveries.map((delivery, index) => {
+      const own = traits?.[index] ?? ORDINARY_JOB;
+      if (own.isLastChance) this.worker.idleLastChances += 1;
       this.heldBytes += delivery.body.length;
       return {
         delivery,
         lease,
         claimedAt: sentAt,
-        isLastChance: isLast,
+        traits: own,
         isStarted: false,
         isCancelled: false,
         isOver: false,
       };
     });
+  }
+
+  /** Lets a job wait for a slot. */
+  lineUp(job: HeldJob): void {
+    (job.traits.isLastChance ? this.lastChances : this.waiting).push(job);
   }
 
   /** True while the jobs at hand wait for a full batch. */
@@ -375,34 +417,50 @@ export class QueueState {
     this.lastChances = this.lastChances.filter((job) => !taken.has(job));
   }
 
-  /** Adds a run. It takes a slot, though its handler is only called when the bodies are validated. */
-  addRun(run: Run): void {
-    this.runs.add(run);
-    this.#startedAtSum += run.startedAt;
-    this.attendAt(run.timeoutAt);
+  /** Gives a call a slot. Its jobs no longer wait. */
+  addCall(call: Call): void {
+    const { timeoutMs = NEVER, batchWaitMs } = this.options;
+    this.unqueue(call.held);
+    this.batchWaitsUntil = call.startedAt + batchWaitMs;
+    this.calls.add(call);
+    this.#startedAtSum += call.startedAt;
+    call.timeoutAt = call.startedAt + timeoutMs;
+    this.attendAt(call.timeoutAt);
+    this.worker.budget?.started(this, call);
   }
 
   /** Call right before a handler is called with the job. */
   markStarted(job: HeldJob): void {
     job.isStarted = true;
-    if (job.isLastChance) this.worker.idleLastChances -= 1;
+    if (job.traits.isLastChance) this.worker.idleLastChances -= 1;
   }
 
-  /** Removes a run. Its slot is free. */
-  removeRun(run: Run): void {
-    run.isOver = true;
-    this.runs.delete(run);
+  /** Frees the slot of a call that has ended. */
+  removeCall(call: Call): void {
+    call.isOver = true;
+    this.calls.delete(call);
     // Starts from 0 again when nothing runs, so that rounding errors do not add up.
-    this.#startedAtSum = this.runs.size === 0 ? 0 : this.#startedAtSum - run.startedAt;
+    this.#startedAtSum = this.calls.size === 0 ? 0 : this.#startedAtSum - call.startedAt;
   }
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
-    this.verdicts.push({ delivery: job.delivery, verdict, size: sizeOf(verdict), job, since: now });
+    this.verdicts.push({ delivery: job.delivery, verdict, size: verdictSize(verdict), job, since: now });
+  }
+
+  /** Gives back jobs that have not started. They lose no attempt. */
+  release(jobs: readonly HeldJob[], now: number): void {
+    this.unqueue(jobs);
+    this.taken -= jobs.length;
+    for (const job of jobs) {
+      // Drains put a job off only once for its overrun.
+      this.addVerdict(job, job.traits.overrun?.release ?? { kind: "release" }, now);
+      if (job.traits.isLastChance) this.releasedLastChances += 1;
+    }
   }
 
   /** Returns the jobs with this id that are in hand, not cancelled, and have no verdict yet. */
   findUnfinished(id: string): HeldJob[] {
-    const running = this.runs.all().flatMap(({ held }) => held);
+    const running = this.calls.all().flatMap(({ held }) => held);
     return [...this.waiting, ...this.lastChances, ...running].filter(
       (job) => job.delivery.id === id && !job.isOver && !job.isCancelled,
     );
@@ -414,7 +472,7 @@ export class QueueState {
     job.isOver = true;
     this.heldCount -= 1;
     this.heldBytes -= job.delivery.body.length;
-    if (job.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;
+    if (job.traits.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;
     const { lease } = job;
     lease.open -= 1;
     if (lease.open === 0) this.#removeLease(lease);
@@ -428,7 +486,7 @@ export class QueueState {
     lease.isLost = true;
     this.#removeLease(lease);
     const isLost = (job: HeldJob) => job.lease === lease;
-    const lost = this.runs.all().flatMap((run) => run.held.filter(isLost));
+    const lost = this.calls.all().flatMap(({ held }) => held.filter(isLost));
     const unstarted = [...this.waiting, ...this.lastChances].filter(isLost);
     this.unqueue(unstarted);
     lost.push(...unstarted, ...this.verdicts.map(({ job }) => job).filter(isLost));
@@ -452,6 +510,7 @@ export class QueueState {
     }
   }
 
+  /** Call when the broker has renewed a lease, by a request that was sent at `sentAt`. */
   extendLease(lease: Lease, sentAt: number): void {
     const { leaseMs } = this.limits;
     const deadline = leaseDeadline(sentAt, leaseMs);
@@ -466,6 +525,15 @@ export class QueueState {
     lease.deadline = deadline;
     lease.renewAt = lease.isAskedAgain ? AT_ONCE : renewalDue(sentAt, leaseMs);
     lease.isAskedAgain = false;
+  }
+
+  /** Makes a lease due for renewal now. The reply names its jobs that were cancelled. */
+  renewNow(lease: Lease): void {
+    if (lease.isRenewing) lease.isAskedAgain = true;
+    else if (this.options.renew) {
+      lease.renewAt = AT_ONCE;
+      this.attendAt(AT_ONCE);
+    }
   }
 
   /** Call when a renewal failed. It is repeated if it can still succeed. */

@@ -17,7 +17,7 @@ import { DEFAULT_KEEP_DONE, type KeepDoneOptions } from "../define/options.ts";
 import type { JobResult, Returning } from "../define/result_type.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../define/wait_options.ts";
 import type { RunsWorkflows, Workflow } from "../define/workflow.ts";
-import { InvalidOptionError } from "../errors.ts";
+import { InvalidOptionError, type OutOfBudgetError } from "../errors.ts";
 import { inheritedFrom, type JobHeaders } from "../job/enqueue/headers.ts";
 import { planFollowUps } from "../job/enqueue/new_groups.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
@@ -26,7 +26,7 @@ import { tagsOf } from "../job/list/entries.ts";
 import { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, Engine, PendingSave, RunEngine, Work } from "../job/running/engine.ts";
 import { type Enqueuer, FollowUps } from "../job/running/follow_ups.ts";
-import { JobSpending, type OutOfBudgetError } from "../job/running/job_budget.ts";
+import { JobSpending } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
 import type { Outcome } from "../job/running/outcome.ts";
@@ -443,6 +443,14 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   nextSave(): PendingSave {
     return this.stored.nextSave(supports(this.#context.broker, "append"));
+  }
+
+  confirmSave(save: PendingSave, hasUnseenSignals: boolean): void {
+    this.stored.confirm(save, hasUnseenSignals);
+  }
+
+  get awaitsSave(): boolean {
+    return this.stored.hasWaitingStep;
   }
 
   /** Returns the text for a verdict that waits. */

@@ -4,8 +4,8 @@
  * @module
  */
 import type { ErrorSite, OnError } from "../define/on_error.ts";
-import { describeThrown } from "../errors.ts";
-import { type JobBudget, JobSpending, OutOfBudgetError } from "../job/running/job_budget.ts";
+import { describeThrown, OutOfBudgetError } from "../errors.ts";
+import { type JobBudget, JobSpending } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
 import type { FetchInterceptor, InContext, Platform } from "../platform.ts";
 import { settledWithin } from "../util/async.ts";

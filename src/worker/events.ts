@@ -6,29 +6,14 @@
 
 import type { Verdict } from "../broker.ts";
 import type { ErrorSite, RunErrorKind } from "../define/on_error.ts";
+import type { LoopEvent } from "../loop/events.ts";
 import { shownId } from "../names.ts";
 import { asError, ignoreRejection } from "../util/async.ts";
 import type { ErrorReports } from "./error_reports.ts";
 
 /** An event of one queue. */
 export type QueueEvent =
-  /** A claim was answered. */
-  | {
-      readonly type: "claimed";
-      readonly queue: string;
-      readonly leaseId: string;
-      readonly asked: number;
-      readonly got: number;
-      /** How many of them are schedules. These are no jobs, so they have no other events. Unset if none. */
-      readonly schedules?: number;
-      /**
-       * In how many milliseconds another claim can find a job: when one is due, a limit allows it, or a lease
-       * ends. Unset if there is none, if the broker cannot tell, or if it may only be the lease of this
-       * claim.
-       */
-      readonly nextDueMs?: number;
-      readonly tookMs: number;
-    }
+  | LoopEvent
   /** A handler is about to be called with the job. */
   | {
       readonly type: "started";
@@ -81,49 +66,8 @@ export type QueueEvent =
       readonly isFinal: boolean;
       readonly error: Error;
     }
-  /** The broker confirmed the verdict. */
-  | {
-      readonly type: "settled";
-      readonly queue: string;
-      readonly jobId: string;
-      readonly leaseId: string;
-      readonly verdict: Verdict["kind"];
-    }
-  /**
-   * The job's lease ended, or the worker did, before the broker confirmed a verdict. The job will probably
-   * run again.
-   */
-  | {
-      readonly type: "lost";
-      readonly queue: string;
-      readonly jobId: string;
-      readonly leaseId: string;
-      /** True if a handler was called with it. */
-      readonly started: boolean;
-    }
-  /** Somebody cancelled the job. If a handler has it, its signal is aborted and its result does not count. */
-  | {
-      readonly type: "cancelled";
-      readonly queue: string;
-      readonly jobId: string;
-      /** True if a handler was called with it. */
-      readonly started: boolean;
-    }
   /** The job's `expiresMs` passed before it could start, so it was dropped. */
   | { readonly type: "expired"; readonly queue: string; readonly jobId: string }
-  | { readonly type: "renewed"; readonly queue: string; readonly leaseIds: readonly string[] }
-  /** A request failed. It is sent again after `retryInMs`, unless that is undefined. */
-  | {
-      readonly type: "brokerError";
-      readonly queue: string;
-      readonly verb: string;
-      readonly error: Error;
-      readonly retryInMs: number | undefined;
-    }
-  /** The broker could lose jobs, or does not let the worker in. The queue is no longer consumed. */
-  | { readonly type: "refused"; readonly queue: string; readonly error: Error }
-  /** The queue was empty. The worker polls again after `nextLookMs`, or when the broker reports new work. */
-  | { readonly type: "idle"; readonly queue: string; readonly nextLookMs: number }
   /** The broker reported new work. */
   | { readonly type: "woken"; readonly queue: string }
   /** A job that lost its worker before starts its last attempt, with nothing beside it. */
@@ -237,13 +181,6 @@ export interface QueueStats extends QueueCounters {
   readonly prefetch: number;
   /** The moving average of a claim's round trip, in milliseconds. */
   readonly roundTripMs: number | undefined;
-}
-
-/** Returns how events report a verdict. A job that waits has not failed, so it counts as released. */
-export function reportedAs(verdict: Verdict): Verdict["kind"] {
-  return verdict.kind === "retry" && (verdict.wait ?? verdict.keepsTurn) !== undefined
-    ? "release"
-    : verdict.kind;
 }
 
 /** The counter of each verdict. */

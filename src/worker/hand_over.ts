@@ -2,21 +2,20 @@
  * Sends a claim in the same round trip as an enqueue, and passes the job's result to callers in this process.
  * The claim is an ordinary one, so order, priorities, limits and pauses hold.
  *
- * The loop receives this class from its host, so that a bundle with only drains leaves it out.
+ * `WorkerLoop` receives this class from its host, so that a bundle with only drains leaves it out.
  *
  * @module
  */
 import type { Broker, Delivery, NewJob } from "../broker.ts";
 import { addLocalWorker, type LocalWorker, localWorkerOf } from "../job/local_workers.ts";
-import { outsideHandlers } from "../job/running/job_budget.ts";
-import { type Action, decide } from "../loop/decide.ts";
+import { decide } from "../loop/decide.ts";
+import type { QueueConsumer } from "../loop/queue_consumer.ts";
 import type { Request } from "../loop/records.ts";
 import { AT_ONCE } from "../loop/state.ts";
+import { outsideHandlers } from "../util/async.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
-interface Consumer {
-  perform(action: Extract<Action, { kind: "send" }>, now: number): number;
-}
+type Consumer = Pick<QueueConsumer, "perform">;
 
 type Result = PromiseWithResolvers<string | undefined>;
 
@@ -74,7 +73,7 @@ export class HandOver implements LocalWorker {
     state.lateClaimAt = now + LATE_CLAIM_MS + 2 * (state.claimSize.roundTripMs ?? 0);
     state.expectsWake = true;
     // A `unique` id may name two jobs at once, and only the broker knows which one a caller means.
-    if (job && !job.unique && state.options.keepDone && !this.#results.has(job.id)) {
+    if (job && !job.unique && this.#deps.context.options.keepDone && !this.#results.has(job.id)) {
       this.#expected = job.id;
       this.#results.set(job.id, undefined);
     }

@@ -1,6 +1,5 @@
 /**
- * Runs handlers, and turns how they ended into verdicts for the broker. A run is one call of a handler, with
- * one job or the jobs of a batch.
+ * Runs handlers, and turns how they ended into verdicts for the broker.
  *
  * @module
  */
@@ -9,22 +8,27 @@ import { PARENT_HEADER, type Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
-import { describeThrown, JobTimeoutError } from "../errors.ts";
+import { describeThrown, type JobTimeoutError } from "../errors.ts";
 import { withTrim } from "../job/dead_letters.ts";
 import { EXPIRES_HEADER, hasExpired } from "../job/enqueue/new_jobs.ts";
 import { asExpired } from "../job/groups/nesting.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
+import type { DrainBudget } from "../loop/budget/budget.ts";
+import type { Resource } from "../loop/budget/planning.ts";
+import { reportedAs } from "../loop/events.ts";
 import { leaveAloneLine } from "../loop/last_chances.ts";
 import { FIRST_RENEWAL_SHARE } from "../loop/lease_times.ts";
-import { type HeldJob, Run } from "../loop/records.ts";
-import { type Budget, NEVER, type QueueState } from "../loop/state.ts";
+import type { HeldJob } from "../loop/records.ts";
+import type { Runner } from "../loop/runner.ts";
+import type { Budget, CutShort, QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
+import { ActiveCall } from "./active_call.ts";
 import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
-import { type QueueEvent, type QueueEvents, reportedAs } from "./events.ts";
+import type { QueueEvent, QueueEvents } from "./events.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
 import {
@@ -37,9 +41,6 @@ import {
   verdictUnwanted,
   withWork,
 } from "./verdicts.ts";
-
-/** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
-const TIMEOUT_HEED_MS = 2_000;
 
 /** A handler that keeps the event loop busy for this long computes, in milliseconds. */
 const COMPUTES_MS = 20;
@@ -55,25 +56,21 @@ type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 export interface HandlerRunnerDeps {
   readonly platform: Platform;
-  readonly state: QueueState;
+  readonly state: QueueState<ActiveCall>;
   readonly callback: QueueHandler["callback"];
   readonly around: Around | undefined;
   /** Undefined if the worker has no schedules. */
   readonly takeSchedule: TakeSchedule | undefined;
   readonly context: JobContext<ActiveJob>;
   readonly events: QueueEvents;
-  /**
-   * Call after every change of the state. `WorkerLoop.#pass` in loop.ts then lets the queues act again.
-   * `now` is the time just read from the clock, if it was.
-   */
+  /** Undefined in a long-lived worker. */
+  readonly budget: DrainBudget | undefined;
+  /** See `Loop.changed`. */
   readonly changed: (now?: number) => void;
 }
 
-/**
- * Runs one queue's handler: starts it, ends it, and adds the verdicts to the queue's state. The
- * `QueueConsumer` in queue_consumer.ts calls it.
- */
-export class HandlerRunner {
+/** Runs one queue's handler: starts it, ends it, and adds the verdicts to the queue's state. */
+export class HandlerRunner implements Runner<ActiveCall> {
   readonly #deps: HandlerRunnerDeps;
   /** Unix time minus the platform's clock, in milliseconds. Claims set it, which is cheaper than each job. */
   unixOffsetMs = 0;
@@ -89,32 +86,28 @@ export class HandlerRunner {
       this.#dropExpired(held.filter(this.#hasExpired), now);
       return now;
     }
-    const { timeoutMs = NEVER } = state.options;
     const jobs = held.map(
       ({ delivery, claimedAt }) => new ActiveJob(delivery, context, claimedAt + this.unixOffsetMs),
     );
-    const run = new Run(held, jobs, now, now + timeoutMs);
-    state.unqueue(held);
-    state.batchWaitsUntil = now + state.options.batchWaitMs;
-    state.addRun(run);
-    state.worker.budget?.started(state, run);
+    const call = new ActiveCall(held, jobs, now);
+    state.addCall(call);
     const { inEmptyContext } = state.worker;
-    const ended = inEmptyContext ? inEmptyContext(() => this.#call(run)) : this.#call(run);
+    const ended = inEmptyContext ? inEmptyContext(() => this.#call(call)) : this.#call(call);
     const later = platform.now();
     state.worker.isComputing = later - now >= COMPUTES_MS;
-    if (isPromise(ended)) void ended.then((outcome) => this.#handlerEnded(run, outcome, platform.now()));
-    else this.#handlerEnded(run, ended, later);
+    if (isPromise(ended)) void ended.then((outcome) => this.#handlerEnded(call, outcome, platform.now()));
+    else this.#handlerEnded(call, ended, later);
     return later;
   }
 
   /** Calls the handler. A drain counts its calls of the global `fetch`, where the platform limits them. */
-  #call(run: Run): Outcome | Promise<Outcome> {
+  #call(call: ActiveCall): Outcome | Promise<Outcome> {
     const { platform, callback, around } = this.#deps;
     const { requestMeter } = platform;
-    const spending = requestMeter && run.jobs[0]?.spending;
-    if (!requestMeter || !spending) return callHandler(callback, around, run, this.#handlerStarts);
+    const spending = requestMeter && call.jobs[0]?.spending;
+    if (!requestMeter || !spending) return callHandler(callback, around, call, this.#handlerStarts);
     return requestMeter.intercept(spending.request, () =>
-      callHandler(callback, around, run, this.#handlerStarts),
+      callHandler(callback, around, call, this.#handlerStarts),
     );
   }
 
@@ -146,13 +139,13 @@ export class HandlerRunner {
       this.#takeSchedule(job, now);
       return true;
     }
-    const { state, context } = this.#deps;
+    const { context } = this.#deps;
     const { delivery } = job;
     const untouched = verdictForOtherHandler(delivery, context.isWorkflow) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
       verdictUnwanted(delivery, context.isWorkflow) ??
-      verdictUnrun(delivery, state.options.maxAttempts);
+      verdictUnrun(delivery, context.options.maxAttempts);
     if (verdict === undefined) return false;
     this.#finishJob(job, untouched ?? this.#withUnrun(verdict, job), now, 0);
     return true;
@@ -181,15 +174,15 @@ export class HandlerRunner {
     return withWork(this.#deps, job.complete(verdict, { kind: "interrupted" }), job);
   }
 
-  readonly #handlerStarts = (run: Run): void => {
+  readonly #handlerStarts = (call: ActiveCall): void => {
     const { events, state } = this.#deps;
     const { name: queue } = state;
-    const startedAt = Math.round(run.startedAt + this.unixOffsetMs);
-    for (const job of run.called) {
+    const startedAt = Math.round(call.startedAt + this.unixOffsetMs);
+    for (const job of call.called) {
       const { id: jobId, leaseId, enqueuedAt } = job.delivery;
       const attempt = attemptOf(job.delivery);
       state.markStarted(job);
-      if (job.isLastChance && attempt === state.options.maxAttempts)
+      if (job.traits.isLastChance && attempt === this.#deps.context.options.maxAttempts)
         events.emit({ type: "lastChance", queue, jobId });
       // The broker's clock may be ahead.
       const waitedMs =
@@ -203,41 +196,41 @@ export class HandlerRunner {
   /** See {@linkcode JobContext.leave}. */
   leave(job: ActiveJob, error?: Error): void {
     const { state, platform } = this.#deps;
-    const run = state.runs.all().find(({ jobs }) => jobs.includes(job));
-    if (run?.leave !== undefined) run.leave(error);
-    else if (run !== undefined)
-      this.#handlerEnded(run, error ? { kind: "threw", error } : RETURNED, platform.now());
+    const call = state.calls.all().find(({ jobs }) => jobs.includes(job));
+    if (call?.leave !== undefined) call.leave(error);
+    else if (call !== undefined)
+      this.#handlerEnded(call, error ? { kind: "threw", error } : RETURNED, platform.now());
   }
 
   /** Waits for steps that still run, and would otherwise run again. Also for calls of `job.enqueue`. */
-  #handlerEnded(run: Run, ended: Outcome, now: number): void {
-    if (!run.jobs.some(hasCalls)) return this.#endRun(run, ended, now);
-    if (run.isEnding) return run.jobs[0]?.engine?.wentOn?.();
-    run.isEnding = true;
-    const finished = run.jobs.map((job) => job.finish(ended));
-    void Promise.all(finished).then(() => this.#endRun(run, ended, this.#deps.platform.now()));
+  #handlerEnded(call: ActiveCall, ended: Outcome, now: number): void {
+    if (!call.jobs.some(hasCalls)) return this.#endCall(call, ended, now);
+    if (call.isEnding) return call.jobs[0]?.engine?.wentOn?.();
+    call.isEnding = true;
+    const finished = call.jobs.map((job) => job.finish(ended));
+    void Promise.all(finished).then(() => this.#endCall(call, ended, this.#deps.platform.now()));
   }
 
   /** Call when a handler has ended, or when the worker no longer waits for it. */
-  #endRun(run: Run, ended: Outcome, now: number): void {
-    if (run.isOver) return;
+  #endCall(call: ActiveCall, ended: Outcome, now: number): void {
+    if (call.isOver) return;
     const { events, state } = this.#deps;
-    const ranMs = (now - run.startedAt) / run.jobs.length;
-    this.#reportBlock(run, now);
-    state.removeRun(run);
-    for (const job of run.jobs) {
+    const ranMs = (now - call.startedAt) / call.jobs.length;
+    this.#reportBlock(call, now);
+    state.removeCall(call);
+    for (const job of call.jobs) {
       job.end();
       state.saves.delete(job);
     }
-    const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, run, ended, now);
-    for (const [index, held] of run.held.entries()) {
-      const own = outcomeOf(run, index, ended, this.#deps.platform);
-      const outcome = cutoff ? outcomeAfterCutoff(run, index, own, cutoff, state.can.saves) : own;
+    const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, call, ended, now);
+    for (const [index, held] of call.held.entries()) {
+      const own = outcomeOf(call, index, ended, this.#deps.platform);
+      const outcome = cutoff ? outcomeAfterCutoff(call, index, own, cutoff, state.can.saves) : own;
       // A handler that ignored the worker's stop says nothing about how long a job takes.
       if (outcome.kind !== "ignored" || outcome.timeout !== undefined) state.claimSize.ran(ranMs, now);
       if (ended.kind === "ignored")
         events.emit({ type: "abandoned", queue: state.name, jobId: held.delivery.id });
-      const job = run.jobs[index] as ActiveJob;
+      const job = call.jobs[index] as ActiveJob;
       if (held.isOver) continue;
       if (held.isCancelled) {
         // A handler that still runs keeps its key's turn until the lease expires.
@@ -246,10 +239,10 @@ export class HandlerRunner {
         continue;
       }
       const ending = job.complete(this.#verdictOf(held, job, outcome, now), outcome, cutoff?.doesNotFit);
-      const whole = withWork(this.#deps, ending, job, state.options.keepDone ?? job.keepDone);
+      const whole = withWork(this.#deps, ending, job, this.#deps.context.options.keepDone ?? job.keepDone);
       this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
     }
-    if (this.#deps.context.isWorkflow && state.runs.size > 0) this.changedSoon();
+    if (this.#deps.context.isWorkflow && state.calls.size > 0) this.changedSoon();
     else this.#deps.changed(now);
   }
 
@@ -258,26 +251,27 @@ export class HandlerRunner {
     void Promise.resolve().then(() => this.#deps.changed());
   }
 
-  /** Reports a run's end to the budget. Returns how the budget cut it short, if it did. */
-  #chargeBudget(budget: Budget, run: Run, ended: Outcome, now: number): Cutoff | undefined {
+  /** Reports a call's end to the budget. Returns how the budget cut it short, if it did. */
+  #chargeBudget(budget: Budget, call: ActiveCall, ended: Outcome, now: number): Cutoff | undefined {
     const { state } = this.#deps;
-    if (ended.kind === "threw") run.jobs[0]?.spending?.noticeLimit(ended.error);
-    const resource = lackedResource(run, ended);
-    // A job that finishes a step in each run gets to its end.
-    const isStuck = resource !== undefined && !run.jobs.some((job) => job.hasNewStep);
-    const doesNotFit = budget.ran(state, run, isStuck ? resource : undefined);
+    if (ended.kind === "threw") call.jobs[0]?.spending?.noticeLimit(ended.error);
+    const resource = lackedResource(call, ended);
+    // A job that finishes a step in each delivery gets to its end.
+    const isStuck = resource !== undefined && !call.jobs.some((job) => job.hasNewStep);
+    const wasRefused = call.jobs.some(({ refusal }) => refusal !== undefined);
+    const doesNotFit = budget.ran(state, call, wasRefused, isStuck ? cutShortOf(call, resource) : undefined);
     if (resource === undefined) return undefined;
     state.stoppedTaking = resource;
     leaveAloneLine(state);
-    if (isStuck && resource === "time" && ended.kind === "ignored" && run.jobs.length === 1)
-      run.jobs[0]?.stored.setOverran(now - run.startedAt);
+    if (isStuck && resource === "time" && ended.kind === "ignored" && call.jobs.length === 1)
+      call.jobs[0]?.stored.setOverran(now - call.startedAt);
     return { resource, doesNotFit };
   }
 
   #verdictOf({ delivery, lease }: HeldJob, job: ActiveJob, outcome: Outcome, now: number): Verdict {
     // Most jobs end like this. They need no context.
     if (outcome.kind === "returned") return ACK;
-    const { maxAttempts, retryDelayMs } = this.#deps.state.options;
+    const { maxAttempts, retryDelayMs } = this.#deps.context.options;
     return this.#deps.state.worker.apart(() =>
       verdictOf(outcome, {
         attempt: attemptOf(delivery),
@@ -291,14 +285,14 @@ export class HandlerRunner {
   }
 
   /** Reports a block of the event loop, if it was so long that leases could not be renewed in time. */
-  #reportBlock(run: Run, now: number): void {
+  #reportBlock(call: ActiveCall, now: number): void {
     const { worker, limits, name: queue } = this.#deps.state;
     const { leaseMs } = limits;
     worker.noticeBlock(now);
     const { blockedMs } = worker;
     worker.blockedMs = 0;
     if (blockedMs < leaseMs * FIRST_RENEWAL_SHARE) return;
-    const { id: jobId } = (run.held[0] as HeldJob).delivery;
+    const { id: jobId } = (call.held[0] as HeldJob).delivery;
     this.#deps.events.emit({ type: "blocked", queue, jobId, blockedMs, leaseMs });
   }
 
@@ -315,11 +309,11 @@ export class HandlerRunner {
     const { state, context } = this.#deps;
     // A run's verdict stores its last step, so it does not wait for another request.
     // Nor does a child's verdict or a kept result, which somebody may wait for, unless more jobs are in hand.
-    // A drain of a remote store has few requests, so its kept results still share them.
-    const isKept = state.options.keepDone !== undefined && !state.worker.budget?.isRemote;
+    // A drain of a remote broker has few requests, so its kept results still share them.
+    const isKept = context.options.keepDone !== undefined && !this.#deps.budget?.isRemote;
     const isAwaited = isKept || PARENT_HEADER in delivery.headers;
     const isUrgent = context.isWorkflow || (isAwaited && state.waiting.length === 0);
-    const trims = verdict.kind === "dead" && state.options.keepDead !== undefined;
+    const trims = verdict.kind === "dead" && context.options.keepDead !== undefined;
     const sent = trims ? withTrim(verdict, this.#deps.platform.randomId()) : verdict;
     state.addVerdict(job, sent, isUrgent ? now - state.options.settleWithinMs : now);
     if (!mayBeRefused(verdict)) return this.#report(job, verdict, ranMs, outcome);
@@ -368,46 +362,33 @@ export class HandlerRunner {
     this.#deps.events.emit(event);
   }
 
-  /** Aborts a handler that ran too long. If it ignored that, stops waiting for it. */
-  timeOut(run: Run, now: number): void {
-    const timeout = new JobTimeoutError(this.#deps.state.options.timeoutMs as number);
-    if (run.isTimedOut) return this.#endRun(run, { kind: "ignored", delayMs: undefined, timeout }, now);
-    for (const job of run.jobs) this.abort(job, timeout);
-    // Its body was still being validated.
-    if (run.called.length === 0) return this.#endRun(run, { kind: "threw", error: timeout }, now);
-    run.isTimedOut = true;
-    run.timeoutAt = now + TIMEOUT_HEED_MS;
-  }
-
-  /** Aborts the signals of all running handlers. */
-  abortAll(reason: Error): void {
-    for (const run of this.#deps.state.runs.all()) for (const job of run.jobs) this.abort(job, reason);
-  }
-
-  /** Aborts the signal that the handler has for this job. */
-  abort(job: ActiveJob, reason: Error): void {
+  /** See {@linkcode Runner.abort}. */
+  abort(call: ActiveCall, index: number, reason: Error): void {
+    const { state } = this.#deps;
+    const job = call.jobs[index] as ActiveJob;
     // The verdict takes along what the job saved.
-    this.#deps.state.saves.delete(job);
-    this.#deps.state.worker.apart(() => job.abort(reason));
+    state.saves.delete(job);
+    state.worker.apart(() => job.abort(reason));
   }
 
-  /** Ends the runs whose handler was not called yet, because bodies are being validated. */
-  interruptUncalled(): void {
-    const now = this.#deps.platform.now();
-    for (const run of this.#deps.state.runs.all())
-      if (run.called.length === 0) this.#endRun(run, { kind: "interrupted" }, now);
-  }
-
-  /** Stops waiting for handlers that ignore their aborted signal. */
-  leaveAll(): void {
-    const now = this.#deps.platform.now();
-    for (const run of this.#deps.state.runs.all())
-      this.#endRun(run, { kind: "ignored", delayMs: undefined, timeout: undefined }, now);
+  /** See {@linkcode Runner.giveUp}. */
+  giveUp(call: ActiveCall, timeout: JobTimeoutError | undefined, now: number): void {
+    if (call.hasStarted) this.#endCall(call, { kind: "ignored", delayMs: undefined, timeout }, now);
+    else this.#endCall(call, timeout ? { kind: "threw", error: timeout } : { kind: "interrupted" }, now);
   }
 }
 
 function mayBeRefused({ kind, seen }: Verdict): boolean {
   return seen !== undefined && (kind === "ack" || kind === "dead");
+}
+
+function cutShortOf({ jobs }: ActiveCall, lacked: Resource): CutShort {
+  return {
+    lacked,
+    // After a long call, a job spends no requests on text and progress.
+    hadOptionalRequests: jobs.some(({ hasLiveSaves }) => hasLiveSaves),
+    countLongCall: () => Math.min(...jobs.map(({ stored }) => stored.addLongRun())),
+  };
 }
 
 function hasCalls(job: ActiveJob): boolean {

@@ -8,14 +8,15 @@
  * @module
  */
 import type { BrokerQueue, HistoryWrite } from "../broker.ts";
-import { isSchedule } from "../define/schedule.ts";
 import type { DrainEnd } from "../job/running/job_budget.ts";
 import type { LogSink } from "../log.ts";
+import type { DrainBudget } from "../loop/budget/budget.ts";
+import { reportedAs } from "../loop/events.ts";
 import type { Request } from "../loop/records.ts";
 import type { QueueState } from "../loop/state.ts";
 import type { Platform } from "../platform.ts";
 import { ignoreRejection } from "../util/async.ts";
-import { COUNTED, type QueueCounters, type QueueEvents, reportedAs } from "./events.ts";
+import { COUNTED, type QueueCounters, type QueueEvents } from "./events.ts";
 import {
   COUNTS,
   type Counts,
@@ -42,6 +43,7 @@ export interface RecorderDeps {
   readonly state: QueueState;
   readonly events: QueueEvents;
   readonly log?: LogSink | undefined;
+  readonly budget: DrainBudget | undefined;
   /** Identifies the worker or the drain, in all of its queues. */
   readonly writer: string;
 }
@@ -94,7 +96,7 @@ export class HistoryRecorder {
     const most = claim && state.claimSize.lastFull ? MAX_NOTES.afterFullClaim : MAX_NOTES.otherwise;
     if (!isNewPeriod && !(mayBeLast && this.#notesInPeriod < most)) return undefined;
     // During a long job, a note shows that the queue still has a worker.
-    const isHeartbeat = state.runs.size > 0 && now - this.#notedAt >= MINUTE_MS;
+    const isHeartbeat = state.calls.size > 0 && now - this.#notedAt >= MINUTE_MS;
     if (!isHeartbeat && !this.isBehind) return undefined;
     if (isNewPeriod) this.#periodEndsAt = now + PERIOD_MS;
     this.#notesInPeriod = isNewPeriod ? 1 : this.#notesInPeriod + 1;
@@ -163,7 +165,7 @@ export class HistoryRecorder {
     this.notedEnd = stopped;
     const number = ++this.#notes;
     const at = Math.round(platform.wallNow() - (now - this.#workedAt));
-    const { budget } = state.worker;
+    const { budget } = this.#deps;
     if (budget === undefined) return [writer, number, at, compact(added)];
     const requests = budget.requests + (budget.isRemote ? 1 : 0);
     const counts = compact(DRAIN_COUNTS.map((name) => all[name]));
@@ -175,8 +177,8 @@ export class HistoryRecorder {
     const counters = { ...this.#deps.events.counters };
     for (const { verdicts, claim } of this.#deps.state.requests) {
       if (claim !== undefined) counters.claims += 1;
-      for (const { delivery, verdict } of verdicts)
-        if (!isSchedule(delivery)) counters[COUNTED[reportedAs(verdict)]] += 1;
+      for (const { job, verdict } of verdicts)
+        if (!job.traits.isUpkeep) counters[COUNTED[reportedAs(verdict)]] += 1;
     }
     return counters;
   }

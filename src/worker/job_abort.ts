@@ -6,7 +6,7 @@
 import type { FollowUp } from "../broker.ts";
 import type { Scope } from "../compat/job_step/steps/scope.ts";
 import type { Steps } from "../compat/job_step/steps/steps.ts";
-import { OutOfBudgetError } from "../job/running/job_budget.ts";
+import { OutOfBudgetError } from "../errors.ts";
 import type { Log } from "../log.ts";
 
 interface AbortedJob {

@@ -1,17 +1,18 @@
 /**
- * Decides about a run that a drain's budget cut short. Such a run usually costs no attempt. It costs one if
+ * Decides about a call that a drain's budget cut short. Such a call usually costs no attempt. It costs one if
  * the job had a whole budget and finished no step, because the job would otherwise repeat for ever.
  *
  * @module
  */
 
-import { OutOfBudgetError, type Resource } from "../job/running/job_budget.ts";
+import { OutOfBudgetError } from "../errors.ts";
 import type { Outcome } from "../job/running/outcome.ts";
-import type { Run } from "../loop/records.ts";
+import type { Resource } from "../loop/budget/planning.ts";
+import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { seenAbort } from "./interruptions.ts";
 
-/** How the budget ended a run. */
+/** How the budget ended a call. */
 export interface Cutoff {
   readonly resource: Resource;
   /** The job's failure, if it had a whole budget. */
@@ -19,40 +20,40 @@ export interface Cutoff {
 }
 
 /** Returns what ran out, if that kept a handler from finishing. */
-export function lackedResource(run: Run, ended: Outcome): Resource | undefined {
-  for (const job of run.jobs) {
+export function lackedResource(call: ActiveCall, ended: Outcome): Resource | undefined {
+  for (const job of call.jobs) {
     if (job.refusal === undefined) continue;
     if (ended.kind !== "returned" || !job.aborting.hasContinuation) return job.refusal.resource;
   }
-  if (ended.kind === "returned" && !run.jobs.some(hasFailed) && !seenAbort(run)) return undefined;
-  for (const { abortReason } of run.jobs)
+  if (ended.kind === "returned" && !call.jobs.some(hasFailed) && !seenAbort(call)) return undefined;
+  for (const { abortReason } of call.jobs)
     if (abortReason instanceof OutOfBudgetError) return abortReason.resource;
   return undefined;
 }
 
-/** Returns the outcome that counts for a job of a run that was cut short. */
+/** Returns the outcome that counts for a job of a call that was cut short. */
 export function outcomeAfterCutoff(
-  run: Run,
+  call: ActiveCall,
   index: number,
   outcome: Outcome,
   { resource, doesNotFit }: Cutoff,
   canRetryFree: boolean,
 ): Outcome {
-  if (run.faults[index] !== undefined || !resultsFromCutoff(run, outcome, resource)) return outcome;
+  if (call.faults[index] !== undefined || !resultsFromCutoff(call, outcome, resource)) return outcome;
   if (doesNotFit === undefined)
     return outcome.kind === "ignored" ? { ...outcome, isFree: canRetryFree } : { kind: "interrupted" };
   // A workflow reports this itself, as a failed step or a blocked run.
-  const reported = run.jobs[index]?.engine && ({ isReported: true } as const);
+  const reported = call.jobs[index]?.engine && ({ isReported: true } as const);
   if (outcome.kind !== "ignored") return { kind: "threw", error: new Error(doesNotFit), ...reported };
   const reason = `${doesNotFit}. Its handler also ignored its aborted signal`;
   return { ...outcome, isFree: false, reason, ...reported };
 }
 
-function resultsFromCutoff(run: Run, outcome: Outcome, resource: Resource): boolean {
+function resultsFromCutoff(call: ActiveCall, outcome: Outcome, resource: Resource): boolean {
   switch (outcome.kind) {
     case "returned":
       // A batch handler that marked some jobs as failed has done the others. Otherwise it missed the refusal.
-      return !run.jobs.some(hasFailed);
+      return !call.jobs.some(hasFailed);
     case "retry":
       return outcome.isFree !== true;
     case "ignored":
@@ -61,7 +62,7 @@ function resultsFromCutoff(run: Run, outcome: Outcome, resource: Resource): bool
       return true;
     default:
       // Handlers and SDKs turn a refusal into errors of their own, also into permanent ones.
-      return resource === "requests" || run.jobs.some(({ refusal }) => refusal !== undefined);
+      return resource === "requests" || call.jobs.some(({ refusal }) => refusal !== undefined);
   }
 }
 

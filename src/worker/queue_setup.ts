@@ -6,24 +6,23 @@
 
 import { type Broker, type BrokerQueue, offers, type RecordPage, supports } from "../broker.ts";
 import { type Around, assertBrokerCan, LASTING_AROUNDS } from "../define/options.ts";
-import type { ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
+import type { ScheduleContext, ScheduleKeeper, TakeSchedule, WorkerSchedules } from "../define/schedule.ts";
 import type { WorkerQueue } from "../define/worker.ts";
-import { BrokerError, type BrokerRefusedError, LeaseLostError, notSupported } from "../errors.ts";
-import { OutOfBudgetError, outsideHandlers } from "../job/running/job_budget.ts";
+import { BrokerError, LeaseLostError, notSupported, OutOfBudgetError } from "../errors.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { LogSink } from "../log.ts";
-import type { ClaimSize } from "../loop/claim_size.ts";
-import type { QueueConsumer } from "../loop/queue_consumer.ts";
-import { type Budget, NEVER, type QueueState } from "../loop/state.ts";
-import type { WorkWatch } from "../loop/work_watch.ts";
+import type { DrainBudget } from "../loop/budget/budget.ts";
+import { NEVER, type QueueState } from "../loop/state.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { withDeadline } from "../util/async.ts";
+import { outsideHandlers, withDeadline } from "../util/async.ts";
 import { Execution } from "../workflow/execution.ts";
 import type { ActiveJob } from "./active_job.ts";
 import type { Events, QueueEvents } from "./events.ts";
 import type { HandOver } from "./hand_over.ts";
+import type { QueueRunner } from "./queue_runner.ts";
 import { RecordKeeper } from "./record_keeper.ts";
+import type { WorkWatch } from "./work_watch.ts";
 
 export interface WorkerLoopDeps {
   readonly broker: Broker;
@@ -37,7 +36,8 @@ export interface WorkerLoopDeps {
   readonly maxHeldBytes: number;
   /** True to write the history of the queues, if the broker keeps one. */
   readonly history: boolean;
-  readonly refused: (error: BrokerRefusedError) => void;
+  /** Called when the broker has refused the worker, after the event for that. */
+  readonly refused?: (error: Error) => void;
   /** Pass `WorkWatch` to have the broker report new work, if it can. */
   readonly watch?: typeof WorkWatch | undefined;
   /** Pass `HandOver` to claim in the requests that bring work, if the broker can. */
@@ -48,9 +48,7 @@ export interface WorkerLoopDeps {
   readonly writer?: string | undefined;
   /** Begins the ids of leases. */
   readonly leasePrefix?: string;
-  /** `ClaimSize` for a drain, and `WorkerClaimSize` for a worker. */
-  readonly claimSize: typeof ClaimSize;
-  readonly budget?: Budget | undefined;
+  readonly budget?: DrainBudget | undefined;
   /** Returns the broker through which a job of the queue `source` reads other queues. Default `broker`. */
   readonly readerFor?: ((source: string) => Broker) | undefined;
 }
@@ -94,22 +92,36 @@ export async function prepareQueue(
   if (options.keepDead && !(supports(broker, "commit") && offers(queue, "deleteDead")))
     throw notSupported(broker, `keepDead, which is set for queue ${queue.name}`);
   assertBrokerCan(handler.queue.name, options, queue.limits, broker);
+  const context = scheduleContextOf(deps);
   if (offers(queue, "records")) {
-    const keeper = deps.schedules && (await deps.schedules.keep(queue, deps, settings.requestTimeoutMs));
-    return { queue, keeper: keeper ?? new RecordKeeper(queue, deps, settings.requestTimeoutMs) };
+    const keeper = deps.schedules && (await deps.schedules.keep(queue, context, settings.requestTimeoutMs));
+    return { queue, keeper: keeper ?? new RecordKeeper(queue, context, settings.requestTimeoutMs) };
   }
-  const takeSchedule = await deps.schedules?.start(handler.queue, queue, deps, settings.requestTimeoutMs);
+  const takeSchedule = await deps.schedules?.start(handler.queue, queue, context, settings.requestTimeoutMs);
   return { queue, takeSchedule };
 }
 
-/** @param consumer Returns the queue's consumer, which is created after its context. */
+function scheduleContextOf({ budget, ...deps }: WorkerLoopDeps): ScheduleContext {
+  if (budget === undefined) return deps;
+  return {
+    ...deps,
+    budget: {
+      get isRemote() {
+        return budget.isRemote;
+      },
+      reserveForSchedules: (requests, canWait) => budget.reserveForUpkeep(requests, canWait),
+    },
+  };
+}
+
+/** @param runner Returns the queue's runner, which is created after its context. */
 export function contextOf(
   deps: WorkerLoopDeps,
   { handler, options }: WorkerQueue,
   queue: BrokerQueue,
   state: QueueState,
   events: QueueEvents,
-  consumer: () => QueueConsumer,
+  runner: () => QueueRunner,
   changed: () => void,
 ): JobContext<ActiveJob> {
   const { broker, platform, log, queues, budget } = deps;
@@ -128,10 +140,10 @@ export function contextOf(
     // A function would go on inside the `around` of an earlier delivery.
     functionOwner:
       deps.around && !LASTING_AROUNDS.has(deps.around) ? undefined : budget ? deps.functionOwner : state,
-    hasSpareSlots: () => !budget && !hasLimits && state.runs.size <= options.concurrency / 2,
+    hasSpareSlots: () => !budget && !hasLimits && state.calls.size <= options.concurrency / 2,
     Engine: Execution,
     isPlainQueue: (name) => queues.some((one) => one.handler.queue.name === name && !one.handler.workflow),
-    signalPollMs: () => (consumer().isWatched ? 10_000 : budget?.isRemote ? 5_000 : 1_000),
+    signalPollMs: () => (state.isWatched ? 10_000 : budget?.isRemote ? 5_000 : 1_000),
     readRecords: (query) =>
       outsideHandlers(platform, async () => {
         const reply = queue.readRecords?.(query) as Promise<RecordPage>;
@@ -149,9 +161,9 @@ export function contextOf(
     failed: (error, site) => events.failed(error, site),
     deadline: () => (timeoutMs === NEVER ? endsAt() : Math.min(endsAt(), platform.wallNow() + timeoutMs)),
     budget,
-    pause: (forMs) => outsideHandlers(platform, () => consumer().pause(forMs)),
-    pauseKey: (...pause) => outsideHandlers(platform, () => consumer().keys.pause(...pause)),
-    save: (job, withinMs) => consumer().save(job, withinMs),
+    pause: (forMs) => outsideHandlers(platform, () => runner().pause(forMs)),
+    pauseKey: (...pause) => outsideHandlers(platform, () => runner().keys.pause(...pause)),
+    save: (job, withinMs) => runner().save(job, withinMs),
     publish:
       queue.publish &&
       (async (...args) => (await outsideHandlers(platform, () => queue.publish?.(...args))) === true),
@@ -169,7 +181,7 @@ export function contextOf(
         if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
         return job.signals ?? [];
       }),
-    leave: (job, error) => consumer().handlers.leave(job, error),
+    leave: (job, error) => runner().leave(job, error),
     mayBeLost: ({ leaseId, work }) => {
       // A broker that stores no leases may deliver a job twice. Only the first save reveals that.
       if (!state.can.fenced && !work.wasStored) return true;

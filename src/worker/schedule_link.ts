@@ -11,7 +11,7 @@ import {
   type RecordSummary,
   supports,
 } from "../broker.ts";
-import { isSchedule, type ScheduleHost } from "../define/schedule.ts";
+import { isSchedule, type ScheduleHost, type ScheduleKeeper } from "../define/schedule.ts";
 import { TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
 import type { HeldJob } from "../loop/records.ts";
 import { NEVER } from "../loop/state.ts";
@@ -22,22 +22,24 @@ import type { HandlerRunnerDeps } from "./handlers.ts";
 
 export class ScheduleLink implements ScheduleHost {
   readonly #deps: HandlerRunnerDeps;
+  readonly #keeper: ScheduleKeeper | undefined;
   /** True until the queue's record of `keepDead` was compared with that option. */
   #mayLackTrim: boolean;
   readonly keepDoneMs: number | undefined;
 
-  constructor(deps: HandlerRunnerDeps) {
+  constructor(deps: HandlerRunnerDeps, keeper: ScheduleKeeper | undefined) {
+    this.#keeper = keeper;
     this.#deps = deps;
-    this.#mayLackTrim = deps.state.options.keepDead !== undefined;
-    this.keepDoneMs = deps.state.options.keepDone?.forMs;
+    this.#mayLackTrim = deps.context.options.keepDead !== undefined;
+    this.keepDoneMs = deps.context.options.keepDone?.forMs;
   }
 
   /** Returns true if the job is a schedule of an earlier release. The keeper then gives it its verdict. */
   adopts(job: HeldJob): boolean {
     const { state, platform } = this.#deps;
-    if (state.schedules?.adopt === undefined || !isSchedule(job.delivery)) return false;
+    if (this.#keeper?.adopt === undefined || !isSchedule(job.delivery)) return false;
     state.taken -= 1;
-    state.schedules.adopt(job.delivery, (verdict) => {
+    this.#keeper.adopt(job.delivery, (verdict) => {
       if (job.lease.isLost) state.forgetJob(job);
       else state.addVerdict(job, verdict, platform.now());
     });
@@ -50,8 +52,7 @@ export class ScheduleLink implements ScheduleHost {
     // A drain spares that request if the record may exist.
     const looks = this.#mayLackTrim && (!state.worker.isDrain || records?.dueInMs === undefined);
     const inMs =
-      state.schedules?.claimed(looks ? { version: undefined, ...records, dueInMs: 0 } : records, this) ??
-      NEVER;
+      this.#keeper?.claimed(looks ? { version: undefined, ...records, dueInMs: 0 } : records, this) ?? NEVER;
     // Under a rate, a record stands for a run's deadline, which cannot wait for the next poll.
     const hasAlarms = context.isWorkflow && hasRate(state.options.settings.rules);
     return hasAlarms ? Math.min(inMs, records?.dueInMs || NEVER) : inMs;
@@ -60,13 +61,13 @@ export class ScheduleLink implements ScheduleHost {
   async trimDead(queue: RecordQueue, send: Send, records: readonly QueueRecord[]): Promise<void> {
     const due = records.find(({ name }) => name === TRIM_RECORD);
     if (due === undefined && !this.#mayLackTrim) return;
-    const { platform, context, state } = this.#deps;
+    const { platform, context } = this.#deps;
     const target = { broker: context.broker as Broker, queue, platform, isWorkflow: context.isWorkflow };
     const remove = (job: PeekedJob): Promise<void> =>
       send("writeRecords", () => deleteDeadLetter(target, job), context.isWorkflow ? REQUESTS_PER_RUN : 1);
     const isAtomic = supports(context.broker, "atomic");
     await trimDead(
-      { queue, send, keepDead: state.options.keepDead, isAtomic, now: platform.wallNow(), remove },
+      { queue, send, keepDead: context.options.keepDead, isAtomic, now: platform.wallNow(), remove },
       due,
     );
     this.#mayLackTrim = false;

@@ -7,17 +7,16 @@
 import * as v from "valibot";
 import type { Broker } from "../broker.ts";
 import type { WorkerDefinition } from "../define/worker.ts";
-import { type BrokerRefusedError, WorkerStoppedError } from "../errors.ts";
+import { WorkerStoppedError } from "../errors.ts";
 import type { LogSink } from "../log.ts";
-import { WorkerLoop } from "../loop/loop.ts";
 import type { QueueState } from "../loop/state.ts";
-import { WorkWatch } from "../loop/work_watch.ts";
-import { WorkerClaimSize } from "../loop/worker_claim_size.ts";
 import type { Platform } from "../platform.ts";
 import { callable, DEFINITION, options, PORTS, validate, validateValue } from "../util/validate.ts";
 import type { EventListener, QueueStats } from "./events.ts";
 import { HandOver } from "./hand_over.ts";
 import { eventsOf, listenerIn } from "./listeners.ts";
+import { WorkWatch } from "./work_watch.ts";
+import { WorkerLoop } from "./worker_loop.ts";
 
 export interface WorkerDeps {
   readonly broker: Broker;
@@ -75,7 +74,7 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
   // If the caller ignores `done`, its rejection must not end the process.
   done.promise.catch(() => {});
   const { graceMs, abortWaitMs, settleWaitMs } = definition;
-  let refusal: BrokerRefusedError | undefined;
+  let refusal: Error | undefined;
   let stopping: Promise<void> | undefined;
   const loop = new WorkerLoop({
     broker,
@@ -89,7 +88,6 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
     history: definition.history !== false,
     watch: WorkWatch,
     handOver: HandOver,
-    claimSize: WorkerClaimSize,
     refused: (error) => {
       refusal ??= error;
       platform.keepAlive(stop(`refused by the broker: ${error.message}`));
@@ -122,11 +120,11 @@ export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps
 
 function statsOf({ state, queueEvents }: WorkerLoop): QueueStats[] {
   return queueEvents.map(({ queue, counters }, index) => {
-    const { runs, heldCount, claimSize } = state.queues[index] as QueueState;
+    const { calls, heldCount, claimSize } = state.queues[index] as QueueState;
     return {
       queue,
       ...counters,
-      running: runs.size,
+      running: calls.size,
       held: heldCount,
       averageMs: hundredths(claimSize.averageMs),
       prefetch: claimSize.prefetch,

@@ -5,8 +5,9 @@
  * @module
  */
 import { type Delivery, supports, type Verdict } from "../../broker.ts";
+import { OutOfBudgetError } from "../../errors.ts";
 import type { Ending, Engine } from "../../job/running/engine.ts";
-import { type JobSpending, OutOfBudgetError } from "../../job/running/job_budget.ts";
+import type { JobSpending } from "../../job/running/job_budget.ts";
 import type { Outcome } from "../../job/running/outcome.ts";
 import type { SavedWork } from "../../job/running/saved_work.ts";
 import { hasWaited } from "../../job/saved.ts";

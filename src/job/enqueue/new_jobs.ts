@@ -32,6 +32,7 @@ import type { EnqueueOptions, JobToEnqueue, QueueRef } from "../../define/enqueu
 import { hasPlainHandler, isWorkflow } from "../../define/handler_kinds.ts";
 import { InvalidBodyError, InvalidOptionError, notSupported, TooLargeError } from "../../errors.ts";
 import type { LogSink } from "../../log.ts";
+import { jobSize } from "../../loop/records.ts";
 import { storedId } from "../../names.ts";
 import type { Platform } from "../../platform.ts";
 import { ignoreRejection, isPromise } from "../../util/async.ts";
@@ -328,11 +329,7 @@ export function mustSupport(to: Target["broker"], needed: Capability, option: st
     throw notSupported(to, `${option}, which is set ${purpose}`, "Leave it out, or use another broker");
 }
 
-/** Returns how much a job adds to a request, in characters: its body, its group and its records. */
-export function jobSize({ body, saved, opens, records }: NewJob): number {
-  const carried = (opens ?? records) ? JSON.stringify([opens, records]).length : 0;
-  return body.length + (saved?.length ?? 0) + carried;
-}
+export { jobSize };
 
 /** @throws {InvalidOptionError} unless this is a queue's definition. */
 export function assertQueue(queue: unknown): void {

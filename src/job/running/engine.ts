@@ -5,18 +5,16 @@
  * @module
  */
 
-import type { Delivery, Save, Verdict } from "../../broker.ts";
+import type { Delivery, Verdict } from "../../broker.ts";
 import type { Run, Step } from "../../define/run.ts";
+import type { PendingSave } from "../../loop/records.ts";
 import type { JobHeaders } from "../enqueue/headers.ts";
 import type { UnsavedText } from "../streams/live.ts";
 import type { ContextScope } from "./app_context.ts";
 import type { JobSpending } from "./job_budget.ts";
 import type { Outcome } from "./outcome.ts";
 
-export interface PendingSave {
-  readonly verdict: Save;
-  readonly version: number;
-}
+export type { PendingSave };
 
 /** The data that a running job stores with the broker. */
 export interface Work {

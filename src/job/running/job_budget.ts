@@ -3,22 +3,10 @@
  *
  * @module
  */
-import { WorkerStoppedError } from "../../errors.ts";
+import { OutOfBudgetError } from "../../errors.ts";
+import type { Resource } from "../../loop/budget/planning.ts";
 import type { FetchInterceptor, Platform } from "../../platform.ts";
-import type { Semaphore } from "../../util/semaphore.ts";
-
-/** A part of the budget that can run out while a job runs. */
-export type Resource = "time" | "requests";
-
-/** The reason of an aborted signal if the drain's budget is used up. */
-export class OutOfBudgetError extends WorkerStoppedError {
-  readonly resource: Resource;
-
-  constructor(resource: Resource) {
-    super(`the drain's ${resource === "time" ? "time" : "budget of requests"} is used up`);
-    this.resource = resource;
-  }
-}
+import { outsideHandlers, type Semaphore } from "../../util/async.ts";
 
 export interface StepCost {
   readonly ms: number;
@@ -40,11 +28,6 @@ export interface JobBudget {
   countStep(): void;
   /** Returns what would run out during a step. */
   refusesStep(cost: StepCost): Resource | undefined;
-}
-
-/** Calls `run` so that its requests are charged to no job, even if a handler led to the call. */
-export function outsideHandlers<T>({ requestMeter }: Platform, run: () => T): T {
-  return requestMeter === undefined ? run() : requestMeter.intercept(undefined, run);
 }
 
 interface SpendingJob {
@@ -157,9 +140,6 @@ export class JobSpending {
     return this.refusal;
   }
 }
-
-/** The part of a drain's budget that is used up. */
-export type BudgetEnd = Resource | "jobs";
 
 /** Why a drain ended. `time`, `requests` and `jobs` are the parts of its budget. */
 export type DrainEnd = "empty" | "paused" | "limits" | "signal" | "time" | "requests" | "jobs";

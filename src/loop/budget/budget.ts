@@ -9,26 +9,25 @@
  */
 
 import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
-import type { WorkerQueue } from "../../define/worker.ts";
-import type { BudgetEnd, Resource, StepCost } from "../../job/running/job_budget.ts";
-import { readSaved } from "../../job/saved.ts";
-import { Semaphore } from "../../util/semaphore.ts";
+import { Semaphore } from "../../util/async.ts";
 import type { Measured } from "../claim_size.ts";
-import type { HeldJob, Run } from "../records.ts";
-import { type Budget, NEVER, type QueueState } from "../state.ts";
+import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
+import type { HandlerCall, HeldJob } from "../records.ts";
+import { type Budget, type CutShort, NEVER, type QueueState } from "../state.ts";
 import {
+  type BudgetEnd,
   type BudgetLimits,
   type BudgetReserve,
   jobsThatFit,
   leastRequests,
+  type Resource,
   requestTime,
   reserveFor,
   type Spending,
   startRefused,
 } from "./planning.ts";
-import { RenewedLimits, type RenewingPlatform } from "./renewal.ts";
+import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
 import { RequestCosts } from "./request_costs.ts";
-import { awaitedAt, freePollAt, isNear, pollGapMs } from "./waiting.ts";
 import { WholeBudget } from "./whole_budget.ts";
 
 export interface DrainLimits extends BudgetLimits {
@@ -58,8 +57,8 @@ const EARLY_SHARE = 0.05;
 const BATCH_MARGIN = 0.2;
 /** The requests to expect of a job of which little is known. */
 const UNKNOWN_REQUESTS = 3;
-/** The share of the requests that schedules may use, so that their jobs get to run. */
-const SCHEDULES_SHARE = 0.5;
+/** The share of the requests that upkeep may use, so that jobs get to run. */
+const UPKEEP_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
 /** The processor time that is planned for one step or wait, in milliseconds. */
@@ -78,7 +77,7 @@ export class DrainBudget implements Budget {
   readonly #isFirst: boolean;
   readonly #costs = new Map<string, RequestCosts>();
   #queues: readonly QueueState[] = [];
-  #surveyedInMs = 0;
+  #beganOpeningInMs = 0;
   #openedInMs = 0;
   /** True if the broker is reached by requests, so that they cost something. */
   isRemote = true;
@@ -86,14 +85,14 @@ export class DrainBudget implements Budget {
   #fetches = 0;
   /** The hidden requests that the started jobs are assumed to make. See request_costs.ts. */
   #hidden = 0;
-  /** Requests that the drain needs besides those of the loop. See turns.ts. */
+  /** Requests that the drain needs besides those of the loop. */
   setAside = 0;
   /** The number of jobs that have started, and of claims that have returned. */
   #started = 0;
   #claims = 0;
   #steps = 0;
-  #scheduleCalls = 0;
-  /** Claims that brought no job, and surveys after the first. */
+  #upkeepCalls = 0;
+  /** Claims that brought no job, and polls of queues that are not open. */
   #polls = 0;
   /** The number of handler calls that have ended. */
   ended = 0;
@@ -110,6 +109,7 @@ export class DrainBudget implements Budget {
   #renewed: RenewedLimits | undefined;
   /** The number of jobs that had started, and of requests, at the last renewal. */
   #atRenewal = { started: 0, requests: 0 };
+  /** The connections that handlers may use at a time. */
   readonly connections: Semaphore;
 
   constructor(platform: RenewingPlatform, broker: Broker, limits: DrainLimits, spent: Spent = NOTHING_SPENT) {
@@ -132,9 +132,9 @@ export class DrainBudget implements Budget {
     };
   }
 
-  /** Call after the first survey, so that its time is not taken for the time of opening. */
+  /** Call right before queues are opened, so that earlier work is not taken for the time of opening. */
   beginOpening(): void {
-    this.#surveyedInMs = this.elapsedMs;
+    this.#beganOpeningInMs = this.elapsedMs;
   }
 
   /**
@@ -145,7 +145,7 @@ export class DrainBudget implements Budget {
    */
   opened(queues: readonly QueueState[], moreRequests: number): void {
     this.#queues = queues;
-    this.#openedInMs = this.elapsedMs - this.#surveyedInMs;
+    this.#openedInMs = this.elapsedMs - this.#beganOpeningInMs;
     this.isRemote = this.#broker.requests > 0;
     const forJob = leastRequests(this.isRemote) + this.#declared;
     const least = this.requests + moreRequests + this.setAside + forJob;
@@ -241,7 +241,7 @@ export class DrainBudget implements Budget {
     this.#limits = { ...this.#limits, maxMs: maxMs + ms, maxWaitMs: maxWaitMs && maxWaitMs + ms };
   }
 
-  // --- what decide asks ---
+  // --- questions of `decide` ---
 
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd {
     if (this.#isAtLimit) return "requests";
@@ -274,11 +274,11 @@ export class DrainBudget implements Budget {
     return Math.max(1, Math.floor(Math.min(maxJobs - jobs, byRequests) / sharers));
   }
 
-  refusesStart(queue: QueueState, { delivery }: HeldJob, now: number): BudgetEnd | "later" | undefined {
+  refusesStart(queue: QueueState, { traits }: HeldJob, now: number): BudgetEnd | "later" | undefined {
     if (this.#isAtLimit) return "requests";
     if (this.#isOutOfCpu) return "jobs";
     // This job was too long for the rest of an earlier drain. Released, it is the first of the next one.
-    const { overranAfterMs = 0 } = readSaved(delivery.saved);
+    const overranAfterMs = traits.overrun?.afterMs ?? 0;
     if (overranAfterMs > 0 && this.workEndsAt - now < 2 * overranAfterMs && !this.#isEarly(now))
       return "time";
     const costs = this.costsOf(queue);
@@ -324,11 +324,17 @@ export class DrainBudget implements Budget {
     }
   }
 
-  reserveForSchedules(requests: number, canWait: boolean): (() => void) | undefined {
+  /**
+   * Keeps requests back during one call of upkeep. Returns a function that ends this, or undefined if none
+   * are left.
+   *
+   * @param canWait True to refuse the call also if upkeep has used its share of the budget.
+   */
+  reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
-    if (canWait && this.#scheduleCalls >= this.#limits.maxRequests * SCHEDULES_SHARE) return undefined;
+    if (canWait && this.#upkeepCalls >= this.#limits.maxRequests * UPKEEP_SHARE) return undefined;
     if (this.#isAtLimit || !this.hasRequests(requests + this.reserve.requests)) return undefined;
-    this.#scheduleCalls += 1;
+    this.#upkeepCalls += 1;
     this.setAside += requests;
     return () => {
       this.setAside = Math.max(0, this.setAside - requests);
@@ -365,11 +371,9 @@ export class DrainBudget implements Budget {
   }
 
   /** True if the drain would wait for a delayed job of a queue that is not open. */
-  waitsForDelay({ options }: WorkerQueue, dueInMs: number): boolean {
+  waitsForDelay(leaseMs: number, dueInMs: number): boolean {
     const { maxWaitMs, waitsForDelayed } = this.#limits;
-    return (
-      waitsForDelayed && isNear(dueInMs, options.settings.leaseMs) && this.elapsedMs + dueInMs < maxWaitMs
-    );
+    return waitsForDelayed && isNear(dueInMs, leaseMs) && this.elapsedMs + dueInMs < maxWaitMs;
   }
 
   waitsFor(queue: QueueState): boolean {
@@ -438,7 +442,7 @@ export class DrainBudget implements Budget {
   get #outstanding(): number {
     let sum = 0;
     for (const queue of this.#queues)
-      for (const run of queue.runs.all()) sum += this.costsOf(queue).outstanding(run, this.#leastPeak);
+      for (const call of queue.calls.all()) sum += this.costsOf(queue).outstanding(call, this.#leastPeak);
     return sum;
   }
 
@@ -453,7 +457,7 @@ export class DrainBudget implements Budget {
     return at - this.#startedAt <= this.#firstReplyMs + this.#requestMs + earlyMs;
   }
 
-  // --- what running jobs ask ---
+  // --- questions of running jobs ---
 
   get usedShare(): number {
     return this.isRemote ? this.#assumedRequests / this.#limits.maxRequests : 0;
@@ -483,7 +487,7 @@ export class DrainBudget implements Budget {
     this.#steps += 1;
   }
 
-  refusesStep({ ms, requests }: StepCost): Resource | undefined {
+  refusesStep({ ms, requests }: { readonly ms: number; readonly requests: number }): Resource | undefined {
     if (this.#isOutOfCpu || this.workEndsAt - this.#platform.now() < ms) return "time";
     return requests > 0 && this.#spareRequests < requests ? "requests" : undefined;
   }
@@ -502,7 +506,7 @@ export class DrainBudget implements Budget {
     for (const costs of this.#costs.values()) if (costs.started > 0) costs.assumeHidden(1.5 * perJob);
   }
 
-  // --- what the drain learns ---
+  // --- learning from claims and calls ---
 
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void {
     this.#claims += 1;
@@ -516,26 +520,26 @@ export class DrainBudget implements Budget {
       if (suspect) costs.assumeHidden(Math.max(attempt, 2 * (costs.earlier?.hiddenPerJob ?? 0)));
   }
 
-  started(queue: QueueState, { jobs }: Run): void {
+  started(queue: QueueState, { held }: HandlerCall): void {
     const costs = this.costsOf(queue);
-    costs.started += jobs.length;
-    this.#started += jobs.length;
-    this.#hidden += costs.hiddenPerJob * jobs.length;
-    this.#renewed?.reserve(costs.hiddenPerJob * jobs.length);
+    costs.started += held.length;
+    this.#started += held.length;
+    this.#hidden += costs.hiddenPerJob * held.length;
+    this.#renewed?.reserve(costs.hiddenPerJob * held.length);
   }
 
-  ran(queue: QueueState, run: Run, lacked: Resource | undefined): string | undefined {
+  ran(queue: QueueState, call: HandlerCall, wasRefused: boolean, cutShort?: CutShort): string | undefined {
     const wasChosen = this.whole.release(queue);
     // Other queues use requests even if their claims have not returned yet.
     const isOnlyClaim = this.#claims === 1 && this.#queues.length === 1;
     const wasAlone = this.#isFirst && this.#started === 1 && (wasChosen || !this.isRemote || isOnlyClaim);
-    this.costsOf(queue).record(run);
+    this.costsOf(queue).record(call);
     this.ended += 1;
     this.#renewed?.spend(0);
     // The queue takes no more jobs until the renewal.
-    if (queue.worker.running > 0 && run.jobs.some(({ refusal }) => refusal)) void this.#renewed?.ask();
-    if (lacked === undefined) return undefined;
-    return this.whole.judge(queue, { run, lacked, wasEarly: this.#isEarly(run.startedAt), wasAlone });
+    if (queue.worker.running > 0 && wasRefused) void this.#renewed?.ask();
+    if (cutShort === undefined) return undefined;
+    return this.whole.judge(queue, { ...cutShort, call, wasEarly: this.#isEarly(call.startedAt), wasAlone });
   }
 
   readMemo({ name, memo }: BrokerQueue): Measured | undefined {

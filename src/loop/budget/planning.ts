@@ -3,7 +3,12 @@
  *
  * @module
  */
-import type { BudgetEnd } from "../../job/running/job_budget.ts";
+
+/** A part of the budget that can run out while a job runs. */
+export type Resource = "time" | "requests";
+
+/** The part of a drain's budget that is used up. */
+export type BudgetEnd = Resource | "jobs";
 
 /** The limits of a drain. `Infinity` for no limit. */
 export interface BudgetLimits {

@@ -1,5 +1,5 @@
 /**
- * Learns how many requests the jobs of one queue make.
+ * Learns how many requests the jobs of one queue make, and passes that on to the next drain in a memo.
  *
  * Some requests are hidden from a drain, such as chains of redirects and calls of bindings. They only show
  * when the platform refuses a request although the budget has room. The drain then assumes more of them per
@@ -9,8 +9,7 @@
  * @module
  */
 import type { Measured } from "../claim_size.ts";
-import type { Run } from "../records.ts";
-import { fromMemo, type Memo, toMemo, turnIn, withTurn } from "./memo.ts";
+import type { HandlerCall } from "../records.ts";
 
 /** The weight of the newest job in the average. */
 const WEIGHT = 0.3;
@@ -53,14 +52,14 @@ export class RequestCosts {
   /**
    * Returns how many more requests to expect from a running handler. A known cost counts as at least `least`.
    */
-  outstanding(run: Run, least: number): number {
+  outstanding(call: HandlerCall, least: number): number {
     const known = this.#peak ?? this.earlier?.requestsPerJob ?? 0;
     const each = known && Math.max(known, least);
-    return Math.max(0, each * run.jobs.length - requestsOf(run));
+    return Math.max(0, each * call.held.length - call.requests);
   }
 
-  record(run: Run): void {
-    const each = requestsOf(run) / run.jobs.length;
+  record(call: HandlerCall): void {
+    const each = call.requests / call.held.length;
     const known = this.#average ?? each;
     // If a job needs more requests than those before it, plan with its full number.
     this.#average = Math.max(each, known + WEIGHT * (each - known));
@@ -83,7 +82,53 @@ export class RequestCosts {
   }
 }
 
-/** Returns how many requests a handler has made. */
-export function requestsOf({ jobs }: Run): number {
-  return jobs.reduce((sum, job) => sum + job.fetches, 0);
+// --- the memo: a text that the broker keeps with the queue ---
+
+export interface Memo extends Measured {
+  readonly requestsPerJob: number;
+  /** The requests per job that the platform seems to count, but the drain cannot see. */
+  readonly hiddenPerJob?: number;
+  /** True if a job was cut short beside others. The next drain runs the queue's first job alone. */
+  readonly needsWholeBudget?: boolean;
+}
+
+const MEMO =
+  /^1 averageMs=(\d+(?:\.\d+)?) prefetch=(\d+) requestsPerJob=(\d+(?:\.\d+)?)(?: hidden=(\d+\.\d+))?( whole)?$/;
+const TURN = / ?turn=(\d{1,9}(?:,\d{1,9})*)$/;
+
+/** Returns the text of a memo: printable ASCII, well below the limit of 256 characters. */
+export function toMemo({
+  averageMs,
+  prefetch,
+  requestsPerJob,
+  hiddenPerJob,
+  needsWholeBudget,
+}: Memo): string {
+  const figures = `1 averageMs=${averageMs.toFixed(3)} prefetch=${prefetch} requestsPerJob=${requestsPerJob.toFixed(3)}`;
+  return `${figures}${hiddenPerJob ? ` hidden=${hiddenPerJob.toFixed(3)}` : ""}${needsWholeBudget ? " whole" : ""}`;
+}
+
+/** Reads a memo. Returns undefined if there is none or if it has another form. */
+export function fromMemo(memo = ""): Memo | undefined {
+  const match = MEMO.exec(memo.replace(TURN, ""));
+  if (match === null) return undefined;
+  const [averageMs, prefetch, requestsPerJob] = match.slice(1).map(Number) as [number, number, number];
+  if (prefetch < 1) return undefined;
+  return {
+    averageMs,
+    prefetch,
+    requestsPerJob,
+    ...(match[4] !== undefined && { hiddenPerJob: Number(match[4]) }),
+    ...(match[5] !== undefined && { needsWholeBudget: true }),
+  };
+}
+
+/** Returns the indexes of the queues that the next drain begins with. */
+export function turnIn(memo = ""): number[] | undefined {
+  return TURN.exec(memo)?.[1]?.split(",").map(Number);
+}
+
+/** Returns a memo with this turn in it. */
+export function withTurn(memo: string, turn: readonly number[] | undefined): string {
+  return turn === undefined ? memo : `${memo.replace(TURN, "")} turn=${turn}`.trim();
 }

@@ -4,29 +4,27 @@
  *
  * @module
  */
-import type { Resource } from "../../job/running/job_budget.ts";
-import type { Run } from "../records.ts";
-import { NEVER, type QueueState } from "../state.ts";
-import type { BudgetLimits } from "./planning.ts";
-import { type RequestCosts, requestsOf } from "./request_costs.ts";
+import type { HandlerCall } from "../records.ts";
+import { type CutShort, NEVER, type QueueState } from "../state.ts";
+import type { BudgetLimits, Resource } from "./planning.ts";
+import type { RequestCosts } from "./request_costs.ts";
 
 /** Higher priorities can keep a job from ever being first. It may use half a budget in vain this often. */
-const FREE_LONG_RUNS = 3;
+const FREE_LONG_CALLS = 3;
 /** If the broker has no memo, this share of the drains with limited requests run their first job alone. */
 const ALONE_SHARE = 1 / 4;
 const LEAVE_OUT =
   ". This drain ran in the background. To leave the job to longer drains, give drainInBackground the option queues, without this queue";
 
-interface Drain {
+interface DrainFacts {
   readonly hasMemo: boolean;
   readonly workEndsAt: number;
   costsOf(queue: QueueState): RequestCosts;
 }
 
-/** A run that the end of the budget interrupted. */
-interface CutShort {
-  readonly run: Run;
-  readonly lacked: Resource;
+/** A call that the end of the budget interrupted. */
+interface InterruptedCall extends CutShort {
+  readonly call: HandlerCall;
   /** True if it started at the beginning of the drain. */
   readonly wasEarly: boolean;
   /** True if no other job or queue used requests. */
@@ -34,11 +32,11 @@ interface CutShort {
 }
 
 export class WholeBudget {
-  readonly #drain: Drain;
+  readonly #drain: DrainFacts;
   readonly #limits: BudgetLimits;
   #chosen: QueueState | undefined;
 
-  constructor(drain: Drain, limits: BudgetLimits) {
+  constructor(drain: DrainFacts, limits: BudgetLimits) {
     this.#drain = drain;
     this.#limits = limits;
   }
@@ -65,21 +63,23 @@ export class WholeBudget {
     return true;
   }
 
-  /** Returns the run's failure if no drain has room for it. Otherwise it gets a better chance next time. */
-  judge(queue: QueueState, { run, lacked, wasEarly, wasAlone }: CutShort): string | undefined {
+  /** Returns the call's failure if no drain has room for it. Otherwise it gets a better chance next time. */
+  judge(queue: QueueState, interrupted: InterruptedCall): string | undefined {
+    const { call, lacked, wasEarly, wasAlone, hadOptionalRequests } = interrupted;
     const { maxMs, maxRequests, isBackground } = this.#limits;
     const cure = isBackground ? LEAVE_OUT : "";
     const { hasMemo, workEndsAt } = this.#drain;
     const isTime = lacked === "time";
-    const isSingle = run.jobs.length === 1;
+    const isSingle = call.held.length === 1;
     // A slow broker can leave little time even for the first job.
-    const hadHalf = isTime ? workEndsAt - run.startedAt >= maxMs / 2 : requestsOf(run) >= maxRequests / 2;
-    // After a long run, a job spends no requests on text and progress. It may fit then.
-    const wasLive = run.jobs.some(({ hasLiveSaves }) => hasLiveSaves);
-    const hadWhole = isTime ? hadHalf && wasEarly && (isSingle || !hasMemo) : wasAlone && !wasLive;
-    const isLong = hadHalf || (isTime ? wasEarly : wasLive);
-    const longRuns = isLong ? Math.min(...run.jobs.map(({ stored }) => stored.addLongRun())) : 0;
-    if (hadWhole || longRuns > FREE_LONG_RUNS) return doesNotFit(isTime ? maxMs : maxRequests, lacked) + cure;
+    const hadHalf = isTime ? workEndsAt - call.startedAt >= maxMs / 2 : call.requests >= maxRequests / 2;
+    const hadWhole = isTime
+      ? hadHalf && wasEarly && (isSingle || !hasMemo)
+      : wasAlone && !hadOptionalRequests;
+    const isLong = hadHalf || (isTime ? wasEarly : hadOptionalRequests);
+    const longCalls = isLong ? interrupted.countLongCall() : 0;
+    if (hadWhole || longCalls > FREE_LONG_CALLS)
+      return doesNotFit(isTime ? maxMs : maxRequests, lacked) + cure;
     if (!isTime || !isSingle) this.#drain.costsOf(queue).needsWholeBudget = true;
     return undefined;
   }

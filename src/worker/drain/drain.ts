@@ -1,22 +1,19 @@
 /**
- * A drain: a worker that stops on its own. It runs jobs until the queues are empty or its budget is used up,
- * settles them, releases those that did not start, and reports.
+ * Drains the queues of a definition: opens those that have work, lets loop/drain.ts run them, and reports.
  *
  * @module
  */
 
 import type { WorkerDefinition } from "../../define/worker.ts";
-import { BrokerError, BrokerRefusedError, WorkerStoppedError } from "../../errors.ts";
-import { OutOfBudgetError } from "../../job/running/job_budget.ts";
+import { BrokerError, BrokerRefusedError } from "../../errors.ts";
 import { DrainBudget, NOTHING_SPENT } from "../../loop/budget/budget.ts";
-import { isLimitInDoubt } from "../../loop/budget/waiting.ts";
-import { ClaimSize } from "../../loop/claim_size.ts";
-import { WorkerLoop } from "../../loop/loop.ts";
-import type { QueueState } from "../../loop/state.ts";
-import type { InContext, Platform } from "../../platform.ts";
+import { Drain } from "../../loop/drain.ts";
+import { AT_ONCE } from "../../loop/state.ts";
+import type { InContext } from "../../platform.ts";
 import type { Events } from "../events.ts";
 import { eventsOf } from "../listeners.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
+import { WorkerLoop } from "../worker_loop.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
 import { type DrainDeps, type HostOptions, resolveOptions } from "./options.ts";
@@ -27,9 +24,6 @@ import { Turns } from "./turns.ts";
 export type { DrainEnd } from "../../job/running/job_budget.ts";
 export type { BudgetOptions, DrainDeps, HostOptions } from "./options.ts";
 export type { DrainReport } from "./report.ts";
-
-/** A drain gives up on a broker after this many failed requests in a row. */
-const MAX_FAILURES = 6;
 
 /**
  * Drains queues within a budget.
@@ -61,7 +55,7 @@ export async function hostedDrain(
   const log = definition.log ?? deps.log ?? platform.log;
   const events = eventsOf(definition, deps.on, { platform, log, inContext: inEmptyContext, budget });
   try {
-    return await runDrain(definition, deps, host, { queues, limits, budget, events, inEmptyContext });
+    return await openAndDrain(definition, deps, host, { queues, limits, budget, events, inEmptyContext });
   } catch (error) {
     if (error instanceof BrokerError) events.errors?.storeFailed(error, error instanceof BrokerRefusedError);
     throw error;
@@ -77,7 +71,7 @@ interface DrainParts extends ReturnType<typeof resolveOptions> {
   readonly inEmptyContext: InContext | undefined;
 }
 
-async function runDrain(
+async function openAndDrain(
   definition: WorkerDefinition,
   deps: DrainDeps,
   {
@@ -92,23 +86,6 @@ async function runDrain(
   { queues, limits, budget, events, inEmptyContext }: DrainParts,
 ): Promise<DrainReport> {
   const { broker, platform, signal } = deps;
-  let failure: Error | undefined;
-  let failures = 0;
-  /** The queue of the last job that has ended, until the other queues were polled after it. */
-  let lastEnded: string | undefined;
-  const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
-  events.on((event) => {
-    lingering.hear(event);
-    if (event.type === "claimed") failures = 0;
-    if (event.type === "finished") lastEnded = event.queue;
-    if (event.type === "finished" && event.waiting) budget.countStep();
-    if (event.type !== "brokerError") return;
-    if (platform.requestMeter?.isLimitError(event.error)) return budget.hitRequestLimit(true);
-    if (event.retryInMs === undefined) return;
-    failures += 1;
-    if (failures >= MAX_FAILURES) failure ??= event.error;
-  });
-
   const loopDeps = {
     ...forLoop,
     broker,
@@ -120,14 +97,22 @@ async function runDrain(
     queues,
     maxHeldBytes: definition.maxHeldBytes,
     history: definition.history !== false,
-    refused: (error) => {
-      failure ??= error;
-    },
-    claimSize: ClaimSize,
     budget,
   } satisfies WorkerLoopDeps;
   const loop = new WorkerLoop(loopDeps);
   loop.state.inEmptyContext = inEmptyContext;
+  const drain = new Drain(loop, budget, platform);
+  const lingering = new Lingering(platform, lingerMs ?? limits.maxWaitMs);
+  /** The queue of the last job that has ended, until the other queues were polled after it. */
+  let lastEnded: string | undefined;
+  events.on((event) => {
+    lingering.hear(event);
+    if (event.type === "claimed" || event.type === "brokerError" || event.type === "refused")
+      drain.hear(event);
+    if (event.type === "finished") lastEnded = event.queue;
+    if (event.type === "finished" && event.waiting) budget.countStep();
+  });
+
   const idle = new IdleQueues(loopDeps, loop);
   await idle.start();
   const turns = new Turns(loopDeps, loop, idle.wanted);
@@ -135,65 +120,41 @@ async function runDrain(
   budget.opened(loop.state.queues, moreRequests);
   if (mayRunAlone) budget.whole.choose(loop.state.queues, () => platform.random());
 
-  const graceMs = () => Math.max(0, Math.min(definition.graceMs, budget.workEndsAt - platform.now()));
-  // Stops synchronously, so that no other handler starts after one has aborted the signal.
-  const onAbort = () => {
-    const reason = typeof signal?.reason === "string" ? signal.reason : "its signal was aborted";
-    events.emit({ type: "stopping", reason, running: loop.running, graceMs: graceMs() });
-    loop.beginStop(graceMs());
-  };
-  signal?.addEventListener("abort", onAbort);
-  let isOutOfTime: boolean;
-  try {
-    // The loop claims and runs jobs from here on. It asks the budget before each step.
-    if (signal?.aborted !== true) await loop.start();
-    onStart?.((until) => {
-      if (until !== undefined && loop.state.phase === "running") {
-        budget.extendTo(until);
-        for (const queue of loop.state.queues)
-          if (queue.stoppedTaking === "time") queue.stoppedTaking = undefined;
-      }
-      idle.pollSoon();
-      loop.poll(loop.state.queues.map(({ name }) => name));
-    });
-    const isEnded = () => failure !== undefined || signal?.aborted === true;
-    const isOver = () =>
-      isEnded() ||
-      (loop.state.queues.every((queue) => queue.stoppedTaking !== undefined && queue.isIdle) &&
-        !turns.isOpening &&
-        !turns.hasRoom &&
-        idle.isSettled);
-    let lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
-    while (!isEnded() && platform.now() < budget.workEndsAt) {
-      if (lastEnded !== undefined && forLoop.watch === undefined) {
+  const isOutOfTime = await drain.run({
+    times: definition,
+    signal,
+    onAbort: (graceMs) => {
+      const reason = typeof signal?.reason === "string" ? signal.reason : "its signal was aborted";
+      events.emit({ type: "stopping", reason, running: loop.running, graceMs });
+    },
+    onStart: () =>
+      onStart?.((until) => {
+        if (until !== undefined) drain.extendTo(until);
+        idle.pollSoon();
+        loop.poll(loop.state.queues.map(({ name }) => name));
+      }),
+    other: {
+      get isDone() {
+        return !turns.isOpening && !turns.hasRoom && idle.isSettled;
+      },
+      get dueAt() {
+        return turns.hasRoom ? AT_ONCE : idle.pollAt;
+      },
+      advance() {
+        if (turns.hasRoom) void turns.openNext();
+        if (idle.pollAt <= platform.now()) void idle.poll();
+      },
+      staysUntil() {
+        if (lastEnded === undefined || forLoop.watch !== undefined) return lingering.until;
         // Handlers may have enqueued through a producer. A job's own verdict has usually brought a claim.
         const stale = loop.state.queues.filter(({ name, can }) => name !== lastEnded || !can.exchanges);
         lastEnded = undefined;
         loop.poll(stale.map(({ name }) => name));
-      } else if (lingering.until !== undefined)
-        await loop.until(Math.min(lingering.until ?? 0, budget.workEndsAt), () => isEnded() || !isOver());
-      else break;
-      lateMs = await untilWorkEnds(loop, turns, idle, budget, platform, isOver);
-    }
-    isOutOfTime = !isOver();
-    // Handlers get half of the reserve to react to their signal. The other half is for the last verdicts. A
-    // drain without a time limit has no reserve.
-    const abortWaitMs =
-      budget.overAt === Number.POSITIVE_INFINITY ? definition.abortWaitMs : budget.reserve.ms / 2;
-    await loop.stop(
-      isOutOfTime ? new OutOfBudgetError("time") : new WorkerStoppedError("the drain is over"),
-      {
-        graceMs: signal?.aborted ? graceMs() : 0,
-        abortWaitMs: Math.min(definition.abortWaitMs, abortWaitMs),
-        settleWaitMs: definition.settleWaitMs,
-        overAt: budget.overAt + lateMs,
+        return AT_ONCE;
       },
-    );
-  } finally {
-    signal?.removeEventListener("abort", onAbort);
-    budget.isSettled = true;
-  }
-  if (failure !== undefined) throw failure;
+    },
+  });
+  if (drain.failure !== undefined) throw drain.failure;
   await turns.passOn();
   if (turns.failure !== undefined) throw turns.failure;
   // An error matters more than the sizes and the history, which could use the last requests.
@@ -202,52 +163,4 @@ async function runDrain(
   const cause = isOutOfTime ? "time" : signal?.aborted ? "signal" : unopened;
   const report = await buildReport(loop, { ...loopDeps, countsLeft, idle }, cause);
   return await recordEnd(loop.recorders, report, budget, platform);
-}
-
-/**
- * Waits until the drain is over or its handlers' deadline has come. That deadline moves with the broker's
- * latency. Meanwhile, opens the queues whose turn has come or that got jobs.
- *
- * @returns The milliseconds by which a busy handler made the drain miss that deadline.
- */
-async function untilWorkEnds(
-  loop: WorkerLoop,
-  turns: Turns,
-  idle: IdleQueues,
-  budget: DrainBudget,
-  platform: Platform,
-  isOver: () => boolean,
-): Promise<number> {
-  for (;;) {
-    const { workEndsAt } = budget;
-    const { pollAt } = idle;
-    await loop.until(
-      Math.min(workEndsAt, pollAt),
-      () =>
-        isOver() ||
-        turns.hasRoom ||
-        idle.pollAt !== pollAt ||
-        loop.state.queues.some(isLimitInDoubt) ||
-        budget.workEndsAt !== workEndsAt,
-    );
-    const lateMs = Math.max(0, platform.now() - workEndsAt);
-    if (isOver() || platform.now() >= budget.workEndsAt) return lateMs;
-    if (turns.hasRoom) void turns.openNext();
-    if (idle.pollAt <= platform.now()) void idle.poll();
-    for (const queue of loop.state.queues.filter(isLimitInDoubt)) void checkBacklog(loop, queue, budget);
-  }
-}
-
-/** Asks the broker whether a queue that seems empty has jobs behind its rate limit. Never rejects. */
-async function checkBacklog(loop: WorkerLoop, queue: QueueState, budget: DrainBudget): Promise<void> {
-  queue.hasBacklog = true;
-  // The broker may need a second request to load its script.
-  if (!budget.hasRequests(budget.isRemote ? 2 + budget.reserve.requests : 0)) return;
-  try {
-    const sizes = await loop.brokerQueues.find(({ name }) => name === queue.name)?.sizes?.();
-    queue.hasBacklog = sizes?.ready !== 0;
-  } catch {
-    // Assume a backlog. A needless wait does less harm than leaving jobs behind.
-  }
-  loop.poll([]);
 }

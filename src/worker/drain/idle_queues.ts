@@ -9,11 +9,10 @@
 import type { QueueOutlook } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import { pollGapMs } from "../../loop/budget/waiting.ts";
-import type { WorkerLoop } from "../../loop/loop.ts";
-import { DUE_MARGIN_MS } from "../../loop/polling.ts";
+import { DUE_MARGIN_MS, pollGapMs } from "../../loop/polling.ts";
 import { AT_ONCE, NEVER } from "../../loop/state.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
+import type { WorkerLoop } from "../worker_loop.ts";
 import { survey } from "./survey.ts";
 
 /** A smaller budget needs all of its requests for jobs. */
@@ -109,7 +108,7 @@ export class IdleQueues {
       if (this.#idle.has(queue)) this.#record(queue, outlooks?.[index]);
     this.#isSurveying = false;
     this.#planPoll();
-    this.#loop.poll([]);
+    this.#loop.changed();
   }
 
   #planPoll(): void {
@@ -125,7 +124,7 @@ export class IdleQueues {
     if (outlook?.kind === "unknown") this.#unknown.add(queue);
     if (outlook?.kind !== "idle") return this.#want(queue);
     const { delayed, nextDueMs = NEVER } = outlook;
-    if (nextDueMs <= 0 || budget.waitsForDelay(queue, nextDueMs)) this.#want(queue);
+    if (nextDueMs <= 0 || budget.waitsForDelay(queue.options.settings.leaseMs, nextDueMs)) this.#want(queue);
     else this.#idle.set(queue, { delayed, dueAt: platform.now() + nextDueMs });
   }
 
@@ -135,9 +134,7 @@ export class IdleQueues {
   }
 
   #newlySetUp(): WorkerQueue[] {
-    const done = this.#loop.state.queues.filter(
-      (queue) => queue.wasEmpty && queue.schedules?.isDone !== false,
-    );
+    const done = this.#loop.state.queues.filter((queue) => queue.wasEmpty && queue.upkeep?.isDone !== false);
     const names = new Set(done.map(({ name }) => name));
     return [...this.#unknown].filter(({ handler }) => names.has(handler.queue.name));
   }

@@ -8,14 +8,14 @@ import { type Broker, offers, type QueueSizes, supports } from "../../broker.ts"
 import { ENDLESS } from "../../job/paused_keys/store.ts";
 import type { DrainEnd } from "../../job/running/job_budget.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import { isRateLimited } from "../../loop/budget/waiting.ts";
-import type { WorkerLoop } from "../../loop/loop.ts";
+import { isRateLimited } from "../../loop/polling.ts";
 import type { QueueState } from "../../loop/state.ts";
 import type { Platform } from "../../platform.ts";
 import { withDeadline } from "../../util/async.ts";
 import type { QueueEvents } from "../events.ts";
 import { DRAIN_COUNTS, type DrainCounts, drainCounts } from "../history/entries.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
+import type { WorkerLoop } from "../worker_loop.ts";
 import type { IdleQueues } from "./idle_queues.ts";
 
 /** A key that is paused without an end delays its job until `ENDLESS`. The margin is for differing clocks. */

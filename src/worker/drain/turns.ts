@@ -10,12 +10,12 @@
 import type { BrokerQueue } from "../../broker.ts";
 import type { WorkerQueue } from "../../define/worker.ts";
 import type { DrainBudget } from "../../loop/budget/budget.ts";
-import { turnIn, withTurn } from "../../loop/budget/memo.ts";
 import type { BudgetLimits } from "../../loop/budget/planning.ts";
-import type { WorkerLoop } from "../../loop/loop.ts";
+import { turnIn, withTurn } from "../../loop/budget/request_costs.ts";
 import type { QueueState } from "../../loop/state.ts";
 import { withDeadline } from "../../util/async.ts";
 import { openQueue, type WorkerLoopDeps } from "../queue_setup.ts";
+import type { WorkerLoop } from "../worker_loop.ts";
 
 /** A drain begins with one queue for each ten requests of its budget. */
 const REQUESTS_PER_QUEUE = 10;
@@ -141,7 +141,7 @@ export class Turns {
   }
 
   #wasServed(queue: QueueState): boolean {
-    if (queue.schedules?.isCutShort) return false;
+    if (queue.upkeep?.isCutShort) return false;
     const { started, needsWholeBudget } = this.#deps.budget.costsOf(queue);
     return started === 0 ? queue.wasEmpty : !needsWholeBudget;
   }

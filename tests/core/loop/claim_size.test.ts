@@ -4,16 +4,16 @@ import fc from "fast-check";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue } from "../../../src/define/queue.ts";
 import { defineWorker, type WorkerQueue } from "../../../src/define/worker.ts";
-import { WorkerClaimSize } from "../../../src/loop/worker_claim_size.ts";
+import { ClaimSize } from "../../../src/loop/claim_size.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
 noStrayRejections();
 
-function sizeOf(options: HandlerOptions = {}, clockStops = false, averageMs?: number): WorkerClaimSize {
+function sizeOf(options: HandlerOptions = {}, clockStops = false, averageMs?: number): ClaimSize {
   const { queues } = defineWorker({ queues: [queue("work").handle(() => {}, options)] });
   const measured = averageMs === undefined ? undefined : { averageMs, prefetch: 1 };
-  return new WorkerClaimSize((queues[0] as WorkerQueue).options, clockStops, measured);
+  return new ClaimSize((queues[0] as WorkerQueue).options, clockStops, false, measured);
 }
 
 test("the 250 ms rule works per free slot, and a short claim counts with what it brought per slot", () => {
@@ -35,7 +35,7 @@ test("the 250 ms rule works per free slot, and a short claim counts with what it
 
 describe("after the queue ran dry", () => {
   /** Claims a burst of jobs until a claim is empty. Returns how many jobs each claim brought. */
-  function burst(size: WorkerClaimSize, jobs: number): number[] {
+  function burst(size: ClaimSize, jobs: number): number[] {
     const asked = size.wanted(1);
     const got = Math.min(asked, jobs);
     size.claimed(asked, got, 1);
@@ -91,7 +91,7 @@ describe("claiming ahead", () => {
   /** After a full claim for 16 jobs of 10 ms, over a link of 20 ms. */
   function ahead(
     of: { asked?: number; got?: number; roundTripMs?: number; claimAhead?: boolean } = {},
-  ): WorkerClaimSize {
+  ): ClaimSize {
     const { asked = 16, got = asked, roundTripMs = 20, claimAhead = true } = of;
     const size = sizeOf({ claimAhead }, false, 10);
     size.claimed(asked, got, 1);

@@ -7,8 +7,14 @@ import { queue as define } from "../../../src/define/queue.ts";
 import { defineWorker, type WorkerQueue } from "../../../src/define/worker.ts";
 import { ClaimSize } from "../../../src/loop/claim_size.ts";
 import { type Action, decide } from "../../../src/loop/decide.ts";
-import { takeRenewals, takeVerdicts } from "../../../src/loop/next_request.ts";
-import { type Claim, type HeldJob, type Request, Run } from "../../../src/loop/records.ts";
+import {
+  type Claim,
+  HandlerCall,
+  type HeldJob,
+  ORDINARY_JOB,
+  type Request,
+} from "../../../src/loop/records.ts";
+import { takeRenewals, takeVerdicts } from "../../../src/loop/requests.ts";
 import {
   AT_ONCE,
   type Budget,
@@ -17,8 +23,6 @@ import {
   type QueueStateOptions,
   WorkerState,
 } from "../../../src/loop/state.ts";
-import { WorkerClaimSize } from "../../../src/loop/worker_claim_size.ts";
-import { Semaphore } from "../../../src/util/semaphore.ts";
 
 const LIMITS: BrokerLimits = {
   maxBatch: 1_000,
@@ -42,7 +46,7 @@ function idle({ options, limits, worker = new WorkerState(), ...rest }: Scene = 
     name: "work",
     options: resolved,
     limits: { ...LIMITS, ...limits },
-    claimSize: new (worker.isDrain ? ClaimSize : WorkerClaimSize)(resolved, false),
+    claimSize: new ClaimSize(resolved, false, worker.isDrain),
     exchanges: true,
     saves: true,
     waits: false,
@@ -62,8 +66,6 @@ function take(
   const { isLastChance = false, ...delivery } = of;
   const leaseId = `lease${queue.taken}`;
   const deliveries = Array.from({ length: jobs }, (_, index): Delivery => {
-    const attempt = isLastChance ? queue.options.maxAttempts : 1;
-    const lost = { attempt, suspect: isLastChance };
     const job = {
       id: `${leaseId}-${index}`,
       enqueuedAt: 0,
@@ -71,31 +73,31 @@ function take(
       body: "",
       priority: "normal",
     } as const;
-    return { ...job, ...lost, leaseId, token: "0", ...delivery };
+    return { ...job, attempt: 1, suspect: false, leaseId, token: "0", ...delivery };
   });
-  const held = queue.addJobs(leaseId, deliveries, 0);
-  (isLastChance ? queue.lastChances : queue.waiting).push(...held);
+  const held = queue.addJobs(leaseId, deliveries, 0, Array(jobs).fill({ ...ORDINARY_JOB, isLastChance }));
+  for (const job of held) queue.lineUp(job);
   if (isLastChance) queue.worker.aloneLine.push(queue);
   queue.pollAt = NEVER;
   return held;
 }
 
-function run(queue: QueueState, jobs: readonly HeldJob[], startedAt = 0): Run {
-  const one = new Run(jobs, [], startedAt, startedAt + (queue.options.timeoutMs ?? NEVER));
-  queue.unqueue(jobs);
-  queue.addRun(one);
+function run(queue: QueueState, jobs: readonly HeldJob[], startedAt = 0): HandlerCall {
+  const one = new HandlerCall(jobs, startedAt);
+  queue.addCall(one);
   for (const job of jobs) queue.markStarted(job);
   return one;
 }
 
 /** Runs jobs and acks them at `now`. */
 function finish(queue: QueueState, jobs: readonly HeldJob[], now: number): void {
-  queue.removeRun(run(queue, jobs));
+  queue.removeCall(run(queue, jobs));
   for (const job of jobs) queue.addVerdict(job, { kind: "ack" }, now);
 }
 
 function send(queue: QueueState, parts: Partial<Request>, now = 0): Request {
   const request: Request = {
+    verb: "exchange",
     verdicts: [],
     saves: [],
     renew: [],
@@ -123,23 +125,9 @@ const CLAIM: Claim = {
 /** Returns a drain's budget that allows everything, except for the given limits. */
 function budget(of: Partial<Budget> = {}): Budget {
   return {
-    requests: 0,
-    elapsedMs: 0,
-    usedShare: 0,
-    isRemote: true,
-    reserveForSchedules: () => undefined,
-    openWithinMs: NEVER,
     roomFor: (_, wanted) => wanted,
     refusesStart: () => undefined,
-    countStep() {},
     affords: () => true,
-    untilFetchFits: () => undefined,
-    takeFetch: () => true,
-    workEndsAtWall: () => NEVER,
-    connections: new Semaphore(NEVER),
-    countRedirect: () => {},
-    hitRequestLimit: () => {},
-    refusesStep: () => undefined,
     nextPollAt: () => NEVER,
     waitsFor: () => false,
     claimed: () => {},
@@ -151,7 +139,7 @@ function budget(of: Partial<Budget> = {}): Budget {
   };
 }
 
-const kinds = (...actions: Action[]) => actions.map(({ kind }) => kind);
+const kinds = (...actions: Action<HandlerCall>[]) => actions.map(({ kind }) => kind);
 
 describe("claims", () => {
   test("a queue with a free slot and nothing in hand claims", () => {
@@ -233,7 +221,7 @@ describe("verdicts", () => {
     finish(queue, [short], 100);
     expect(decide(queue, 100)).toEqual({ kind: "wait", until: 350 });
     expect(decide(queue, 350)).toMatchObject({ kind: "send", claim: { max: 1 } });
-    queue.removeRun([...queue.runs.all()][0] as Run);
+    queue.removeCall([...queue.calls.all()][0] as HandlerCall);
     queue.addVerdict(long, { kind: "ack" }, 120);
     expect(decide(queue, 120)).toMatchObject({ kind: "send", claim: { slots: 2 } });
   });
@@ -279,7 +267,7 @@ describe("deadlines", () => {
     const slow = idle({ options: { timeoutMs: 300 } });
     const one = run(slow, take(slow, 1));
     expect(decide(slow, 299)).toEqual({ kind: "wait", until: 300 });
-    expect(decide(slow, 300)).toEqual({ kind: "timeOut", run: one });
+    expect(decide(slow, 300)).toEqual({ kind: "timeOut", call: one });
   });
 
   test("no job starts after its lease has expired", () => {
@@ -484,7 +472,7 @@ describe("a drain", () => {
     expect(decide(queue, 10_000)).toEqual({ kind: "stopTaking", why: "requests" });
     queue.stoppedTaking = "requests";
     expect(decide(queue, 10_000).kind).toBe("interrupt");
-    queue.removeRun(one);
+    queue.removeCall(one);
     queue.addVerdict(long, { kind: "release" }, 5_000);
     expect(decide(queue, 5_000)).toEqual({ kind: "send" });
   });

@@ -4,8 +4,8 @@ import { seededRandom } from "../../../runtimes/simulated.ts";
 import type { Delivery } from "../../../src/broker.ts";
 import { JobTimeoutError, PermanentError } from "../../../src/errors.ts";
 import type { Outcome } from "../../../src/job/running/outcome.ts";
-import { isLastChance } from "../../../src/loop/records.ts";
 import { brokerBackoffMs, fullJitter } from "../../../src/util/async.ts";
+import { isLastChance } from "../../../src/worker/queue_runner.ts";
 import { errorOf, verdictOf, verdictUnrun } from "../../../src/worker/verdicts.ts";
 import { noStrayRejections } from "../../support/world.ts";
 

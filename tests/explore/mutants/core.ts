@@ -22,8 +22,8 @@ export const CORE: readonly Mutant[] = [
     name: "deadline-anchor-at-send",
     loses: "a claim's deadline counts from its sending",
     file: "src/loop/queue_consumer.ts",
-    search: "state.addJobs(leaseId, deliveries, sentAt)",
-    replace: "state.addJobs(leaseId, deliveries, now)",
+    search: "deliveries, sentAt, traits)",
+    replace: "deliveries, now, traits)",
     tests: ["tests/core/loop/leases.test.ts"],
   },
   {
@@ -46,9 +46,8 @@ export const CORE: readonly Mutant[] = [
     name: "abort-on-loss",
     loses: "handlers are aborted when their lease is lost",
     file: "src/loop/queue_consumer.ts",
-    search:
-      "this.handlers.abort(run.jobs[index] as ActiveJob, new LeaseLostError(shownId(delivery.id), why));",
-    replace: ";",
+    search: "this.#abortLost((job) => job.lease === lease, why);",
+    replace: "",
     tests: ["tests/core/loop/leases_lost.test.ts", "tests/core/loop/leases.test.ts"],
   },
   {
@@ -70,7 +69,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "renewal-awaited-before-settling",
     loses: "a renewal in flight and the settling of its lease never race",
-    file: "src/loop/next_request.ts",
+    file: "src/loop/requests.ts",
     search: "return queue.requests.some(({ renew }) => renew.length > 0);",
     replace: "return false;",
     tests: ["tests/core/loop/leases.test.ts"],
@@ -152,7 +151,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "one-batch-ahead",
     loses: "a worker with a hanging job does not claim the whole queue",
-    file: "src/loop/worker_claim_size.ts",
+    file: "src/loop/claim_size.ts",
     search: "if (waiting >= this.#lastAsked) return undefined;",
     replace: "",
     tests: [REGRESSIONS],
@@ -160,7 +159,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "nothing-ahead-after-a-short-claim",
     loses: "after a short claim nothing is claimed ahead",
-    file: "src/loop/worker_claim_size.ts",
+    file: "src/loop/claim_size.ts",
     search: "if (!this.lastFull || this.#lastAsked < 2) return undefined;",
     replace: "if (this.#lastAsked < 2) return undefined;",
     tests: ["tests/core/loop/claiming_ahead.test.ts", "tests/core/loop/claim_size.test.ts"],
@@ -176,7 +175,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "watch-that-begins-during-a-claim",
     loses: "jobs that came before the broker reports new work are found",
-    file: "src/loop/work_watch.ts",
+    file: "src/worker/work_watch.ts",
     search: "      // Jobs may have come between the last claim and now.\n      this.#claimSoon(false);",
     replace: "",
     tests: ["tests/core/loop/idle.test.ts"],
@@ -259,7 +258,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "a-signal-from-within",
     loses: "nothing starts once a drain's signal was given, by a handler or a listener too",
-    file: "src/worker/drain/drain.ts",
+    file: "src/loop/drain.ts",
     search: "loop.beginStop(graceMs());",
     replace: "",
     tests: ["tests/core/loop/drain.test.ts"],
@@ -283,9 +282,9 @@ export const CORE: readonly Mutant[] = [
   {
     name: "release-on-stop",
     loses: "jobs that did not start are released without using an attempt",
-    file: "src/loop/queue_consumer.ts",
-    search: 'state.addVerdict(job, { kind: "release",',
-    replace: 'state.addVerdict(job, { kind: "retry", delayMs: 0,',
+    file: "src/loop/state.ts",
+    search: '?.release ?? { kind: "release" }',
+    replace: '?.release ?? { kind: "retry", delayMs: 0 }',
     tests: ["tests/core/loop/stop.test.ts"],
   },
   {
@@ -299,7 +298,7 @@ export const CORE: readonly Mutant[] = [
   {
     name: "settle-though-late",
     loses: "the result of a handler that computed beyond a drain's end is settled",
-    file: "src/worker/drain/drain.ts",
+    file: "src/loop/drain.ts",
     search: "overAt: budget.overAt + lateMs,",
     replace: "overAt: budget.overAt,",
     tests: ["tests/core/loop/drain_end.test.ts"],
@@ -307,8 +306,8 @@ export const CORE: readonly Mutant[] = [
   {
     name: "abandon-on-stop",
     loses: "a claim without a reply is abandoned at a stop",
-    file: "src/loop/send_request.ts",
-    search: "await queue.abandon?.([request.abandon as string]);",
+    file: "src/loop/requests.ts",
+    search: "await queue.abandon?.([request.abandon]);",
     replace: "",
     tests: ["tests/core/loop/stop.test.ts"],
   },
@@ -357,9 +356,9 @@ export const CORE: readonly Mutant[] = [
   {
     name: "last-chances-alone",
     loses: "a suspect on its last attempt runs alone",
-    file: "src/loop/records.ts",
-    search: "return delivery.suspect && isNearEnd",
-    replace: "return delivery.suspect && attempt === 0",
+    file: "src/worker/queue_runner.ts",
+    search: "return delivery.suspect && !isSchedule",
+    replace: "return false && !isSchedule",
     tests: ["tests/core/loop/last_chances.test.ts"],
   },
   {
@@ -391,7 +390,7 @@ export const CORE: readonly Mutant[] = [
     name: "lost-last-chances-block-nothing",
     loses: "a last chance that is lost or released holds nothing back",
     file: "src/loop/state.ts",
-    search: "if (job.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;",
+    search: "if (job.traits.isLastChance && !job.isStarted) this.worker.idleLastChances -= 1;",
     replace: "",
     tests: [REGRESSIONS],
   },
@@ -400,7 +399,7 @@ export const CORE: readonly Mutant[] = [
     name: "ignored-end-charged",
     loses: "a handler that ignores the end of its run has used up an attempt",
     file: "src/loop/loop.ts",
-    search: "for (const { handlers } of this.#consumers) handlers.leaveAll();",
+    search: 'for (const consumer of this.#consumers) consumer.giveUpCalls("all");',
     replace: "",
     tests: ["tests/core/loop/drain_of_time.test.ts", "tests/core/loop/stop.test.ts"],
   },
@@ -424,9 +423,8 @@ export const CORE: readonly Mutant[] = [
     name: "timed-out-and-running-stays-away",
     loses: "a job whose handler ignored its timeout gets no second call while its lease would have held",
     file: "src/worker/handlers.ts",
-    search:
-      'if (run.isTimedOut) return this.#endRun(run, { kind: "ignored", delayMs: undefined, timeout }, now);',
-    replace: 'if (run.isTimedOut) return this.#endRun(run, { kind: "threw", error: timeout }, now);',
+    search: "if (call.hasStarted) this.#endCall",
+    replace: "if (call.hasStarted && !timeout) this.#endCall",
     tests: ["tests/core/worker/job.test.ts"],
   },
   {
@@ -441,8 +439,8 @@ export const CORE: readonly Mutant[] = [
     name: "only-called-jobs-count",
     loses: "a report counts jobs that a handler was called with, and no other",
     file: "src/worker/call_handler.ts",
-    search: "jobs.length === run.jobs.length ? run.held : run.held.filter(isCallable);",
-    replace: "run.held;",
+    search: "jobs.length === call.jobs.length ? call.held : call.held.filter(isCallable);",
+    replace: "call.held;",
     tests: ["tests/core/worker/batch_handlers.test.ts"],
   },
   {
@@ -640,7 +638,7 @@ export const CORE: readonly Mutant[] = [
     name: "progress-ends-no-drain",
     loses: "a drain does not stop its handlers to save their progress",
     file: "src/loop/decide.ts",
-    search: "if (!isShort || job.stored.hasWaitingStep)",
+    search: "if (!isShort || job.awaitsSave)",
     replace: "",
     tests: [SINGLE_JOBS],
   },

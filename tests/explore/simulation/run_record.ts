@@ -5,8 +5,7 @@
  */
 
 import type { Job } from "../../../src/define/job.ts";
-import { JobTimeoutError, WorkerStoppedError } from "../../../src/errors.ts";
-import { OutOfBudgetError } from "../../../src/job/running/job_budget.ts";
+import { JobTimeoutError, OutOfBudgetError, WorkerStoppedError } from "../../../src/errors.ts";
 import type { ActiveJob } from "../../../src/worker/active_job.ts";
 import type { Machine } from "./machine.ts";
 import type { QueueModel } from "./model.ts";

@@ -82,7 +82,7 @@ export class RenewedLimits {
     for (const queue of queues) {
       const costs = costsOf(queue);
       this.earlierJobs += queue.taken;
-      for (const { jobs } of queue.runs.all()) this.#used += costs.hiddenPerJob * jobs.length;
+      for (const { held } of queue.calls.all()) this.#used += costs.hiddenPerJob * held.length;
       if (queue.stoppedTaking === "requests") costs.needsWholeBudget = false;
       if (queue.stoppedTaking === "requests" || queue.stoppedTaking === "jobs")
         queue.stoppedTaking = undefined;

@@ -1,33 +1,31 @@
 /**
- * Lets the broker wake a queue's consumer. The loop receives this class from its host, so that a bundle with
+ * Lets the broker wake a queue's consumer. `WorkerLoop` receives this class from its host, so that a bundle with
  * only plain drains leaves it out.
  *
  * @module
  */
-import { offers, type Watch } from "../broker.ts";
+import { type BrokerQueue, offers, type Watch } from "../broker.ts";
 import type { CancelTimer } from "../platform.ts";
 import { asError, brokerBackoffMs, withDeadline } from "../util/async.ts";
-import type { QueueConsumer, QueueConsumerDeps } from "./queue_consumer.ts";
-import type { Lease } from "./records.ts";
-import { AT_ONCE, type QueueState } from "./state.ts";
+import type { HandlerRunnerDeps } from "./handlers.ts";
+
+type WorkWatchDeps = HandlerRunnerDeps & { readonly queue: BrokerQueue };
 
 /** Has the broker report new work, and begins again whenever that breaks. */
 export class WorkWatch {
-  readonly #consumer: QueueConsumer;
-  readonly #deps: QueueConsumerDeps;
+  readonly #deps: WorkWatchDeps;
   #watch: Watch | undefined;
   #cancelRetry: CancelTimer | undefined;
   #failures = 0;
   #isClosed = false;
 
-  constructor(consumer: QueueConsumer, deps: QueueConsumerDeps) {
-    this.#consumer = consumer;
+  constructor(deps: WorkWatchDeps) {
     this.#deps = deps;
   }
 
   /** Begins to watch. Resolves when that worked or failed. Never rejects. */
   async start(): Promise<void> {
-    const { platform, broker, queue, state } = this.#deps;
+    const { platform, context, queue, state } = this.#deps;
     const { requestTimeoutMs } = state.options.settings;
     if (!offers(queue, "watch")) return;
     let isOver = false;
@@ -35,7 +33,7 @@ export class WorkWatch {
       if (isOver) return;
       isOver = true;
       this.#watch = undefined;
-      this.#consumer.isWatched = false;
+      state.isWatched = false;
       this.#retry(error);
     };
     const onWake = () => {
@@ -58,11 +56,11 @@ export class WorkWatch {
         (watch) => (isOver || this.#isClosed ? closeQuietly(watch) : undefined),
         () => {},
       );
-      const watch = await withDeadline(platform, requestTimeoutMs, broker, "watch", beginning);
+      const watch = await withDeadline(platform, requestTimeoutMs, context.broker.name, "watch", beginning);
       if (isOver || this.#isClosed) return;
       this.#watch = watch;
       this.#failures = 0;
-      this.#consumer.isWatched = true;
+      state.isWatched = true;
       // Jobs may have come between the last claim and now.
       this.#claimSoon(false);
     } catch (error) {
@@ -85,7 +83,7 @@ export class WorkWatch {
     if (!state.takesJobs) return;
     state.pollNow();
     if (isWoken) {
-      this.#consumer.emptyPolls = 0;
+      state.emptyPolls = 0;
       events.emit({ type: "woken", queue: state.name });
     }
     changed();
@@ -100,11 +98,11 @@ export class WorkWatch {
     const jobs = state.findUnfinished(jobId);
     if (jobs.length === 0) return;
     for (const job of jobs) {
-      renewNow(state, job.lease);
+      state.renewNow(job.lease);
       job.claimedAt = -Infinity;
     }
-    for (const run of state.runs.all())
-      if (run.jobs[0]?.delivery.id === jobId) run.jobs[0].engine?.notify?.();
+    for (const call of state.calls.all())
+      if (call.jobs[0]?.delivery.id === jobId) call.jobs[0].engine?.notify?.();
     changed();
   }
 
@@ -118,15 +116,6 @@ export class WorkWatch {
       // Never rejects.
       void this.start();
     });
-  }
-}
-
-/** Makes a lease due for renewal now. The reply names the jobs that were cancelled. */
-function renewNow(state: QueueState, lease: Lease): void {
-  if (lease.isRenewing) lease.isAskedAgain = true;
-  else if (state.options.renew) {
-    lease.renewAt = AT_ONCE;
-    state.attendAt(AT_ONCE);
   }
 }
 

@@ -1,0 +1,165 @@
+/**
+ * Runs the loop as a drain, and ends it.
+ *
+ * Each queue stops taking jobs by itself, in decide.ts: when it is empty and the drain holds and awaits no
+ * job, or when the budget has no room for another. The drain ends once all queues have stopped and are idle.
+ * It ends earlier if the time for handlers is over, its signal is aborted, or the broker keeps failing. In
+ * each case, `Loop.stop` then aborts what still runs and sends the last verdicts, within the budget's reserve.
+ *
+ * @module
+ */
+import { OutOfBudgetError, WorkerStoppedError } from "../errors.ts";
+import type { Platform } from "../platform.ts";
+import type { DrainBudget } from "./budget/budget.ts";
+import type { LoopEvent } from "./events.ts";
+import type { Loop, StopTimes } from "./loop.ts";
+import { isLimitInDoubt } from "./polling.ts";
+import { NEVER, type QueueState } from "./state.ts";
+
+/** A drain gives up on a broker after this many failed requests in a row. */
+const MAX_FAILURES = 6;
+
+/** Work of a drain beyond its open queues, such as queues that wait for their turn. */
+export interface OtherWork {
+  /** True if none is in flight or planned. */
+  readonly isDone: boolean;
+  /** When to call `advance`, on the platform's clock. */
+  readonly dueAt: number;
+  advance(): void;
+  /** Called when all is done. Returns until when jobs may still come, or undefined to end the drain. */
+  staysUntil(): number | undefined;
+}
+
+const NO_OTHER_WORK: OtherWork = { isDone: true, dueAt: NEVER, advance() {}, staysUntil: () => undefined };
+
+export interface DrainOptions {
+  /** The longest times for a stop. The budget may shorten them. */
+  readonly times: StopTimes;
+  readonly other?: OtherWork;
+  /** Ends the drain early and gracefully. */
+  readonly signal?: AbortSignal | undefined;
+  /** Called when the signal is aborted, with the milliseconds that running handlers get. */
+  readonly onAbort?: (graceMs: number) => void;
+  /** Called when the loop has started. */
+  readonly onStart?: () => void;
+}
+
+export class Drain {
+  /** The broker's error, if that has ended the drain. */
+  failure: Error | undefined;
+  readonly #loop: Loop;
+  readonly #budget: DrainBudget;
+  readonly #platform: Platform;
+  #failures = 0;
+
+  constructor(loop: Loop, budget: DrainBudget, platform: Platform) {
+    this.#loop = loop;
+    this.#budget = budget;
+    this.#platform = platform;
+  }
+
+  /** Call with the events of all queues. */
+  readonly hear = (event: LoopEvent): void => {
+    if (event.type === "claimed") this.#failures = 0;
+    if (event.type === "refused") this.failure ??= event.error;
+    if (event.type !== "brokerError") return;
+    if (this.#platform.requestMeter?.isLimitError(event.error)) return this.#budget.hitRequestLimit(true);
+    if (event.retryInMs === undefined) return;
+    this.#failures += 1;
+    if (this.#failures >= MAX_FAILURES) this.failure ??= event.error;
+  };
+
+  /** Lets the drain last until this time, if that is later than its end. */
+  extendTo(at: number): void {
+    const { phase, queues } = this.#loop.state;
+    if (phase !== "running") return;
+    this.#budget.extendTo(at);
+    for (const queue of queues) if (queue.stoppedTaking === "time") queue.stoppedTaking = undefined;
+  }
+
+  /** Starts the loop, and stops it when the drain is over. Returns true if its time ran out first. */
+  async run({ times, other = NO_OTHER_WORK, signal, onAbort, onStart }: DrainOptions): Promise<boolean> {
+    const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
+    const graceMs = (): number => Math.max(0, Math.min(times.graceMs, budget.workEndsAt - platform.now()));
+    // Stops synchronously, so that no other handler starts after one has aborted the signal.
+    const beginStop = (): void => {
+      onAbort?.(graceMs());
+      loop.beginStop(graceMs());
+    };
+    const isCutOff = (): boolean => this.failure !== undefined || signal?.aborted === true;
+    const isOver = (): boolean => isCutOff() || (loop.state.queues.every(isDrained) && other.isDone);
+    signal?.addEventListener("abort", beginStop);
+    try {
+      if (signal?.aborted !== true) await loop.start();
+      onStart?.();
+      let lateMs = await this.#untilWorkEnds(other, isOver);
+      while (!isCutOff() && platform.now() < budget.workEndsAt) {
+        const until = other.staysUntil();
+        if (until === undefined) break;
+        await loop.until(Math.min(until, budget.workEndsAt), () => isCutOff() || !isOver());
+        lateMs = await this.#untilWorkEnds(other, isOver);
+      }
+      const isOutOfTime = !isOver();
+      // Handlers get half of the reserve to react to their signal. The other half is for the last verdicts. A
+      // drain without a time limit has no reserve.
+      const abortWaitMs = budget.overAt === NEVER ? NEVER : budget.reserve.ms / 2;
+      await loop.stop(
+        isOutOfTime ? new OutOfBudgetError("time") : new WorkerStoppedError("the drain is over"),
+        {
+          graceMs: signal?.aborted ? graceMs() : 0,
+          abortWaitMs: Math.min(times.abortWaitMs, abortWaitMs),
+          settleWaitMs: times.settleWaitMs,
+          overAt: budget.overAt + lateMs,
+        },
+      );
+      return isOutOfTime;
+    } finally {
+      signal?.removeEventListener("abort", beginStop);
+      budget.isSettled = true;
+    }
+  }
+
+  /**
+   * Waits until the drain is over or its handlers' deadline has come. That deadline moves with the broker's
+   * latency. Returns the milliseconds by which a busy handler made the drain miss it.
+   */
+  async #untilWorkEnds(other: OtherWork, isOver: () => boolean): Promise<number> {
+    const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
+    const { queues } = loop.state;
+    for (;;) {
+      const { workEndsAt } = budget;
+      const { dueAt } = other;
+      await loop.until(
+        Math.min(workEndsAt, dueAt),
+        () =>
+          isOver() ||
+          other.dueAt !== dueAt ||
+          queues.some(isLimitInDoubt) ||
+          budget.workEndsAt !== workEndsAt,
+      );
+      const lateMs = Math.max(0, platform.now() - workEndsAt);
+      if (isOver() || platform.now() >= budget.workEndsAt) return lateMs;
+      other.advance();
+      for (const queue of queues.filter(isLimitInDoubt)) void this.#checkBacklog(queue);
+    }
+  }
+
+  /** Asks the broker whether a queue that seems empty has jobs behind its rate limit. Never rejects. */
+  async #checkBacklog(queue: QueueState): Promise<void> {
+    const budget = this.#budget;
+    queue.hasBacklog = true;
+    // The broker may need a second request to load its script.
+    if (!budget.hasRequests(budget.isRemote ? 2 + budget.reserve.requests : 0)) return;
+    try {
+      const sizes = await this.#loop.brokerQueues.find(({ name }) => name === queue.name)?.sizes?.();
+      queue.hasBacklog = sizes?.ready !== 0;
+    } catch {
+      // Assume a backlog. A needless wait does less harm than leaving jobs behind.
+    }
+    this.#loop.changed();
+  }
+}
+
+function isDrained(queue: QueueState): boolean {
+  return queue.stoppedTaking !== undefined && queue.isIdle;
+}

@@ -1,0 +1,174 @@
+/**
+ * Chooses the verdicts, saves and renewals that a queue's next request carries, and sends it to the broker.
+ *
+ * @module
+ */
+import type { BrokerQueue, ClaimRequest, ExchangeReply, ExchangeRequest, Settlement } from "../broker.ts";
+import { BrokerError } from "../errors.ts";
+import { renewalWorthwhile } from "./lease_times.ts";
+import {
+  type Claim,
+  type Lease,
+  type OutgoingSave,
+  type OutgoingVerdict,
+  type Request,
+  verdictSize,
+} from "./records.ts";
+import { NEVER, type QueueState } from "./state.ts";
+
+/** The most verdicts that one request carries. */
+const MAX_SETTLE = 1_000;
+/** The most characters of results, new jobs and saved texts in one request. A single job may have more. */
+const MAX_WORK_SIZE = 500_000;
+/** The shortest time between two renewals that travel with saves, in milliseconds. Each costs commands. */
+const CANCEL_CHECK_MS = 250;
+
+const NO_SAVES: readonly OutgoingSave[] = [];
+
+/**
+ * Returns the verdicts that the next request can take. Those whose lease is being renewed wait, so that the
+ * two never race. Without `exchange`, all wait for the reply to the verdicts in flight.
+ */
+export function sendable(queue: QueueState): readonly OutgoingVerdict[] {
+  if (!hasSendable(queue)) return [];
+  const ready = isRenewing(queue)
+    ? queue.verdicts.filter(({ job }) => !job.lease.isRenewing)
+    : queue.verdicts;
+  const light = fittingRequest(ready);
+  return light.length > MAX_SETTLE ? light.slice(0, MAX_SETTLE) : light;
+}
+
+/** True if there are sendable verdicts. Does not collect them, because `decide` asks before each start. */
+export function hasSendable(queue: QueueState): boolean {
+  if (!queue.can.exchanges && queue.hasVerdictsInFlight) return false;
+  if (!isRenewing(queue)) return queue.verdicts.length > 0;
+  return queue.verdicts.some(({ job }) => !job.lease.isRenewing);
+}
+
+function isRenewing(queue: QueueState): boolean {
+  return queue.requests.some(({ renew }) => renew.length > 0);
+}
+
+/** Removes and returns the verdicts that the next request takes. */
+export function takeVerdicts(queue: QueueState): readonly OutgoingVerdict[] {
+  const taken = sendable(queue);
+  if (taken.length === queue.verdicts.length) queue.verdicts = [];
+  else {
+    const isTaken = new Set(taken);
+    queue.verdicts = queue.verdicts.filter((one) => !isTaken.has(one));
+  }
+  for (const { job } of taken) job.lease.settling += 1;
+  return taken;
+}
+
+/** Takes the work to save that fits into a request with these verdicts. */
+export function takeSaves(queue: QueueState, beside: readonly OutgoingVerdict[]): readonly OutgoingSave[] {
+  if (queue.saves.size === 0 || queue.isSaving) return NO_SAVES;
+  const saves = [...queue.saves.keys()].map((job): OutgoingSave => {
+    const save = job.nextSave();
+    return { job, save, size: verdictSize(save.verdict) };
+  });
+  const besideSize = beside.reduce((sum, { size }) => sum + size, 0);
+  const taken = fittingRequest(saves, besideSize);
+  for (const { job } of taken) queue.saves.delete(job);
+  return taken;
+}
+
+/** Makes the renewals of these jobs due. Workers without a watch learn of a cancel only from them. */
+export function renewWithSaves(queue: QueueState, saves: readonly OutgoingSave[], now: number): void {
+  if (!(queue.worker.isDrain || queue.can.waits) || !queue.options.renew) return;
+  for (const { job } of saves) {
+    const lease = queue.leases.find(({ id }) => id === job.delivery.leaseId);
+    if (lease === undefined || lease.isRenewing || !job.awaitsSave) continue;
+    if (now - lease.sentAt >= CANCEL_CHECK_MS) lease.renewAt = now;
+  }
+}
+
+/** Takes the leases whose renewal is due. If the request is sent anyway, it also takes those due soon. */
+export function takeRenewals(queue: QueueState, now: number, isSentAnyway: boolean): readonly Lease[] {
+  if (!queue.options.renew) return [];
+  const { leaseMs } = queue.limits;
+  const taken = queue.leases.filter(
+    (lease) =>
+      !lease.isRenewing &&
+      lease.settling < lease.open &&
+      (lease.renewAt <= now || (isSentAnyway && renewalWorthwhile(now, lease.sentAt, leaseMs))),
+  );
+  for (const lease of taken) {
+    lease.isRenewing = true;
+    lease.renewAt = NEVER;
+  }
+  return taken;
+}
+
+/** Returns the first items that fit into a request. One that is too large gets a request without others. */
+function fittingRequest<T extends { readonly size: number }>(items: readonly T[], taken = 0): readonly T[] {
+  let size = taken;
+  const end = items.findIndex((item) => {
+    const isFirst = size === 0;
+    size += item.size;
+    return !isFirst && size > MAX_WORK_SIZE;
+  });
+  return end < 0 ? items : items.slice(0, end);
+}
+
+export type RequestParts = Pick<Request, "verdicts" | "saves" | "renew" | "claim" | "abandon">;
+
+/** Returns the broker's method that takes all parts of a request. */
+export function verbOf(
+  { verdicts, saves, renew, claim, abandon }: RequestParts,
+  exchanges: boolean,
+): Request["verb"] {
+  if (abandon !== undefined) return "abandon";
+  if (exchanges && (verdicts.length + saves.length > 0 || claim !== undefined)) return "exchange";
+  if (claim !== undefined) return "claim";
+  return renew.length > 0 ? "renew" : "settle";
+}
+
+/**
+ * Sends a request to the broker. In the reply, the results of saves come before those of verdicts. Rejects if
+ * the request fails, or if the reply leaves something out.
+ *
+ * @param broker The broker's name.
+ * @param more Parts that travel along. They make the request an `exchange`.
+ */
+export async function sendRequest(
+  queue: BrokerQueue,
+  broker: string,
+  request: Request,
+  more?: Partial<ExchangeRequest>,
+): Promise<ExchangeReply> {
+  const { saves, verdicts } = request;
+  const verb = more === undefined ? request.verb : "exchange";
+  const settle = saves.length === 0 ? verdicts : [...saves.map(settlementOf), ...verdicts];
+  const renew = request.renew.map(({ id }) => id);
+  const reply = await callVerb();
+  const isWhole =
+    reply?.settled.length === settle.length &&
+    reply.renewed.length === renew.length &&
+    (request.claim === undefined || reply.claimed !== undefined);
+  if (isWhole) return reply;
+  throw new BrokerError(broker, verb, `The ${broker} broker answered only a part of ${verb}`);
+
+  async function callVerb(): Promise<ExchangeReply | undefined> {
+    const claim = request.claim && claimRequest(request.claim, request.signal);
+    if (verb === "exchange")
+      return await queue.exchange?.({ settle, renew, claim, remember: request.memo, ...more });
+    if (claim !== undefined) return { settled: [], renewed: [], claimed: await queue.claim(claim) };
+    if (verb === "renew") return { settled: [], renewed: await queue.renew(renew) };
+    if (request.abandon === undefined) return { settled: await queue.settle(settle), renewed: [] };
+    await queue.abandon?.([request.abandon]);
+    return { settled: [], renewed: [] };
+  }
+}
+
+function settlementOf({ job, save }: OutgoingSave): Settlement {
+  return { delivery: job.delivery, verdict: save.verdict };
+}
+
+function claimRequest(claim: Claim, signal: AbortSignal | undefined): ClaimRequest {
+  const { leaseId, max, maxBytes, waitMs } = claim;
+  return signal === undefined
+    ? { leaseId, max, maxBytes, waitMs }
+    : { leaseId, max, maxBytes, waitMs, signal };
+}

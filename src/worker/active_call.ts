@@ -1,0 +1,30 @@
+/**
+ * A call of a handler, with the jobs as the handler sees them.
+ *
+ * @module
+ */
+import type { BodyFault } from "../define/body.ts";
+import { HandlerCall, type HeldJob } from "../loop/records.ts";
+import type { ActiveJob } from "./active_job.ts";
+
+export class ActiveCall extends HandlerCall {
+  /** In the order of `held`. */
+  readonly jobs: readonly ActiveJob[];
+  /** The jobs that the handler was called with. Empty while bodies are validated. */
+  called: readonly HeldJob[] = [];
+  /** The reason why each job's body is invalid. */
+  faults: readonly (BodyFault | undefined)[] = [];
+  /** Makes the handler return or throw, as `around` sees it. Undefined without `around`. */
+  leave: ((error?: Error) => void) | undefined;
+  /** True once the handler has ended or was left, if it has steps. */
+  isEnding = false;
+
+  constructor(held: readonly HeldJob[], jobs: readonly ActiveJob[], startedAt: number) {
+    super(held, startedAt);
+    this.jobs = jobs;
+  }
+
+  override get requests(): number {
+    return this.jobs.reduce((sum, job) => sum + job.fetches, 0);
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * Joins the features of one queue to the loop: handlers, schedules, paused keys, groups, the history and
+ * hand-overs.
+ *
+ * @module
+ */
+import {
+  type BrokerQueue,
+  type ClaimReply,
+  type Delivery,
+  type ExchangeReply,
+  MEMBER_HEADER,
+  type Verdict,
+} from "../broker.ts";
+import { isSchedule, type ScheduleKeeper } from "../define/schedule.ts";
+import { readMembership } from "../job/groups/headers.ts";
+import { attemptOf, isNearLastAttempt, overrunOf, runsAlone } from "../job/saved.ts";
+import { type HeldJob, type JobTraits, ORDINARY_JOB, type Request } from "../loop/records.ts";
+import { sendRequest } from "../loop/requests.ts";
+import type { Runner } from "../loop/runner.ts";
+import { NEVER } from "../loop/state.ts";
+import { shownId } from "../names.ts";
+import { ignoreRejection, withDeadline } from "../util/async.ts";
+import type { ActiveCall } from "./active_call.ts";
+import type { ActiveJob } from "./active_job.ts";
+import type { HandOver } from "./hand_over.ts";
+import { HandlerRunner, type HandlerRunnerDeps } from "./handlers.ts";
+import type { HistoryRecorder } from "./history_recorder.ts";
+import { KeyGate } from "./key_gate.ts";
+import { ScheduleLink } from "./schedule_link.ts";
+import type { WorkWatch } from "./work_watch.ts";
+
+export interface QueueRunnerDeps extends HandlerRunnerDeps {
+  readonly queue: BrokerQueue;
+  /** Set if the queue has records. */
+  readonly keeper: ScheduleKeeper | undefined;
+  /** Undefined if no history is kept. */
+  readonly recorder: HistoryRecorder | undefined;
+}
+
+export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
+  readonly deps: QueueRunnerDeps;
+  readonly keys: KeyGate;
+  readonly #schedules: ScheduleLink;
+  watch: WorkWatch | undefined;
+  handOver: HandOver | undefined;
+
+  constructor(deps: QueueRunnerDeps) {
+    super(deps);
+    this.deps = deps;
+    this.keys = new KeyGate(deps);
+    this.#schedules = new ScheduleLink(deps, deps.keeper);
+    deps.state.upkeep = deps.keeper;
+  }
+
+  traitsOf(delivery: Delivery): JobTraits {
+    const isUpkeep = isSchedule(delivery);
+    if (!isUpkeep && !delivery.suspect && delivery.saved === undefined) return ORDINARY_JOB;
+    const { maxAttempts } = this.deps.context.options;
+    return { isUpkeep, isLastChance: isLastChance(delivery, maxAttempts), overrun: overrunOf(delivery) };
+  }
+
+  admit(jobs: readonly HeldJob[], reply: ClaimReply, now: number): number {
+    const { platform, state } = this.deps;
+    this.handOver?.claimed(reply.deliveries);
+    if (jobs.length > 0) {
+      this.unixOffsetMs = platform.wallNow() - now;
+      for (const job of jobs)
+        if (!this.#schedules.adopts(job) && !this.finishUnrun(job, now)) state.lineUp(job);
+      this.keys.putBack(now);
+    }
+    return this.#schedules.claimed(reply.records);
+  }
+
+  async send(request: Request): Promise<ExchangeReply> {
+    const { queue, state, recorder, context } = this.deps;
+    // After a failure the history waits, because a note that cannot be stored must not hold up jobs.
+    const canRide = state.failures === 0 && request.abandon === undefined;
+    const history = canRide ? recorder?.sendWith(request, request.sentAt) : undefined;
+    const send = (): Promise<ExchangeReply> =>
+      sendRequest(queue, context.broker.name, request, history && { history: history.write });
+    const reply = await (this.handOver?.claimAfter(request, send) ?? send());
+    history?.confirm(reply.history);
+    // If the paused keys cannot be read, the request is repeated and brings the same jobs.
+    const reading = reply.claimed && this.keys.refresh(reply.claimed);
+    if (reading) await reading;
+    for (const { jobId, message } of reply.warnings ?? []) this.#warn(jobId, message);
+    return reply;
+  }
+
+  #warn(jobId: string, message: string): void {
+    const { context, state } = this.deps;
+    try {
+      ignoreRejection(context.log?.("warn", message, { queue: state.name, job: shownId(jobId) }));
+    } catch {
+      // A log that fails must not cost the other jobs of the reply.
+    }
+  }
+
+  left({ delivery }: HeldJob, verdict?: Verdict, reply?: ExchangeReply): void {
+    const kept = reply?.hasKept && verdict?.kind === "ack" ? verdict.keep : undefined;
+    this.handOver?.left(delivery.id, kept?.result);
+    // The last job of a group enqueues the one that follows it.
+    const membership = delivery.headers[MEMBER_HEADER];
+    if (membership !== undefined && (verdict?.kind === "ack" || verdict?.kind === "dead"))
+      this.deps.state.worker.pollAgain(readMembership(membership).target);
+  }
+
+  // --- for running jobs ---
+
+  /** Pauses the queue for all workers, and returns the jobs that have not started. */
+  async pause(forMs: number): Promise<void> {
+    const { platform, context, queue, state, changed } = this.deps;
+    const { requestTimeoutMs } = state.options.settings;
+    const pausing = queue.pause?.(forMs) as Promise<void>;
+    await withDeadline(platform, requestTimeoutMs, context.broker.name, "pause", pausing);
+    state.release([...state.waiting], platform.now());
+    changed();
+  }
+
+  /** See {@linkcode JobContext.save}. */
+  save(job: ActiveJob, withinMs: number): void {
+    const { platform, state, changed } = this.deps;
+    state.saves.set(job, Math.min(state.saves.get(job) ?? NEVER, platform.now() + withinMs));
+    if (state.calls.size > 1) this.changedSoon();
+    else changed();
+  }
+}
+
+/**
+ * True for a job that lost its worker before and has few attempts left. See loop/last_chances.ts.
+ *
+ * The attempt before the last also counts, from the third attempt on. Jobs lose attempts together, so a
+ * healthy one would otherwise die of a single crash that it did not cause.
+ *
+ * A run charges a crash to its steps, so the same rule counts their attempts. The run saves such steps in
+ * `aloneFor`, and is a last chance until they have ended.
+ */
+export function isLastChance(delivery: Delivery, maxAttempts: number): boolean {
+  if (runsAlone(delivery)) return true;
+  return delivery.suspect && !isSchedule(delivery) && isNearLastAttempt(attemptOf(delivery), maxAttempts);
+}

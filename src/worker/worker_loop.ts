@@ -1,0 +1,142 @@
+/**
+ * The loop of a worker or a drain, with a runner for each queue of its definition.
+ *
+ * @module
+ */
+import { type BrokerQueue, supports } from "../broker.ts";
+import type { Job } from "../define/job.ts";
+import type { WorkerQueue } from "../define/worker.ts";
+import { Loop } from "../loop/loop.ts";
+import type { QueueState } from "../loop/state.ts";
+import { addRunner, type JobRunner } from "../util/running_jobs.ts";
+import type { ActiveCall } from "./active_call.ts";
+import { QueueEvents } from "./events.ts";
+import { FailureLog } from "./failure_log.ts";
+import { hasHistory } from "./history/activity.ts";
+import { newWriter } from "./history/entries.ts";
+import { HistoryRecorder } from "./history_recorder.ts";
+import { QueueRunner } from "./queue_runner.ts";
+import { contextOf, type OpenedQueue, prepareQueue, type WorkerLoopDeps } from "./queue_setup.ts";
+
+export class WorkerLoop extends Loop implements JobRunner {
+  /** In the order of `state.queues`. */
+  readonly queueEvents: QueueEvents[] = [];
+  readonly recorders: HistoryRecorder[] = [];
+  readonly #runners: QueueRunner[] = [];
+  readonly #deps: WorkerLoopDeps;
+  /** Identifies this loop in the histories. */
+  #writer: string | undefined;
+  #unregister: (() => void) | undefined;
+
+  constructor(deps: WorkerLoopDeps) {
+    const { platform, budget, events, log } = deps;
+    super(platform, budget);
+    this.#deps = deps;
+    if (log) events.on(new FailureLog(platform, (...line) => this.state.apart(() => log(...line))).listener);
+  }
+
+  /**
+   * Opens queues and checks each against what the broker can do.
+   *
+   * @param known A queue that is open already.
+   * @throws whatever opening or checking throws.
+   */
+  async open(queues: readonly WorkerQueue[], known?: BrokerQueue): Promise<void> {
+    const all = await Promise.all(queues.map((queue) => prepareQueue(this.#deps, queue, known)));
+    for (const [index, opened] of all.entries()) this.#add(queues[index] as WorkerQueue, opened);
+  }
+
+  /** Resolves when the broker has been asked to report new work. */
+  override async start(): Promise<void> {
+    // Lets a producer warn if it enqueues the id of a job that is running here.
+    this.#unregister = addRunner(this);
+    for (const { handOver } of this.#runners) handOver?.start();
+    await Promise.all([super.start(), ...this.#runners.map(({ watch }) => watch?.start())]);
+  }
+
+  protected override async close(): Promise<void> {
+    this.#unregister?.();
+    for (const { deps, handOver } of this.#runners) {
+      deps.keeper?.close?.();
+      handOver?.close();
+    }
+    await Promise.all([super.close(), ...this.#runners.map(({ watch }) => watch?.close())]);
+    // A drain sends its last notes when it has its report.
+    if (this.state.isDrain) return;
+    for (const recorder of this.recorders) recorder.warnOfRefusedEnds();
+    await Promise.all(this.recorders.filter(({ isBehind }) => isBehind).map((one) => one.flush(null)));
+  }
+
+  /** Returns the job with this id if a handler has it now. */
+  findRunning(queue: string, jobId: string): Job | undefined {
+    const calls = this.#runners.find(({ deps }) => deps.state.name === queue)?.deps.state.calls.all() ?? [];
+    return calls.flatMap(({ jobs }) => jobs).find(({ id }) => id === jobId);
+  }
+
+  #add(workerQueue: WorkerQueue, opened: OpenedQueue): void {
+    const { broker, queues, maxHeldBytes, leasePrefix, refused, watch, handOver } = this.#deps;
+    const events = new QueueEvents(opened.queue.name, this.#deps.events);
+    this.queueEvents.push(events);
+    const consumer = this.add<ActiveCall>({
+      broker,
+      queue: opened.queue,
+      options: workerQueue.options,
+      maxBytes: Math.ceil(maxHeldBytes / queues.length),
+      leasePrefix,
+      emit: (event) => {
+        events.emit(event);
+        if (event.type === "refused") refused?.(event.error);
+      },
+      createRunner: (state) => this.#newRunner(workerQueue, opened, state, events),
+    });
+    const runner = this.#runners.at(-1) as QueueRunner;
+    const { can } = consumer.state;
+    // Claims that wait at the broker bring new jobs themselves.
+    if (watch && supports(broker, "wake") && !can.waits) runner.watch = new watch(runner.deps);
+    if (handOver && broker.together && can.exchanges)
+      runner.handOver = new handOver(broker, consumer, runner.deps);
+  }
+
+  #newRunner(
+    workerQueue: WorkerQueue,
+    { queue, keeper, takeSchedule }: OpenedQueue,
+    state: QueueState<ActiveCall>,
+    events: QueueEvents,
+  ): QueueRunner {
+    const { platform, around, budget } = this.#deps;
+    const { changed } = this;
+    const runner: QueueRunner = new QueueRunner({
+      platform,
+      queue,
+      state,
+      callback: workerQueue.handler.callback,
+      around,
+      keeper,
+      takeSchedule,
+      context: contextOf(this.#deps, workerQueue, queue, state, events, () => runner, changed),
+      events,
+      budget,
+      recorder: this.#newRecorder(queue, state, events),
+      changed,
+    });
+    this.#runners.push(runner);
+    return runner;
+  }
+
+  #newRecorder(queue: BrokerQueue, state: QueueState, events: QueueEvents): HistoryRecorder | undefined {
+    const { broker, platform, history, log, budget } = this.#deps;
+    if (!history || !state.can.exchanges || !hasHistory(broker, queue)) return undefined;
+    this.#writer ??= this.#deps.writer ?? newWriter(platform);
+    const recorder = new HistoryRecorder({
+      platform,
+      queue,
+      state,
+      events,
+      log,
+      budget,
+      writer: this.#writer,
+    });
+    this.recorders.push(recorder);
+    return recorder;
+  }
+}
