@@ -3,7 +3,7 @@ export function sized<const Short, const Long>(short: Short, long: Long): Short 
   return process.env.TEST_RELEASE === "1" ? long : short;
 }
 
-/** True if this process runs the case with that index. `tests/support/runner/release.ts` slices the longest files. */
+/** True if this process runs the case with that index. `runner/release.ts` slices the longest files. */
 export function isInSlice(index: number): boolean {
   const [number = 1, count = 1] = (process.env.TEST_SLICE ?? "1/1").split("/").map(Number);
   return index % count === number - 1;

@@ -37,6 +37,8 @@ describe.each([...HOSTS])("in a %s", (host) => {
       const refund = (charge: { id: string }) => see(charge.id);
       const charge = await run.step("charge", ({ attempt }) => ({ id: "c", attempt }), { undo: refund });
       see(charge.attempt satisfies number);
+      // @ts-expect-error The result keeps its type.
+      charge.attempt satisfies string;
       fail();
     });
     await one.after();

@@ -5,7 +5,6 @@
  */
 import { globSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { assertDeclared } from "../runner/needs.ts";
 import { install, isInstalled } from "./install.ts";
 import { PACKAGES, type Package } from "./packages.ts";
 
@@ -43,4 +42,12 @@ function onMachine(name: string, source: Package): string | undefined {
 
 function search(name: string, { aliases = [] }: Package, PATH: string): string[] {
   return [name, ...aliases].flatMap((one) => Bun.which(one, { PATH }) ?? []);
+}
+
+/** Throws if the runner started this file without the need. A plain `bun test FILE` may use anything. */
+function assertDeclared(need: string): void {
+  const declared = process.env.TEST_NEEDS?.split(",").filter(Boolean);
+  if (declared === undefined || declared.includes(need)) return;
+  const line = `// needs: ${[...declared.filter((one) => one !== "slow"), need].join(", ")}`;
+  throw new Error(`This test file uses ${need} without declaring it. Begin the file with "${line}"`);
 }

@@ -8,7 +8,8 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { PACKAGES } from "../programs/packages.ts";
 import { program } from "../programs/program.ts";
-import { NEEDS, needsOf } from "./needs.ts";
+import { affectedBy, changedFiles } from "./changed.ts";
+import { BROKERS, NEEDS, needsOf } from "./needs.ts";
 import { describePart, PARTS, printRecords, recordPart, stepsOfPart, testedCommit } from "./release.ts";
 import { printLeftOut, printResult, printSummary } from "./report.ts";
 import { type Result, runStep, type Step } from "./step.ts";
@@ -18,6 +19,7 @@ const HELP = `Usage: npm test -- [PART_OF_A_PATH ...] [flags]
 
   --all        Also run the files that are slow or need more than Node and npm
   --rest       Run only those files
+  --changed    Run the checks, and all files that the changes since main can affect
   --release    Run all files in their long size, also those with the need "release"
   --part NAME  With --release, run only this part: ${PARTS.join(", ")}
   --need NAME  Run only the files with this need and no other broker: ${NEEDS.join(", ")}
@@ -29,6 +31,7 @@ const HELP = `Usage: npm test -- [PART_OF_A_PATH ...] [flags]
 const FLAGS = {
   all: { type: "boolean" },
   rest: { type: "boolean" },
+  changed: { type: "boolean", default: false },
   need: { type: "string" },
   release: { type: "boolean", default: false },
   part: { type: "string" },
@@ -44,7 +47,6 @@ const CHECKS: readonly Step[] = [
   { name: "check:deno", needs: ["slow"] },
   { name: "lint", needs: [] },
 ];
-const BROKERS: readonly string[] = ["postgres", "redis", "nats", "rabbitmq"];
 
 function isChosen(
   { needs }: Step,
@@ -130,11 +132,11 @@ async function main(): Promise<void> {
     .sort()
     .map((name) => ({ name, needs: needsOf(name, readFileSync(name, "utf8")) }))
     .filter(({ needs }) => release || !needs.includes("release"));
-  const named = [...CHECKS, ...files].filter(
+  const named = [...CHECKS, ...(flags.changed ? affectedBy(changedFiles(), files) : files)].filter(
     ({ name }) => paths.length === 0 || paths.some((path) => name.includes(path)),
   );
   const chosen = named.filter((step) =>
-    isChosen(step, { ...flags, all: flags.all || release }, paths.length > 0),
+    isChosen(step, { ...flags, all: flags.all || flags.changed || release }, paths.length > 0),
   );
   const inPart = chosen.filter((step) => part === undefined || stepsOfPart([step], part).length > 0);
   if (inPart.length === 0) throw new Error(`No test file matches.\n${HELP}`);

@@ -8,6 +8,8 @@ import { PACKAGES } from "../programs/packages.ts";
 
 const PROGRAM_NEEDS: readonly string[] = [...new Set(Object.values(PACKAGES).map(({ need }) => need))];
 
+export const BROKERS: readonly string[] = ["postgres", "redis", "nats", "rabbitmq"];
+
 /** CONTRIBUTING.md explains those that are not programs. */
 export const NEEDS: readonly string[] = [
   ...PROGRAM_NEEDS,
@@ -42,12 +44,4 @@ function declaredNeeds(path: string, text: string): string[] {
   const unknown = needs.find((need) => !NEEDS.includes(need));
   if (unknown === undefined) return needs;
   throw new Error(`Unknown need "${unknown}" in ${path}. Use "nothing", or some of ${NEEDS.join(", ")}`);
-}
-
-/** Throws if the runner started this file without the need. A plain `bun test FILE` may use anything. */
-export function assertDeclared(need: string): void {
-  const declared = process.env.TEST_NEEDS?.split(",").filter(Boolean);
-  if (declared === undefined || declared.includes(need)) return;
-  const line = `// needs: ${[...declared.filter((one) => one !== "slow"), need].join(", ")}`;
-  throw new Error(`This test file uses ${need} without declaring it. Begin the file with "${line}"`);
 }

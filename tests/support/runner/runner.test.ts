@@ -116,3 +116,47 @@ test("a misspelled need is an error", async () => {
   const { code, err } = await run({ a: `// needs: reddis\n${PASSES}` });
   expect([code, err]).toEqual([2, expect.stringContaining('Unknown need "reddis" in tests/a.test.ts')]);
 });
+
+test.each([
+  ["src/a.ts", "core/imports core/spawns package/docs"],
+  ["src/types.ts", "package/docs"],
+  ["src/new.ts", "package/docs"],
+  ["templates/bun/app.json", "core/copies package/docs"],
+  ["adapters/nats/b.ts", "brokers/nats/app package/docs"],
+  ["tests/core/main.ts", "core/spawns"],
+  ["tests/core/imports.test.ts", "core/imports"],
+  ["bunfig.toml", "brokers/nats/app core/app core/copies core/imports core/spawns package/docs"],
+])("--changed finds the tests that %s can affect, committed or not", async (changed, expected) => {
+  await using folder = await scratch();
+  const files = {
+    "package.json": JSON.stringify({ exports: { "./app": { default: "./dist/src/mod.js" } } }),
+    "src/mod.ts": 'import type { T } from "./types.ts";\nexport * from "./a.ts";',
+    "src/app.ts": 'await import("../adapters/nats/b.ts");',
+    "src/a.ts": "",
+    "src/types.ts": "",
+    "adapters/nats/b.ts": "",
+    "tests/brokers/nats/app.test.ts": 'import "../../../src/app.ts";',
+    "tests/core/app.test.ts": 'import "../../src/app.ts";',
+    "tests/core/copies.test.ts": 'copy("templates");',
+    "tests/core/imports.test.ts": 'import "../../src/mod.ts";',
+    "tests/core/main.ts": 'import "eddy/app";',
+    "tests/core/spawns.test.ts": 'spawn(join(import.meta.dir, "main.ts"));',
+    "tests/package/docs.test.ts": "",
+  };
+  for (const [name, text] of Object.entries(files)) await Bun.write(folder.file(name), text);
+  const git = (...args) => Bun.$`git -c user.name=a -c user.email=a@b.c ${args}`.cwd(folder.path).quiet();
+  const commit = () => git("add", ".").then(() => git("commit", "-m", "A"));
+  const listed = async () => {
+    const main = join(import.meta.dir, "main.ts");
+    const list = await Bun.$`${process.execPath} ${main} --changed --list`.cwd(folder.path).text();
+    return (list.match(/(?<=^tests\/).*(?=\.test)/gm) ?? []).join(" ");
+  };
+  await git("init", "-b", "main");
+  await commit();
+  expect(await listed()).toBe("");
+  await git("switch", "-c", "work");
+  await Bun.write(folder.file(changed), "\n");
+  expect(await listed()).toBe(expected);
+  await commit();
+  expect(await listed()).toBe(expected);
+});

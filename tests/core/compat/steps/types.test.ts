@@ -1,4 +1,4 @@
-/** The type of a step's result, in generic code and elsewhere. `npm run check` checks this file. */
+/** The type of a step's result, in generic code and elsewhere. `tests/core/types.test.ts` compiles this file. */
 import { expect, expectTypeOf, test } from "bun:test";
 import type { Job, StepResult } from "../../../../src/mod.ts";
 import { run } from "./run.ts";
