@@ -1,5 +1,5 @@
 /**
- * Sizes a queue's claims. It feeds the 250 ms rule (prefetch.ts) with measured times, and applies it to each slot.
+ * Sizes a queue's claims: feeds the 250 ms rule (prefetch.ts) with times, and applies it to each slot.
  *
  * @module
  */
@@ -21,7 +21,7 @@ const WORTH_HIDING = 1 / 50;
 export interface ClaimOptions {
   /** The number of slots: how many handler calls run at a time. */
   readonly concurrency: number;
-  /** A fixed size of claims, or `"auto"` for the 250 ms rule. */
+  /** A fixed size of claims, raised to the number of free slots, or `"auto"` for the 250 ms rule. */
   readonly prefetch: number | "auto";
   /** The most jobs per slot that the rule asks for. Undefined for its own ceiling. */
   readonly autoCeiling: number | undefined;
@@ -103,6 +103,7 @@ export class ClaimSize {
     this.#lastGot = got;
     const perSlot = Math.ceil(got / slots);
     this.#burst += perSlot;
+    // The rule only compares its two arguments: a claim is full, or it is short and sets the size.
     if (got >= asked) return this.#rule.claimed(1, 1);
     if (this.#burst > 0) this.#lastBursts = [this.#lastBursts[1], this.#burst];
     this.#burst = 0;

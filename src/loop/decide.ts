@@ -1,7 +1,7 @@
 /**
  * The rules of the consume loop, in order of precedence. `decide` reads a queue's state and returns the next
- * action. It changes nothing but caches. The `Loop` has the action performed and asks again, until
- * the answer is to wait. The functions whose names begin with `plan` also only return actions.
+ * action. It changes nothing but `attentionAt`, a cache, and the size of claims, which grows when one is
+ * planned. The `Loop` has the action performed and asks again, until the answer is to wait.
  *
  * The rules about `aloneLine` are for last chances (last_chances.ts). The line is usually empty.
  *

@@ -4,7 +4,8 @@
  * Each queue stops taking jobs by itself, in decide.ts: when it is empty and the drain holds and awaits no
  * job, or when the budget has no room for another. The drain ends once all queues have stopped and are idle.
  * It ends earlier if the time for handlers is over, its signal is aborted, or the broker keeps failing. In
- * each case, `Loop.stop` then aborts what still runs and sends the last verdicts, within the budget's reserve.
+ * each case, `Loop.stop` then aborts what still runs and sends the last verdicts, within the budget's
+ * reserve.
  *
  * @module
  */
@@ -16,7 +17,7 @@ import type { Loop, StopTimes } from "./loop.ts";
 import { isLimitInDoubt } from "./polling.ts";
 import { NEVER, type QueueState } from "./state.ts";
 
-/** A drain gives up on a broker after this many failed requests in a row. */
+/** A drain gives up after this many failures since its last answered claim. Renewals do not count. */
 const MAX_FAILURES = 6;
 
 /** Work of a drain beyond its open queues, such as queues that wait for their turn. */
@@ -32,7 +33,7 @@ export interface OtherWork {
 
 const NO_OTHER_WORK: OtherWork = { isDone: true, dueAt: NEVER, advance() {}, staysUntil: () => undefined };
 
-export interface DrainOptions {
+export interface DrainPlan {
   /** The longest times for a stop. The budget may shorten them. */
   readonly times: StopTimes;
   readonly other?: OtherWork;
@@ -77,8 +78,8 @@ export class Drain {
     for (const queue of queues) if (queue.stoppedTaking === "time") queue.stoppedTaking = undefined;
   }
 
-  /** Starts the loop, and stops it when the drain is over. Returns true if its time ran out first. */
-  async run({ times, other = NO_OTHER_WORK, signal, onAbort, onStart }: DrainOptions): Promise<boolean> {
+  /** Runs the loop until the drain is over. Returns true if the deadline interrupted its work. */
+  async run({ times, other = NO_OTHER_WORK, signal, onAbort, onStart }: DrainPlan): Promise<boolean> {
     const [loop, budget, platform] = [this.#loop, this.#budget, this.#platform];
     const graceMs = (): number => Math.max(0, Math.min(times.graceMs, budget.workEndsAt - platform.now()));
     // Stops synchronously, so that no other handler starts after one has aborted the signal.

@@ -1,12 +1,13 @@
 /**
  * The consume loop. It knows the two contracts (`broker.ts`, `platform.ts`) and a {@linkcode Runner}, which
- * calls the handlers. Each queue has a `QueueState`. After every change, the loop asks `decide` for the queue's
- * next action and has its `QueueConsumer` perform it, until all queues wait. One timer ends that wait.
+ * calls the handlers. Each queue has a `QueueState`. After every change, the loop asks `decide` for the
+ * queue's next action and has its `QueueConsumer` perform it, until all queues wait. One timer ends that
+ * wait.
  *
  * A job goes this way:
  *
- * 1. **Claim.** A slot is free, so `planClaim` in decide.ts asks for about 250 ms of work for it
- *    (claim_size.ts, prefetch.ts). The consumer sends the request (requests.ts).
+ * 1. **Claim.** A slot is free, so `planClaim` in decide.ts asks for up to 250 ms of work for it: one job at
+ *    first, and at most 16 (claim_size.ts, prefetch.ts). The consumer sends the request (requests.ts).
  * 2. **Lease.** The reply reaches `QueueConsumer.#claimed`. `QueueState.addJobs` holds its jobs under one
  *    lease, which counts from when the claim was sent. The runner admits them, and they wait for a slot.
  * 3. **Start.** `planStart` picks the next job, and `Runner.start` calls its handler.
@@ -274,7 +275,7 @@ export class Loop {
    * `abortWaitMs`. After that the worker no longer waits for them, and an attempt is charged. The last
    * verdicts get `settleWaitMs`, closing gets a second. Never rejects.
    *
-   * This only changes the phase and waits. `decide` knows what to release and to send in each phase.
+   * This goes through the phases. `decide` knows what to release and to send in each of them.
    */
   async stop(reason: WorkerStoppedError, times: StopTimes): Promise<void> {
     const platform = this.#platform;

@@ -66,9 +66,7 @@ export class AutoPrefetch {
     }
   }
 
-  /**
-   * Returns how many jobs the next claim asks for per free slot. The same until the next claim is recorded.
-   */
+  /** Returns how many jobs the next claim asks for per free slot. Asking again does not make it grow. */
   size(): number {
     if (this.#averageMs === undefined) return this.#current;
     const fits = Math.floor(TARGET_MS / Math.max(this.#averageMs, LEAST_AVERAGE_MS));

@@ -1,6 +1,6 @@
 /**
- * The records in the loop's state: leases, held jobs, calls of handlers, and requests in flight. All times are
- * milliseconds on the platform's clock.
+ * The records in the loop's state: leases, held jobs, calls of handlers, and requests in flight. All times
+ * are milliseconds on the platform's clock.
  *
  * @module
  */

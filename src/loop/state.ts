@@ -29,9 +29,9 @@ export const NEVER = Number.POSITIVE_INFINITY;
 /** A time that has come on any clock. A clock may start below zero. */
 export const AT_ONCE = Number.NEGATIVE_INFINITY;
 
-/** The questions that the loop asks of a drain's budget. `DrainBudget` answers them. A worker has no budget. */
+/** The questions that the loop asks of a drain's budget. `DrainBudget` answers them. A worker has none. */
 export interface Budget {
-  /** Returns how many of the `wanted` jobs a claim may ask for now, or what is used up. */
+  /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd;
   /** Returns what is used up if a job in hand may not start any more, or `"later"` if it may not yet. */
   refusesStart(queue: QueueState, job: HeldJob, now: number): BudgetEnd | "later" | undefined;
@@ -45,7 +45,8 @@ export interface Budget {
   claimed(queue: QueueState, deliveries: readonly Delivery[]): void;
   started(queue: QueueState, call: HandlerCall): void;
   /**
-   * Call when a handler call has ended. Returns its failure if a whole budget was too small for it.
+   * Call when a handler call has ended. If a whole budget was too small for it, returns the error that
+   * costs its jobs an attempt.
    *
    * @param wasRefused True if the budget refused it a request or a step.
    */

@@ -9,29 +9,29 @@ export interface RunningJob {
 }
 
 /** A worker or a drain. */
-export interface JobRunner {
+export interface RunningJobs {
   /** The job with this id, if a handler has it now. */
   findRunning(queue: string, jobId: string): RunningJob | undefined;
 }
 
 /** Weak, because a worker that was never stopped must not be kept in memory. */
-const runners = new Set<WeakRef<JobRunner>>();
+const workers = new Set<WeakRef<RunningJobs>>();
 
 /** Adds a worker. Returns a function that removes it. */
-export function addRunner(runner: JobRunner): () => void {
+export function addRunningJobs(worker: RunningJobs): () => void {
   // Workers with an older compatibility date have no WeakRef.
   if (typeof WeakRef === "undefined") return () => {};
-  const reference = new WeakRef(runner);
-  runners.add(reference);
-  return () => runners.delete(reference);
+  const reference = new WeakRef(worker);
+  workers.add(reference);
+  return () => workers.delete(reference);
 }
 
 /** Returns the job with this id, if it runs in this process. */
 export function findRunningJob(queue: string, jobId: string): RunningJob | undefined {
-  for (const reference of runners) {
-    const runner = reference.deref();
-    if (runner === undefined) runners.delete(reference);
-    const job = runner?.findRunning(queue, jobId);
+  for (const reference of workers) {
+    const worker = reference.deref();
+    if (worker === undefined) workers.delete(reference);
+    const job = worker?.findRunning(queue, jobId);
     if (job !== undefined) return job;
   }
   return undefined;

@@ -4,6 +4,7 @@
  * @module
  */
 import type { BodyFault } from "../define/body.ts";
+import { CHECKED_HEADER } from "../define/checked.ts";
 import type { Job } from "../define/job.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
@@ -15,7 +16,6 @@ import { isPromise } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
 import { outcomeAfterAbort } from "./interruptions.ts";
-import { outcomeOfInvalid } from "./invalid_bodies.ts";
 import { errorOf } from "./verdicts.ts";
 
 /** The outcome of a handler that returned nothing. */
@@ -147,4 +147,19 @@ export function outcomeOf(call: ActiveCall, index: number, ended: Outcome, platf
   // Another job of the batch was cancelled.
   if (errorOf(ended) instanceof JobCancelledError) return INTERRUPTED;
   return ended;
+}
+
+/** For how long after its enqueue a job waits for a worker with its producer's schema, in milliseconds. */
+const DEPLOY_MS = 3_600_000;
+const LEAST_DELAY_MS = 1_000;
+const MAX_DELAY_MS = 60_000;
+
+/** Decides about a job whose body this worker cannot use. `now` is in Unix milliseconds. */
+function outcomeOfInvalid(job: ActiveJob, { code, reason }: BodyFault, now: number): Outcome {
+  const ageMs = now - job.enqueuedAt;
+  const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
+  if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
+  const delayMs = Math.ceil(Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2)));
+  const waits = `${reason}. It fits its producer's schema, so the job waits for a newer worker`;
+  return { kind: "retry", delayMs, reason: waits, isFree: true, isFailure: true };
 }

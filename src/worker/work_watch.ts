@@ -1,6 +1,6 @@
 /**
- * Lets the broker wake a queue's consumer. `WorkerLoop` receives this class from its host, so that a bundle with
- * only plain drains leaves it out.
+ * Lets the broker wake a queue's consumer. `WorkerLoop` receives this class from its host, so that a bundle
+ * with only plain drains leaves it out.
  *
  * @module
  */

@@ -8,7 +8,7 @@ import type { Job } from "../define/job.ts";
 import type { WorkerQueue } from "../define/worker.ts";
 import { Loop } from "../loop/loop.ts";
 import type { QueueState } from "../loop/state.ts";
-import { addRunner, type JobRunner } from "../util/running_jobs.ts";
+import { addRunningJobs, type RunningJobs } from "../util/running_jobs.ts";
 import type { ActiveCall } from "./active_call.ts";
 import { QueueEvents } from "./events.ts";
 import { FailureLog } from "./failure_log.ts";
@@ -18,7 +18,7 @@ import { HistoryRecorder } from "./history_recorder.ts";
 import { QueueRunner } from "./queue_runner.ts";
 import { contextOf, type OpenedQueue, prepareQueue, type WorkerLoopDeps } from "./queue_setup.ts";
 
-export class WorkerLoop extends Loop implements JobRunner {
+export class WorkerLoop extends Loop implements RunningJobs {
   /** In the order of `state.queues`. */
   readonly queueEvents: QueueEvents[] = [];
   readonly recorders: HistoryRecorder[] = [];
@@ -49,7 +49,7 @@ export class WorkerLoop extends Loop implements JobRunner {
   /** Resolves when the broker has been asked to report new work. */
   override async start(): Promise<void> {
     // Lets a producer warn if it enqueues the id of a job that is running here.
-    this.#unregister = addRunner(this);
+    this.#unregister = addRunningJobs(this);
     for (const { handOver } of this.#runners) handOver?.start();
     await Promise.all([super.start(), ...this.#runners.map(({ watch }) => watch?.start())]);
   }

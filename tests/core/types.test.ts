@@ -1,6 +1,6 @@
 /**
- * Compiles the tests whose subject is types: those named `*types.test.ts`, and those that expect an error of the
- * compiler. No other test is type-checked.
+ * Compiles the tests whose subject is types: those named `*types.test.ts`, and those that expect an error of
+ * the compiler. No other test is type-checked.
  */
 import { expect, test } from "bun:test";
 import { globSync, readFileSync } from "node:fs";

@@ -79,7 +79,7 @@ export class DrainBudget implements Budget {
   #queues: readonly QueueState[] = [];
   #beganOpeningInMs = 0;
   #openedInMs = 0;
-  /** True if the broker is reached by requests, so that they cost something. */
+  /** True if calls of the broker count as requests, as over HTTP. Calls over a socket are free. */
   isRemote = true;
   /** Requests of handlers, without those to the broker. */
   #fetches = 0;
@@ -105,7 +105,7 @@ export class DrainBudget implements Budget {
   /** True once the last verdicts are sent. Their reserve is free then. */
   isSettled = false;
   #isClosed = false;
-  /** Set while the host's renewals keep the drain going. */
+  /** Set while the host keeps the drain going by renewing its limits. That is no renewal of a lease. */
   #renewed: RenewedLimits | undefined;
   /** The number of jobs that had started, and of requests, at the last renewal. */
   #atRenewal = { started: 0, requests: 0 };

@@ -1,8 +1,8 @@
 /**
  * The limits of a host that can renew them during a drain, as a Durable Object does with each event.
  *
- * Such a drain does not end for lack of requests. A handler's request waits for the renewal. So does the start
- * of a job with hidden requests (request_costs.ts), because those cannot be held back.
+ * Such a drain does not end for lack of requests. A handler's request waits for the renewal. So does the
+ * start of a job with hidden requests (request_costs.ts), because those cannot be held back.
  *
  * @module
  */

@@ -16,9 +16,8 @@ import type { WorkerLoopDeps } from "../queue_setup.ts";
 import { WorkerLoop } from "../worker_loop.ts";
 import { IdleQueues } from "./idle_queues.ts";
 import { Lingering } from "./lingering.ts";
-import { type DrainDeps, type HostOptions, resolveOptions } from "./options.ts";
-import { recordEnd } from "./record_end.ts";
-import { buildReport, type DrainReport } from "./report.ts";
+import { type DrainDeps, type HostOptions, resolveDrainOptions } from "./options.ts";
+import { buildReport, type DrainReport, recordEnd } from "./report.ts";
 import { Turns } from "./turns.ts";
 
 export type { DrainEnd } from "../../job/running/job_budget.ts";
@@ -48,7 +47,7 @@ export async function hostedDrain(
   host: HostOptions,
 ): Promise<DrainReport> {
   const { spent = NOTHING_SPENT, isBackground = false } = host;
-  const { queues, limits } = resolveOptions(definition, deps, spent);
+  const { queues, limits } = resolveDrainOptions(definition, deps, spent);
   const { broker, platform } = deps;
   const budget = new DrainBudget(platform, broker, { ...limits, isBackground }, spent);
   const inEmptyContext = platform.emptyContext && (await platform.emptyContext());
@@ -65,7 +64,7 @@ export async function hostedDrain(
   }
 }
 
-interface DrainParts extends ReturnType<typeof resolveOptions> {
+interface DrainParts extends ReturnType<typeof resolveDrainOptions> {
   readonly budget: DrainBudget;
   readonly events: Events;
   readonly inEmptyContext: InContext | undefined;

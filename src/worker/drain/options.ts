@@ -124,7 +124,7 @@ export interface HostOptions {
 }
 
 /** Checks the arguments of a drain. Returns its queues and its limits. */
-export function resolveOptions(
+export function resolveDrainOptions(
   definition: WorkerDefinition,
   deps: DrainDeps,
   spent: Spent,

@@ -11,9 +11,10 @@ import type { DrainBudget } from "../../loop/budget/budget.ts";
 import { isRateLimited } from "../../loop/polling.ts";
 import type { QueueState } from "../../loop/state.ts";
 import type { Platform } from "../../platform.ts";
-import { withDeadline } from "../../util/async.ts";
+import { settledWithin, withDeadline } from "../../util/async.ts";
 import type { QueueEvents } from "../events.ts";
 import { DRAIN_COUNTS, type DrainCounts, drainCounts } from "../history/entries.ts";
+import type { HistoryRecorder } from "../history_recorder.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 import type { WorkerLoop } from "../worker_loop.ts";
 import type { IdleQueues } from "./idle_queues.ts";
@@ -173,7 +174,7 @@ function leftIn(
 
 /** Returns why the last claims brought no job. */
 function whyNothingCame(queues: readonly QueueState[], sizes: readonly QueueSizes[] | undefined): DrainEnd {
-  // A claim came back empty although something was due, so the store could not hand it out.
+  // A claim came back empty although something was due, so the broker could not hand it out.
   const isLocked = queues.some(({ wasEmpty, dueInMs }) => wasEmpty && dueInMs === 0);
   if (sizes === undefined) return isLocked || queues.some(isRateLimited) ? "limits" : "empty";
   const ready = sizes.filter((queue) => queue.ready > 0);
@@ -184,4 +185,33 @@ function whyNothingCame(queues: readonly QueueState[], sizes: readonly QueueSize
 /** Where verdicts travel beside the claims, the last claim may not have known of a retry. */
 function dueAtOf({ can, dueAt, retryAt }: QueueState): number {
   return can.waits ? Math.min(dueAt, retryAt) : dueAt;
+}
+
+/** The longest time that a drain waits for its last notes, in milliseconds. */
+const FLUSH_WAIT_MS = 2_000;
+
+/**
+ * Sends the notes that the history lacks, as far as the budget allows. Returns the report with those
+ * requests.
+ */
+export async function recordEnd(
+  recorders: readonly HistoryRecorder[],
+  report: DrainReport,
+  budget: DrainBudget,
+  platform: Platform,
+): Promise<DrainReport> {
+  const { stopped } = report;
+  for (const recorder of recorders) recorder.warnOfRefusedEnds();
+  const busy = recorders.filter(({ isBehind, notedEnd }) => isBehind || notedEnd !== undefined);
+  // One queue with the right reason is enough, because readers prefer every other reason to "empty".
+  let due = busy.filter(
+    ({ isBehind, notedEnd }) => isBehind || (notedEnd !== stopped && notedEnd !== "empty"),
+  );
+  if (due.length === 0 && !busy.some(({ notedEnd }) => notedEnd === stopped)) due = busy.slice(0, 1);
+
+  const affordable = due.filter((_, index) => !budget.isRemote || budget.hasRequests(index + 1));
+  const withinMs = Math.min(FLUSH_WAIT_MS, budget.overAt - platform.now());
+  if (affordable.length === 0 || withinMs <= 0) return report;
+  await settledWithin(platform, withinMs, Promise.all(affordable.map((one) => one.flush(stopped))));
+  return { ...report, requests: budget.requests, ms: Math.floor(budget.elapsedMs) };
 }
