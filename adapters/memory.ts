@@ -12,12 +12,13 @@
  * @module
  */
 
+import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../src/broker.ts";
 import type { Diagnostics } from "../src/diagnostics.ts";
-import { assertKnownFields } from "../src/util/validate.ts";
+import { callable, options } from "../src/util/validate.ts";
 import { checkedQueue, closedError } from "./kit/checked_queue.ts";
-import { checkFunction, checkOptions } from "./kit/checks.ts";
 import { ALL_BUT_WAITS } from "./kit/offers.ts";
+import { checkOptions } from "./kit/options.ts";
 import { type Connection, MemoryQueue } from "./memory/queue.ts";
 import { type Instant, QueueStore } from "./memory/store.ts";
 
@@ -38,7 +39,7 @@ interface Engine {
   readonly queues: Map<string, QueueStore>;
 }
 
-const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof MemoryBrokerOptions>(["now", "wallNow"]);
+const OPTIONS = options({ now: callable<() => number>(), wallNow: v.optional(callable<() => number>()) });
 
 /** A connection to queues in the memory of this process. */
 export class MemoryBroker implements Broker {
@@ -65,11 +66,7 @@ export class MemoryBroker implements Broker {
 
   /** @throws {TypeError} if an option is unknown or not a function. */
   constructor(options: MemoryBrokerOptions) {
-    checkOptions("the memory broker", options, "{ now: () => performance.now() }");
-    assertKnownFields("use the memory broker", "", options, OPTION_FIELDS);
-    const { now, wallNow = now } = options;
-    checkFunction("the memory broker", "now", now, "() => performance.now()");
-    checkFunction("the memory broker", "wallNow", wallNow, "() => Date.now()");
+    const { now, wallNow = now } = checkOptions("the memory broker", OPTIONS, options);
     this.#engine = { now, wallNow, queues: new Map() };
     this.#connection = {
       at: (): Instant => ({ now: this.#engine.now(), wall: this.#engine.wallNow() }),

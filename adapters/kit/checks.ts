@@ -1,5 +1,5 @@
 /**
- * Checks of options and arguments. Each error names the field and shows its value, but never a body.
+ * Checks of the port's arguments. Each error names the field and shows its value, but never a body.
  *
  * @module
  */
@@ -13,68 +13,12 @@ import {
   type QueueSettings,
   type RawBody,
 } from "../../src/broker.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
 import { kindOf, LONGEST_TIMER_MS } from "../../src/util/validate.ts";
 
 const ID = "1 to 200 printable ASCII characters without space and |";
 const NAME = "1 to 100 of A-Z a-z 0-9 _ -";
 const MEMO = /^[\x20-\x7e]{0,256}$/;
 const encoder = new TextEncoder();
-
-/** @throws {InvalidOptionError} if the options are not an object. */
-export function checkOptions(what: string, options: unknown, example: string): void {
-  if (typeof options === "object" && options !== null) return;
-  const found = options === null ? "null" : typeof options;
-  throw new InvalidOptionError(`Cannot use ${what}: options is ${found}; give an object, as in ${example}`);
-}
-
-/** @throws {InvalidOptionError} if the option is not a function. */
-export function checkFunction(what: string, name: string, value: unknown, example: string): void {
-  if (typeof value === "function") return;
-  const found = value === null ? "null" : typeof value;
-  throw new InvalidOptionError(`Cannot use ${what}: ${name} is ${found}; give a function, as in ${example}`);
-}
-
-/**
- * Returns an option that has to be a string.
- *
- * @throws {InvalidOptionError} if it is missing or has another type.
- */
-export function checkText(what: string, name: string, value: unknown, fix: string): string {
-  if (typeof value === "string") return value;
-  throw new InvalidOptionError(
-    `Cannot use ${what}: ${name} is ${value === undefined ? "missing" : kindOf(value)}; ${fix}`,
-  );
-}
-
-/**
- * Returns an option that has to be a whole number from `least` to `most`.
- *
- * @throws {InvalidOptionError} if it is not a number or out of range.
- */
-export function checkWhole(
-  what: string,
-  name: string,
-  value: unknown,
-  least: number,
-  most = Number.MAX_SAFE_INTEGER,
-): number {
-  const isNumber = typeof value === "number";
-  if (isNumber && Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  const range = most === Number.MAX_SAFE_INTEGER ? `from ${least} on` : `from ${least} to ${most}`;
-  throw new InvalidOptionError(
-    `Cannot use ${what}: ${name} is ${isNumber ? value : kindOf(value)}; give a whole number ${range}`,
-  );
-}
-
-/**
- * Returns an option in milliseconds, from 1 to the longest time that a timer can wait.
- *
- * @throws {InvalidOptionError} if it is not a number or out of range.
- */
-export function checkTimerMs(what: string, name: string, value: unknown): number {
-  return checkWhole(what, name, value, 1, LONGEST_TIMER_MS);
-}
 
 /** @throws {RangeError} if the name or a setting cannot be used. */
 export function checkQueue(name: string, settings: QueueSettings): void {

@@ -6,8 +6,8 @@
  */
 
 import type { Authenticator } from "nats.ws";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { kindOf } from "../../src/util/validate.ts";
+import * as v from "valibot";
+import { textThat } from "../kit/options.ts";
 import { nats } from "./library.ts";
 
 /** One of these logins, or none if the server needs none. */
@@ -23,49 +23,49 @@ export interface LoginOptions {
   readonly credentials?: string | undefined;
 }
 
-const FIELDS = ["token", "user", "password", "nkeySeed", "credentials"] as const;
+/** White space is usually the end of a file's last line. The server would only say that the login is wrong. */
+const isTrimmed = (text: string): boolean => text === text.trim();
+const TRIMMED = "without white space at its beginning or end";
+const WORD = textThat((text) => text !== "" && isTrimmed(text), `a text that is not empty, ${TRIMMED}`);
 
-/**
- * Returns the login from the options, or undefined if there is none.
- *
- * @throws {TypeError} when the options are invalid. The message contains none of their values.
- */
+/** The schema of each login option. */
+export const LOGIN_SCHEMAS = {
+  token: v.optional(WORD),
+  user: v.optional(WORD),
+  // A user may have an empty password.
+  password: v.optional(textThat(isTrimmed, `a text ${TRIMMED}`)),
+  nkeySeed: v.optional(v.pipe(WORD, v.check(isUserSeed, "the seed of a user's nkey, which begins with SU"))),
+  credentials: v.optional(
+    textThat(
+      (text) => readCredentials(text) !== undefined,
+      "the text of a credentials file with a JWT and a seed, not its path",
+    ),
+  ),
+} satisfies Record<keyof LoginOptions, v.GenericSchema>;
+
+/** True if the options hold one whole login, or none. */
+export function hasAtMostOneLogin({ token, user, password, nkeySeed, credentials }: LoginOptions): boolean {
+  const logins = [token, user, nkeySeed, credentials].filter((login) => login !== undefined);
+  return logins.length <= 1 && (user === undefined) === (password === undefined);
+}
+
+/** Returns the login from checked options, or undefined if there is none. */
 export function readLogin(options: LoginOptions): Authenticator | undefined {
-  for (const field of FIELDS) {
-    const value = options[field];
-    if (value === undefined) continue;
-    if (typeof value !== "string") refuse(`${field} is ${kindOf(value)}. Pass a text, or leave it out`);
-    // A user may have an empty password.
-    if (value === "" && field !== "password") refuse(`${field} is empty. Pass a value, or leave it out`);
-    // Usually the end of a file's last line. The server would only say that the login is wrong.
-    if (field !== "credentials" && value !== value.trim()) {
-      refuse(`${field} begins or ends with white space. Remove that`);
-    }
-  }
   const { token, user, password, nkeySeed, credentials } = options;
-  if ((user === undefined) !== (password === undefined)) {
-    refuse("only one of user and password is set. Set both or neither");
-  }
-  if ([token, user, nkeySeed, credentials].filter((way) => way !== undefined).length > 1) {
-    refuse("more than one of token, user, nkeySeed and credentials is set. Set only one");
-  }
   if (token !== undefined) return nats.tokenAuthenticator(token);
   if (user !== undefined) return nats.usernamePasswordAuthenticator(user, password ?? "");
-  if (nkeySeed !== undefined) {
-    if (!isUserSeed(nkeySeed)) refuse("nkeySeed is not the seed of a user's nkey, which begins with SU");
-    return nats.nkeyAuthenticator(bytesOf(nkeySeed));
-  }
-  if (credentials === undefined) return undefined;
-  return (
-    readCredentials(credentials) ??
-    refuse("credentials has no JWT and seed. Pass the text of a credentials file, not its path")
-  );
+  if (nkeySeed !== undefined) return nats.nkeyAuthenticator(bytesOf(nkeySeed));
+  return credentials === undefined ? undefined : credentialsLogin(credentials);
+}
+
+function credentialsLogin(text: string): Authenticator {
+  // The library expects a plain line end after each line, also after the last one.
+  return nats.credsAuthenticator(bytesOf(`${text.replaceAll("\r", "")}\n`));
 }
 
 /** Returns the login from the text of a credentials file, or undefined if it has no JWT and seed. */
 export function readCredentials(text: string): Authenticator | undefined {
-  // The library expects a plain line end after each line, also after the last one.
-  const login = nats.credsAuthenticator(bytesOf(`${text.replaceAll("\r", "")}\n`));
+  const login = credentialsLogin(text);
   try {
     login("any text to sign");
     return login;
@@ -87,8 +87,4 @@ export function isUserSeed(text: string): boolean {
 
 function bytesOf(text: string): Uint8Array {
   return new TextEncoder().encode(text);
-}
-
-function refuse(why: string): never {
-  throw new InvalidOptionError(`Cannot use the NATS broker: ${why}`);
 }

@@ -114,7 +114,6 @@ export class NatsBroker extends BaseNatsBroker {
    *
    * @throws {TypeError} when an option is unknown or of the wrong kind, or an address, a credential or a name
    * cannot be used.
-   * @throws {RangeError} when a number is out of range.
    */
   constructor(options: NatsBrokerOptions) {
     super(

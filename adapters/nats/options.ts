@@ -5,10 +5,10 @@
  */
 
 import type { Authenticator } from "nats.ws";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields, isRecord, kindOf } from "../../src/util/validate.ts";
-import { checkFunction, checkOptions, checkText, checkTimerMs, checkWhole } from "../kit/checks.ts";
-import { type LoginOptions, readLogin } from "./login.ts";
+import * as v from "valibot";
+import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../../src/util/validate.ts";
+import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
+import { hasAtMostOneLogin, LOGIN_SCHEMAS, type LoginOptions, readLogin } from "./login.ts";
 
 /** An existing stream and consumer that provide jobs for a queue. */
 export interface NatsSource {
@@ -90,7 +90,7 @@ export interface ResolvedNatsOptions {
   readonly prefix: string;
   readonly storage: "file" | "memory";
   readonly replicas: number;
-  readonly maxBytes: number | undefined;
+  readonly maxBytes?: number | undefined;
   readonly index: boolean;
   readonly sources: Readonly<Record<string, NatsSource>>;
   readonly connectTimeoutMs: number;
@@ -109,131 +109,75 @@ export interface ResolvedNatsOptions {
  * would look like a dead server.
  */
 const PINGS_UNANSWERED = 2;
-const WHAT = "the NATS broker";
-const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof NatsBrokerOptions>([
-  "url",
-  "token",
-  "user",
-  "password",
-  "nkeySeed",
-  "credentials",
-  "prefix",
-  "storage",
-  "replicas",
-  "maxBytes",
-  "index",
-  "sources",
-  "connectTimeoutMs",
-  "pingEveryMs",
-  "pongWithinMs",
-  "leastMaxDeliver",
-  "reconnectMaxMs",
-  "onWarning",
-  "openWebSocket",
-  "now",
-  "random",
-]);
-const SOURCE_FIELDS: ReadonlySet<string> = new Set<keyof NatsSource>(["stream", "consumer"]);
-const PREFIX = /^[A-Za-z0-9_-]{1,60}$/;
-/** Matches names that are valid for streams, consumers and parts of subjects. */
-const NAME = /^[^\s.*>/\\]{1,200}$/;
+
+const ADDRESSES = v.pipe(
+  v.custom<string | readonly string[]>(
+    (url) => [url].flat().length > 0 && [url].flat().every(isWebSocketUrl),
+    "the ws:// or wss:// address of a server's WebSocket listener as a text, or a list of them",
+  ),
+  v.transform((url) => [url].flat().map((text) => new URL(text))),
+  v.check(
+    (urls) => urls.every(({ username, password }) => username + password === ""),
+    "an address without credentials. Pass them as token, user and password, nkeySeed or credentials",
+  ),
+  v.check((urls) => urls.every(({ hash }) => hash === ""), "an address without a fragment (#…)"),
+);
+
+/** A name that is valid for streams, consumers and parts of subjects. */
+const NAME = textLike(/^[^\s.*>/\\]{1,200}$/, "a name without . * > / or spaces");
+
+const OPTIONS = v.pipe(
+  options({
+    url: ADDRESSES,
+    ...LOGIN_SCHEMAS,
+    prefix: v.nullish(textLike(/^[\w-]{1,60}$/, "1 to 60 characters of A-Z a-z 0-9 _ -"), "EDDY"),
+    storage: v.nullish(oneOf(["file", "memory"]), "file"),
+    replicas: v.nullish(whole(1, 5), 1),
+    maxBytes: v.optional(whole(1024)),
+    index: v.optional(flag, false),
+    sources: v.optional(sourcesByQueue(isRecord, v.string(), options({ stream: NAME, consumer: NAME })), {}),
+    connectTimeoutMs: v.nullish(milliseconds(1), 2_000),
+    pingEveryMs: v.nullish(milliseconds(1), 1_500),
+    pongWithinMs: v.optional(milliseconds(1)),
+    leastMaxDeliver: v.nullish(whole(1), 1_000),
+    reconnectMaxMs: v.nullish(milliseconds(1), 1_000),
+    // Valibot calls a default that is a function, so each of these returns the real one.
+    onWarning: v.optional(callable<(text: string) => void>(), () => warnOnConsole),
+    openWebSocket: v.optional(
+      callable<(url: string) => WebSocket>(),
+      () => (url: string) => new WebSocket(url),
+    ),
+    now: v.optional(callable<() => number>(), () => () => performance.now()),
+    random: v.optional(callable<() => number>(), () => () => Math.random()),
+  } satisfies Record<keyof NatsBrokerOptions, v.GenericSchema>),
+  v.check(
+    (given) => hasAtMostOneLogin(given),
+    "at most one login: token, both user and password, nkeySeed or credentials",
+  ),
+);
 
 /**
  * Returns the options with defaults.
  *
- * @throws {TypeError} when an option is unknown or invalid. The message contains no address or credential.
- * @throws {RangeError} when a number is out of range.
+ * @throws {InvalidOptionError} when an option is unknown or invalid. The message shows no address or login.
  */
 export function resolveNatsOptions(options: NatsBrokerOptions): ResolvedNatsOptions {
-  checkOptions(WHAT, options, "{ url }");
-  assertKnownFields(`use ${WHAT}`, "", options, OPTION_FIELDS);
-  const urls = readUrls(options.url);
-  const prefix = options.prefix ?? "EDDY";
-  if (typeof prefix !== "string" || !PREFIX.test(prefix))
-    refuse("prefix is invalid. Use 1 to 60 characters of A-Z a-z 0-9 _ -");
-  const storage = options.storage ?? "file";
-  if (storage !== "file" && storage !== "memory") refuse('storage is neither "file" nor "memory"');
-  const { onWarning = (text: string) => console.warn(text) } = options;
-  checkFunction(WHAT, "onWarning", onWarning, "(text) => console.warn(text)");
-  const { openWebSocket = (url: string) => new WebSocket(url) } = options;
-  checkFunction(WHAT, "openWebSocket", openWebSocket, "(url) => new WebSocket(url)");
-  const { now = () => performance.now(), random = () => Math.random() } = options;
-  checkFunction(WHAT, "now", now, "() => performance.now()");
-  checkFunction(WHAT, "random", random, "() => Math.random()");
-  const pingEveryMs = checkTimerMs(WHAT, "pingEveryMs", options.pingEveryMs ?? 1_500);
-  const { pongWithinMs, index = false } = options;
-  if (typeof index !== "boolean") refuse(`index is ${kindOf(index)}. Pass true or false`);
+  const checked = checkOptions("the NATS broker", OPTIONS, options);
+  // The logins stay out of the result, which may be printed with the broker.
+  const { url, token, user, password, nkeySeed, credentials, ...settings } = checked;
   return Object.freeze<ResolvedNatsOptions>({
-    urls: Object.freeze(urls),
-    login: readLogin(options),
-    prefix,
-    storage,
-    index,
-    replicas: checkWhole(WHAT, "replicas", options.replicas ?? 1, 1, 5),
-    maxBytes:
-      options.maxBytes === undefined ? undefined : checkWhole(WHAT, "maxBytes", options.maxBytes, 1024),
-    sources: Object.freeze(checkSources(options.sources)),
-    connectTimeoutMs: checkTimerMs(WHAT, "connectTimeoutMs", options.connectTimeoutMs ?? 2_000),
-    pingEveryMs,
-    pongWithinMs:
-      pongWithinMs === undefined
-        ? PINGS_UNANSWERED * pingEveryMs
-        : checkTimerMs(WHAT, "pongWithinMs", pongWithinMs),
-    leastMaxDeliver: checkWhole(WHAT, "leastMaxDeliver", options.leastMaxDeliver ?? 1_000, 1),
-    reconnectMaxMs: checkTimerMs(WHAT, "reconnectMaxMs", options.reconnectMaxMs ?? 1_000),
-    onWarning,
-    openWebSocket,
-    now,
-    random,
+    ...settings,
+    urls: url.map(({ href }) => tidyUrl(href)),
+    login: readLogin({ token, user, password, nkeySeed, credentials }),
+    pongWithinMs: settings.pongWithinMs ?? PINGS_UNANSWERED * settings.pingEveryMs,
   });
 }
 
-function readUrls(given: unknown): readonly string[] {
-  const list: readonly unknown[] = Array.isArray(given) ? given : [given];
-  const fix = "give the address of a WebSocket listener as a text, as in wss://host";
-  if (list.length === 0) refuse(`url is an empty array; ${fix}`);
-  return list.map((one) => checkUrl(checkText(WHAT, list === given ? "one of url" : "url", one, fix)));
-}
-
-function checkUrl(text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || (url.protocol !== "ws:" && url.protocol !== "wss:")) {
-    refuse("url is not a ws:// or wss:// address. Pass the address of the server's WebSocket listener");
-  }
-  if (url.username !== "" || url.password !== "") {
-    refuse("url contains credentials. Pass them as token, user and password, nkeySeed or credentials");
-  }
-  if (url.hash !== "") refuse("url has a fragment (#…). Remove the fragment");
-  return tidyUrl(text);
+function isWebSocketUrl(text: unknown): boolean {
+  return typeof text === "string" && URL.canParse(text) && /^wss?:$/.test(new URL(text).protocol);
 }
 
 /** Returns an address in its normal form, so that two can be compared. */
 export function tidyUrl(url: string): string {
   return new URL(url).href.replace(/\/$/, "");
-}
-
-function checkSources(sources: NatsBrokerOptions["sources"] = {}): Record<string, NatsSource> {
-  // Without a prototype, because a queue may be called "constructor".
-  const checked: Record<string, NatsSource> = Object.create(null);
-  if (!isRecord(sources))
-    refuse(`sources is ${kindOf(sources)}. Pass an object with a source for each queue`);
-  for (const [queue, source] of Object.entries(sources)) {
-    const { stream, consumer } = source ?? {};
-    if (!isName(stream) || !isName(consumer)) {
-      refuse(
-        `sources.${queue.slice(0, 60)} has no valid stream and consumer. Set both, without . * > / or spaces`,
-      );
-    }
-    assertKnownFields(`use ${WHAT}`, `sources.${queue.slice(0, 60)}`, source, SOURCE_FIELDS);
-    checked[queue] = Object.freeze({ stream, consumer });
-  }
-  return checked;
-}
-
-function isName(text: unknown): text is string {
-  return typeof text === "string" && NAME.test(text);
-}
-
-function refuse(why: string): never {
-  throw new InvalidOptionError(`Cannot use ${WHAT}: ${why}`);
 }

@@ -35,6 +35,7 @@
  *
  * @module
  */
+import * as v from "valibot";
 import type {
   Broker,
   BrokerQueue,
@@ -45,10 +46,10 @@ import type {
 } from "../../src/broker.ts";
 import type { Diagnostics } from "../../src/diagnostics.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
+import { callable, options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
-import { checkFunction, checkOptions } from "../kit/checks.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
+import { checkOptions, textLike, unchecked, warnOnConsole } from "../kit/options.ts";
 import {
   isNeonOverHttp,
   isOutsideTransaction,
@@ -82,8 +83,18 @@ export interface PostgresBrokerOptions {
   readonly onWarning?: (text: string) => void;
 }
 
-const WHAT = "the Postgres broker";
-const EXAMPLE = '{ client: postgres("postgres://…") }';
+const OPTIONS = options({
+  // `queryOf` refuses a client that cannot run statements.
+  client: unchecked(),
+  endsClient: unchecked(),
+  listen: unchecked(),
+  schema: v.optional(
+    textLike(/^[a-z_][a-z0-9_]{0,50}$/, "1 to 51 small letters, digits and _, with no digit first"),
+    "eddy",
+  ),
+  isHttp: unchecked(),
+  onWarning: v.optional(callable<(text: string) => void>(), () => warnOnConsole),
+});
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set([
   ...ALL_BUT_WAITS,
@@ -122,12 +133,8 @@ export class PostgresBroker implements Broker {
   /** @internal */
   constructor(options: PostgresBrokerOptions, connection: Connection);
   constructor(options: PostgresBrokerOptions, connection?: Connection) {
-    checkOptions(WHAT, options, EXAMPLE);
-    assertKnownFields(WHAT, "", options, FIELDS);
-    const { client, schema = "eddy", onWarning = (text) => console.warn(text) } = options;
-    if (typeof schema !== "string" || !/^[a-z_][a-z0-9_]{0,50}$/.test(schema))
-      throw new InvalidOptionError(`Cannot use ${WHAT}: schema must be small letters, digits and _`);
-    checkFunction(WHAT, "onWarning", onWarning, "{ onWarning: (text) => console.warn(text) }");
+    const { schema, onWarning } = checkOptions("the Postgres broker", OPTIONS, options);
+    const { client } = options;
     const query = queryOf(client);
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
     const capabilities = new Set(CAPABILITIES);
@@ -238,12 +245,3 @@ async function briefly(work: unknown): Promise<void> {
   const timer = setTimeout(resolve, CLOSE_MS);
   await Promise.race([work, promise]).finally(() => clearTimeout(timer));
 }
-
-const FIELDS: ReadonlySet<string> = new Set<keyof PostgresBrokerOptions>([
-  "client",
-  "endsClient",
-  "listen",
-  "schema",
-  "isHttp",
-  "onWarning",
-]);

@@ -6,10 +6,9 @@
 import type { AMQPClient } from "@cloudamqp/amqp-client";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
 import type { Diagnostics } from "../../src/diagnostics.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
+import { options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
-import { checkOptions, checkText } from "../kit/checks.ts";
+import { checkOptions, textThat } from "../kit/options.ts";
 import { Claims } from "./claims.ts";
 import { fixedClient } from "./client.ts";
 import { Connection } from "./connection.ts";
@@ -22,9 +21,9 @@ export interface RabbitMqBrokerOptions {
   readonly url: string;
 }
 
-const WHAT = "the RabbitMQ broker";
-const FIELDS: ReadonlySet<string> = new Set(["url"] satisfies (keyof RabbitMqBrokerOptions)[]);
-const EXAMPLE = '{ url: "amqp://localhost" }';
+const OPTIONS = options({
+  url: textThat((url) => /^amqps?:\/\//i.test(url) && URL.canParse(url), "a URL such as amqp://localhost"),
+});
 
 export class BaseRabbitMqBroker implements Broker {
   readonly name = "rabbitmq";
@@ -38,13 +37,7 @@ export class BaseRabbitMqBroker implements Broker {
   #closing: Promise<void> | undefined;
 
   constructor(Library: typeof AMQPClient, options: RabbitMqBrokerOptions) {
-    checkOptions(WHAT, options, EXAMPLE);
-    assertKnownFields(`use ${WHAT}`, "", options, FIELDS);
-    const url = checkText(WHAT, "url", options.url, `give a URL, as in ${EXAMPLE}`);
-    // The URL may contain a password, so it is not shown.
-    if (!/^amqps?:\/\//i.test(url) || !URL.canParse(url)) {
-      throw new InvalidOptionError(`Cannot use ${WHAT}: url is malformed; give one as in ${EXAMPLE}`);
-    }
+    const { url } = checkOptions("the RabbitMQ broker", OPTIONS, options);
     const Client = fixedClient(Library);
     this.#connection = new Connection(Client, new URL(url));
     this.#publishing = new Connection(Client, new URL(url));

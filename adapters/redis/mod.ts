@@ -98,7 +98,6 @@ export class RedisBroker extends HttpBroker {
    * Sends nothing yet.
    *
    * @throws {TypeError} when an option is unknown or has a wrong value.
-   * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisBrokerOptions) {
     super(Redis, options);

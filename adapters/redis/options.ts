@@ -5,16 +5,10 @@
  */
 
 import type { Redis } from "@upstash/redis";
-import { assertKnownFields } from "../../src/util/validate.ts";
-import { checkOptions, checkText } from "../kit/checks.ts";
-import {
-  type RedisSettings,
-  type ResolvedRedisOptions,
-  refusal,
-  resolveSettings,
-  SETTINGS,
-  WHAT,
-} from "./settings.ts";
+import * as v from "valibot";
+import { options } from "../../src/util/validate.ts";
+import { checkOptions, textThat, unchecked } from "../kit/options.ts";
+import { REDIS_BROKER, type RedisSettings, type ResolvedRedisOptions, SETTING_SCHEMAS } from "./settings.ts";
 
 /** An `@upstash/redis` client of any version and for any platform. */
 export type UpstashRedis = Pick<Redis, "createScript">;
@@ -34,76 +28,76 @@ export type RedisBrokerOptions = RedisSettings &
       }
   );
 
-const OPTION_FIELDS: ReadonlySet<string> = new Set(["redis", "url", "token", ...SETTINGS]);
+/** The parts of a client that hold its address and token. Its public types hide them. */
+interface ClientInternals {
+  readonly client?: { readonly baseUrl?: string; readonly headers?: { readonly authorization?: string } };
+}
+
+const SET_VARIABLES = "set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN";
+
+const OPTIONS = v.pipe(
+  options({
+    redis: v.optional(
+      v.custom(
+        (redis) => accessOf(redis) !== undefined,
+        `an @upstash/redis client with an address and a token; ${SET_VARIABLES}, or give url and token instead`,
+      ),
+    ),
+    url: unchecked(),
+    token: unchecked(),
+    ...SETTING_SCHEMAS,
+  }),
+  v.check(
+    ({ redis, url, token }) => redis === undefined || (url === undefined && token === undefined),
+    "either redis, or url and token",
+  ),
+);
+
+/** A missing or empty text is usually an unset variable. */
+function given(what: string): v.GenericSchema<string> {
+  const expected = `${what} as a text; ${SET_VARIABLES}, or the variables that you use instead`;
+  return textThat((text) => text !== "", expected);
+}
+
+/** The address and the token, from the options or from their client. */
+const ACCESS = options({
+  url: v.pipe(
+    given("the REST address"),
+    v.check(
+      (text) => !/^redis\S*:/i.test(text),
+      "an http(s) address. For redis://, use RedisTcpBroker from eddy/adapters/redis/tcp on Bun, Node or Deno",
+    ),
+    v.check((text) => URL.canParse(text), "an http(s) address, such as https://host"),
+    v.transform((text) => new URL(text)),
+    v.check(({ protocol }) => /^https?:$/.test(protocol), "an http(s) address, such as https://host"),
+    v.check(
+      ({ username, password, search, hash }) => username + password + search + hash === "",
+      "an address without credentials, a query or a fragment. Give the token as the option token",
+    ),
+    // Not the caller's text: that may end in a space or a bare `?`, and paths are appended.
+    v.transform(({ origin, pathname }) => `${origin}${pathname}`.replace(/\/+$/, "")),
+  ),
+  token: v.pipe(
+    given("the REST token"),
+    v.check((token) => /^[\x21-\x7e]+$/.test(token), "a token without spaces or unprintable characters"),
+  ),
+});
 
 /**
- * Checks the options and fills in the defaults. Error messages contain neither the address nor the token.
+ * Returns the options with their defaults.
  *
- * @throws {TypeError} when an option is unknown or has a wrong value.
- * @throws {RangeError} when a number is out of range.
+ * @throws {InvalidOptionError} when an option is unknown or invalid. The message shows no address or token.
  */
 export function resolveRedisOptions(options: RedisBrokerOptions): ResolvedRedisOptions {
-  checkOptions(WHAT, options, "{ url, token }");
-  assertKnownFields("use the Redis broker", "", options, OPTION_FIELDS);
-  const { url, token } = accessOf(options);
-  return Object.freeze({ ...resolveSettings(options), url: checkUrl(url), token: checkToken(token) });
+  const { redis, url, token, ...settings } = checkOptions(REDIS_BROKER, OPTIONS, options);
+  const access = checkOptions(REDIS_BROKER, ACCESS, accessOf(redis) ?? { url, token });
+  return Object.freeze({ ...settings, ...access });
 }
 
-/** The parts of a client that hold its address and token. Its public types hide them. */
-interface HttpClient {
-  readonly baseUrl?: string;
-  readonly headers?: { readonly authorization?: string };
-}
-
-/** Returns the address and token to use, which may still be anything if the caller has no types. */
-function accessOf(options: { redis?: unknown; url?: unknown; token?: unknown }): {
-  url: unknown;
-  token: unknown;
-} {
-  const { redis, url, token } = options;
-  if (redis === undefined) return { url, token };
-  if (url !== undefined || token !== undefined) {
-    throw refusal("redis is given together with url or token; give either redis, or url and token");
-  }
-  const http = (redis as { client?: HttpClient } | null)?.client;
-  const bearer = /^Bearer (.+)$/.exec(http?.headers?.authorization ?? "")?.[1];
+/** Returns the address and the token of a client, or undefined if it lacks one. */
+function accessOf(redis: unknown): { url: string; token: string } | undefined {
+  const { baseUrl: url, headers } = (redis as ClientInternals | null | undefined)?.client ?? {};
+  const token = /^Bearer (.+)$/.exec(headers?.authorization ?? "")?.[1];
   // The library turns a missing token into this text.
-  if (!http?.baseUrl || bearer === undefined || bearer === "undefined") {
-    throw refusal(
-      "redis is no @upstash/redis client with an address and a token; set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, or give url and token instead",
-    );
-  }
-  return { url: http.baseUrl, token: bearer };
-}
-
-/** Usually an unset variable. */
-function assertGiven(name: string, value: unknown): void {
-  if (value !== undefined && value !== "") return;
-  throw refusal(
-    `${name} is ${value === "" ? "empty" : "missing"}. Set UPSTASH_REDIS_REST_URL and UPSTASH_REDIS_REST_TOKEN, or the variables that you use instead`,
-  );
-}
-
-function checkUrl(value: unknown): string {
-  assertGiven("url", value);
-  const text = checkText(WHAT, "url", value, "give the REST address as a text, as in https://host");
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url === undefined || (url.protocol !== "https:" && url.protocol !== "http:")) {
-    const fix = url?.protocol.startsWith("redis")
-      ? "for redis://, use RedisTcpBroker from eddy/adapters/redis/tcp on Bun, Node or Deno"
-      : "give the REST address, as in https://host";
-    throw refusal(`url is not an http(s) address; ${fix}`);
-  }
-  if (url.username !== "" || url.password !== "" || url.search !== "" || url.hash !== "") {
-    throw refusal("url has credentials, a query or a fragment; give the token as the option token");
-  }
-  // Not the caller's text: that may end in a space or a bare `?`, and paths are appended.
-  return `${url.origin}${url.pathname}`.replace(/\/+$/, "");
-}
-
-function checkToken(value: unknown): string {
-  assertGiven("token", value);
-  const token = checkText(WHAT, "token", value, "give the REST token");
-  if (/^[\x21-\x7e]+$/.test(token)) return token;
-  throw refusal("token has spaces or unprintable characters; give the REST token");
+  return url && token !== undefined && token !== "undefined" ? { url, token } : undefined;
 }

@@ -3,9 +3,11 @@
  *
  * @module
  */
+import * as v from "valibot";
 import { InvalidOptionError } from "../../src/errors.ts";
-import { checkFunction, checkTimerMs, checkWhole } from "../kit/checks.ts";
-import { checkSources, type RedisSources } from "./sources.ts";
+import { callable, milliseconds, oneOf, options, whole } from "../../src/util/validate.ts";
+import { checkOptions, textLike, warnOnConsole } from "../kit/options.ts";
+import { type RedisSources, SOURCES_SCHEMA } from "./sources.ts";
 
 export interface RedisSettings {
   /** The beginning of all keys: letters, digits and `_ . : -`. Default `eddy`. */
@@ -42,47 +44,26 @@ export type ResolvedRedisOptions = Readonly<Required<RedisSettings>> & {
   readonly token: string;
 };
 
-export const WHAT = "the Redis broker";
-const PREFIX = /^[A-Za-z0-9_.:-]{1,100}$/;
+export const REDIS_BROKER = "the Redis broker";
 
-export const SETTINGS: readonly (keyof RedisSettings)[] = [
-  "prefix",
-  "sources",
-  "onEvictions",
-  "verifyEveryMs",
-  "watchSilenceMs",
-  "maxBodyBytes",
-  "maxRequestBytes",
-  "maxReplyBytes",
-  "onWarning",
-];
+/** The schema of each setting. */
+export const SETTING_SCHEMAS = {
+  prefix: v.nullish(textLike(/^[\w.:-]{1,100}$/, "1 to 100 of A-Z a-z 0-9 _ . : -"), "eddy"),
+  sources: v.nullish(SOURCES_SCHEMA, {}),
+  onEvictions: v.nullish(oneOf(["refuse", "ignore"]), "refuse"),
+  verifyEveryMs: v.nullish(whole(1), 60_000),
+  watchSilenceMs: v.nullish(milliseconds(1), 60_000),
+  maxBodyBytes: v.nullish(whole(1), 1_048_576),
+  maxRequestBytes: v.nullish(whole(1), 8_000_000),
+  maxReplyBytes: v.nullish(whole(1), 4_000_000),
+  onWarning: v.nullish(callable<(text: string) => void>(), () => warnOnConsole),
+} satisfies Record<keyof RedisSettings, v.GenericSchema>;
 
-export function resolveSettings(options: RedisSettings): Required<RedisSettings> {
-  const prefix = options.prefix ?? "eddy";
-  if (typeof prefix !== "string" || !PREFIX.test(prefix)) {
-    throw refusal(
-      `prefix is ${JSON.stringify(String(prefix).slice(0, 60))}; use 1 to 100 of A-Z a-z 0-9 _ . : -`,
-    );
-  }
-  const onEvictions = options.onEvictions ?? "refuse";
-  if (onEvictions !== "refuse" && onEvictions !== "ignore") {
-    throw refusal('onEvictions is neither "refuse" nor "ignore"');
-  }
-  const onWarning = options.onWarning ?? ((text) => console.warn(text));
-  checkFunction(WHAT, "onWarning", onWarning, "(text) => console.warn(text)");
-  return {
-    prefix,
-    sources: checkSources(options.sources ?? {}),
-    onEvictions,
-    verifyEveryMs: checkWhole(WHAT, "verifyEveryMs", options.verifyEveryMs ?? 60_000, 1),
-    watchSilenceMs: checkTimerMs(WHAT, "watchSilenceMs", options.watchSilenceMs ?? 60_000),
-    maxBodyBytes: checkWhole(WHAT, "maxBodyBytes", options.maxBodyBytes ?? 1_048_576, 1),
-    maxRequestBytes: checkWhole(WHAT, "maxRequestBytes", options.maxRequestBytes ?? 8_000_000, 1),
-    maxReplyBytes: checkWhole(WHAT, "maxReplyBytes", options.maxReplyBytes ?? 4_000_000, 1),
-    onWarning,
-  };
+export function resolveSettings(settings: RedisSettings): Required<RedisSettings> {
+  return checkOptions(REDIS_BROKER, options(SETTING_SCHEMAS), settings);
 }
 
-export function refusal(why: string): TypeError {
-  return new InvalidOptionError(`Cannot use ${WHAT}: ${why}`);
+/** Returns the error for a URL that cannot be used, or for options that contradict it. */
+export function unusableRedis(why: string): InvalidOptionError {
+  return new InvalidOptionError(`Cannot use ${REDIS_BROKER}: ${why}`);
 }

@@ -3,10 +3,10 @@
  *
  * @module
  */
+import * as v from "valibot";
 import { isQueueName } from "../../src/broker.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
-import { checkOptions } from "../kit/checks.ts";
+import { oneOf, options } from "../../src/util/validate.ts";
+import { sourcesByQueue, textThat } from "../kit/options.ts";
 
 /** A Redis list that other programs fill. */
 export interface RedisSource {
@@ -21,29 +21,17 @@ export interface RedisSource {
 /** The source of each queue that has one, by the queue's name. */
 export type RedisSources = Readonly<Record<string, RedisSource>>;
 
-const FIELDS: ReadonlySet<string> = new Set<keyof RedisSource>(["list", "format", "takeFrom"]);
-
-/** @throws {InvalidOptionError} when a source has an unknown field or a wrong value. */
-export function checkSources(sources: RedisSources): RedisSources {
-  checkOptions("the sources of the Redis broker", sources, '{ emails: { list: "KEY" } }');
-  for (const [queue, source] of Object.entries(sources)) {
-    if (!isQueueName(queue)) throw refusal("a queue's name is malformed; use 1 to 100 of A-Z a-z 0-9 _ -");
-    assertKnownFields("use the Redis broker", `sources.${queue}`, source, FIELDS);
-    const { list, format = "utopia", takeFrom = "right" } = source;
-    if (typeof list !== "string" || list === "") throw refusal(`${queue}.list is no key of a list`);
-    if (format !== "utopia") throw refusal(`${queue}.format is unknown; use "utopia", or leave it out`);
-    if (takeFrom !== "right" && takeFrom !== "left") {
-      throw refusal(`${queue}.takeFrom is neither "left" nor "right"`);
-    }
-  }
-  return sources;
-}
+export const SOURCES_SCHEMA: v.GenericSchema<object, RedisSources> = sourcesByQueue(
+  (sources) => typeof sources === "object",
+  textThat(isQueueName, "a queue's name: 1 to 100 of A-Z a-z 0-9 _ -"),
+  options({
+    list: textThat((key) => key !== "", "the key of a list"),
+    format: v.optional(oneOf(["utopia"])),
+    takeFrom: v.optional(oneOf(["left", "right"])),
+  }),
+);
 
 /** Returns a source as the scripts read it: the command that takes elements, and their format or `''`. */
 export function sourceArgs({ format, takeFrom }: RedisSource): string[] {
   return [takeFrom === "left" ? "LPOP" : "RPOP", format ?? ""];
-}
-
-function refusal(why: string): InvalidOptionError {
-  return new InvalidOptionError(`Cannot use the sources of the Redis broker: ${why}`);
 }

@@ -7,9 +7,9 @@
 
 import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
-import { checkOptions, checkWhole } from "../kit/checks.ts";
+import * as v from "valibot";
+import { oneOf, options, whole } from "../../src/util/validate.ts";
+import { checkOptions, textThat } from "../kit/options.ts";
 import {
   type SqlDriver,
   SqlFull,
@@ -41,11 +41,18 @@ export interface SqliteFileOptions {
   readonly busyTimeoutMs?: number;
 }
 
-const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof SqliteFileOptions>([
-  "file",
-  "synchronous",
-  "busyTimeoutMs",
-]);
+const OPTIONS = options({
+  file: v.pipe(
+    textThat(
+      (file) => file !== "" && file !== ":memory:" && !file.startsWith("file:") && !file.includes("\0"),
+      "the path of a file. To keep jobs in memory, use the memory broker",
+    ),
+    // Resolve the path now, because the program may change its current folder later.
+    v.transform((file) => resolve(file)),
+  ),
+  synchronous: v.optional(oneOf(["full", "normal"]), "full"),
+  busyTimeoutMs: v.optional(whole(0), 2000),
+});
 
 /** A runtime's SQLite. */
 export interface FileEngine {
@@ -77,18 +84,10 @@ const CHECK_EVERY_MS = 1000;
  * Returns the database in a file. It uses WAL, so readers never wait and several processes can share the
  * file.
  *
- * @throws {TypeError} when an option is unknown or has the wrong type.
- * @throws {RangeError} when `busyTimeoutMs` is not a whole number, 0 or more.
+ * @throws {InvalidOptionError} when an option is unknown or invalid.
  */
 export function fileSource(options: SqliteFileOptions, engine: FileEngine): SqlSource {
-  checkOptions("SQLite", options, '{ file: "eddy.db" }');
-  assertKnownFields("use SQLite", "", options, OPTION_FIELDS);
-  const { synchronous = "full", busyTimeoutMs = 2000 } = options;
-  const file = pathOf(options.file);
-  if (synchronous !== "full" && synchronous !== "normal") {
-    throw new InvalidOptionError(`Cannot use SQLite: synchronous is ${synchronous}. Use "full" or "normal"`);
-  }
-  checkWhole("SQLite", "busyTimeoutMs", busyTimeoutMs, 0);
+  const { file, synchronous, busyTimeoutMs } = checkOptions("SQLite", OPTIONS, options);
   const trouble = (error: unknown) => (error instanceof SqlFull ? "full" : troubleOf(engine.codeOf(error)));
   return {
     where: file,
@@ -114,22 +113,6 @@ export function fileSource(options: SqliteFileOptions, engine: FileEngine): SqlS
       }
     },
   };
-}
-
-/** Resolve the path now, because the program may change its current folder later. */
-function pathOf(file: unknown): string {
-  if (
-    typeof file !== "string" ||
-    file === "" ||
-    file.includes("\0") ||
-    file === ":memory:" ||
-    file.startsWith("file:")
-  ) {
-    throw new InvalidOptionError(
-      `Cannot use SQLite: file is ${file === undefined ? "missing" : JSON.stringify(file)}. Pass the path of a file. To keep jobs in memory, use the memory broker`,
-    );
-  }
-  return resolve(file);
 }
 
 function connect(file: string, engine: FileEngine): FileDatabase {

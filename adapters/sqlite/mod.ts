@@ -102,11 +102,11 @@
  * @module
  */
 
+import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { assertKnownFields } from "../../src/util/validate.ts";
+import { callable, having, isRecord, options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
-import { checkFunction, checkOptions } from "../kit/checks.ts";
+import { checkOptions } from "../kit/options.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { Connection } from "./connection.ts";
 import type { SqlSource } from "./driver.ts";
@@ -141,7 +141,20 @@ export interface SqliteBrokerOptions {
   readonly wallNow?: () => number;
 }
 
-const OPTION_FIELDS: ReadonlySet<string> = new Set<keyof SqliteBrokerOptions>(["database", "wallNow"]);
+const DRIVERS =
+  'bunSqlite({ file }) from "eddy/adapters/sqlite/bun" or nodeSqlite({ file }) from "eddy/adapters/sqlite/node"';
+
+const OPTIONS = v.pipe(
+  // People may pass the driver's options, because the driver is in a module of its own.
+  v.custom<SqliteBrokerOptions>(
+    (given) => !isRecord(given) || "database" in given || !("file" in given),
+    `the option database, set to ${DRIVERS}`,
+  ),
+  options({
+    database: having<SqlSource>("open", DRIVERS),
+    wallNow: v.nullish(callable<() => number>(), () => Date.now),
+  }),
+);
 
 /** A broker on a SQLite database. */
 export class SqliteBroker implements Broker {
@@ -155,12 +168,9 @@ export class SqliteBroker implements Broker {
 
   /** @throws {TypeError} when there is no database, an option is unknown, or the clock is not a function. */
   constructor(options: SqliteBrokerOptions) {
-    checkOptions("SQLite", options, "{ database: bunSqlite({ file }) }");
-    checkDatabase(options.database);
-    assertKnownFields("use SQLite", "", options, OPTION_FIELDS);
-    this.#wallNow = options.wallNow ?? Date.now;
-    checkFunction("SQLite", "wallNow", this.#wallNow, "() => Date.now()");
-    this.#connection = new Connection(options.database, FILE_SUPPORT);
+    const { database, wallNow } = checkOptions("SQLite", OPTIONS, options);
+    this.#wallNow = wallNow;
+    this.#connection = new Connection(database, FILE_SUPPORT);
     this.#watchers = new Watchers(this.#connection, this.#wallNow);
   }
 
@@ -194,12 +204,4 @@ export class SqliteBroker implements Broker {
     this.#watchers.close();
     this.#connection.close();
   }
-}
-
-/** People may pass a file name, because the driver is in a module of its own. */
-function checkDatabase(database: unknown): void {
-  if (typeof (database as Partial<SqlSource> | null | undefined)?.open === "function") return;
-  throw new InvalidOptionError(
-    `Cannot use SQLite: database is ${database === undefined ? "missing" : "not a driver"}. Pass bunSqlite({ file }) from "eddy/adapters/sqlite/bun" or nodeSqlite({ file }) from "eddy/adapters/sqlite/node"`,
-  );
 }

@@ -5,7 +5,7 @@
  */
 import { BaseRedisBroker } from "../broker.ts";
 import { Connection } from "../connection.ts";
-import { refusal, resolveSettings } from "../settings.ts";
+import { resolveSettings, unusableRedis } from "../settings.ts";
 import { ClusterFinder, clusterSettings } from "./cluster.ts";
 import { FailoverTransport, type Finder } from "./failover.ts";
 import { type RedisTcpOptions, resolveEndpoint } from "./options.ts";
@@ -26,9 +26,11 @@ export class TcpBroker extends BaseRedisBroker {
     const login = { url: `${endpoint.origin}/${endpoint.database}`, token: endpoint.username };
     const { onEvictions = endpoint.onEvictions ?? "refuse" } = options;
     const { prefix = endpoint.prefix ?? "eddy" } = options;
-    if (prefix !== (endpoint.prefix ?? prefix)) throw refusal("the URL has another prefix than the option");
+    if (prefix !== (endpoint.prefix ?? prefix))
+      throw unusableRedis("the URL has another prefix than the option");
     const defaults = endpoint.group && { watchSilenceMs: options.watchSilenceMs ?? GROUP_SILENCE_MS };
-    let settings = resolveSettings({ ...options, ...defaults, onEvictions, prefix });
+    const { url: _url, tls: _tls, ...given } = options;
+    let settings = resolveSettings({ ...given, ...defaults, onEvictions, prefix });
     let finder: Finder | undefined;
     if (endpoint.group === "sentinel") finder = new SentinelFinder();
     if (endpoint.group === "cluster") {

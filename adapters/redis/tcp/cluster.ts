@@ -10,7 +10,7 @@
  */
 import type { RedisClient } from "../client.ts";
 import { connectionFailure, type RequestFailure } from "../errors.ts";
-import { type RedisSettings, refusal } from "../settings.ts";
+import { type RedisSettings, unusableRedis } from "../settings.ts";
 import type { RedisNode } from "./address.ts";
 import { Outage } from "./errors.ts";
 import { FIND, type Finder, type Found } from "./failover.ts";
@@ -30,7 +30,9 @@ export function clusterSettings(settings: Required<RedisSettings>): Required<Red
   const prefix = `{${settings.prefix}}`;
   for (const [queue, { list }] of Object.entries(settings.sources)) {
     if (/\{[^}]*\}/.exec(list)?.[0] === prefix) continue;
-    throw refusal(`the source of ${queue} is in another slot of the cluster; put ${prefix} into its key`);
+    throw unusableRedis(
+      `the source of ${queue} is in another slot of the cluster; put ${prefix} into its key`,
+    );
   }
   return { ...settings, prefix };
 }

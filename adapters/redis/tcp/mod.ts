@@ -27,7 +27,6 @@ export class RedisTcpBroker extends TcpBroker {
    * Does not connect yet.
    *
    * @throws {TypeError} when an option is unknown or has a wrong value.
-   * @throws {RangeError} when a number is out of range.
    */
   constructor(options: RedisTcpOptions) {
     super({ createClient, createCluster, ErrorReply }, options);

@@ -4,9 +4,10 @@
  * @module
  */
 import { readFileSync } from "node:fs";
-import { assertKnownFields } from "../../../src/util/validate.ts";
-import { checkOptions, checkText } from "../../kit/checks.ts";
-import { type RedisSettings, refusal, SETTINGS, WHAT } from "../settings.ts";
+import * as v from "valibot";
+import { flag, options } from "../../../src/util/validate.ts";
+import { checkOptions, unchecked } from "../../kit/options.ts";
+import { REDIS_BROKER, type RedisSettings, SETTING_SCHEMAS, unusableRedis } from "../settings.ts";
 import { type RedisAddress, type RedisNode, readAddress } from "./address.ts";
 
 export interface RedisTcpOptions extends RedisSettings {
@@ -41,41 +42,41 @@ export interface Endpoint extends RedisAddress {
   readonly tls: RedisTls;
 }
 
-const OPTION_FIELDS: ReadonlySet<string> = new Set(["url", "tls", ...SETTINGS]);
-const TLS_FIELDS: ReadonlySet<string> = new Set<keyof RedisTls>([
-  "ca",
-  "cert",
-  "key",
-  "servername",
-  "rejectUnauthorized",
-]);
+/** A buffer and a list of certificates pass too, as they do in `node:tls`. */
+const PEM = v.optional(
+  v.custom<string>((pem) => String(pem).includes("-----BEGIN "), "a text in PEM format, with -----BEGIN"),
+);
 
-/** @throws {TypeError} when an option is unknown or has a wrong value. The message shows no value. */
+const TLS = options({
+  ca: PEM,
+  cert: PEM,
+  key: PEM,
+  servername: unchecked<string>(),
+  rejectUnauthorized: v.optional(flag),
+});
+
+const OPTIONS = options({
+  url: v.string("an address such as redis://localhost:6379"),
+  tls: v.optional(TLS),
+  ...SETTING_SCHEMAS,
+});
+
+/** @throws {InvalidOptionError} when an option is unknown or invalid. The message shows no text of them. */
 export function resolveEndpoint(options: RedisTcpOptions): Endpoint {
-  checkOptions(WHAT, options, "{ url }");
-  assertKnownFields(`use ${WHAT}`, "", options, OPTION_FIELDS);
-  const url = checkText(WHAT, "url", options.url, "give the address, as in redis://localhost:6379");
+  const { url, tls } = checkOptions(REDIS_BROKER, OPTIONS, options);
   const address = readAddress(url, (fault, fix) => {
-    throw refusal(`${fault}. ${fix}`);
+    throw unusableRedis(`${fault}. ${fix}`);
   });
-  if (options.tls !== undefined) {
-    if (!address.isTls) throw refusal("tls is given, but the URL does not begin with rediss://");
-    assertKnownFields(`use ${WHAT}`, "tls.", options.tls, TLS_FIELDS);
-  }
+  if (tls !== undefined && !address.isTls)
+    throw unusableRedis("tls is given, but the URL does not begin with rediss://");
   const files = Object.entries(address.files).map(([name, path]) => [name, readPem(name, path)]);
-  const { rejectUnauthorized = address.rejectUnauthorized, ...given } = options.tls ?? {};
-  if (typeof rejectUnauthorized !== "boolean")
-    throw refusal("tls.rejectUnauthorized is neither true nor false");
-  const tls: RedisTls = {
+  const { rejectUnauthorized = address.rejectUnauthorized, ...given } = tls ?? {};
+  const merged = {
     ...Object.fromEntries(files),
     ...given,
     ...(!rejectUnauthorized && { rejectUnauthorized }),
   };
-  for (const name of ["ca", "cert", "key"] as const) {
-    if (tls[name] === undefined || String(tls[name]).includes("-----BEGIN ")) continue;
-    throw refusal(`${name} is not in PEM format; expected a text with -----BEGIN`);
-  }
-  return { ...address, tls };
+  return { ...address, tls: checkOptions(REDIS_BROKER, TLS, merged) as RedisTls };
 }
 
 /** Returns the endpoint of one node of a cluster, of a sentinel, or of the primary that they name. */
@@ -89,6 +90,6 @@ function readPem(name: string, path: string): string {
     return readFileSync(path, "utf8");
   } catch (error) {
     const { code, name: kind } = error as Error & { code?: string };
-    throw refusal(`the file in the URL's parameter ${name} cannot be read (${code ?? kind})`);
+    throw unusableRedis(`the file in the URL's parameter ${name} cannot be read (${code ?? kind})`);
   }
 }

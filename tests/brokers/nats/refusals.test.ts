@@ -498,17 +498,17 @@ describe("a login", () => {
 
 test("invalid options are rejected when the broker is created", () => {
   const faults: [Record<string, unknown>, string][] = [
-    [{ url: "http://x" }, "url is not a ws:// or wss:// address"],
-    [{ url: [] }, "url is an empty array"],
-    [{ url: "ws://ada:hush@x" }, "url contains credentials"],
-    [{ url: "ws://x", user: "ada" }, "only one of user and password is set"],
-    [{ url: "ws://x", token: "t", nkeySeed: "s" }, "more than one of token"],
-    [{ url: "ws://x", token: "" }, "token is empty"],
-    [{ url: "ws://x", prefix: "a.b" }, "prefix is invalid"],
-    [{ url: "ws://x", storage: "disk" }, "storage is neither"],
-    [{ url: "ws://x", replicas: 0 }, "replicas is 0"],
-    [{ url: "ws://x", pingEveryMs: 1.5 }, "pingEveryMs is 1.5"],
-    [{ url: "ws://x", sources: { q: { stream: "a.b", consumer: "c" } } }, "sources.q has no valid stream"],
+    [{ url: "http://x" }, "expected the ws:// or wss:// address"],
+    [{ url: [] }, "Invalid url (an array)"],
+    [{ url: "ws://ada:hush@x" }, "expected an address without credentials"],
+    [{ url: "ws://x", user: "ada" }, "both user and password"],
+    [{ url: "ws://x", token: "t", user: "ada", password: "p" }, "expected at most one login"],
+    [{ url: "ws://x", token: "" }, 'Invalid token ""'],
+    [{ url: "ws://x", prefix: "a.b" }, "Invalid prefix"],
+    [{ url: "ws://x", storage: "disk" }, 'one of "file", "memory"'],
+    [{ url: "ws://x", replicas: 0 }, "Invalid replicas 0"],
+    [{ url: "ws://x", pingEveryMs: 1.5 }, "Invalid pingEveryMs 1.5"],
+    [{ url: "ws://x", sources: { q: { stream: "a.b", consumer: "c" } } }, "Invalid sources.q.stream"],
   ];
   for (const [options, words] of faults) {
     expect(() => new NatsBroker(options as unknown as NatsBrokerOptions)).toThrow(words);

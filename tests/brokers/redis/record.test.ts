@@ -267,7 +267,7 @@ describe("options", () => {
         error = caught;
       }
       expect(error).toBeInstanceOf(kind);
-      expect((error as Error).message).toStartWith("Cannot use the Redis broker: ");
+      expect((error as Error).message).toMatch(/^Invalid \w+ .* to use the Redis broker: expected /);
       expect((error as Error).message).not.toContain("hunter2");
     }
   });

@@ -255,11 +255,11 @@ test("a cluster needs the queue's name in the key of the list", async () => {
 test("malformed sources are refused", () => {
   const connect = (sources: unknown) => () =>
     redis.connect({ sources: sources as Record<string, RedisSource> });
-  expect(connect("list")).toThrow("give an object");
-  expect(connect({ "a b": { list: "x" } })).toThrow("a queue's name is malformed");
+  expect(connect("list")).toThrow("expected an object");
+  expect(connect({ "a b": { list: "x" } })).toThrow("expected a queue's name");
   expect(connect({ emails: "x" })).toThrow("sources.emails");
-  expect(connect({ emails: { list: "" } })).toThrow("emails.list is no key");
+  expect(connect({ emails: { list: "" } })).toThrow('Invalid sources.emails.list ""');
   expect(connect({ emails: { list: "x", fromat: "utopia" } })).toThrow('Did you mean "format"?');
-  expect(connect({ emails: { list: "x", format: "laravel" } })).toThrow('use "utopia"');
-  expect(connect({ emails: { list: "x", takeFrom: "top" } })).toThrow('neither "left" nor "right"');
+  expect(connect({ emails: { list: "x", format: "laravel" } })).toThrow('one of "utopia"');
+  expect(connect({ emails: { list: "x", takeFrom: "top" } })).toThrow('one of "left", "right"');
 });

@@ -99,10 +99,10 @@ describe("opening", () => {
   });
 
   test("invalid options throw at once", () => {
-    expect(() => bunSqlite({ file: "" })).toThrow('file is ""');
+    expect(() => bunSqlite({ file: "" })).toThrow('Invalid file ""');
     expect(() => bunSqlite({ file: ":memory:" })).toThrow("To keep jobs in memory, use the memory broker");
-    expect(() => bunSqlite({ file: "x", synchronous: "off" as "full" })).toThrow('Use "full" or "normal"');
-    expect(() => bunSqlite({ file: "x", busyTimeoutMs: -1 })).toThrow("busyTimeoutMs is -1");
+    expect(() => bunSqlite({ file: "x", synchronous: "off" as "full" })).toThrow('one of "full", "normal"');
+    expect(() => bunSqlite({ file: "x", busyTimeoutMs: -1 })).toThrow("Invalid busyTimeoutMs -1");
   });
 
   test("a queue that was not opened reports that", async () => {
