@@ -119,7 +119,7 @@ test("a Worker without the address of its Redis names the variable and the file 
   });
   const response = await handler.fetch(request, { url: "" }, { waitUntil: () => {} });
   expect(response.status).toBe(503);
-  const error = expect.stringMatching(/url is empty\. Set UPSTASH_REDIS_REST_URL.*\.dev\.vars/);
+  const error = expect.stringMatching(/Invalid url "" .* set UPSTASH_REDIS_REST_URL.*\.dev\.vars/);
   expect(await response.json()).toEqual({ error, code: "not-configured" });
   expect(lines).toEqual([["error", error, {}]]);
 });
