@@ -14,9 +14,8 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../src/broker.ts";
-import type { Diagnostics } from "../src/diagnostics.ts";
-import { callable, options } from "../src/util/validate.ts";
 import { checkedQueue, closedError } from "./kit/checked_queue.ts";
+import { callable, type Diagnostics, options } from "./kit/core.ts";
 import { ALL_BUT_WAITS } from "./kit/offers.ts";
 import { checkOptions } from "./kit/options.ts";
 import { type Connection, MemoryQueue } from "./memory/queue.ts";

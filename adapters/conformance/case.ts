@@ -4,8 +4,8 @@
  * @module
  */
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import type { SharedCase } from "../../src/producer/doctor/cases/shared.ts";
 import { that } from "./assert.ts";
+import type { SharedCase } from "./core.ts";
 import { LONG_MS, takeDue } from "./steps.ts";
 import { stopwatch } from "./stopwatch.ts";
 

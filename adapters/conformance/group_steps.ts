@@ -12,10 +12,8 @@ import {
   type NewGroup,
   type NewJob,
 } from "../../src/broker.ts";
-import { NO_MEMBERS, tiesOf, withHeader, writeMembership } from "../../src/job/groups/headers.ts";
-import { ackOfMember } from "../../src/job/groups/nesting.ts";
-import { toSavedFollowUp } from "../../src/job/saved.ts";
 import { LONG_MS } from "./case.ts";
+import { ackOfMember, NO_MEMBERS, tiesOf, toSavedFollowUp, withHeader, writeMembership } from "./core.ts";
 import { idsOf, job, settle, takeOne } from "./steps.ts";
 
 interface GroupShape extends Partial<GroupPolicy> {

@@ -6,7 +6,6 @@
  */
 
 import { type BrokerQueue, MAX_ERROR_LENGTH, type QueueSettings, type Settlement } from "../../src/broker.ts";
-import { BrokerError, QueueAbsentError } from "../../src/errors.ts";
 import {
   checkClaim,
   checkEnqueue,
@@ -18,6 +17,7 @@ import {
   checkQueue,
   checkRetryDelay,
 } from "./checks.ts";
+import { BrokerError, QueueAbsentError } from "./core.ts";
 import { claimWithMemo, exchangeWithMemo, peekOptions } from "./deprecated.ts";
 import { checkRecordWrites } from "./records.ts";
 import { type QueueMethods, wrapQueue } from "./wrap_queue.ts";

@@ -13,7 +13,7 @@ import {
   type QueueSettings,
   type RawBody,
 } from "../../src/broker.ts";
-import { kindOf, LONGEST_TIMER_MS } from "../../src/util/validate.ts";
+import { kindOf, LONGEST_TIMER_MS } from "./core.ts";
 
 const ID = "1 to 200 printable ASCII characters without space and |";
 const NAME = "1 to 100 of A-Z a-z 0-9 _ -";

@@ -1,5 +1,5 @@
 import type { StoredGroup } from "../../src/broker.ts";
-import { readCounts } from "../../src/job/groups/headers.ts";
+import { readCounts } from "./core.ts";
 
 /** A group in a server's reply: the JSON that it was opened with, and what the server has added. */
 export type GroupFields = readonly [

@@ -18,8 +18,7 @@ import {
   type PeekedJob,
   type StoredGroup,
 } from "../../src/broker.ts";
-import { NO_MEMBERS, readMembership, withHeader, writeCounts } from "../../src/job/groups/headers.ts";
-import { fromSavedFollowUp } from "../../src/job/saved.ts";
+import { fromSavedFollowUp, NO_MEMBERS, readMembership, withHeader, writeCounts } from "./core.ts";
 
 export interface GroupRecord extends StoredGroup {
   /** The queue that stores this record. */

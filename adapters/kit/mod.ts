@@ -52,6 +52,7 @@ export { BrokerError, BrokerRefusedError, QueueAbsentError } from "../../src/err
 export { MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../src/port/history.ts";
 export * from "../../src/port/signals.ts";
 export { fromBase64, toBase64 } from "../../src/util/base64.ts";
+export { searchFor } from "../../src/util/search.ts";
 export { type BrokerState, checkedQueue, closedError } from "./checked_queue.ts";
 export { writeHistory } from "./history.ts";
 export {
@@ -65,4 +66,3 @@ export {
 } from "./levels.ts";
 export { looseLimits } from "./offers.ts";
 export { REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "./remembered.ts";
-export { searchFor } from "./search.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import * as v from "valibot";
-import { kindOf, validate } from "../../src/util/validate.ts";
+import { kindOf, validate } from "./core.ts";
 
 /**
  * Returns the options with their defaults.

@@ -17,7 +17,7 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
-import { hasRate } from "../../src/port/rules.ts";
+import { hasRate, searchFor } from "../kit/core.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
 import { hasUnseen, isUrgent } from "../kit/messages.ts";
@@ -25,7 +25,6 @@ import { overdueOf } from "../kit/overdue.ts";
 import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
-import { searchFor } from "../kit/search.ts";
 import { DoneJobs } from "./done.ts";
 import { Fifo } from "./fifo.ts";
 import { MemoryGroups } from "./groups.ts";

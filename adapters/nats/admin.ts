@@ -6,8 +6,8 @@
 
 import type { ConsumerInfo } from "nats.ws";
 import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueOverview } from "../../src/broker.ts";
+import { searchFor } from "../kit/core.ts";
 import { overdueOf } from "../kit/overdue.ts";
-import { searchFor } from "../kit/search.ts";
 import { Api, type StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";

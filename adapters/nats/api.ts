@@ -4,8 +4,7 @@
  * @module
  */
 import type { ConsumerInfo, Msg, MsgHdrs, StreamInfo } from "nats.ws";
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
-import { fromBase64 } from "../../src/util/base64.ts";
+import { BrokerError, BrokerRefusedError, fromBase64 } from "../kit/core.ts";
 import { decodeHeaders } from "./envelope.ts";
 import type { Session } from "./session.ts";
 import { sleep } from "./sleep.ts";

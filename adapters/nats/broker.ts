@@ -5,8 +5,8 @@
  */
 
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
+import type { Diagnostics } from "../kit/core.ts";
 import { Api } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
 import { type Library, useLibrary } from "./library.ts";

@@ -5,7 +5,7 @@
  */
 
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
-import { Chained } from "../../src/util/linked_list.ts";
+import { Chained } from "../kit/core.ts";
 import { LEVELS, type PerLevel, shareOut } from "../kit/levels.ts";
 import { Api } from "./api.ts";
 import type { Consumer } from "./consumers.ts";

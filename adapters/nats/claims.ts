@@ -5,7 +5,7 @@
  */
 
 import type { ClaimReply, ClaimRequest, RenewResult } from "../../src/broker.ts";
-import { Chain } from "../../src/util/linked_list.ts";
+import { Chain } from "../kit/core.ts";
 import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
 import { Claim } from "./claim.ts";
 import type { Held, Lease } from "./leases.ts";

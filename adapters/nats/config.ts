@@ -6,7 +6,7 @@
  * @module
  */
 import type { ConsumerConfig, StorageType, StreamConfig } from "nats.ws";
-import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../../src/loop/lease_times.ts";
+import { FIRST_RENEWAL_SHARE, leaseMarginMs } from "../kit/core.ts";
 import { nats } from "./library.ts";
 import type { QueueNames } from "./names.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import type { StreamConfig } from "nats.ws";
-import { BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerRefusedError } from "../kit/core.ts";
 import { type Account, readAccount } from "./account.ts";
 import { type Api, MAX_BYTES_REQUIRED, unless } from "./api.ts";
 import type { NewStream } from "./config.ts";

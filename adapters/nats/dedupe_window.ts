@@ -8,7 +8,7 @@
  */
 import type { StreamConfig } from "nats.ws";
 import type { Enqueued, NewJob, QueueSettings } from "../../src/broker.ts";
-import { BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
+import { BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
 import { type Api, ApiError } from "./api.ts";
 import { NS_PER_MS } from "./config.ts";
 import type { QueueState } from "./queue_state.ts";

@@ -4,8 +4,7 @@
  * @module
  */
 import type { Verdict } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
-import { BrokerError } from "../../src/errors.ts";
+import { BrokerError, byteLength } from "../kit/core.ts";
 import type { Api, StoredMessage } from "./api.ts";
 import { asciiJson, H, type HeaderList, ownHeaders, savedHeaders, sizeOf } from "./envelope.ts";
 import { identifyDelivered, type Location } from "./identity.ts";

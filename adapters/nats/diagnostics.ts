@@ -4,8 +4,15 @@
  * @module
  */
 import type { StreamInfo } from "nats.ws";
-import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";
-import { BrokerRefusedError } from "../../src/errors.ts";
+import {
+  BrokerRefusedError,
+  type Diagnostics,
+  type Finding,
+  failed,
+  ok,
+  skipped,
+  warning,
+} from "../kit/core.ts";
 import { type Account, readAccount } from "./account.ts";
 import { Api, ApiError, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";

@@ -8,8 +8,7 @@
  */
 
 import type { Enqueued, NewJob } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
-import { BrokerError, TooLargeError } from "../../src/errors.ts";
+import { BrokerError, byteLength, TooLargeError } from "../kit/core.ts";
 import { levelOf } from "../kit/levels.ts";
 import { Api, StreamGoneError } from "./api.ts";
 import { allEnded } from "./batched.ts";

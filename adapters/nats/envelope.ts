@@ -9,7 +9,7 @@
 
 import type { MsgHdrs } from "nats.ws";
 import { isHeaderName, isHeaderValue, isJobId, type Priority } from "../../src/broker.ts";
-import { fromBase64, toBase64 } from "../../src/util/base64.ts";
+import { fromBase64, toBase64 } from "../kit/core.ts";
 import { nats } from "./library.ts";
 
 /** Eddy's headers, and those of the server that the adapter uses. */

@@ -7,7 +7,7 @@
  */
 
 import type { Delivery } from "../../src/broker.ts";
-import { Chain, Chained } from "../../src/util/linked_list.ts";
+import { Chain, Chained } from "../kit/core.ts";
 import { priorityOf } from "../kit/levels.ts";
 import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";

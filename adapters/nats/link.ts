@@ -7,8 +7,8 @@
  * @module
  */
 import type { ConnectionOptions } from "nats.ws";
-import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
+import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
 import { NatsConnectError, whyNoConnection } from "./dial_failure.ts";
 import { nats } from "./library.ts";
 import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";

@@ -5,8 +5,7 @@
  */
 
 import type { MovedBatch, MovedJob } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
-import { hashOf } from "../../src/util/hash.ts";
+import { byteLength, hashOf } from "../kit/core.ts";
 import { levelOf } from "../kit/levels.ts";
 import type { Api } from "./api.ts";
 import { allEnded, publishMessage } from "./batched.ts";

@@ -8,7 +8,7 @@
  */
 
 import type { BrokerQueue, Delivery, MovedBatch, MovedJob } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
+import { byteLength } from "../kit/core.ts";
 import { MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { deadLetters } from "./admin.ts";
 import type { Api, StoredMessage } from "./api.ts";

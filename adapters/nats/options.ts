@@ -6,7 +6,7 @@
 
 import type { Authenticator } from "nats.ws";
 import * as v from "valibot";
-import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../../src/util/validate.ts";
+import { callable, flag, isRecord, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, sourcesByQueue, textLike, warnOnConsole } from "../kit/options.ts";
 import { hasAtMostOneLogin, LOGIN_SCHEMAS, type LoginOptions, readLogin } from "./login.ts";
 

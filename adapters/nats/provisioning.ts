@@ -8,7 +8,7 @@
  */
 import type { ConsumerConfig, ConsumerInfo, StreamConfig } from "nats.ws";
 import type { QueueSettings } from "../../src/broker.ts";
-import { BrokerRefusedError, QueueAbsentError } from "../../src/errors.ts";
+import { BrokerRefusedError, QueueAbsentError } from "../kit/core.ts";
 import {
   Api,
   ApiError,

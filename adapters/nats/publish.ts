@@ -4,8 +4,7 @@
  * @module
  */
 import type { Msg } from "nats.ws";
-import { BrokerError } from "../../src/errors.ts";
-import { asError } from "../../src/util/async.ts";
+import { asError, BrokerError } from "../kit/core.ts";
 import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
 import type { Outgoing, Session } from "./session.ts";
 import { sleep } from "./sleep.ts";

@@ -7,8 +7,7 @@
  * @module
  */
 import type { Msg } from "nats.ws";
-import { BrokerError } from "../../src/errors.ts";
-import type { Timeout } from "../../src/util/timers.ts";
+import { BrokerError, type Timeout } from "../kit/core.ts";
 import type { Consumer } from "./consumers.ts";
 import type { Inbox } from "./inbox.ts";
 import { type JobMessage, readMessage } from "./message.ts";

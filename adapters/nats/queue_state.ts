@@ -5,8 +5,7 @@
  */
 
 import type { Subscription } from "nats.ws";
-import { BrokerError } from "../../src/errors.ts";
-import { Chain, Chained } from "../../src/util/linked_list.ts";
+import { BrokerError, Chain, Chained } from "../kit/core.ts";
 import type { PerLevel } from "../kit/levels.ts";
 import { Api } from "./api.ts";
 import { batched } from "./batched.ts";

@@ -4,8 +4,7 @@
  * @module
  */
 import type { Msg, MsgHdrs, NatsConnection, Subscription } from "nats.ws";
-import { BrokerError, BrokerRefusedError, TooLargeError } from "../../src/errors.ts";
-import { SharedTimer, type Timeout } from "../../src/util/timers.ts";
+import { BrokerError, BrokerRefusedError, SharedTimer, type Timeout, TooLargeError } from "../kit/core.ts";
 import { Inboxes } from "./inbox.ts";
 import { tidyUrl } from "./options.ts";
 import type { SteadySocket } from "./steady_socket.ts";

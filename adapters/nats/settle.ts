@@ -12,8 +12,7 @@
  */
 
 import type { Save, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
-import { BrokerError } from "../../src/errors.ts";
-import { asError } from "../../src/util/async.ts";
+import { asError, BrokerError } from "../kit/core.ts";
 import { Api, ApiError, StreamGoneError } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { InvalidOptionError } from "../../src/errors.ts";
+import { InvalidOptionError } from "../kit/core.ts";
 
 export type Params = (string | Uint8Array)[];
 type Rows = readonly object[];

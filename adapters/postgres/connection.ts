@@ -1,4 +1,4 @@
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import { JobSubscription } from "../kit/job_subscription.ts";
 import { isDirect, type Params, type PostgresListen, type Query, withNames } from "./client.ts";
 import { brokerError, sqlState } from "./errors.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Diagnostics, type Finding, failed, ok, warning } from "../../src/diagnostics.ts";
+import { type Diagnostics, type Finding, failed, ok, warning } from "../kit/core.ts";
 import type { Connection } from "./connection.ts";
 
 interface Settings {

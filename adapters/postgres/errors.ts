@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 
 /** The cures for errors that stay however often a request is sent. */
 const REFUSED: Readonly<Record<string, string>> = {

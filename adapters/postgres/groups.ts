@@ -1,5 +1,5 @@
 import type { NewGroup } from "../../src/broker.ts";
-import { fromSavedFollowUp } from "../../src/job/saved.ts";
+import { fromSavedFollowUp } from "../kit/core.ts";
 import type { Bodies } from "./jobs.ts";
 
 /** Returns a group as the database's function `open_group` reads it. */

@@ -44,10 +44,8 @@ import type {
   QueueSettings,
   SurveyedQueue,
 } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { callable, options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
+import { callable, type Diagnostics, InvalidOptionError, options } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { checkOptions, textLike, unchecked, warnOnConsole } from "../kit/options.ts";
 import {

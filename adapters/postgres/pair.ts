@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import type { Params } from "./client.ts";
 
 /** The row that a function of the database returns. */

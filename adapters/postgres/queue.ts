@@ -30,12 +30,11 @@ import type {
   SignalResult,
   StoredGroup,
 } from "../../src/broker.ts";
-import { BrokerRefusedError } from "../../src/errors.ts";
 import { joinResults, splitAppends } from "../kit/appends.ts";
+import { BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
-import { lowerCase } from "../kit/search.ts";
 import { ANY_JOB, type Connection } from "./connection.ts";
 import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";

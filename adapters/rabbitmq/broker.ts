@@ -5,9 +5,8 @@
  */
 import type { AMQPClient } from "@cloudamqp/amqp-client";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
+import { type Diagnostics, options } from "../kit/core.ts";
 import { checkOptions, textThat } from "../kit/options.ts";
 import { Claims } from "./claims.ts";
 import { fixedClient } from "./client.ts";

@@ -5,7 +5,7 @@
  */
 import type { AMQPChannel, AMQPMessage } from "@cloudamqp/amqp-client";
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
-import { BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerRefusedError } from "../kit/core.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import { type Connection, closeSoon, pause, replyCode, within } from "./connection.ts";
 import { Lease, MAX_PENDING_ACKS } from "./lease.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { AMQPChannel, AMQPClient } from "@cloudamqp/amqp-client";
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 
 /**
  * The server ends a connection that was silent for two to three of these times. The client does so after one.

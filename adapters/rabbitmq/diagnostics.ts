@@ -1,5 +1,5 @@
 import type { AMQPChannel } from "@cloudamqp/amqp-client";
-import { type Diagnostics, skipped } from "../../src/diagnostics.ts";
+import { type Diagnostics, skipped } from "../kit/core.ts";
 import { type Connection, closeSoon, within } from "./connection.ts";
 import { deadName } from "./publisher.ts";
 

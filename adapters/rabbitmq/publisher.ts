@@ -5,8 +5,8 @@
  */
 import type { AMQPChannel, AMQPProperties } from "@cloudamqp/amqp-client";
 import type { RawBody } from "../../src/broker.ts";
-import { BrokerError, BrokerRefusedError, NotSupportedError } from "../../src/errors.ts";
 import { absentError } from "../kit/checked_queue.ts";
+import { BrokerError, BrokerRefusedError, NotSupportedError } from "../kit/core.ts";
 import { type Connection, closeSoon, LateError, replyCode, within } from "./connection.ts";
 import { DUE, declareDelays, LONGEST_DELAY_MS, routeOf } from "./delays.ts";
 

@@ -16,8 +16,7 @@ import type {
   Settlement,
   SettleResult,
 } from "../../src/broker.ts";
-import { NotSupportedError } from "../../src/errors.ts";
-import { searchFor } from "../kit/search.ts";
+import { NotSupportedError, searchFor } from "../kit/core.ts";
 import type { Claims } from "./claims.ts";
 import { type Connection, replyCode, within } from "./connection.ts";
 import { copied, deadLetterOf, propertiesOf } from "./message.ts";

@@ -6,8 +6,8 @@ import type {
   QueueSettings,
   SurveyedQueue,
 } from "../../src/broker.ts";
-import type { Diagnostics } from "../../src/diagnostics.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
+import type { Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import type { Connection } from "./connection.ts";
 import { redisDiagnostics } from "./diagnostics.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { BrokerError } from "../../src/errors.ts";
+import type { BrokerError } from "../kit/core.ts";
 
 export interface WatchOptions {
   readonly channel: string;

@@ -4,8 +4,7 @@
  * @module
  */
 
-import { type Diagnostics, type Finding, failed, ok, skipped, warning } from "../../src/diagnostics.ts";
-import { BrokerError } from "../../src/errors.ts";
+import { BrokerError, type Diagnostics, type Finding, failed, ok, skipped, warning } from "../kit/core.ts";
 import type { Connection } from "./connection.ts";
 import { orPlainInfo } from "./data_loss.ts";
 

@@ -5,8 +5,7 @@
  */
 
 import { type NewGroup, type NewJob, PARENT_HEADER } from "../../src/broker.ts";
-import { writeCounts } from "../../src/job/groups/headers.ts";
-import { fromSavedFollowUp } from "../../src/job/saved.ts";
+import { fromSavedFollowUp, writeCounts } from "../kit/core.ts";
 import { newRecord } from "./record.ts";
 
 /** Room for everything in a request but the jobs: the script, keys and ids. */

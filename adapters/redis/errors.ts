@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
+import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import { NEWER_FORMAT, SPREAD_FORMAT } from "./format.ts";
 
 /**

@@ -5,7 +5,7 @@
  */
 
 import type { GroupChange, GroupQuery, StoredGroup } from "../../src/broker.ts";
-import { writeCounts } from "../../src/job/groups/headers.ts";
+import { writeCounts } from "../kit/core.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { groupText } from "./enqueue_parts.ts";
 import { MAX_MOVED_BYTES } from "./scripts/head.ts";

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { BrokerError } from "../../src/errors.ts";
+import { BrokerError } from "../kit/core.ts";
 import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, RequestFailure } from "./errors.ts";
 import { deliver, PING } from "./watch.ts";

@@ -6,7 +6,7 @@
 
 import type { Redis } from "@upstash/redis";
 import * as v from "valibot";
-import { options } from "../../src/util/validate.ts";
+import { options } from "../kit/core.ts";
 import { checkOptions, textThat, unchecked } from "../kit/options.ts";
 import { REDIS_BROKER, type RedisSettings, type ResolvedRedisOptions, SETTING_SCHEMAS } from "./settings.ts";
 

@@ -31,11 +31,10 @@ import type {
   StoredGroup,
   Watch,
 } from "../../src/broker.ts";
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
 import { absentError, closedError } from "../kit/checked_queue.ts";
+import { BrokerError, BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
-import { lowerCase } from "../kit/search.ts";
 import type { RedisClient } from "./client.ts";
 import type { Connection } from "./connection.ts";
 import {

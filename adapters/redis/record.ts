@@ -5,7 +5,7 @@
  */
 
 import { isJobId, type NewJob, type Priority, type RawBody } from "../../src/broker.ts";
-import { fromBase64, toBase64 } from "../../src/util/base64.ts";
+import { fromBase64, toBase64 } from "../kit/core.ts";
 import { readWaits, type Waits, writeWaits } from "./waits.ts";
 
 const PRIORITIES: readonly Priority[] = ["high", "normal", "low"];

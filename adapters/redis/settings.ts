@@ -4,8 +4,7 @@
  * @module
  */
 import * as v from "valibot";
-import { InvalidOptionError } from "../../src/errors.ts";
-import { callable, milliseconds, oneOf, options, whole } from "../../src/util/validate.ts";
+import { callable, InvalidOptionError, milliseconds, oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, textLike, warnOnConsole } from "../kit/options.ts";
 import { type RedisSources, SOURCES_SCHEMA } from "./sources.ts";
 

@@ -11,7 +11,7 @@ import {
   type Settlement,
   type SettleResult,
 } from "../../src/broker.ts";
-import { readMembership } from "../../src/job/groups/headers.ts";
+import { readMembership } from "../kit/core.ts";
 import { seenBy } from "../kit/messages.ts";
 import { groupText, jobArgs, wholeMs } from "./enqueue_parts.ts";
 import { textAndDelay } from "./queue_records.ts";

@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import { isQueueName } from "../../src/broker.ts";
-import { oneOf, options } from "../../src/util/validate.ts";
+import { oneOf, options } from "../kit/core.ts";
 import { sourcesByQueue, textThat } from "../kit/options.ts";
 
 /** A Redis list that other programs fill. */

@@ -1,5 +1,5 @@
-import { BrokerError } from "../../src/errors.ts";
 import { closedError } from "../kit/checked_queue.ts";
+import { BrokerError } from "../kit/core.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import type { Forwarding, SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
 import type { FileSupport } from "./file_support.ts";

@@ -1,4 +1,4 @@
-import type { Diagnostics } from "../../src/diagnostics.ts";
+import type { Diagnostics } from "../kit/core.ts";
 import type { Connection } from "./connection.ts";
 import type { Statements } from "./statements.ts";
 

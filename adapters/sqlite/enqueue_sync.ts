@@ -6,10 +6,15 @@
  */
 
 import type { Enqueued } from "../../src/broker.ts";
-import type { EnqueueOptions, QueueRef } from "../../src/define/enqueue_options.ts";
-import { BrokerRefusedError, InvalidOptionError } from "../../src/errors.ts";
-import { checkAndEncodeSync, sizesWithin } from "../../src/job/enqueue/new_jobs.ts";
-import { shownId } from "../../src/names.ts";
+import {
+  BrokerRefusedError,
+  checkAndEncodeSync,
+  type EnqueueOptions,
+  InvalidOptionError,
+  type QueueRef,
+  shownId,
+  sizesWithin,
+} from "../kit/core.ts";
 import { CallersDriver, type OpenDatabase } from "./callers_driver.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { type SqlDriver, SqlRefusal } from "./driver.ts";

@@ -8,7 +8,7 @@
 import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import * as v from "valibot";
-import { oneOf, options, whole } from "../../src/util/validate.ts";
+import { oneOf, options, whole } from "../kit/core.ts";
 import { checkOptions, textThat } from "../kit/options.ts";
 import {
   type SqlDriver,

@@ -1,6 +1,6 @@
 import type { JobState, Overdue, PeekedJob, PeekOptions, QueueSizes } from "../../src/broker.ts";
+import { searchFor } from "../kit/core.ts";
 import { overdueOf } from "../kit/overdue.ts";
-import { searchFor } from "../kit/search.ts";
 import { withAppended } from "./appends.ts";
 import type { SqlRow } from "./driver.ts";
 import type { Found } from "./find.ts";

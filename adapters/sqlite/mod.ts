@@ -104,11 +104,12 @@
 
 import * as v from "valibot";
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
-import { callable, having, isRecord, options } from "../../src/util/validate.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
+import { callable, type Diagnostics, having, isRecord, options } from "../kit/core.ts";
 import { checkOptions } from "../kit/options.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
 import { Connection } from "./connection.ts";
+import { sqliteDiagnostics } from "./diagnostics.ts";
 import type { SqlSource } from "./driver.ts";
 import { FILE_SUPPORT } from "./file_support.ts";
 import { SqliteQueue } from "./queue.ts";
@@ -125,10 +126,6 @@ export {
   SqlUnavailable,
   type SqlValue,
 } from "./driver.ts";
-
-import type { Diagnostics } from "../../src/diagnostics.ts";
-import { sqliteDiagnostics } from "./diagnostics.ts";
-
 export { enqueueSync, type ObjectStorageWithAlarm } from "./enqueue_sync.ts";
 
 export interface SqliteBrokerOptions {

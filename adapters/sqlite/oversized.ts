@@ -8,10 +8,7 @@
  * @module
  */
 import type { Settlement, Verdict } from "../../src/broker.ts";
-import { byteLength } from "../../src/define/body.ts";
-import { lostResult } from "../../src/define/result.ts";
-import { BrokerError } from "../../src/errors.ts";
-import { failureMessage, parentOf } from "../../src/job/waits/answers.ts";
+import { BrokerError, byteLength, failureMessage, lostResult, parentOf } from "../kit/core.ts";
 import { withAppended } from "./appends.ts";
 import { seqOf } from "./ids.ts";
 import { deliveryOf } from "./rows.ts";

@@ -1,8 +1,8 @@
 /** Converts rows of the tables to jobs and deliveries. */
 import type { Delivery, JobState, PeekedJob, Priority, RawBody } from "../../src/broker.ts";
 import { isJobId } from "../../src/broker.ts";
+import { lowerCase } from "../kit/core.ts";
 import { priorityOf } from "../kit/levels.ts";
-import { lowerCase } from "../kit/search.ts";
 import type { SqlRow, SqlValue } from "./driver.ts";
 import { tokenOf } from "./ids.ts";
 

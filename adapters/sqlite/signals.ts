@@ -12,7 +12,7 @@ import {
   TOO_LARGE,
   type Wait,
 } from "../../src/broker.ts";
-import { hasRate } from "../../src/port/rules.ts";
+import { hasRate } from "../kit/core.ts";
 import { isAwaited, isOverAlready, isUrgent, resultOfSignal, signalsAfter } from "../kit/messages.ts";
 import type { Ended } from "./done.ts";
 import type { SqlRow } from "./driver.ts";

@@ -1,5 +1,4 @@
-import { BrokerError, BrokerRefusedError } from "../../src/errors.ts";
-import { rootCause } from "../../src/root_cause.ts";
+import { BrokerError, BrokerRefusedError, rootCause } from "../kit/core.ts";
 import { SqlRefusal, type SqlSource, type SqlTrouble, SqlUnavailable } from "./driver.ts";
 
 /** The message for each kind of error, where users have no file to look after. */

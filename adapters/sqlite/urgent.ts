@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { hasRate } from "../../src/port/rules.ts";
+import { hasRate } from "../kit/core.ts";
 import type { SqlRow } from "./driver.ts";
 import { callNext } from "./keys.ts";
 import type { Tables } from "./statements.ts";

@@ -1,5 +1,5 @@
 import type { JobListener, Watch } from "../../src/broker.ts";
-import type { BrokerError } from "../../src/errors.ts";
+import type { BrokerError } from "../kit/core.ts";
 import { wholeMs } from "./clock.ts";
 import type { Connection } from "./connection.ts";
 import type { SqlRow } from "./driver.ts";

@@ -1,7 +1,7 @@
 import type { Delivery, JobState } from "../../../src/broker.ts";
-import { PAUSE } from "../../../src/producer/doctor/cases/shared.ts";
 import { rejects, same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
+import { PAUSE } from "../core.ts";
 import {
   ACK,
   claim,

@@ -1,6 +1,6 @@
-import { REPEATED_ENQUEUE } from "../../../src/producer/doctor/cases/shared.ts";
 import { rejects, same, that } from "../assert.ts";
 import { type ConformanceCase, shared } from "../case.ts";
+import { REPEATED_ENQUEUE } from "../core.ts";
 import { ACK, drain, ids, idsOf, job, put, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

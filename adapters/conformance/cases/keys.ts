@@ -1,12 +1,7 @@
 import type { Enqueued } from "../../../src/broker.ts";
-import {
-  ORDERED_KEY,
-  RUNNING_PER_KEY,
-  UNIQUE_LATEST,
-  UNIQUE_UNTIL_STARTED,
-} from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
+import { ORDERED_KEY, RUNNING_PER_KEY, UNIQUE_LATEST, UNIQUE_UNTIL_STARTED } from "../core.ts";
 import {
   ACK,
   claim,

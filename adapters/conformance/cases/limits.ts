@@ -1,6 +1,6 @@
-import { RATE } from "../../../src/producer/doctor/cases/shared.ts";
 import { same, that } from "../assert.ts";
 import { type ConformanceCase, LONG_MS, shared } from "../case.ts";
+import { RATE } from "../core.ts";
 import { ACK, claim, ids, idsOf, later, leaseId, put, RELEASE, settle, take } from "../steps.ts";
 import { stopwatch } from "../stopwatch.ts";
 

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { ignoreRejection } from "../../../src/util/async.ts";
+import { ignoreRejection } from "../../kit/core.ts";
 import type { Api } from "../api.ts";
 import {
   type Ledger,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BrokerError } from "../../../src/errors.ts";
+import { BrokerError } from "../../kit/core.ts";
 import type { Api } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import type { Entry, StateStore } from "../state/store.ts";

@@ -7,8 +7,7 @@
  * @module
  */
 
-import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
-import { fullJitter } from "../../../src/util/async.ts";
+import { BrokerError, BrokerRefusedError, fullJitter } from "../../kit/core.ts";
 import {
   type Api,
   type MessageQuery,

@@ -4,7 +4,7 @@
  * @module
  */
 import type { StreamConfig } from "nats.ws";
-import { BrokerRefusedError } from "../../../src/errors.ts";
+import { BrokerRefusedError } from "../../kit/core.ts";
 import { type Api, ApiError, STREAM_NOT_FOUND, unless } from "../api.ts";
 import { deletions, type NewStream, streamObjection } from "../config.ts";
 import { createStream } from "../create_stream.ts";

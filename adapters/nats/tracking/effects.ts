@@ -4,8 +4,7 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
-import { NO_MEMBERS, withHeader } from "../../../src/job/groups/headers.ts";
-import { fromSavedFollowUp, toSavedFollowUp } from "../../../src/job/saved.ts";
+import { fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { allEnded, batched } from "../batched.ts";

@@ -10,7 +10,7 @@ import {
   type SettleResult,
   type Verdict,
 } from "../../../src/broker.ts";
-import { readSaved, type Saved } from "../../../src/job/saved.ts";
+import { readSaved, type Saved } from "../../kit/core.ts";
 import { messagesOf } from "../../kit/groups.ts";
 import { hasUnseen, isOverAlready } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";

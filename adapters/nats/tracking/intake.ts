@@ -5,7 +5,7 @@
  * @module
  */
 import type { Enqueued, NewJob } from "../../../src/broker.ts";
-import { hashOf } from "../../../src/util/hash.ts";
+import { hashOf } from "../../kit/core.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
 import type { Api } from "../api.ts";
 import { allEnded, getMessage } from "../batched.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { JobState, PeekedJob } from "../../../src/broker.ts";
-import { BrokerError } from "../../../src/errors.ts";
+import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
 import type { Api, StoredMessage } from "../api.ts";
 import { hasOwnId, identifyStored, type Location } from "../identity.ts";

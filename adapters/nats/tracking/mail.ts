@@ -4,7 +4,7 @@
  * @module
  */
 import { GONE } from "../../../src/broker.ts";
-import { hashOf } from "../../../src/util/hash.ts";
+import { hashOf } from "../../kit/core.ts";
 import { fittedAnswer, type SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";
 import { batched } from "../batched.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { FollowUp } from "../../../src/broker.ts";
-import { toSavedFollowUp } from "../../../src/job/saved.ts";
+import { toSavedFollowUp } from "../../kit/core.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";

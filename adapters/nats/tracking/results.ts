@@ -4,7 +4,7 @@
  * @module
  */
 import { ENDED_KNOWN_MS, type KeepDone, type PeekedJob, type RawBody } from "../../../src/broker.ts";
-import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
+import { fromBase64, toBase64 } from "../../kit/core.ts";
 import type { Api } from "../api.ts";
 import { batched, getMessage } from "../batched.ts";
 import { toToken } from "../names.ts";

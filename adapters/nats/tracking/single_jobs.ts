@@ -4,7 +4,7 @@
  * @module
  */
 import type { JobState, PeekedJob, Signal, SignalResult } from "../../../src/broker.ts";
-import { NotSupportedError } from "../../../src/errors.ts";
+import { NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
 import type { Api } from "../api.ts";

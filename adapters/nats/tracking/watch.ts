@@ -7,7 +7,7 @@
  */
 import type { Msg } from "nats.ws";
 import type { JobListener, Watch } from "../../../src/broker.ts";
-import type { Timeout } from "../../../src/util/timers.ts";
+import type { Timeout } from "../../kit/core.ts";
 import type { QueueState } from "../queue_state.ts";
 import type { Session } from "../session.ts";
 import { hasEnded, isSettling, isTracked, type JobRecord, keyOf } from "./record.ts";

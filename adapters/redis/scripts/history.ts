@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type HistoryWrite, MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../../src/port/history.ts";
+import { type HistoryWrite, MAX_HISTORY_ENTRIES, SUMMARIZE_EVERY } from "../../../src/broker.ts";
 import { lua } from "./lua.ts";
 
 /** Returns the arguments that `write_history` reads. */

@@ -8,7 +8,7 @@
  * @module
  */
 import { MAIN_RECORD } from "../../../src/broker.ts";
-import { OWNERS, RUN_PREFIX } from "../../../src/job/pages.ts";
+import { OWNERS, RUN_PREFIX } from "../../kit/core.ts";
 import { lua } from "./lua.ts";
 
 export const RECORD_WRITES = lua`

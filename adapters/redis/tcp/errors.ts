@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BrokerError } from "../../../src/errors.ts";
+import { BrokerError } from "../../kit/core.ts";
 import { connectionFailure, errorReply, RequestFailure } from "../errors.ts";
 
 /** A request failed for a reason that a failover, or the end of a slot's move, may remove. */

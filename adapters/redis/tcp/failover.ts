@@ -10,8 +10,8 @@
  * @module
  */
 import { setTimeout as later } from "node:timers";
-import { BrokerRefusedError } from "../../../src/errors.ts";
 import { closedError } from "../../kit/checked_queue.ts";
+import { BrokerRefusedError } from "../../kit/core.ts";
 import type { RedisClient, Transport } from "../client.ts";
 import type { RedisNode } from "./address.ts";
 import { Outage, Unavailable } from "./errors.ts";

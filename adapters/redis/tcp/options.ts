@@ -5,7 +5,7 @@
  */
 import { readFileSync } from "node:fs";
 import * as v from "valibot";
-import { flag, options } from "../../../src/util/validate.ts";
+import { flag, options } from "../../kit/core.ts";
 import { checkOptions, unchecked } from "../../kit/options.ts";
 import { REDIS_BROKER, type RedisSettings, SETTING_SCHEMAS, unusableRedis } from "../settings.ts";
 import { type RedisAddress, type RedisNode, readAddress } from "./address.ts";

@@ -6,8 +6,7 @@
  *
  * @module
  */
-import { type BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
-import { ignoreRejection } from "../../../src/util/async.ts";
+import { type BrokerError, BrokerRefusedError, ignoreRejection } from "../../kit/core.ts";
 import { Outage, Unavailable } from "./errors.ts";
 import { FIND, type Finder, type Found, type OnDoubt } from "./failover.ts";
 import { type Endpoint, endpointAt } from "./options.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { BrokerError } from "../../../src/errors.ts";
+import { BrokerError } from "../../kit/core.ts";
 import type { RedisClient, WatchOptions } from "../client.ts";
 import { deliver, PING } from "../watch.ts";
 import type { Endpoint } from "./options.ts";

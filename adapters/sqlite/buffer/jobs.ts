@@ -4,7 +4,7 @@
  * @module
  */
 
-import { fromBase64, toBase64 } from "../../../src/util/base64.ts";
+import { fromBase64, toBase64 } from "../../kit/core.ts";
 import type { SqlRow, SqlValue } from "../driver.ts";
 import { bodyOf as storedBodyOf } from "../rows.ts";
 import type { Statements } from "../statements.ts";

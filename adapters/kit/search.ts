@@ -1,1 +1,0 @@
-export { lowerCase, searchFor } from "../../src/util/search.ts";
