@@ -6,12 +6,11 @@ import type {
   QueueSettings,
   SurveyedQueue,
 } from "../../src/broker.ts";
-import { checkedQueue } from "../kit/checked_queue.ts";
+import { checkedQueue, closedError } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import type { Connection } from "./connection.ts";
 import { redisDiagnostics } from "./diagnostics.ts";
-import { listQueues } from "./list_queues.ts";
 import { RedisQueue } from "./queue.ts";
 import { surveyQueues } from "./survey.ts";
 
@@ -64,4 +63,23 @@ export abstract class BaseRedisBroker implements Broker {
   async close(): Promise<void> {
     this.#connection.close();
   }
+}
+
+/** Redis looks at this many keys for each request. It is blocked for a few milliseconds meanwhile. */
+const KEYS_AT_ONCE = 10_000;
+
+/** Returns the names of all queues with the connection's prefix. Looks at every key of the database. */
+async function listQueues(connection: Connection, timeoutMs: number): Promise<readonly string[]> {
+  if (connection.isClosed) throw closedError("redis", "list queues");
+  const client = connection.client(timeoutMs);
+  const [start, end] = [`${connection.options.prefix}:{`, "}:queue"];
+  const names = new Set<string>();
+  let cursor = "0";
+  do {
+    const scan = ["SCAN", cursor, "MATCH", `${start}*${end}`, "COUNT", String(KEYS_AT_ONCE)] as const;
+    const [next, keys] = (await client.command("list queues", ...scan)) as [unknown, readonly string[]];
+    for (const key of keys) names.add(key.slice(start.length, -end.length));
+    cursor = String(next);
+  } while (cursor !== "0");
+  return [...names].sort();
 }

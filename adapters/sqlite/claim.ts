@@ -1,8 +1,8 @@
 import type { ClaimReply, ClaimRequest, Delivery } from "../../src/broker.ts";
+import { type PerLevel, type Share, shareOut } from "../kit/levels.ts";
 import type { SqlRow } from "./driver.ts";
 import { callIfFirst, callNext, countTurn } from "./keys.ts";
 import { extendLease, findLease, forgetLeases, jobRows, startLease, takeBackRunOut } from "./leases.ts";
-import { bytesIn, shareWithin } from "./levels.ts";
 import { countDeliveries, nextClaimAt, roomOf } from "./limits.ts";
 import { deliveryOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
@@ -151,4 +151,42 @@ function firstOf({ sql, queue }: Tables, level: number, max: number, maxBytes: n
 
 function bytesOf(row: SqlRow): number {
   return Number(row.bytes ?? 0);
+}
+
+/** The bytes of each level's first jobs, in order. */
+export type Waiting = Readonly<PerLevel<readonly number[]>>;
+
+/**
+ * As {@linkcode shareOut}, with at most `mostBytes` of bodies. The first `least` jobs come however large they
+ * are.
+ */
+export function shareWithin(
+  max: number,
+  mostBytes: number,
+  waiting: Waiting,
+  before: Readonly<PerLevel<number>>,
+  least: 0 | 1 = 1,
+): Share {
+  const shareOf = (count: number) =>
+    shareOut(count, [waiting[0].length, waiting[1].length, waiting[2].length], before);
+  const fits = (share: Share) => bytesIn(share, waiting) <= mostBytes;
+  const all = shareOf(max);
+  if (fits(all)) return all;
+  let fitting: number = least;
+  let tooMany = max;
+  while (tooMany - fitting > 1) {
+    const count = Math.floor((fitting + tooMany) / 2);
+    if (fits(shareOf(count))) fitting = count;
+    else tooMany = count;
+  }
+  return shareOf(fitting);
+}
+
+/** Returns the bytes of a share's jobs. */
+function bytesIn({ take }: Share, waiting: Waiting): number {
+  let sum = 0;
+  for (const [level, bytes] of waiting.entries()) {
+    for (const one of bytes.slice(0, take[level])) sum += one;
+  }
+  return sum;
 }

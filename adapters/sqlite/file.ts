@@ -5,7 +5,7 @@
  * @module
  */
 
-import { statSync } from "node:fs";
+import { realpathSync, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import * as v from "valibot";
 import { oneOf, options, whole } from "../kit/core.ts";
@@ -21,7 +21,6 @@ import {
 } from "./driver.ts";
 import { onceFree } from "./patience.ts";
 import { Reserve } from "./reserve.ts";
-import { realPath, SameFiles } from "./same_files.ts";
 
 export interface SqliteFileOptions {
   /**
@@ -290,4 +289,53 @@ const TROUBLES: ReadonlyMap<number, SqlTrouble> = new Map<number, SqlTrouble>([
 
 function troubleOf(code: number | undefined): SqlTrouble {
   return code === undefined ? "other" : (TROUBLES.get(code & 0xff) ?? "other");
+}
+
+interface KnownFile {
+  readonly path: string;
+  readonly name: string;
+  /** Undefined until the file was seen. SQLite creates the files next to the database when it needs them. */
+  identity: string | undefined;
+}
+
+/**
+ * Checks that a database and the files next to it (`-wal`, `-shm`) are still those that were opened. Takes
+ * microseconds, so it can run in each transaction.
+ */
+class SameFiles {
+  readonly #known: readonly KnownFile[];
+
+  /** Ignores paths that `mayUse` refuses. */
+  constructor(file: string, mayUse: (path: string) => boolean = () => true) {
+    // SQLite follows a link, and keeps its files next to the link's target.
+    const real = realPath(file);
+    this.#known = [
+      { path: file, name: "the file", identity: identityOf(file) ?? "none" },
+      { path: `${real}-wal`, name: "its -wal file", identity: undefined },
+      { path: `${real}-shm`, name: "its -shm file", identity: undefined },
+    ].filter(({ path }) => mayUse(path));
+  }
+
+  /** Returns the name of a file that was removed or replaced, or undefined if all are the same. */
+  changed(): string | undefined {
+    for (const known of this.#known) {
+      const identity = identityOf(known.path);
+      known.identity ??= identity;
+      if (identity !== known.identity) return known.name;
+    }
+    return undefined;
+  }
+}
+
+function identityOf(path: string): string | undefined {
+  const stat = statSync(path, { throwIfNoEntry: false });
+  return stat === undefined ? undefined : `${stat.dev}:${stat.ino}`;
+}
+
+function realPath(file: string): string {
+  try {
+    return realpathSync(file);
+  } catch {
+    return file;
+  }
 }
