@@ -18,7 +18,7 @@ import { checkedQueue, closedError } from "./kit/checked_queue.ts";
 import { callable, type Diagnostics, options } from "./kit/core.ts";
 import { ALL_BUT_WAITS } from "./kit/offers.ts";
 import { checkOptions } from "./kit/options.ts";
-import { type Connection, MemoryQueue } from "./memory/queue.ts";
+import { type MemoryConnection, MemoryQueue } from "./memory/queue.ts";
 import { type Instant, QueueStore } from "./memory/store.ts";
 
 export interface MemoryBrokerOptions {
@@ -61,7 +61,7 @@ export class MemoryBroker implements Broker {
   #engine: Engine;
   isClosed = false;
   readonly #watches = new Set<() => void>();
-  readonly #connection: Connection;
+  readonly #connection: MemoryConnection;
 
   /** @throws {TypeError} if an option is unknown or not a function. */
   constructor(options: MemoryBrokerOptions) {

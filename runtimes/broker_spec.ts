@@ -5,7 +5,13 @@
  */
 
 import type { RedisSource, RedisSources } from "../adapters/redis/sources.ts";
-import { originOf, readAddress, splitHosts, take, takeOnEvictions } from "../adapters/redis/tcp/address.ts";
+import {
+  originOf,
+  readAddress,
+  splitHosts,
+  takeOnEvictions,
+  takeParameter,
+} from "../adapters/redis/tcp/address.ts";
 import { InvalidOptionError } from "../src/errors.ts";
 import { didYouMean, isPlain, LONGEST_TIMER_MS } from "../src/util/validate.ts";
 
@@ -198,7 +204,7 @@ function overHttp(text: string, token: string | undefined, variable: string, ref
   }
   const sources = takeSources(url.searchParams, refuse);
   const onEvictions = takeOnEvictions(url.searchParams, refuse);
-  const prefix = take(url.searchParams, "prefix");
+  const prefix = takeParameter(url.searchParams, "prefix");
   for (const [name, value] of url.searchParams) refuseParameter(name, value, REDIS_PARAMETERS, refuse);
   const settings = {
     ...(sources && { sources }),

@@ -32,7 +32,7 @@ export interface MessageTarget {
 }
 
 /** Carries out a message. Returns the reply to send, if there is one. */
-export function deliver(target: MessageTarget, message: SentMessage): SentMessage | undefined {
+export function carryOutMessage(target: MessageTarget, message: SentMessage): SentMessage | undefined {
   const { sender, queue, id } = message;
   if (message.kind === "answer") target.answer(message, [sender.id, message.value]);
   else if (message.kind === "cancel") target.cancel(message);

@@ -13,13 +13,17 @@ export const PERIOD_FACTOR = 1.015;
  */
 export const KEY_SLACK = PERIOD_FACTOR - 1;
 /** Deliveries within this share of a period are counted together. */
-export const GRAIN = 1 / 200;
+export const RATE_GRAIN = 1 / 200;
 
 /** Until when deliveries count, and how many they are, oldest first. */
-export type Recent = readonly (readonly [until: number, jobs: number])[];
+export type RecentDeliveries = readonly (readonly [until: number, jobs: number])[];
 
 /** Returns how many more deliveries are allowed now. If there are none, `nextAt` says when there will be. */
-export function roomFor({ jobs }: Rate, recent: Recent, now: number): { room: number; nextAt: number } {
+export function roomFor(
+  { jobs }: Rate,
+  recent: RecentDeliveries,
+  now: number,
+): { room: number; nextAt: number } {
   const current = recent.filter(([until]) => until > now);
   let counted = current.reduce((sum, [, count]) => sum + count, 0);
   const room = Math.max(0, jobs - counted);
@@ -34,10 +38,15 @@ export function roomFor({ jobs }: Rate, recent: Recent, now: number): { room: nu
 }
 
 /** Adds deliveries, and drops those that no longer count. */
-export function withDeliveries({ perMs }: Rate, recent: Recent, count: number, now: number): Recent {
+export function withDeliveries(
+  { perMs }: Rate,
+  recent: RecentDeliveries,
+  count: number,
+  now: number,
+): RecentDeliveries {
   const current = recent.filter(([until]) => until > now);
   if (count === 0) return current;
-  const grainMs = Math.max(1, Math.ceil(perMs * GRAIN));
+  const grainMs = Math.max(1, Math.ceil(perMs * RATE_GRAIN));
   const until = Math.ceil((now + perMs * PERIOD_FACTOR) / grainMs) * grainMs;
   const last = current.at(-1);
   if (last?.[0] !== until) return [...current, [until, count]];
@@ -48,7 +57,7 @@ export function withDeliveries({ perMs }: Rate, recent: Recent, count: number, n
  * Returns the deliveries that count when a new rate begins. Each counts for no longer than one of its periods
  * from now. Otherwise a queue could stand still for a day after a period of a day was corrected to a second.
  */
-export function underNewRate({ perMs }: Rate, recent: Recent, now: number): Recent {
+export function underNewRate({ perMs }: Rate, recent: RecentDeliveries, now: number): RecentDeliveries {
   const latest = Math.ceil(now + perMs * PERIOD_FACTOR);
   return recent.map(([until, jobs]) => [Math.min(until, latest), jobs]);
 }

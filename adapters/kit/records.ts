@@ -37,7 +37,7 @@ export function limitOf(query: RecordQuery): number {
 }
 
 /** Returns the summary for a claim. `dueInMs` may be negative or `Infinity`. */
-export function summaryOf(version: string | undefined, dueInMs: number): RecordSummary | undefined {
+export function recordSummaryOf(version: string | undefined, dueInMs: number): RecordSummary | undefined {
   if (dueInMs !== Infinity) return { version, dueInMs: Math.max(0, dueInMs) };
   return version === undefined ? undefined : { version };
 }

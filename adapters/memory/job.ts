@@ -1,18 +1,18 @@
 import type { JobState, RawBody, Signal, Wait } from "../../src/broker.ts";
 import type { IdHolder } from "./ids.ts";
-import { Lease } from "./leases.ts";
-import type { Level, Placed } from "./levels.ts";
+import { MemoryLease } from "./leases.ts";
+import type { Level, ReadyJob } from "./levels.ts";
 import type { Keyed } from "./turns.ts";
 
 /** A job as the store keeps it. */
-export interface Job extends Placed, IdHolder, Keyed {
+export interface MemoryJob extends ReadyJob, IdHolder, Keyed {
   readonly body: RawBody;
   readonly headers: Readonly<Record<string, string>>;
   readonly level: Level;
   /** Unix milliseconds. */
   readonly enqueuedAt: number;
   /** `line` is the line of its key. A `paced` job is among the delayed ones, for its key's rate. */
-  place: "ready" | "line" | "delayed" | "paced" | "dead" | Lease<Job>;
+  place: "ready" | "line" | "delayed" | "paced" | "dead" | MemoryLease<MemoryJob>;
   position: number;
   attempts: number;
   suspect: boolean;
@@ -29,8 +29,8 @@ export interface Job extends Placed, IdHolder, Keyed {
 }
 
 /** Returns the state that lookups show. */
-export function stateOf({ place, dueAt }: Job, now: number): Exclude<JobState, "done"> {
-  if (place instanceof Lease) return "held";
+export function stateOf({ place, dueAt }: MemoryJob, now: number): Exclude<JobState, "done"> {
+  if (place instanceof MemoryLease) return "held";
   if (place === "delayed" || place === "paced") return dueAt > now ? "delayed" : "ready";
   return place === "dead" ? "dead" : "ready";
 }

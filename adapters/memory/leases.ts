@@ -2,7 +2,7 @@ import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
 
 /** The jobs of one claim. A settled job leaves its slot empty. */
-export class Lease<J> {
+export class MemoryLease<J> {
   readonly id: string;
   readonly jobs: (J | undefined)[];
   /** The number of jobs that are not settled. */
@@ -12,8 +12,8 @@ export class Lease<J> {
   cancelled: Map<number, J> | undefined;
   /** The list that contains the lease, and its neighbours there. */
   line: Line<J> | undefined;
-  before: Lease<J> | undefined;
-  after: Lease<J> | undefined;
+  before: MemoryLease<J> | undefined;
+  after: MemoryLease<J> | undefined;
 
   constructor(id: string, jobs: J[]) {
     this.id = id;
@@ -24,10 +24,10 @@ export class Lease<J> {
 
 /** The current leases of one length. A renewed lease moves to the end, so the first one expires first. */
 class Line<J> {
-  first: Lease<J> | undefined;
-  last: Lease<J> | undefined;
+  first: MemoryLease<J> | undefined;
+  last: MemoryLease<J> | undefined;
 
-  add(lease: Lease<J>): void {
+  add(lease: MemoryLease<J>): void {
     lease.line = this;
     lease.before = this.last;
     lease.after = undefined;
@@ -36,7 +36,7 @@ class Line<J> {
     this.last = lease;
   }
 
-  remove(lease: Lease<J>): void {
+  remove(lease: MemoryLease<J>): void {
     if (lease.before) lease.before.after = lease.after;
     else this.first = lease.after;
     if (lease.after) lease.after.before = lease.before;
@@ -53,8 +53,8 @@ export type LostSlots = readonly number[] | "all";
 const NONE: LostSlots = [];
 
 /** The current leases of a queue, and for a while the ended ones. */
-export class Leases<J> {
-  readonly #live = new Map<string, Lease<J>>();
+export class MemoryLeases<J> {
+  readonly #live = new Map<string, MemoryLease<J>>();
   readonly #lines = new Map<number, Line<J>>();
   readonly #ended = new RememberedIds<LostSlots>(REMEMBER_LEASE_MS, NONE);
   #held = 0;
@@ -70,7 +70,7 @@ export class Leases<J> {
     return this.#held;
   }
 
-  get(id: string): Lease<J> | undefined {
+  get(id: string): MemoryLease<J> | undefined {
     return this.#live.get(id);
   }
 
@@ -79,8 +79,8 @@ export class Leases<J> {
     return this.#ended.get(id, now);
   }
 
-  start(id: string, jobs: J[], now: number, leaseMs: number): Lease<J> {
-    const lease = new Lease(id, jobs);
+  start(id: string, jobs: J[], now: number, leaseMs: number): MemoryLease<J> {
+    const lease = new MemoryLease(id, jobs);
     this.#live.set(id, lease);
     this.#held += jobs.length;
     this.#running += jobs.length;
@@ -88,7 +88,7 @@ export class Leases<J> {
     return lease;
   }
 
-  renew(lease: Lease<J>, now: number, leaseMs: number): void {
+  renew(lease: MemoryLease<J>, now: number, leaseMs: number): void {
     lease.line?.remove(lease);
     let line = this.#lines.get(leaseMs);
     if (line === undefined) {
@@ -100,7 +100,7 @@ export class Leases<J> {
   }
 
   /** Settles one job. The lease ends with its last one. */
-  settle(lease: Lease<J>, slot: number, now: number): void {
+  settle(lease: MemoryLease<J>, slot: number, now: number): void {
     lease.jobs[slot] = undefined;
     lease.open -= 1;
     this.#running -= 1;
@@ -111,7 +111,7 @@ export class Leases<J> {
   }
 
   /** Takes a job out of its slot. The slot stays open until its verdict comes or the lease ends. */
-  cancel(lease: Lease<J>, job: J): void {
+  cancel(lease: MemoryLease<J>, job: J): void {
     const slot = lease.jobs.indexOf(job);
     lease.jobs[slot] = undefined;
     lease.cancelled ??= new Map();
@@ -120,7 +120,7 @@ export class Leases<J> {
   }
 
   /** Ends a lease and returns its jobs. Later verdicts for them are `lost`. */
-  end(lease: Lease<J>, now: number): J[] {
+  end(lease: MemoryLease<J>, now: number): J[] {
     const jobs: J[] = [];
     const lost: number[] = [];
     lease.jobs.forEach((job, slot) => {
@@ -141,8 +141,8 @@ export class Leases<J> {
   }
 
   /** Returns the lease that expires next. */
-  next(): Lease<J> | undefined {
-    let next: Lease<J> | undefined;
+  next(): MemoryLease<J> | undefined {
+    let next: MemoryLease<J> | undefined;
     for (const line of this.#lines.values()) {
       if (line.first && (next === undefined || line.first.deadline < next.deadline)) next = line.first;
     }
@@ -158,7 +158,7 @@ export class Leases<J> {
     return jobs;
   }
 
-  #drop(lease: Lease<J>): void {
+  #drop(lease: MemoryLease<J>): void {
     this.#live.delete(lease.id);
     lease.line?.remove(lease);
   }

@@ -19,7 +19,7 @@ export function priorityOf(level: Level): Priority {
 }
 
 /** A ready job. */
-export interface Placed {
+export interface ReadyJob {
   readonly level: Level;
   readonly body: RawBody;
   readonly saved?: string | undefined;
@@ -31,7 +31,7 @@ export interface Placed {
  * The ready jobs of one level. All returned jobs have smaller positions than those in `arrived`, so they come
  * first.
  */
-class ReadyLevel<J extends Placed> {
+class ReadyLevel<J extends ReadyJob> {
   readonly arrived = new Fifo<J>();
   readonly returned = new Heap<J>((a, b) => a.position < b.position);
 
@@ -53,7 +53,7 @@ class ReadyLevel<J extends Placed> {
  *
  * It does not use the rule of `adapters/kit/levels.ts`, because a test compares this adapter with the others.
  */
-export class ReadyJobs<J extends Placed> {
+export class ReadyJobs<J extends ReadyJob> {
   readonly #levels = [new ReadyLevel<J>(), new ReadyLevel<J>(), new ReadyLevel<J>()] as const;
   /** How often each level was passed over since it last gave a job. */
   readonly #passedOver: [number, number, number] = [0, 0, 0];
@@ -90,7 +90,7 @@ export class ReadyJobs<J extends Placed> {
       const level = this.#nextLevel();
       if (level === undefined) break;
       if (maxBytes !== undefined) {
-        bytes += sizeOf(this.#levels[level].peek() as J);
+        bytes += readyJobSize(this.#levels[level].peek() as J);
         if (bytes > maxBytes && before + taken.length > 0) break;
       }
       this.#gives(level);
@@ -158,6 +158,6 @@ export class ReadyJobs<J extends Placed> {
   }
 }
 
-export function sizeOf({ body, saved = "" }: Placed): number {
+export function readyJobSize({ body, saved = "" }: ReadyJob): number {
   return (typeof body === "string" ? body.length : body.byteLength) + saved.length;
 }

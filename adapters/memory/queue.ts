@@ -39,7 +39,7 @@ const MAX_BODY_BYTES = 16 * 1024 * 1024;
 const ALL_STATES: readonly JobState[] = ["held", "ready", "delayed", "dead", "done"];
 
 /** The part of a connection that its queues use. */
-export interface Connection {
+export interface MemoryConnection {
   at(): Instant;
   /** Ends a watch when the connection closes. Returns a function that ends it earlier. */
   keep(end: () => void): () => void;
@@ -50,12 +50,12 @@ export class MemoryQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
   readonly #store: QueueStore;
-  readonly #connection: Connection;
+  readonly #connection: MemoryConnection;
   readonly #windowMs: number;
   readonly #rules: QueueRules | undefined;
   #memo: string | undefined;
 
-  constructor(name: string, settings: QueueSettings, store: QueueStore, connection: Connection) {
+  constructor(name: string, settings: QueueSettings, store: QueueStore, connection: MemoryConnection) {
     this.name = name;
     this.limits = looseLimits(settings.leaseMs, MAX_BODY_BYTES);
     this.#windowMs = settings.dedupeWindowMs;

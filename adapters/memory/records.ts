@@ -6,7 +6,7 @@ import {
   type RecordSummary,
   type RecordWrite,
 } from "../../src/broker.ts";
-import { limitOf, pageOf, summaryOf } from "../kit/records.ts";
+import { limitOf, pageOf, recordSummaryOf } from "../kit/records.ts";
 
 interface Entry {
   readonly record: QueueRecord;
@@ -14,7 +14,7 @@ interface Entry {
 }
 
 /** The records of one queue. */
-export class Records {
+export class MemoryRecords {
   readonly #entries = new Map<string, Entry>();
   /** When the first record is due. Undefined if that has to be found out again. */
   #dueAt: number | undefined = Infinity;
@@ -60,6 +60,9 @@ export class Records {
 
   summary(pausedUntil: number, now: number): RecordSummary | undefined {
     if (this.#entries.size === 0) return undefined;
-    return summaryOf(this.#entries.get(MAIN_RECORD)?.record.version, Math.max(this.dueAt, pausedUntil) - now);
+    return recordSummaryOf(
+      this.#entries.get(MAIN_RECORD)?.record.version,
+      Math.max(this.dueAt, pausedUntil) - now,
+    );
   }
 }

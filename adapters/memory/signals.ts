@@ -8,7 +8,7 @@ import {
   type Wait,
 } from "../../src/broker.ts";
 import {
-  deliver,
+  carryOutMessage,
   fittedAnswer,
   isAwaited,
   isOverAlready,
@@ -20,7 +20,7 @@ import {
   signalsAfter,
 } from "../kit/messages.ts";
 import { Remembered } from "../kit/remembered.ts";
-import { type Job, stateOf } from "./job.ts";
+import { type MemoryJob, stateOf } from "./job.ts";
 
 export interface SignalsDeps {
   readonly queue: string;
@@ -28,16 +28,16 @@ export interface SignalsDeps {
   signalsOf(queue: string): MemorySignals;
   now(): number;
   /** Returns the job with this id, unless it is done. */
-  find(id: string): Job | undefined;
-  findAll(id: string): readonly Job[];
+  find(id: string): MemoryJob | undefined;
+  findAll(id: string): readonly MemoryJob[];
   isKept(id: string): boolean;
   cancel(id: string): void;
   /** Makes a delayed job or a dead letter ready. */
-  makeReady(job: Job): void;
+  makeReady(job: MemoryJob): void;
   /** Notifies the worker of a held job. */
   notify(id: string): void;
   /** Notes that the job has got an urgent signal. */
-  urge(job: Job): void;
+  urge(job: MemoryJob): void;
 }
 
 /** The signals of one queue's jobs, and the messages that these jobs send. */
@@ -62,7 +62,7 @@ export class MemorySignals {
         if (job !== undefined) this.#add(job, fittedAnswer(job.signals ?? [], signal));
       },
       cancel: ({ id }) => deps.cancel(id),
-      runNow: ({ id }) => deps.makeReady(deps.find(id) as Job),
+      runNow: ({ id }) => deps.makeReady(deps.find(id) as MemoryJob),
     };
   }
 
@@ -75,7 +75,7 @@ export class MemorySignals {
     return result;
   }
 
-  #add(job: Job, signal: Signal): void {
+  #add(job: MemoryJob, signal: Signal): void {
     job.signals = [...(job.signals ?? []), signal];
     if (isUrgent([signal])) this.#deps.urge(job);
     if (job.place === "delayed" && isAwaited(job.wait?.names ?? [], signal[0])) this.#deps.makeReady(job);
@@ -83,7 +83,7 @@ export class MemorySignals {
   }
 
   /** Call for each retry. Returns true if the job must be ready at once. */
-  retried(job: Job, wait: Wait | undefined): boolean {
+  retried(job: MemoryJob, wait: Wait | undefined): boolean {
     if (wait === undefined) {
       if (job.wait !== undefined) job.wait = { ...job.wait, names: [] };
       return false;
@@ -95,7 +95,7 @@ export class MemorySignals {
     return isOverAlready(wait, signals);
   }
 
-  acked({ id, signals }: Job): void {
+  acked({ id, signals }: MemoryJob): void {
     if (signals !== undefined) this.#acked.set(id, true, this.#deps.now());
   }
 
@@ -104,7 +104,7 @@ export class MemorySignals {
   }
 
   /** Tells the parent and the children of a deleted job. This may change other jobs, so call it last. */
-  deleted({ id, headers, wait }: Job): void {
+  deleted({ id, headers, wait }: MemoryJob): void {
     if (wait !== undefined || PARENT_HEADER in headers)
       this.send(id, messagesOfDeleted({ queue: this.#deps.queue, id }, headers, wait?.children));
   }
@@ -115,7 +115,7 @@ export class MemorySignals {
     for (const message of messages) this.#outgoing.push({ ...message, sender: { queue, id } });
     if (isDelivering) return;
     for (const message of this.#outgoing) {
-      const reply = deliver(signalsOf(message.queue).#target, message);
+      const reply = carryOutMessage(signalsOf(message.queue).#target, message);
       if (reply !== undefined) this.#outgoing.push(reply);
     }
     this.#outgoing.length = 0;

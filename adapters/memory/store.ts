@@ -22,7 +22,7 @@ import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
 import { hasUnseen, isUrgent } from "../kit/messages.ts";
 import { overdueOf } from "../kit/overdue.ts";
-import { type Recent, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
+import { type RecentDeliveries, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
 import { REMEMBER_GROUP_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
 import { DoneJobs } from "./done.ts";
@@ -30,13 +30,13 @@ import { Fifo } from "./fifo.ts";
 import { MemoryGroups } from "./groups.ts";
 import { Heap } from "./heap.ts";
 import { HeldIds } from "./ids.ts";
-import { type Job, stateOf } from "./job.ts";
+import { type MemoryJob, stateOf } from "./job.ts";
 import { JobIndex } from "./job_index.ts";
-import { Lease, Leases } from "./leases.ts";
-import { levelOf, priorityOf, ReadyJobs, sizeOf } from "./levels.ts";
-import { Records } from "./records.ts";
+import { MemoryLease, MemoryLeases } from "./leases.ts";
+import { levelOf, priorityOf, ReadyJobs, readyJobSize } from "./levels.ts";
+import { MemoryRecords } from "./records.ts";
 import { MemorySignals } from "./signals.ts";
-import { Turns } from "./turns.ts";
+import { KeyTurns } from "./turns.ts";
 
 /**
  * One claim moves at most this many jobs that came due or whose lease expired. The largest batch needs no
@@ -63,18 +63,18 @@ const ANY_BUT_DONE = ["ready", "delayed", "held", "dead"] as const;
  * A job is in exactly one place: ready, delayed, held by a lease, dead, or in the line of its key.
  */
 export class QueueStore {
-  readonly #ready = new ReadyJobs<Job>();
-  readonly #delayed = new Heap<Job>((a, b) =>
+  readonly #ready = new ReadyJobs<MemoryJob>();
+  readonly #delayed = new Heap<MemoryJob>((a, b) =>
     a.dueAt === b.dueAt ? a.position < b.position : a.dueAt < b.dueAt,
   );
-  readonly #dead = new Fifo<Job>();
-  readonly #turns = new Turns<Job>();
-  readonly #leases = new Leases<Job>();
-  readonly #index = new JobIndex<Job>(() =>
+  readonly #dead = new Fifo<MemoryJob>();
+  readonly #turns = new KeyTurns<MemoryJob>();
+  readonly #leases = new MemoryLeases<MemoryJob>();
+  readonly #index = new JobIndex<MemoryJob>(() =>
     ANY_BUT_DONE.flatMap((state) => this.#inState(state, Infinity, 0)),
   );
   /** The jobs that got an urgent signal under a rate. Some may have lost it, or have ended. */
-  readonly #urged = new Set<Job>();
+  readonly #urged = new Set<MemoryJob>();
   readonly #ids = new HeldIds();
   readonly #enqueues = new RememberedIds<readonly boolean[]>(REMEMBER_REQUEST_MS, NO_DUPLICATES);
   readonly #done = new DoneJobs();
@@ -93,9 +93,9 @@ export class QueueStore {
   #pausedUntil = 0;
   #rules: QueueRules = {};
   /** The deliveries that count for the queue's rate. */
-  #recent: Recent = [];
+  #recent: RecentDeliveries = [];
   readonly history: string[] = [];
-  readonly records = new Records();
+  readonly records = new MemoryRecords();
   #memo: string | undefined;
 
   constructor(ownName: string, queue: (name: string) => QueueStore, at: () => Instant) {
@@ -253,7 +253,7 @@ export class QueueStore {
   }
 
   clear(states: readonly ClearedState[], now: number): number {
-    const cleared: Job[] = [];
+    const cleared: MemoryJob[] = [];
     const delayed = this.#delayed.sorted();
     this.#delayed.clear();
     // A delayed job that is due counts as ready.
@@ -307,7 +307,7 @@ export class QueueStore {
     else {
       this.#index.delete(job);
       this.#ids.free(job, state === "dead" || job.unique !== undefined, now);
-      if (job.place instanceof Lease) {
+      if (job.place instanceof MemoryLease) {
         this.#leases.cancel(job.place, job);
         this.#notify(id);
       } else this.#dead.delete(job);
@@ -336,7 +336,7 @@ export class QueueStore {
   }
 
   /** Returns the state that the job was in. */
-  #makeReady(job: Job, now: number): JobState {
+  #makeReady(job: MemoryJob, now: number): JobState {
     const state = stateOf(job, now);
     if (state === "delayed") {
       this.#delayed.delete(job);
@@ -416,20 +416,20 @@ export class QueueStore {
   }
 
   /** Deletes a job that is ready, delayed or in the line of its key. */
-  #deleteWaiting(job: Job, now: number): void {
+  #deleteWaiting(job: MemoryJob, now: number): void {
     this.#unqueue(job);
     this.#index.delete(job);
     this.#ids.free(job, false, now);
     this.#endTurn(job, false, now);
   }
 
-  #unqueue(job: Job): void {
+  #unqueue(job: MemoryJob): void {
     if (job.place === "line") this.#turns.delete(job);
     else if (job.place === "ready") this.#ready.delete(job);
     else this.#delayed.delete(job);
   }
 
-  #revive(job: Job, now: number): void {
+  #revive(job: MemoryJob, now: number): void {
     job.attempts = 0;
     job.suspect = false;
     this.#ids.hold(job);
@@ -438,14 +438,14 @@ export class QueueStore {
   }
 
   /** Returns the oldest job with this id in the first of the states that has one. */
-  #findIn(states: readonly JobState[], id: string, now: number): Job | undefined {
+  #findIn(states: readonly JobState[], id: string, now: number): MemoryJob | undefined {
     const jobs = this.#index.get(id).sort((a, b) => a.position - b.position);
     return states.flatMap((state) => jobs.filter((job) => stateOf(job, now) === state))[0];
   }
 
   #add(job: NewJob, at: Instant, windowMs: number): void {
     this.#position += 1;
-    const added: Job = {
+    const added: MemoryJob = {
       id: job.id,
       // Copies, because the caller may change its buffer or object later.
       body: typeof job.body === "string" ? job.body : job.body.slice(),
@@ -475,7 +475,7 @@ export class QueueStore {
   }
 
   /** Adds a job behind the others of its level, or to the line of its key. */
-  #append(job: Job, now: number): void {
+  #append(job: MemoryJob, now: number): void {
     this.#position += 1;
     job.position = this.#position;
     if (job.key !== undefined && !job.inTurn) {
@@ -488,7 +488,7 @@ export class QueueStore {
     this.#news();
   }
 
-  #delay(job: Job, place: "delayed" | "paced", dueAt: number): void {
+  #delay(job: MemoryJob, place: "delayed" | "paced", dueAt: number): void {
     job.place = place;
     job.dueAt = dueAt;
     this.#delayed.push(job);
@@ -504,26 +504,26 @@ export class QueueStore {
   }
 
   /** Ends the turn of a job that has one, for the next job of its key. */
-  #endTurn(job: Job, wasHeld: boolean, now: number): void {
+  #endTurn(job: MemoryJob, wasHeld: boolean, now: number): void {
     if (!job.inTurn) return;
     this.#turns.end(job, wasHeld);
     this.#callNext(job.key as string, now);
   }
 
   /** Ends a lease, and returns its jobs that were not cancelled. */
-  #endLease(lease: Lease<Job>, now: number): Job[] {
+  #endLease(lease: MemoryLease<MemoryJob>, now: number): MemoryJob[] {
     for (const job of lease.cancelled?.values() ?? []) this.#endCancelled(job, now);
     return this.#leases.end(lease, now);
   }
 
   /** Call when the handler of a cancelled job has ended or lost its lease. Other jobs may run now. */
-  #endCancelled(job: Job, now: number): void {
+  #endCancelled(job: MemoryJob, now: number): void {
     this.#endTurn(job, true, now);
     if (this.#rules.running !== undefined) this.#news();
   }
 
   /** Returns a held job to its old place. */
-  #putBack(job: Job): void {
+  #putBack(job: MemoryJob): void {
     if (job.inTurn) this.#turns.returned(job);
     if (job.unique !== undefined) this.#ids.hold(job);
     job.place = "ready";
@@ -531,20 +531,20 @@ export class QueueStore {
     this.#news();
   }
 
-  #release(job: Job): void {
+  #release(job: MemoryJob): void {
     job.attempts -= 1;
     this.#putBack(job);
   }
 
   /** Takes ready jobs, also those that just came due or whose lease expired. Each counts an attempt. */
-  #take(max: number, maxBytes: number | undefined, now: number): Job[] {
+  #take(max: number, maxBytes: number | undefined, now: number): MemoryJob[] {
     if (this.#pausedUntil > now) return [];
     this.#takeBack(now);
     this.#moveDue(now);
     const urgent = this.#urged.size > 0 ? this.#takeUrgent(now) : undefined;
     if (urgent !== undefined) return [urgent];
     const most = Math.min(max, this.#room(now).room);
-    const jobs: Job[] = [];
+    const jobs: MemoryJob[] = [];
     let bytes = 0;
     for (let hasKeys = true; hasKeys && jobs.length < most; ) {
       const some = this.#ready.take(most - jobs.length, maxBytes, bytes);
@@ -552,7 +552,7 @@ export class QueueStore {
       hasKeys = some.some(({ key }) => key !== undefined);
       for (const job of some) {
         jobs.push(job);
-        bytes += sizeOf(job);
+        bytes += readyJobSize(job);
         job.attempts += 1;
         this.#ids.start(job, now);
         if (job.key === undefined) continue;
@@ -566,9 +566,9 @@ export class QueueStore {
   }
 
   /** Takes an urgent job past the rates, if one may run. */
-  #takeUrgent(now: number): Job | undefined {
+  #takeUrgent(now: number): MemoryJob | undefined {
     for (const job of this.#urged) {
-      if (this.#urgentAt(job, now) <= now && job.place !== "delayed" && !(job.place instanceof Lease)) {
+      if (this.#urgentAt(job, now) <= now && job.place !== "delayed" && !(job.place instanceof MemoryLease)) {
         this.#unqueue(job);
         job.attempts += 1;
         this.#ids.start(job, now);
@@ -577,7 +577,7 @@ export class QueueStore {
         this.#callNext(job.key, now);
         return job;
       }
-      if (!(job.place instanceof Lease && job.inTurn && this.#turns.isFull(job))) continue;
+      if (!(job.place instanceof MemoryLease && job.inTurn && this.#turns.isFull(job))) continue;
       // It runs in the place of the job that was up next.
       for (const next of [...this.#ready.all()].filter(({ key }) => key === job.key)) {
         this.#ready.delete(next);
@@ -589,12 +589,12 @@ export class QueueStore {
   }
 
   /** Returns when a claim can take one of the urged jobs. Forgets a job that is no longer urgent. */
-  #urgentAt(job: Job, now: number): number {
+  #urgentAt(job: MemoryJob, now: number): number {
     const { place, key } = job;
     if (place === "dead" || !isUrgent(job.signals) || !this.#index.get(job.id).includes(job))
       this.#urged.delete(job);
     if (!this.#urged.has(job) || this.#leases.running >= (this.#rules.running ?? Infinity)) return Infinity;
-    if (place instanceof Lease) return place.deadline;
+    if (place instanceof MemoryLease) return place.deadline;
     if (place === "delayed") return job.dueAt;
     const mustWait =
       key !== undefined && (this.#turns.isFull(job) || (!job.inTurn && this.#turns.rules.ordered));
@@ -722,7 +722,7 @@ export class QueueStore {
     return result;
   }
 
-  #deliveries(lease: Lease<Job>): Delivery[] {
+  #deliveries(lease: MemoryLease<MemoryJob>): Delivery[] {
     const deliveries: Delivery[] = [];
     for (let slot = 0; slot < lease.jobs.length; slot += 1) {
       const job = lease.jobs[slot];
@@ -745,7 +745,7 @@ export class QueueStore {
     return deliveries;
   }
 
-  #inState(state: Exclude<JobState, "done">, limit: number, now: number): Job[] {
+  #inState(state: Exclude<JobState, "done">, limit: number, now: number): MemoryJob[] {
     switch (state) {
       case "ready":
         return this.#ready
@@ -770,7 +770,7 @@ export class QueueStore {
     }
   }
 
-  #peeked(job: Job, state: JobState, at: Instant): PeekedJob {
+  #peeked(job: MemoryJob, state: JobState, at: Instant): PeekedJob {
     const toWall = at.wall - at.now;
     return {
       id: job.id,

@@ -25,7 +25,7 @@ interface Line<J> {
 }
 
 /** Decides which jobs of each key are in turn. The others wait in the line of their key. */
-export class Turns<J extends Keyed> {
+export class KeyTurns<J extends Keyed> {
   readonly #lines = new Map<string, Line<J>>();
   /** The last claim of each key, if keys have a rate: its time, the rate then, and the next job's time. */
   readonly #lastClaims = new Remembered<{ at: number; rate: Rate; nextAt: number }>(1);

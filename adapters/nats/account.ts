@@ -4,7 +4,7 @@
  * @module
  */
 import type { AccountLimits } from "nats.ws";
-import type { Api } from "./api.ts";
+import type { JetStreamApi } from "./api.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
 
 /** The limits for the streams that a broker creates. `Infinity` if there is none. */
@@ -23,7 +23,10 @@ interface Usage {
 }
 
 /** Returns the account's limits for streams with the broker's storage and replicas. */
-export async function readAccount(api: Api, { storage, replicas }: ResolvedNatsOptions): Promise<Account> {
+export async function readAccount(
+  api: JetStreamApi,
+  { storage, replicas }: ResolvedNatsOptions,
+): Promise<Account> {
   const info = await api.ask<Usage & { readonly tiers?: Readonly<Record<string, Usage>> }>("INFO");
   const { streams, limits } = info.tiers?.[`R${replicas}`] ?? info;
   const bound = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);

@@ -8,22 +8,22 @@ import type { ConsumerInfo } from "nats.ws";
 import type { ClearedState, JobState, PeekedJob, PeekOptions, QueueOverview } from "../../src/broker.ts";
 import { searchFor } from "../kit/core.ts";
 import { overdueOf } from "../kit/overdue.ts";
-import { Api, type StoredMessage } from "./api.ts";
+import { JetStreamApi, type StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
-import { type Envelope, H, readEnvelope, toNats } from "./envelope.ts";
+import { type Envelope, HEADER, readEnvelope, toNats } from "./envelope.ts";
 import { identifyStored } from "./identity.ts";
-import type { JobMessage } from "./message.ts";
+import type { PulledJob } from "./message.ts";
 import { PAUSED_TAIL, parseLater } from "./names.ts";
 import { hasTurn, readyCopy } from "./parked.ts";
 import { peeked, withRecord } from "./peeked.ts";
 import { publish } from "./publish.ts";
 import { pull } from "./pull.ts";
-import { isPaused, type QueueState } from "./queue_state.ts";
-import type { Session } from "./session.ts";
-import { sleep } from "./sleep.ts";
+import { isPaused, type NatsQueueState } from "./queue_state.ts";
+import type { NatsSession } from "./session.ts";
+import { sleepFor } from "./sleep.ts";
 import { clearJobs } from "./tracking/clearing.ts";
-import { type JobRecord, keyOf } from "./tracking/record.ts";
+import { type JobRecord, jobRecordKey } from "./tracking/record.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
 /** The number of messages that are requested or removed at a time. */
@@ -33,8 +33,8 @@ const SECOND_PULL_MS = 20;
 
 /** The state of a queue at one moment. */
 interface Standing {
-  readonly session: Session;
-  readonly api: Api;
+  readonly session: NatsSession;
+  readonly api: JetStreamApi;
   readonly infos: ReadonlyMap<Consumer, ConsumerInfo>;
   /** The number of messages of each subject. */
   readonly subjects: ReadonlyMap<string, number>;
@@ -52,7 +52,7 @@ interface NextJob {
 type Matches = (job: PeekedJob) => boolean;
 
 export class Admin {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #tracking: Tracking;
 
   constructor(tracking: Tracking) {
@@ -184,7 +184,7 @@ export class Admin {
     const wanted = options.ids && new Set(options.ids);
     if (!(options.limit >= 1) || wanted?.size === 0) return 0;
     const session = await queue.link.session("redrive", timeoutMs);
-    const api = new Api(session, "redrive", timeoutMs);
+    const api = new JetStreamApi(session, "redrive", timeoutMs);
     let moved = 0;
     for await (const page of deadLetters(api, names.dead)) {
       const chosen = page
@@ -218,7 +218,7 @@ export class Admin {
         stream: queue.names.jobs,
         subject: queue.names.subject + PAUSED_TAIL,
         payload: paused ? "1" : "0",
-        headers: toNats([[H.rollup, "sub"]]),
+        headers: toNats([[HEADER.rollup, "sub"]]),
       },
     ]);
   }
@@ -227,7 +227,7 @@ export class Admin {
     const queue = this.#queue;
     const { names, consumers } = queue;
     const session = await queue.link.session(verb, timeoutMs);
-    const api = new Api(session, verb, timeoutMs);
+    const api = new JetStreamApi(session, verb, timeoutMs);
     const [below, normal, found] = await Promise.all([
       api.subjects(names.jobs, `${names.subject}.>`),
       api.subjects(names.jobs, names.subject),
@@ -307,7 +307,7 @@ export class Admin {
     timeoutMs: number,
   ): Promise<PeekedJob[]> {
     const session = await this.#queue.link.session("peek", timeoutMs);
-    const api = new Api(session, "peek", timeoutMs);
+    const api = new JetStreamApi(session, "peek", timeoutMs);
     const found: PeekedJob[] = [];
     for await (const page of deadLetters(api, this.#queue.names.dead, newestFirst)) {
       found.push(...(await this.#shown(api, page, "dead", matches, limit)));
@@ -318,7 +318,7 @@ export class Admin {
 
   /** Returns the first jobs that match, with their saved work. */
   #shown(
-    api: Api,
+    api: JetStreamApi,
     messages: readonly StoredMessage[],
     state: JobState,
     matches: Matches,
@@ -331,7 +331,7 @@ export class Admin {
       .slice(0, limit)
       .map(async ({ stored, job }) => {
         if (state !== "held" && !hasTurn(stored)) return job;
-        const key = keyOf(identifyStored(names, stored));
+        const key = jobRecordKey(identifyStored(names, stored));
         return withRecord(job, (await store.ifPermitted(api, () => store.read<JobRecord>(api, key)))?.value);
       });
     return Promise.all(showing);
@@ -359,7 +359,7 @@ export class Admin {
       if (got === batch) continue;
       if (!mayBeLate) break;
       mayBeLate = false;
-      await sleep(SECOND_PULL_MS);
+      await sleepFor(SECOND_PULL_MS);
     }
     return removed;
   }
@@ -368,12 +368,12 @@ export class Admin {
    * Pulls up to `batch` messages and acks those that no worker received before. The others come again after
    * their lease.
    */
-  async #ackNew(session: Session, consumer: Consumer, batch: number, timeoutMs: number): Promise<number> {
+  async #ackNew(session: NatsSession, consumer: Consumer, batch: number, timeoutMs: number): Promise<number> {
     const queue = this.#queue;
-    const messages: JobMessage[] = [];
+    const messages: PulledJob[] = [];
     const owner = {
       failAt: queue.now() + timeoutMs,
-      took: (message: JobMessage) => void messages.push(message),
+      took: (message: PulledJob) => void messages.push(message),
       hasNews: () => false,
     };
     await pull(queue, owner, { session, consumer, batch, waitMs: 0 });
@@ -398,7 +398,7 @@ function idOf(one: StoredMessage, envelope: Envelope): string {
 
 /** Yields all dead letters, oldest or newest first, page by page. */
 export async function* deadLetters(
-  api: Api,
+  api: JetStreamApi,
   stream: string,
   newestFirst = false,
 ): AsyncGenerator<StoredMessage[]> {

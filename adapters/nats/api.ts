@@ -6,8 +6,8 @@
 import type { ConsumerInfo, Msg, MsgHdrs, StreamInfo } from "nats.ws";
 import { BrokerError, BrokerRefusedError, fromBase64 } from "../kit/core.ts";
 import { decodeHeaders } from "./envelope.ts";
-import type { Session } from "./session.ts";
-import { sleep } from "./sleep.ts";
+import type { NatsSession } from "./session.ts";
+import { sleepFor } from "./sleep.ts";
 
 /** A stored message. */
 export interface StoredMessage {
@@ -32,7 +32,7 @@ const LIMIT_FIXES: Readonly<Record<number, string>> = {
 };
 
 /** An error response. */
-export class ApiError extends BrokerError {
+export class JetStreamError extends BrokerError {
   readonly errCode: number;
   /** The server's text. */
   readonly description: string;
@@ -92,7 +92,7 @@ const LEADER_WAIT_SHARE = 3 / 4;
  * without a leader.
  */
 function isLeaderless(answer: object): boolean {
-  if (answer instanceof ApiError) return LEADERLESS.has(answer.errCode);
+  if (answer instanceof JetStreamError) return LEADERLESS.has(answer.errCode);
   const { cluster } = answer as { cluster?: { leader?: string } };
   return cluster !== undefined && !cluster.leader;
 }
@@ -108,12 +108,12 @@ interface ApiRequest {
  * JetStream's API over one connection, for one verb. While there is no leader, it repeats requests for most
  * of their time.
  */
-export class Api {
-  readonly session: Session;
+export class JetStreamApi {
+  readonly session: NatsSession;
   readonly verb: string;
   readonly timeoutMs: number;
 
-  constructor(session: Session, verb: string, timeoutMs: number) {
+  constructor(session: NatsSession, verb: string, timeoutMs: number) {
     this.session = session;
     this.verb = verb;
     this.timeoutMs = timeoutMs;
@@ -122,7 +122,7 @@ export class Api {
   /** @throws {ApiError} */
   async ask<T extends object>(subject: string, body: unknown = {}): Promise<T> {
     const [answer] = await this.#all<T>([{ subject, body }]);
-    if (answer instanceof ApiError) throw answer;
+    if (answer instanceof JetStreamError) throw answer;
     return answer as T;
   }
 
@@ -173,7 +173,7 @@ export class Api {
       message: { subject: string; seq: number; hdrs?: string; data?: string; time: string };
     }>(wanted.map((body) => ({ subject: `STREAM.MSG.GET.${stream}`, body })));
     return answers.map((answer) => {
-      if (answer instanceof ApiError) {
+      if (answer instanceof JetStreamError) {
         if (answer.errCode === NO_MESSAGE_FOUND) return undefined;
         throw answer;
       }
@@ -203,7 +203,7 @@ export class Api {
     );
     let removed = 0;
     for (const answer of answers) {
-      if (!(answer instanceof ApiError)) removed += answer.success === true ? 1 : 0;
+      if (!(answer instanceof JetStreamError)) removed += answer.success === true ? 1 : 0;
       else if (!/not found|no message found/.test(answer.description)) throw answer;
     }
     return removed;
@@ -214,7 +214,7 @@ export class Api {
     // Never repeated, because a second request could remove messages that were enqueued in between.
     const request = { subject: `STREAM.PURGE.${stream}`, body: { filter, keep } };
     const [answer] = await this.#all<{ purged?: number }>([request], false);
-    if (answer instanceof ApiError) throw answer;
+    if (answer instanceof JetStreamError) throw answer;
     return answer?.purged ?? 0;
   }
 
@@ -223,7 +223,10 @@ export class Api {
    * seen it.
    * @throws {NoLeaderError} if there is no leader.
    */
-  async #all<T extends object>(requests: readonly ApiRequest[], repeats = true): Promise<(T | ApiError)[]> {
+  async #all<T extends object>(
+    requests: readonly ApiRequest[],
+    repeats = true,
+  ): Promise<(T | JetStreamError)[]> {
     const session = this.session;
     const messages = requests.map(({ subject, body }) => ({
       subject: `$JS.API.${subject}`,
@@ -235,21 +238,23 @@ export class Api {
       const replies = await session.call(this.verb, leftMs, messages, repeats);
       const answers = replies.map((reply) => this.#read<T>(reply));
       const leaderless = answers.some(isLeaderless);
-      const lacksPeers = answers.some((answer) => answer instanceof ApiError && answer.errCode === NO_PEERS);
+      const lacksPeers = answers.some(
+        (answer) => answer instanceof JetStreamError && answer.errCode === NO_PEERS,
+      );
       if (!leaderless && !lacksPeers) return answers;
       if (leaderless) session.foundNoLeader();
       if (session.now() + LEADER_PAUSE_MS - startedAt > this.timeoutMs * LEADER_WAIT_SHARE) {
         if (leaderless) throw new NoLeaderError(this.verb);
         return answers;
       }
-      await sleep(LEADER_PAUSE_MS);
+      await sleepFor(LEADER_PAUSE_MS);
     }
   }
 
-  #read<T extends object>(reply: Msg | undefined): T | ApiError {
+  #read<T extends object>(reply: Msg | undefined): T | JetStreamError {
     const verb = this.verb;
     if (reply === undefined) {
-      if (this.session.isClustered) return new ApiError(verb, 503, UNAVAILABLE, "no responders");
+      if (this.session.isClustered) return new JetStreamError(verb, 503, UNAVAILABLE, "no responders");
       // JetStream worked before, so this is temporary: its disk is full, or its part of the cluster is cut
       // off.
       const Failure = verb === "open" ? BrokerRefusedError : BrokerError;
@@ -263,7 +268,7 @@ export class Api {
     const answer = reply.json<T & { error?: { code?: number; err_code?: number; description?: string } }>();
     if (answer.error === undefined) return answer;
     const { code = 0, err_code = 0, description = "" } = answer.error;
-    return new ApiError(verb, code, err_code, description.slice(0, 200));
+    return new JetStreamError(verb, code, err_code, description.slice(0, 200));
   }
 }
 
@@ -272,7 +277,7 @@ export async function unless<T>(errCode: number, asking: Promise<T>): Promise<T 
   try {
     return await asking;
   } catch (error) {
-    if (error instanceof ApiError && error.errCode === errCode) return undefined;
+    if (error instanceof JetStreamError && error.errCode === errCode) return undefined;
     throw error;
   }
 }

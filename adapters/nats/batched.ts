@@ -1,10 +1,10 @@
 /**
- * Requests for single messages. Those that are made together through one {@linkcode Api} share a round trip,
- * so code for one job can run for a thousand at once.
+ * Requests for single messages. Those that are made together through one {@linkcode JetStreamApi} share a
+ * round trip, so code for one job can run for a thousand at once.
  *
  * @module
  */
-import type { Api, MessageQuery, StoredMessage } from "./api.ts";
+import type { JetStreamApi, MessageQuery, StoredMessage } from "./api.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
 
 /** The server cuts a connection that has more than 64 MB to receive, and a message can have 1 MB. */
@@ -14,7 +14,7 @@ const MAX_OTHERS = 1_000;
 const GATHER_TURNS = 8;
 
 type Send<Item, Result> = (
-  api: Api,
+  api: JetStreamApi,
   key: string,
   items: readonly Item[],
 ) => Promise<readonly (Result | Error)[]>;
@@ -23,11 +23,11 @@ type Send<Item, Result> = (
 export function batched<Item, Result>(
   send: Send<Item, Result>,
   most: number = MAX_OTHERS,
-): (api: Api, key: string, item: Item) => Promise<Result> {
+): (api: JetStreamApi, key: string, item: Item) => Promise<Result> {
   type Call = PromiseWithResolvers<Result> & { readonly item: Item };
-  const open = new WeakMap<Api, Map<string, Call[]>>();
+  const open = new WeakMap<JetStreamApi, Map<string, Call[]>>();
 
-  async function flush(api: Api, key: string, calls: Call[]): Promise<void> {
+  async function flush(api: JetStreamApi, key: string, calls: Call[]): Promise<void> {
     for (let turn = 0; turn < GATHER_TURNS; turn += 1) await undefined;
     open.get(api)?.delete(key);
     for (let from = 0; from < calls.length; from += most) {
@@ -74,7 +74,7 @@ const publishTo = batched<Publication, PubAck>(async ({ session, verb, timeoutMs
   return messages.map((_, at) => acks[at] ?? (failure as Error));
 });
 
-export function publishMessage(api: Api, message: Publication): Promise<PubAck> {
+export function publishMessage(api: JetStreamApi, message: Publication): Promise<PubAck> {
   return publishTo(api, message.stream, message);
 }
 

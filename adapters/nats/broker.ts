@@ -7,14 +7,14 @@
 import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
-import { Api } from "./api.ts";
+import { JetStreamApi } from "./api.ts";
 import { natsDiagnostics } from "./diagnostics.ts";
-import { type Library, useLibrary } from "./library.ts";
-import { Link } from "./link.ts";
-import { namesOf } from "./names.ts";
+import { type NatsLibrary, useLibrary } from "./library.ts";
+import { NatsLink } from "./link.ts";
+import { queueNamesOf } from "./names.ts";
 import { type NatsBrokerOptions, type ResolvedNatsOptions, resolveNatsOptions } from "./options.ts";
 import { NatsQueue, QueueParts } from "./queue.ts";
-import { QueueState } from "./queue_state.ts";
+import { NatsQueueState } from "./queue_state.ts";
 
 const CAPABILITIES: ReadonlySet<Capability> = new Set<Capability>([
   "waits",
@@ -46,13 +46,13 @@ const WITH_COMMIT: ReadonlySet<Capability> = new Set([
 export class BaseNatsBroker implements Broker {
   readonly name = "nats";
   readonly #options: ResolvedNatsOptions;
-  readonly #link: Link;
+  readonly #link: NatsLink;
   readonly #queues = new Map<string, QueueParts>();
 
-  constructor(library: Library, options: NatsBrokerOptions) {
+  constructor(library: NatsLibrary, options: NatsBrokerOptions) {
     useLibrary(library);
     this.#options = resolveNatsOptions(options);
-    this.#link = new Link(this.#options);
+    this.#link = new NatsLink(this.#options);
     const { urls, prefix } = this.#options;
     if (urls.some((url) => (new URL(url).searchParams.get("prefix") ?? prefix) !== prefix))
       this.#link.warn(
@@ -81,7 +81,7 @@ export class BaseNatsBroker implements Broker {
   #partsOf(name: string): QueueParts {
     let parts = this.#queues.get(name);
     if (parts === undefined) {
-      const state = new QueueState(name, this.#link, this.#options);
+      const state = new NatsQueueState(name, this.#link, this.#options);
       parts = new QueueParts(state, (other) => this.#partsOf(other).tracking);
       this.#queues.set(name, parts);
     }
@@ -90,8 +90,8 @@ export class BaseNatsBroker implements Broker {
 
   async queues(requestTimeoutMs: number): Promise<readonly string[]> {
     const session = await this.#link.session("list queues", requestTimeoutMs);
-    const api = new Api(session, "list queues", requestTimeoutMs);
-    const start = namesOf(this.#options.prefix, "").jobs;
+    const api = new JetStreamApi(session, "list queues", requestTimeoutMs);
+    const start = queueNamesOf(this.#options.prefix, "").jobs;
     const streams = await api.streamNames();
     return streams
       .filter((name) => name.startsWith(start))

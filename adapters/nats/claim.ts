@@ -7,16 +7,16 @@
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { Chained } from "../kit/core.ts";
 import { LEVELS, type PerLevel, shareOut } from "../kit/levels.ts";
-import { Api } from "./api.ts";
+import { JetStreamApi } from "./api.ts";
 import type { Consumer } from "./consumers.ts";
-import type { JobMessage } from "./message.ts";
+import type { PulledJob } from "./message.ts";
 import { moveDueJobs } from "./move_due_jobs.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PullOwner, pull } from "./pull.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { Report } from "./schedules/timetable.ts";
-import type { Session } from "./session.ts";
-import { sleep } from "./sleep.ts";
+import type { NatsQueueState } from "./queue_state.ts";
+import type { ReportedRoot } from "./schedules/timetable.ts";
+import type { NatsSession } from "./session.ts";
+import { sleepFor } from "./sleep.ts";
 import type { JobRecords } from "./tracking/records.ts";
 import type { Tracking } from "./tracking/tracking.ts";
 
@@ -33,10 +33,10 @@ const LONGEST_PAUSE_MS = 250;
 export const MOVE_LEASE = "move:";
 
 /** A claim in flight. */
-export class Claim extends Chained implements PullOwner {
+export class NatsClaim extends Chained implements PullOwner {
   readonly request: ClaimRequest;
   /** The messages so far. */
-  readonly messages: JobMessage[] = [];
+  readonly messages: PulledJob[] = [];
   /** How long the claim may take beyond its wait, in milliseconds. */
   readonly timeoutMs: number;
   readonly failAt: number;
@@ -53,11 +53,11 @@ export class Claim extends Chained implements PullOwner {
   /** False once the stream has refused jobs that came due. */
   #canMove = true;
   readonly #isMove: boolean;
-  readonly #lastReport: Report;
-  readonly #queue: QueueState;
+  readonly #lastReport: ReportedRoot;
+  readonly #queue: NatsQueueState;
   readonly #provisioning: Provisioning;
   readonly #records: JobRecords;
-  readonly #late: (...messages: JobMessage[]) => void;
+  readonly #late: (...messages: PulledJob[]) => void;
   readonly #waitUntil: number;
 
   /** @param late gets the messages that come after the claim has ended, or that the limits keep back. */
@@ -66,7 +66,7 @@ export class Claim extends Chained implements PullOwner {
     request: ClaimRequest,
     timeoutMs: number,
     longestWaitMs: number,
-    late: (...messages: JobMessage[]) => void,
+    late: (...messages: PulledJob[]) => void,
   ) {
     super();
     this.#queue = queue;
@@ -82,7 +82,7 @@ export class Claim extends Chained implements PullOwner {
     if (request.signal !== undefined) queue.wakeOnAbort(request.signal);
   }
 
-  took(message: JobMessage): void {
+  took(message: PulledJob): void {
     if (this.chain === undefined) this.#late(message);
     else if (this.#isCounted && message.consumer.kind !== "urgent") this.#late(message);
     else this.messages.push(message);
@@ -128,7 +128,7 @@ export class Claim extends Chained implements PullOwner {
         // A claim that waits is notified when a limit is lifted. A claim that may not wait has to ask.
         if (asksAgain) {
           asksAgain = false;
-          await queue.askLimits(new Api(session, "claim", timeoutMs));
+          await queue.askLimits(new JetStreamApi(session, "claim", timeoutMs));
           continue;
         }
         this.#isLimited = true;
@@ -139,7 +139,7 @@ export class Claim extends Chained implements PullOwner {
           this.#urgentAt() < queue.now() + 1 &&
           queue.now() + timeoutMs / 2 < this.failAt
         ) {
-          await sleep(FIRST_PAUSE_MS);
+          await sleepFor(FIRST_PAUSE_MS);
           continue;
         }
         if (this.#isOver() || queue.now() + 1 >= this.#endsAt()) return;
@@ -151,9 +151,9 @@ export class Claim extends Chained implements PullOwner {
       if (now + 1 >= this.#endsAt() && queue.consumers.onlyPrimary) {
         if (!pollsAgain) return;
         pollsAgain = false;
-        await sleep(SECOND_POLL_MS);
+        await sleepFor(SECOND_POLL_MS);
       } else if (now - from < pauseMs) {
-        await sleep(pauseMs);
+        await sleepFor(pauseMs);
         pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
       } else pauseMs = FIRST_PAUSE_MS;
     }
@@ -190,11 +190,11 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Polls for as many messages as the queue's limits allow. Returns true if any may start. */
-  async #pollWithinLimits(session: Session): Promise<boolean> {
+  async #pollWithinLimits(session: NatsSession): Promise<boolean> {
     const { throttle, admission } = this.#queue;
     const { max } = this.request;
     if (this.#isMove) return this.#poll(session, max, this.#waitUntil);
-    const api = new Api(session, "claim", this.timeoutMs);
+    const api = new JetStreamApi(session, "claim", this.timeoutMs);
     if (this.#urgentAt() <= this.#queue.now() && (await this.#pollUrgent(api))) return true;
     const { jobs, isReserved } = throttle.isOn
       ? await admission.allow(api, max)
@@ -223,7 +223,7 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Pulls the jobs that an urgent signal lets past the rate. Returns true if any came. */
-  async #pollUrgent(api: Api): Promise<boolean> {
+  async #pollUrgent(api: JetStreamApi): Promise<boolean> {
     const queue = this.#queue;
     const { throttle, consumers, delayed } = queue;
     await throttle.refresh(api);
@@ -244,7 +244,7 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Releases the messages that the limits have no room for, or all if they cannot be counted. */
-  async #admit(api: Api): Promise<void> {
+  async #admit(api: JetStreamApi): Promise<void> {
     const { admission, paused } = this.#queue;
     const { messages, isAbandoned } = this;
     let admitted = 0;
@@ -261,11 +261,11 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Polls once, and waits until something is due. Returns true if anything came. */
-  async #poll(session: Session, max: number, until: number): Promise<boolean> {
+  async #poll(session: NatsSession, max: number, until: number): Promise<boolean> {
     const queue = this.#queue;
     const { clock, consumers, delayed } = queue;
     if (consumers.nextProbeAt <= queue.now()) {
-      await queue.countJobs(new Api(session, "claim", this.timeoutMs));
+      await queue.countJobs(new JetStreamApi(session, "claim", this.timeoutMs));
     }
     try {
       while (delayed.size > 0 && (await moveDueJobs(queue, this.#records, session, this.timeoutMs))) {
@@ -284,7 +284,7 @@ export class Claim extends Chained implements PullOwner {
    * Pulls from each consumer that may have jobs. If none has, waits at the primary one. Returns true if
    * anything came.
    */
-  async #pullAll(session: Session, max: number, waitMs: number): Promise<boolean> {
+  async #pullAll(session: NatsSession, max: number, waitMs: number): Promise<boolean> {
     const queue = this.#queue;
     const { consumers } = queue;
     if (!consumers.onlyPrimary && (await this.#share(session, max)) > 0) return true;
@@ -297,7 +297,7 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Pulls from all levels that may have jobs, each its fair share. Returns how many messages came. */
-  async #share(session: Session, wanted: number): Promise<number> {
+  async #share(session: NatsSession, wanted: number): Promise<number> {
     const queue = this.#queue;
     const { consumers } = queue;
     const mayGive = (consumer: Consumer) => consumer.ready || consumer === consumers.primary;
@@ -329,7 +329,7 @@ export class Claim extends Chained implements PullOwner {
     }
   }
 
-  async #pull(session: Session, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
+  async #pull(session: NatsSession, consumer: Consumer, batch: number, waitMs: number): Promise<number> {
     const queue = this.#queue;
     if (consumer.seenOver !== session) {
       await this.#provisioning.ensureConsumer(session, consumer, this.failAt - queue.now());
@@ -357,7 +357,7 @@ export class Claim extends Chained implements PullOwner {
   }
 
   /** Resolves when jobs may start again, the claim's wait is over, or the claim or its connection ends. */
-  async #whileBlocked(session: Session): Promise<void> {
+  async #whileBlocked(session: NatsSession): Promise<void> {
     const queue = this.#queue;
     while (session.isUp && !this.#isOver()) {
       const ms = Math.min(this.#blockedMs(), Math.min(this.#endsAt(), this.#urgentAt()) - queue.now());

@@ -6,12 +6,12 @@
 
 import type { ClaimReply, ClaimRequest, RenewResult } from "../../src/broker.ts";
 import { Chain } from "../kit/core.ts";
-import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
-import { Claim } from "./claim.ts";
-import type { Held, Lease } from "./leases.ts";
-import { type JobMessage, receivedDeliveries, storedMs } from "./message.ts";
+import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
+import { NatsClaim } from "./claim.ts";
+import type { HeldDelivery, NatsLease } from "./leases.ts";
+import { type PulledJob, receivedDeliveries, storedMs } from "./message.ts";
 import type { Provisioning } from "./provisioning.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 import { IN_PROGRESS, type Settling, tellServer } from "./settle.ts";
 import { needsAdmission } from "./tracking/holding.ts";
 import type { Tracking } from "./tracking/tracking.ts";
@@ -24,16 +24,16 @@ const NOTHING: ClaimReply = Object.freeze({ deliveries: Object.freeze([]) as rea
  */
 const WAIT_SHARE = 1 / 4;
 
-export class Claims {
-  readonly #queue: QueueState;
+export class NatsClaims {
+  readonly #queue: NatsQueueState;
   readonly #settling: Settling;
   readonly #provisioning: Provisioning;
   readonly #tracking: Tracking;
-  readonly #inFlight = new Chain<Claim>();
+  readonly #inFlight = new Chain<NatsClaim>();
   /** The number of leases for messages that no claim wants. */
   #unwanted = 0;
 
-  constructor(queue: QueueState, provisioning: Provisioning, settling: Settling, tracking: Tracking) {
+  constructor(queue: NatsQueueState, provisioning: Provisioning, settling: Settling, tracking: Tracking) {
     this.#tracking = tracking;
     this.#queue = queue;
     this.#settling = settling;
@@ -51,8 +51,8 @@ export class Claims {
     if (queue.leases.isOver(leaseId, now)) return Promise.resolve(NOTHING);
     const longestWaitMs = Math.min(queue.leaseMs * WAIT_SHARE, queue.limits.maxWaitMs);
     // The worker will claim them again.
-    const late = (...messages: JobMessage[]) => this.#release(messages);
-    const claim = new Claim(this.#tracking, request, timeoutMs, longestWaitMs, late);
+    const late = (...messages: PulledJob[]) => this.#release(messages);
+    const claim = new NatsClaim(this.#tracking, request, timeoutMs, longestWaitMs, late);
     this.#inFlight.add(claim);
     claim.reply = this.#run(claim);
     return claim.reply;
@@ -69,7 +69,7 @@ export class Claims {
     const sentAt = queue.now();
     const deliveries = held.flatMap((lease) => lease.held);
     const [cancelled] = await Promise.all([
-      this.#tracking.holding.cancelled(new Api(session, "renew", timeoutMs / 2), deliveries),
+      this.#tracking.holding.cancelled(new JetStreamApi(session, "renew", timeoutMs / 2), deliveries),
       tellServer(session, deliveries, IN_PROGRESS, "renew", timeoutMs),
     ]);
     return leases.map((lease) => {
@@ -85,7 +85,7 @@ export class Claims {
   async abandon(leaseIds: readonly string[], timeoutMs: number): Promise<void> {
     const queue = this.#queue;
     const now = queue.now();
-    const open: Held[] = [];
+    const open: HeldDelivery[] = [];
     for (const id of leaseIds) {
       const lease = queue.leases.get(id, now);
       const claim = this.#find(id);
@@ -99,11 +99,11 @@ export class Claims {
     if (open.length > 0) await this.#settling.release(open, "abandon", timeoutMs);
   }
 
-  #find(leaseId: string): Claim | undefined {
+  #find(leaseId: string): NatsClaim | undefined {
     return this.#inFlight.find(({ request }) => request.leaseId === leaseId);
   }
 
-  async #run(claim: Claim): Promise<ClaimReply> {
+  async #run(claim: NatsClaim): Promise<ClaimReply> {
     const queue = this.#queue;
     try {
       await claim.collect();
@@ -141,10 +141,10 @@ export class Claims {
    * Takes over the records of a claim's jobs. Leaves out the messages that are stale, and those whose record
    * cannot be had now. Returns the reason for the latter.
    */
-  async #dropStale(claim: Claim): Promise<unknown> {
+  async #dropStale(claim: NatsClaim): Promise<unknown> {
     const queue = this.#queue;
     const { messages, timeoutMs } = claim;
-    const isOpen = (message: JobMessage): boolean =>
+    const isOpen = (message: PulledJob): boolean =>
       needsAdmission(message) && !queue.leases.holds(message, queue.now());
     let failure: unknown;
     // Late messages may join meanwhile.
@@ -165,7 +165,7 @@ export class Claims {
 
   /** If the stream no longer exists, creates it for the next claim. Returns the error to report. */
   async #remade(error: unknown): Promise<unknown> {
-    if (!(error instanceof ApiError) || error.errCode !== STREAM_NOT_FOUND) return error;
+    if (!(error instanceof JetStreamError) || error.errCode !== STREAM_NOT_FOUND) return error;
     await this.#provisioning.makeAnew();
     return new StreamGoneError("claim", this.#queue.names.jobs);
   }
@@ -180,7 +180,7 @@ export class Claims {
     }
   }
 
-  async #renewed(lease: Lease, timeoutMs: number): Promise<ClaimReply> {
+  async #renewed(lease: NatsLease, timeoutMs: number): Promise<ClaimReply> {
     await this.renew([lease.id], timeoutMs);
     return { deliveries: lease.deliveries };
   }
@@ -193,7 +193,7 @@ export class Claims {
     isFull,
     isPaused,
     limitedMs,
-  }: Claim): ClaimReply {
+  }: NatsClaim): ClaimReply {
     const queue = this.#queue;
     const now = queue.now();
     if (isAbandoned || isPaused) {
@@ -208,7 +208,7 @@ export class Claims {
     return { deliveries, nextDueMs: isFull ? 0 : (limitedMs ?? this.#nextDueMs(now)) };
   }
 
-  #lease(id: string, deadline: number, messages: readonly JobMessage[], now: number): Lease {
+  #lease(id: string, deadline: number, messages: readonly PulledJob[], now: number): NatsLease {
     const { clock, leaseMs, leases } = this.#queue;
     for (const message of messages) {
       if (!wasDelivered(message) || clock.isStale(now)) continue;
@@ -228,7 +228,7 @@ export class Claims {
    * Releases messages that no claim wants, in the background. If that fails, the server delivers them again
    * after a lease.
    */
-  #release(messages: readonly JobMessage[]): void {
+  #release(messages: readonly PulledJob[]): void {
     if (messages.length === 0) return;
     const queue = this.#queue;
     const now = queue.now();
@@ -243,6 +243,6 @@ export class Claims {
  * True if the server delivered the message before. Not checked for a source, whose consumer may have any
  * `ack_wait`.
  */
-function wasDelivered({ info, consumer }: JobMessage): boolean {
+function wasDelivered({ info, consumer }: PulledJob): boolean {
   return info.delivered > 1 && consumer.kind !== "source";
 }

@@ -207,7 +207,7 @@ export const NO_LIMITS: ConsumerLimits = {
 };
 
 /** Returns the limits, lowered to those of a consumer. */
-export function within(limits: ConsumerLimits, config: ConsumerConfig): ConsumerLimits {
+export function limitsWithin(limits: ConsumerLimits, config: ConsumerConfig): ConsumerLimits {
   const bound = (limit: number) => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
   return {
     maxInFlight: Math.min(limits.maxInFlight, bound(config.max_ack_pending ?? 1000)),

@@ -10,7 +10,7 @@
 import { LEVELS, type Level, priorityOf } from "../kit/levels.ts";
 import { levelTail, type QueueNames, returnedTail, urgentTail } from "./names.ts";
 import type { NatsSource } from "./options.ts";
-import type { Session } from "./session.ts";
+import type { NatsSession } from "./session.ts";
 
 /**
  * How long an announced job counts although a pull found nothing, in milliseconds. Consumers see a message
@@ -32,7 +32,7 @@ export class Consumer {
   /** The subject of its jobs. Empty for a source. */
   readonly subject: string;
   /** The connection over which it was last checked. */
-  seenOver: Session | undefined;
+  seenOver: NatsSession | undefined;
   /** When that was, in milliseconds. */
   seenAt = Number.NEGATIVE_INFINITY;
   /** The highest stream sequence that was ever held here. */

@@ -6,7 +6,7 @@
 import type { StreamConfig } from "nats.ws";
 import { BrokerRefusedError } from "../kit/core.ts";
 import { type Account, readAccount } from "./account.ts";
-import { type Api, MAX_BYTES_REQUIRED, unless } from "./api.ts";
+import { type JetStreamApi, MAX_BYTES_REQUIRED, unless } from "./api.ts";
 import type { NewStream } from "./config.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
 
@@ -34,7 +34,7 @@ export class UnsafeSizeError extends BrokerRefusedError {
  * @throws {UnsafeSizeError}
  */
 export async function createStream(
-  api: Api,
+  api: JetStreamApi,
   wanted: NewStream,
   options: ResolvedNatsOptions,
 ): Promise<StreamConfig> {

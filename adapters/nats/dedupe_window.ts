@@ -9,9 +9,9 @@
 import type { StreamConfig } from "nats.ws";
 import type { Enqueued, NewJob, QueueSettings } from "../../src/broker.ts";
 import { BrokerRefusedError, InvalidOptionError } from "../kit/core.ts";
-import { type Api, ApiError } from "./api.ts";
+import { type JetStreamApi, JetStreamError } from "./api.ts";
 import { NS_PER_MS } from "./config.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 
 /** The range of JetStream's `duplicate_window`, which is stored in nanoseconds with 63 bits. */
 export const MIN_WINDOW_MS = 100;
@@ -25,13 +25,13 @@ const RECHECK_MS = 60_000;
 const NOTE = / ?\(Eddy lowered duplicate_window to (\d+) ms\)/;
 
 /** A `sender` adds the follow-ups of another queue. It relies on its window to repeat them after a crash. */
-export type Opener = "worker" | "producer" | "sender";
+export type OpenerRole = "worker" | "producer" | "sender";
 
 export class DedupeWindow {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   #readAt = 0;
 
-  constructor(queue: QueueState) {
+  constructor(queue: NatsQueueState) {
     this.#queue = queue;
   }
 
@@ -40,7 +40,12 @@ export class DedupeWindow {
    *
    * @throws {BrokerRefusedError} if the window has to grow, and the server refuses that.
    */
-  async adjust(api: Api, config: StreamConfig, wantedMs: number, opener: Opener): Promise<StreamConfig> {
+  async adjust(
+    api: JetStreamApi,
+    config: StreamConfig,
+    wantedMs: number,
+    opener: OpenerRole,
+  ): Promise<StreamConfig> {
     const storedMs = config.duplicate_window / NS_PER_MS;
     const { name, description = "" } = config;
     const loweredToMs = Number(NOTE.exec(description)?.[1]);
@@ -50,7 +55,7 @@ export class DedupeWindow {
     };
     if (wantedMs > storedMs && (opener !== "producer" || loweredToMs !== storedMs)) {
       return update({}).catch((error) => {
-        if (!(error instanceof ApiError)) throw error;
+        if (!(error instanceof JetStreamError)) throw error;
         const why = `the stream ${name} has a duplicate_window shorter than dedupeWindowMs, and the server refused to change it (${error.description}). Set it to ${wantedMs} ms`;
         throw new BrokerRefusedError("nats", "open", `Cannot open queue ${this.#queue.name}: ${why}`);
       });
@@ -72,7 +77,7 @@ export class DedupeWindow {
       );
       return lowered;
     } catch (error) {
-      if (!(error instanceof ApiError || error instanceof BrokerRefusedError)) throw error;
+      if (!(error instanceof JetStreamError || error instanceof BrokerRefusedError)) throw error;
       this.#warn(storedMs, wantedMs, `This worker may not change the stream. ${this.#fix(wantedMs)}`);
       return config;
     }

@@ -5,20 +5,20 @@
  */
 import type { Verdict } from "../../src/broker.ts";
 import { BrokerError, byteLength } from "../kit/core.ts";
-import type { Api, StoredMessage } from "./api.ts";
-import { asciiJson, H, type HeaderList, ownHeaders, savedHeaders, sizeOf } from "./envelope.ts";
+import type { JetStreamApi, StoredMessage } from "./api.ts";
+import { asciiJson, HEADER, type HeaderList, headerBytes, ownHeaders, savedHeaders } from "./envelope.ts";
 import { identifyDelivered, type Location } from "./identity.ts";
-import type { Held } from "./leases.ts";
-import { placeOf } from "./message.ts";
+import type { HeldDelivery } from "./leases.ts";
+import { placeInLevel } from "./message.ts";
 import { laterTail, levelTail, returnedTail } from "./names.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 
 /** The server refuses headers of 64 KiB. */
 const MAX_HEADER_BYTES = 65_000;
 /** Space for the headers that a later copy may add, in bytes. */
 const LATER_ROOM = 256;
 
-export interface Destination {
+export interface MoveDestination {
   readonly stream: string;
   readonly subject: string;
   readonly headers: HeaderList;
@@ -30,27 +30,27 @@ export interface Destination {
  * @throws {BrokerError} if the copy is too large. The delivery is then lost.
  */
 export function destinationOf(
-  queue: QueueState,
-  { session, verb }: Api,
-  held: Held,
+  queue: NatsQueueState,
+  { session, verb }: JetStreamApi,
+  held: HeldDelivery,
   verdict: Verdict,
   { failures, turn }: { readonly failures?: string | undefined; readonly turn?: number },
-): Destination {
+): MoveDestination {
   const { id, enqueuedAt } = held.delivery;
   const place = placeFor(queue, held, verdict);
   const headers: HeaderList = [
     // A killed server may give two deliveries the same count. Without the turn, it would drop the second copy
     // as a duplicate.
-    [H.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
-    [H.id, id],
-    [H.uid, identifyDelivered(held.message).uid],
-    [H.enqueuedAt, String(enqueuedAt)],
+    [HEADER.messageId, `move:${nameOf(held)}${turn === undefined ? "" : `:${turn}`}`],
+    [HEADER.id, id],
+    [HEADER.uid, identifyDelivered(held.message).uid],
+    [HEADER.enqueuedAt, String(enqueuedAt)],
     ...ownHeaders(held.message.envelope.headers),
     ...place.headers,
   ];
   const largest = Math.min(session.maxPayload, queue.maxMessageBytes);
   const bodyBytes = byteLength(held.message.body);
-  const bytes = sizeOf(headers) + bodyBytes;
+  const bytes = headerBytes(headers) + bodyBytes;
   if (bytes <= largest) return { ...place, headers: withFailures(headers, failures, largest - bodyBytes) };
   // Its producer left no space for more headers. Retrying it would block all other verdicts.
   held.isTooLarge = true;
@@ -69,14 +69,18 @@ export function withFailures(
   roomBytes: number,
 ): HeaderList {
   const all = [...headers, ...savedHeaders(failures)];
-  return sizeOf(all) <= Math.min(MAX_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
+  return headerBytes(all) <= Math.min(MAX_HEADER_BYTES, roomBytes - LATER_ROOM) ? all : headers;
 }
 
-function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdict): Destination {
+function placeFor(
+  queue: NatsQueueState,
+  { delivery, message }: HeldDelivery,
+  verdict: Verdict,
+): MoveDestination {
   const { names, clock } = queue;
   const { priority, attempt, suspect } = delivery;
   const { level, kind } = message.consumer;
-  const inJobs = (tail: string, ...headers: HeaderList): Destination => ({
+  const inJobs = (tail: string, ...headers: HeaderList): MoveDestination => ({
     stream: names.jobs,
     subject: names.subject + tail,
     headers,
@@ -85,27 +89,27 @@ function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdi
     case "release":
       return inJobs(
         returnedTail(level),
-        [H.place, placeOf(message)],
-        [H.attempts, String(attempt - 1)],
-        ...(suspect ? ([[H.suspect, "1"]] as const) : []),
+        [HEADER.place, placeInLevel(message)],
+        [HEADER.attempts, String(attempt - 1)],
+        ...(suspect ? ([[HEADER.suspect, "1"]] as const) : []),
       );
     case "dead":
       return {
         stream: names.dead,
         subject: names.deadSubject,
         headers: [
-          [H.attempts, String(verdict.attempts ?? attempt)],
-          [H.priority, priority],
-          [H.error, asciiJson(verdict.error)],
+          [HEADER.attempts, String(verdict.attempts ?? attempt)],
+          [HEADER.priority, priority],
+          [HEADER.error, asciiJson(verdict.error)],
         ],
       };
     case "retry": {
-      const attempts = [H.attempts, String(verdict.isFree ? attempt - 1 : attempt)] as const;
+      const attempts = [HEADER.attempts, String(verdict.isFree ? attempt - 1 : attempt)] as const;
       const delayMs = Math.ceil(verdict.delayMs);
       if (!(delayMs > 0)) return inJobs(levelTail(level), attempts);
       const unique = `m${message.info.streamSequence}-${message.info.delivered}-${kind}`;
       return inJobs(laterTail(clock.latest(queue.now()) + delayMs, level, unique), attempts, [
-        H.delay,
+        HEADER.delay,
         String(delayMs),
       ]);
     }
@@ -115,8 +119,10 @@ function placeFor(queue: QueueState, { delivery, message }: Held, verdict: Verdi
 }
 
 /** Returns where the original of a copy was. Undefined for any other message. */
-export function originOf({ headers }: StoredMessage): Pick<Location, "stream" | "sequence"> | undefined {
-  const [, stream, sequence] = /^move:([^:]+):(\d+):/.exec(headers?.get(H.messageId) ?? "") ?? [];
+export function originalLocationOf({
+  headers,
+}: StoredMessage): Pick<Location, "stream" | "sequence"> | undefined {
+  const [, stream, sequence] = /^move:([^:]+):(\d+):/.exec(headers?.get(HEADER.messageId) ?? "") ?? [];
   return stream === undefined ? undefined : { stream, sequence: Number(sequence) };
 }
 
@@ -124,6 +130,6 @@ export function originOf({ headers }: StoredMessage): Pick<Location, "stream" | 
  * Returns a name for a delivery, so that the server stores its copy only once. A recreated stream counts from
  * 1 again, so the name also holds the time.
  */
-function nameOf({ message: { info } }: Held): string {
+function nameOf({ message: { info } }: HeldDelivery): string {
   return `${info.stream}:${info.streamSequence}:${info.storedNs}:${info.delivered}`;
 }

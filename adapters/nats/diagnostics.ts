@@ -14,12 +14,12 @@ import {
   warning,
 } from "../kit/core.ts";
 import { type Account, readAccount } from "./account.ts";
-import { Api, ApiError, STREAM_NOT_FOUND, unless } from "./api.ts";
+import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "./api.ts";
 import { SAFE_MAX_BYTES_VERSION } from "./create_stream.ts";
-import type { Link } from "./link.ts";
-import { namesOf } from "./names.ts";
+import type { NatsLink } from "./link.ts";
+import { queueNamesOf } from "./names.ts";
 import type { ResolvedNatsOptions } from "./options.ts";
-import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
+import { type NatsSession, SAFE_CLUSTER_VERSION } from "./session.ts";
 
 /** The doctor warns when this share of a stream is used. Retries are copies, so they need room. */
 const NEARLY_FULL = 0.8;
@@ -33,16 +33,16 @@ const NO_ROOM = [10026, 10027, 10028, 10047];
  * @param forget ends what the connection keeps for a queue.
  */
 export function natsDiagnostics(
-  link: Link,
+  link: NatsLink,
   options: ResolvedNatsOptions,
   timeoutMs: number,
   forget: (queue: string) => Promise<void>,
 ): Diagnostics {
   return {
-    isOverLimit: (error) => error instanceof ApiError && NO_ROOM.includes(error.errCode),
+    isOverLimit: (error) => error instanceof JetStreamError && NO_ROOM.includes(error.errCode),
     async inspect() {
       const session = await link.session("connect", timeoutMs);
-      const api = new Api(session, "read the settings", timeoutMs);
+      const api = new JetStreamApi(session, "read the settings", timeoutMs);
       const ofAccount = await ifPermitted(["stream-limit"], async () => [
         checkStreamLimit(await readAccount(api, options)),
       ]);
@@ -55,8 +55,8 @@ export function natsDiagnostics(
     async deleteScratch(name) {
       await forget(name);
       const verb = "delete the queue";
-      const api = new Api(await link.session(verb, timeoutMs), verb, timeoutMs);
-      const { jobs, dead, state } = namesOf(options.prefix, name);
+      const api = new JetStreamApi(await link.session(verb, timeoutMs), verb, timeoutMs);
+      const { jobs, dead, state } = queueNamesOf(options.prefix, name);
       // A queue is listed by its jobs' stream. That goes last, so a later run finds a half-deleted queue.
       for (const stream of [state, dead, jobs])
         await unless(STREAM_NOT_FOUND, api.ask(`STREAM.DELETE.${stream}`));
@@ -73,8 +73,8 @@ async function ifPermitted(checks: readonly string[], run: () => Promise<Finding
   }
 }
 
-async function ownStreams(api: Api, prefix: string): Promise<StreamInfo[]> {
-  const { jobs, dead, state } = namesOf(prefix, "");
+async function ownStreams(api: JetStreamApi, prefix: string): Promise<StreamInfo[]> {
+  const { jobs, dead, state } = queueNamesOf(prefix, "");
   const names = (await api.streamNames()).filter((name) =>
     [jobs, dead, state].some((start) => name.startsWith(start)),
   );
@@ -90,7 +90,7 @@ function checkStreamLimit({ streams, maxStreams }: Account): Finding {
   return warning("stream-limit", message, "Delete unused streams, or raise max_streams or your plan");
 }
 
-function checkDurability(session: Session, streams: readonly StreamInfo[]): Finding {
+function checkDurability(session: NatsSession, streams: readonly StreamInfo[]): Finding {
   const check = "durability";
   const update = (version: string): string => `Update nats-server to ${version} or later`;
   if (session.isUnsafeCluster)

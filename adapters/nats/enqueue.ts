@@ -10,14 +10,22 @@
 import type { Enqueued, NewJob } from "../../src/broker.ts";
 import { BrokerError, byteLength, TooLargeError } from "../kit/core.ts";
 import { levelOf } from "../kit/levels.ts";
-import { Api, StreamGoneError } from "./api.ts";
+import { JetStreamApi, StreamGoneError } from "./api.ts";
 import { allEnded } from "./batched.ts";
-import { H, type HeaderList, messageIdOfJob, ownHeaders, readEnvelope, sizeOf, toNats } from "./envelope.ts";
+import {
+  HEADER,
+  type HeaderList,
+  headerBytes,
+  messageIdOfJob,
+  ownHeaders,
+  readEnvelope,
+  toNats,
+} from "./envelope.ts";
 import { freedMessageId, hasFreedIds } from "./freed_ids.ts";
 import { laterTail, levelTail } from "./names.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type PubAck, type Publication, tryPublish } from "./publish.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 
 /**
  * How much of the largest message stays free, in bytes. The copy for a retry or a dead letter has more
@@ -35,7 +43,7 @@ export interface OutgoingJob {
   readonly freedId?: string;
 }
 
-export interface Placed extends Enqueued {
+export interface PlacedJob extends Enqueued {
   readonly subject: string;
   readonly ack: PubAck;
 }
@@ -60,11 +68,11 @@ export function outgoing(requestId: string, jobs: readonly NewJob[]): OutgoingJo
 }
 
 export async function publishJobs(
-  queue: QueueState,
+  queue: NatsQueueState,
   provisioning: Provisioning,
   jobs: readonly OutgoingJob[],
   timeoutMs: number,
-): Promise<readonly Placed[]> {
+): Promise<readonly PlacedJob[]> {
   try {
     return await send(queue, jobs, timeoutMs);
   } catch (error) {
@@ -75,17 +83,17 @@ export async function publishJobs(
 }
 
 async function send(
-  queue: QueueState,
+  queue: NatsQueueState,
   jobs: readonly OutgoingJob[],
   timeoutMs: number,
-): Promise<readonly Placed[]> {
+): Promise<readonly PlacedJob[]> {
   const session = await queue.link.session("enqueue", timeoutMs);
   if (jobs.some(({ job }) => job.delayMs > 0)) await queue.readClock(session, "enqueue", timeoutMs);
   const messages = jobs.map((one, at): Publication => {
     const { job } = one;
     const { subject, headers: list } = addressed(queue, one, at);
     const payload = job.body;
-    if (sizeOf(list) + byteLength(payload) + MOVE_ROOM > queue.maxMessageBytes) {
+    if (headerBytes(list) + byteLength(payload) + MOVE_ROOM > queue.maxMessageBytes) {
       throw new TooLargeError(
         `Cannot enqueue job ${job.id}: with its headers it is larger than max_payload or max_msg_size allow. The limit is ${queue.maxMessageBytes} bytes, less ${MOVE_ROOM} for the headers of a retry or a dead letter. Raise the limit, or store the data elsewhere and enqueue a reference to it`,
       );
@@ -104,7 +112,7 @@ async function send(
       jobs.filter((_, at) => acks[at] !== undefined),
     );
   }
-  const placed = jobs.map(({ job }, at): Placed => {
+  const placed = jobs.map(({ job }, at): PlacedJob => {
     const ack = stored[at] as PubAck;
     return {
       id: job.id,
@@ -114,12 +122,12 @@ async function send(
     };
   });
   if (placed.some(({ duplicate }) => duplicate))
-    await checkDuplicates(queue, new Api(session, "enqueue", timeoutMs), jobs, placed);
+    await checkDuplicates(queue, new JetStreamApi(session, "enqueue", timeoutMs), jobs, placed);
   return placed;
 }
 
 function addressed(
-  queue: QueueState,
+  queue: NatsQueueState,
   { job, name, uid, isTracked, freedId }: OutgoingJob,
   at: number,
 ): { subject: string; headers: HeaderList } {
@@ -127,20 +135,20 @@ function addressed(
   const level = levelOf(job.priority);
   const headers: [string, string][] = job.dedupe
     ? [
-        [H.messageId, freedId ?? messageIdOfJob(job.id)],
-        [H.request, name],
+        [HEADER.messageId, freedId ?? messageIdOfJob(job.id)],
+        [HEADER.request, name],
       ]
     : [
-        [H.messageId, `req:${name}`],
-        [H.id, job.id],
+        [HEADER.messageId, `req:${name}`],
+        [HEADER.id, job.id],
       ];
-  if (freedId !== undefined) headers.push([H.id, job.id]);
-  if (uid !== undefined) headers.push([H.uid, uid]);
-  if (isTracked) headers.push([H.turn, "0"]);
+  if (freedId !== undefined) headers.push([HEADER.id, job.id]);
+  if (uid !== undefined) headers.push([HEADER.uid, uid]);
+  if (isTracked) headers.push([HEADER.turn, "0"]);
   headers.push(...(ownHeaders(job.headers) as [string, string][]));
   if (!(job.delayMs > 0)) return { subject: names.subject + levelTail(level), headers };
   const dueAt = clock.latest(queue.now()) + Math.ceil(job.delayMs);
-  headers.push([H.delay, String(Math.ceil(job.delayMs))]);
+  headers.push([HEADER.delay, String(Math.ceil(job.delayMs))]);
   const unique = queue.options.random().toString(36).slice(2, 12) + at.toString(36);
   return { subject: names.subject + laterTail(dueAt, level, unique), headers };
 }
@@ -152,10 +160,10 @@ function addressed(
  * job has finished, nothing says so any more, and the copy counts as a duplicate.
  */
 async function checkDuplicates(
-  queue: QueueState,
-  api: Api,
+  queue: NatsQueueState,
+  api: JetStreamApi,
   jobs: readonly OutgoingJob[],
-  placed: Placed[],
+  placed: PlacedJob[],
 ): Promise<void> {
   const asked = placed.flatMap((one, at) => (one.duplicate ? [{ ...one, at }] : []));
   const [originals, hasFreed] = await Promise.all([

@@ -13,7 +13,7 @@ import { fromBase64, toBase64 } from "../kit/core.ts";
 import { nats } from "./library.ts";
 
 /** Eddy's headers, and those of the server that the adapter uses. */
-export const H = {
+export const HEADER = {
   /** The server drops a second message of the same id within the stream's duplicate_window. */
   messageId: "Nats-Msg-Id",
   /** With `sub`, the server keeps only the newest message of the subject. */
@@ -75,7 +75,7 @@ export function toNats(list: HeaderList): MsgHdrs {
 }
 
 /** Returns the size of headers in a message, in bytes. Names and values are ASCII. */
-export function sizeOf(list: HeaderList): number {
+export function headerBytes(list: HeaderList): number {
   return list.reduce((sum, [name, value]) => sum + name.length + value.length + 4, 12);
 }
 
@@ -106,7 +106,7 @@ export function ownHeaders(headers: Readonly<Record<string, string>>): HeaderLis
       exact[name] = value;
     }
   }
-  if (exact !== undefined) list.push([H.exact, asciiJson(exact)]);
+  if (exact !== undefined) list.push([HEADER.exact, asciiJson(exact)]);
   return list;
 }
 
@@ -120,31 +120,31 @@ export function readEnvelope(headers: MsgHdrs | undefined): Envelope {
     if (name.startsWith("Eddy-") || name.startsWith("Nats-")) own[name] = value;
     else take(job, name, value);
   }
-  const exact = own[H.exact];
+  const exact = own[HEADER.exact];
   if (exact !== undefined) takeExact(job, exact);
-  const id = own[H.id] ?? "";
-  const messageId = bareId(own[H.messageId] ?? "");
-  const uid = own[H.uid];
+  const id = own[HEADER.id] ?? "";
+  const messageId = bareId(own[HEADER.messageId] ?? "");
+  const uid = own[HEADER.uid];
   return {
     id: isJobId(id) ? id : isJobId(messageId) ? messageId : undefined,
-    hasGeneratedId: own[H.messageId]?.startsWith("req:") === true,
+    hasGeneratedId: own[HEADER.messageId]?.startsWith("req:") === true,
     uid: uid !== undefined && UID.test(uid) ? uid : undefined,
-    turn: whole(own[H.turn]),
-    saved: savedIn(own[H.saved]),
+    turn: whole(own[HEADER.turn]),
+    saved: savedIn(own[HEADER.saved]),
     headers: job,
-    attemptsBefore: whole(own[H.attempts]) ?? 0,
-    suspect: own[H.suspect] === "1",
-    enqueuedAt: whole(own[H.enqueuedAt]),
-    place: own[H.place],
-    delayMs: whole(own[H.delay]),
-    request: own[H.request],
-    priority: own[H.priority],
-    error: errorOf(own[H.error]),
+    attemptsBefore: whole(own[HEADER.attempts]) ?? 0,
+    suspect: own[HEADER.suspect] === "1",
+    enqueuedAt: whole(own[HEADER.enqueuedAt]),
+    place: own[HEADER.place],
+    delayMs: whole(own[HEADER.delay]),
+    request: own[HEADER.request],
+    priority: own[HEADER.priority],
+    error: errorOf(own[HEADER.error]),
   };
 }
 
 export function savedHeaders(saved: string | undefined): HeaderList {
-  return saved === undefined ? [] : [[H.saved, toBase64(new TextEncoder().encode(saved))]];
+  return saved === undefined ? [] : [[HEADER.saved, toBase64(new TextEncoder().encode(saved))]];
 }
 
 function savedIn(header: string | undefined): string | undefined {

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { Api } from "./api.ts";
+import type { JetStreamApi } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Location } from "./identity.ts";
 import { toToken } from "./names.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 
 interface Freed {
   /** The messages up to this sequence keep out no job. */
@@ -25,8 +25,8 @@ export interface Removed {
 
 /** Frees the ids of removed jobs. A newer job with the same id is not affected. */
 export async function freeIds(
-  { names, store }: QueueState,
-  api: Api,
+  { names, store }: NatsQueueState,
+  api: JetStreamApi,
   jobs: readonly Removed[],
 ): Promise<void> {
   if (jobs.length === 0) return;
@@ -41,14 +41,14 @@ export async function freeIds(
   await allEnded(freeing);
 }
 
-export function hasFreedIds({ store }: QueueState, api: Api): Promise<boolean> {
+export function hasFreedIds({ store }: NatsQueueState, api: JetStreamApi): Promise<boolean> {
   return store.has(api, "freed.*");
 }
 
 /** Returns the message id for a job that the message with this sequence kept out, if that was cancelled. */
 export async function freedMessageId(
-  { store }: QueueState,
-  api: Api,
+  { store }: NatsQueueState,
+  api: JetStreamApi,
   id: string,
   sequence: number,
 ): Promise<string | undefined> {

@@ -6,7 +6,7 @@
  */
 import type { StoredMessage } from "./api.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
-import { type JobMessage, storedMs } from "./message.ts";
+import { type PulledJob, storedMs } from "./message.ts";
 import { parseLater, type QueueNames } from "./names.ts";
 
 /** Where a message is stored. */
@@ -62,11 +62,11 @@ export function identifyStored(names: QueueNames, stored: StoredMessage): Identi
   return { id, uid: uidOf(envelope, sequence, storedAt), turn, headers, location };
 }
 
-export function deliveredId({ envelope, consumer, info }: JobMessage): string {
+export function deliveredId({ envelope, consumer, info }: PulledJob): string {
   return envelope.id ?? `${consumer.kind === "source" ? info.stream : "seq"}:${info.streamSequence}`;
 }
 
-export function identifyDelivered(message: JobMessage): Identity {
+export function identifyDelivered(message: PulledJob): Identity {
   const { envelope, info } = message;
   return {
     id: deliveredId(message),

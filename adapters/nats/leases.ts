@@ -13,13 +13,13 @@ import { REMEMBER_LEASE_MS } from "../kit/remembered.ts";
 import { RememberedIds } from "../kit/remembered_ids.ts";
 import type { Consumer } from "./consumers.ts";
 import { deliveredId } from "./identity.ts";
-import { type JobMessage, placeOf, storedMs } from "./message.ts";
+import { type PulledJob, placeInLevel, storedMs } from "./message.ts";
 
 /** A delivery that a worker holds. */
-export interface Held {
+export interface HeldDelivery {
   readonly delivery: Delivery;
-  readonly message: JobMessage;
-  readonly lease: Lease;
+  readonly message: PulledJob;
+  readonly lease: NatsLease;
   /**
    * The subject for its verdict. A delivery gets another one if the server forgot it and delivers the message
    * again.
@@ -30,9 +30,9 @@ export interface Held {
 }
 
 /** A delivery while it is held, and then only its result, so that its body can be freed. */
-type Slot = Held | "done" | "lost";
+type Slot = HeldDelivery | "done" | "lost";
 
-export class Lease extends Chained {
+export class NatsLease extends Chained {
   readonly id: string;
   /** By token. */
   slots: Slot[] = [];
@@ -47,7 +47,7 @@ export class Lease extends Chained {
     this.deadline = deadline;
   }
 
-  get held(): Held[] {
+  get held(): HeldDelivery[] {
     return this.slots.filter((slot) => typeof slot === "object");
   }
 
@@ -63,13 +63,13 @@ type Ended = readonly string[] | "all";
 
 const NONE_LOST: Ended = [];
 
-export class Leases {
-  readonly #live = new Chain<Lease>();
+export class NatsLeases {
+  readonly #live = new Chain<NatsLease>();
   readonly #ended = new RememberedIds<Ended>(REMEMBER_LEASE_MS, NONE_LOST);
   #sweptAt = 0;
 
   /** Returns a lease that is held. Ends it if its deadline has passed. */
-  get(id: string, now: number): Lease | undefined {
+  get(id: string, now: number): NatsLease | undefined {
     const lease = this.#live.find((one) => one.id === id);
     if (lease === undefined || now < lease.deadline) return lease;
     this.end(lease, now);
@@ -82,9 +82,9 @@ export class Leases {
   }
 
   /** Puts messages under a new lease, in the order in which the worker gets them. */
-  hold(id: string, deadline: number, messages: readonly JobMessage[], now: number): Lease {
+  hold(id: string, deadline: number, messages: readonly PulledJob[], now: number): NatsLease {
     this.#sweep(now);
-    const lease = new Lease(id, deadline);
+    const lease = new NatsLease(id, deadline);
     for (const message of messages.filter((one) => this.#isNew(one, now)).sort(inOrder)) {
       const delivery = deliveryOf(message, id, String(lease.open));
       lease.slots.push({ delivery, message, lease, reply: message.reply, isTooLarge: false });
@@ -107,7 +107,7 @@ export class Leases {
    * Call when a verdict took effect, or with `lost` if none can. Then the server delivers the job again after
    * its lease.
    */
-  settled(held: Held, now: number, result: "done" | "lost" = "done"): void {
+  settled(held: HeldDelivery, now: number, result: "done" | "lost" = "done"): void {
     const { lease, delivery } = held;
     const at = Number(delivery.token);
     if (lease.slots[at] !== held) return;
@@ -117,7 +117,7 @@ export class Leases {
   }
 
   /** Ends a lease. Its open deliveries are lost. */
-  end(lease: Lease, now: number): void {
+  end(lease: NatsLease, now: number): void {
     for (const held of lease.held) {
       this.settled(held, now, "lost");
       // The server delivers it again without a notification.
@@ -125,14 +125,14 @@ export class Leases {
     }
   }
 
-  #over(lease: Lease, now: number): void {
+  #over(lease: NatsLease, now: number): void {
     this.#live.delete(lease);
     const lost = lease.slots.flatMap((slot, at) => (slot === "lost" ? [String(at)] : []));
     this.#ended.set(lease.id, lost.length === 0 ? NONE_LOST : lost, now);
   }
 
   /** Returns the delivery of a consumer's message that is held, if there is one. */
-  held(consumer: Consumer, sequence: number): Held | undefined {
+  held(consumer: Consumer, sequence: number): HeldDelivery | undefined {
     for (const lease of this.#live.all()) {
       const found = lease.held.find(
         ({ message }) => message.info.streamSequence === sequence && message.consumer === consumer,
@@ -143,7 +143,7 @@ export class Leases {
   }
 
   /** True if a lease that has not expired holds an earlier delivery of this message. */
-  holds({ consumer, info }: JobMessage, now: number): boolean {
+  holds({ consumer, info }: PulledJob, now: number): boolean {
     const known =
       info.streamSequence > consumer.newest ? undefined : this.held(consumer, info.streamSequence);
     return known?.message.info.storedNs === info.storedNs && now < known.lease.deadline;
@@ -162,7 +162,7 @@ export class Leases {
   }
 
   /** False if the message is held already. */
-  #isNew({ consumer, info, reply }: JobMessage, now: number): boolean {
+  #isNew({ consumer, info, reply }: PulledJob, now: number): boolean {
     if (info.streamSequence > consumer.newest) {
       consumer.newest = info.streamSequence;
       return true;
@@ -181,7 +181,7 @@ export class Leases {
   }
 }
 
-function deliveryOf(message: JobMessage, leaseId: string, token: string): Delivery {
+function deliveryOf(message: PulledJob, leaseId: string, token: string): Delivery {
   const { consumer, info, envelope, received, body } = message;
   return {
     id: deliveredId(message),
@@ -198,11 +198,11 @@ function deliveryOf(message: JobMessage, leaseId: string, token: string): Delive
 }
 
 /** High levels first, within a level by place. */
-function inOrder(a: JobMessage, b: JobMessage): number {
+function inOrder(a: PulledJob, b: PulledJob): number {
   const levels = a.consumer.level - b.consumer.level;
   if (levels !== 0) return levels;
   if (a.consumer === b.consumer && a.consumer.kind !== "returned")
     return a.info.streamSequence - b.info.streamSequence;
-  const [one, two] = [placeOf(a), placeOf(b)];
+  const [one, two] = [placeInLevel(a), placeInLevel(b)];
   return one < two ? -1 : one > two ? 1 : 0;
 }

@@ -5,7 +5,7 @@
  */
 import type * as natsWs from "nats.ws";
 
-export type Library = Pick<
+export type NatsLibrary = Pick<
   typeof natsWs,
   | "AckPolicy"
   | "connect"
@@ -21,8 +21,8 @@ export type Library = Pick<
 >;
 
 /** Set when the first broker is created. */
-export let nats: Library;
+export let nats: NatsLibrary;
 
-export function useLibrary(library: Library): void {
+export function useLibrary(library: NatsLibrary): void {
   nats = library;
 }

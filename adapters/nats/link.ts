@@ -2,7 +2,7 @@
  * Keeps a connection to one server, and moves to another node of the cluster when that one fails.
  *
  * nats.ws dials the addresses in turn and pings the server. Its own reconnect is off: leases, inboxes and
- * waiting pulls belong to one connection, so each new connection gets a new {@linkcode Session}.
+ * waiting pulls belong to one connection, so each new connection gets a new {@linkcode NatsSession}.
  *
  * @module
  */
@@ -12,8 +12,8 @@ import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../kit/core
 import { NatsConnectError, whyNoConnection } from "./dial_failure.ts";
 import { nats } from "./library.ts";
 import { type ResolvedNatsOptions, tidyUrl } from "./options.ts";
-import { Session } from "./session.ts";
-import { sleep } from "./sleep.ts";
+import { NatsSession } from "./session.ts";
+import { sleepFor } from "./sleep.ts";
 import { SteadySocket } from "./steady_socket.ts";
 
 /** The first pause between two tries to connect, in milliseconds; it doubles. */
@@ -32,11 +32,11 @@ interface Attempt {
   refusal?: string;
 }
 
-export class Link {
+export class NatsLink {
   readonly #options: ResolvedNatsOptions;
   /** The known addresses, in the order in which to try them. */
   #addresses: readonly string[];
-  #session: Session | undefined;
+  #session: NatsSession | undefined;
   #connecting: Promise<void> | undefined;
   #isClosed = false;
   /** Why the server refused the last connection. */
@@ -77,7 +77,7 @@ export class Link {
    * @throws {BrokerRefusedError} if the server does not let this client in. A later call tries again.
    * @throws {BrokerError} if there is none after `waitMs`, or the link is closed.
    */
-  async session(verb: string, waitMs: number, signal?: AbortSignal): Promise<Session> {
+  async session(verb: string, waitMs: number, signal?: AbortSignal): Promise<NatsSession> {
     const { now } = this.#options;
     const until = now() + waitMs;
     for (let hasTried = false; ; hasTried = true) {
@@ -138,7 +138,7 @@ export class Link {
     if (this.#isClosed) session.kill();
   }
 
-  #lost(session: Session): void {
+  #lost(session: NatsSession): void {
     this.#reorder(session);
     this.#refused = session.refusal;
     this.#lastFailure = new NatsConnectError("lost", "the last connection was lost");
@@ -154,14 +154,14 @@ export class Link {
   #pause(): Promise<void> {
     const { random, reconnectMaxMs } = this.#options;
     const ceiling = Math.min(reconnectMaxMs, FIRST_PAUSE_MS * 2 ** Math.min(this.#failures - 1, 20));
-    return sleep(ceiling * (0.5 + random() / 2));
+    return sleepFor(ceiling * (0.5 + random() / 2));
   }
 
   /**
    * After a connection has ended: adds the nodes that its server reported, and moves its own address to the
    * end.
    */
-  #reorder({ url, clusterUrls }: Session): void {
+  #reorder({ url, clusterUrls }: NatsSession): void {
     const all = new Set([...this.#addresses, ...clusterUrls]);
     all.delete(url);
     this.#addresses = [...all, url];
@@ -182,7 +182,7 @@ export class Link {
    * Connects to the first node that answers, but to one that is cut off from the others only if no other
    * answers.
    */
-  async #dialBest(): Promise<Session | undefined> {
+  async #dialBest(): Promise<NatsSession | undefined> {
     const session = await this.#dial(this.#addresses);
     if (session === undefined || !session.isAlone) return session;
     const others = this.#addresses.filter((address) => address !== session.url);
@@ -193,7 +193,7 @@ export class Link {
   }
 
   /** Tries each address once. Returns the first connection, or `undefined`. */
-  async #dial(addresses: readonly string[]): Promise<Session | undefined> {
+  async #dial(addresses: readonly string[]): Promise<NatsSession | undefined> {
     const { login, connectTimeoutMs, pingEveryMs, pongWithinMs, openWebSocket, random, now } = this.#options;
     const inbox = `_INBOX.${Array.from({ length: 3 }, () => random().toString(36).slice(2, 12)).join("")}`;
     let attempt: Attempt = { url: addresses[0] as string };
@@ -222,7 +222,7 @@ export class Link {
     try {
       const nc = await nats.connect(options);
       this.#answered(attempt.url);
-      return new Session(nc, attempt.socket as SteadySocket, attempt.url, inbox, now, (text) =>
+      return new NatsSession(nc, attempt.socket as SteadySocket, attempt.url, inbox, now, (text) =>
         this.warn(text),
       );
     } catch (error) {

@@ -7,10 +7,10 @@ import type { Msg } from "nats.ws";
 import type { RawBody, Signal } from "../../src/broker.ts";
 import type { Consumer } from "./consumers.ts";
 import { type Envelope, readEnvelope } from "./envelope.ts";
-import type { Session } from "./session.ts";
+import type { NatsSession } from "./session.ts";
 
 /** A delivered message as a job. It does not keep the received bytes in memory. */
-export interface JobMessage {
+export interface PulledJob {
   readonly consumer: Consumer;
   /** The subject that its verdict is sent to. */
   readonly reply: string;
@@ -25,7 +25,7 @@ export interface JobMessage {
   /** How many deliveries a worker received, including this one. Each earlier one used up an attempt. */
   received: number;
   /** The connection over which it came. */
-  session?: Session;
+  session?: NatsSession;
   /** True if its job may have a record with signals, although the message does not say so. */
   mayHaveSignals?: boolean;
   /** True once its job's record was looked for. */
@@ -45,7 +45,7 @@ export interface DeliveryInfo {
 }
 
 /** Reads the response to a pull. Returns undefined if it is a status and not a job. */
-export function readMessage(consumer: Consumer, message: Msg, sentAt: number): JobMessage | undefined {
+export function readPulledJob(consumer: Consumer, message: Msg, sentAt: number): PulledJob | undefined {
   const { reply } = message;
   const info = reply === undefined ? undefined : parseAckSubject(reply);
   if (reply === undefined || info === undefined) return undefined;
@@ -55,7 +55,7 @@ export function readMessage(consumer: Consumer, message: Msg, sentAt: number): J
     reply,
     info,
     envelope,
-    body: bodyOf(message.data),
+    body: rawBodyOf(message.data),
     sentAt,
     received: info.delivered,
     saved: envelope.saved,
@@ -106,14 +106,14 @@ export function receivedDeliveries(delivered: number, ageMs: number, leaseMs: nu
 }
 
 /** Returns a job's place in its level. Places sort as texts. */
-export function placeOf({ envelope, info }: Pick<JobMessage, "envelope" | "info">): string {
+export function placeInLevel({ envelope, info }: Pick<PulledJob, "envelope" | "info">): string {
   return envelope.place ?? `${info.storedNs}.${String(info.streamSequence).padStart(16, "0")}`;
 }
 
 const strictDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Returns the text of a body, or a copy of its bytes if they are not UTF-8. */
-export function bodyOf(bytes: Uint8Array): RawBody {
+export function rawBodyOf(bytes: Uint8Array): RawBody {
   try {
     return strictDecoder.decode(bytes);
   } catch {

@@ -4,11 +4,11 @@
  * @module
  */
 
-import { Api } from "./api.ts";
+import { JetStreamApi } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import { hasTurn, makeReady } from "./parked.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { Session } from "./session.ts";
+import type { NatsQueueState } from "./queue_state.ts";
+import type { NatsSession } from "./session.ts";
 import type { JobRecords } from "./tracking/records.ts";
 
 /** How many jobs are moved at once. */
@@ -22,14 +22,14 @@ const AT_ONCE = 256;
  * @throws {BrokerError} if the stream refused some, for example because it is full. The others were moved.
  */
 export async function moveDueJobs(
-  queue: QueueState,
+  queue: NatsQueueState,
   records: JobRecords,
-  session: Session,
+  session: NatsSession,
   timeoutMs: number,
 ): Promise<boolean> {
   await queue.readClock(session, "claim", timeoutMs);
   const { names, delayed } = queue;
-  const api = new Api(session, "claim", timeoutMs);
+  const api = new JetStreamApi(session, "claim", timeoutMs);
   if (delayed.hasGrown) await delayed.prune(() => api.subjects(names.jobs, `${names.subject}.later.>`));
   const startedAt = queue.now();
   const subjects = queue.delayed.due(queue.clock.earliest(startedAt), AT_ONCE);

@@ -7,22 +7,22 @@
 import type { MovedBatch, MovedJob } from "../../src/broker.ts";
 import { byteLength, hashOf } from "../kit/core.ts";
 import { levelOf } from "../kit/levels.ts";
-import type { Api } from "./api.ts";
+import type { JetStreamApi } from "./api.ts";
 import { allEnded, publishMessage } from "./batched.ts";
-import { type Destination, withFailures } from "./destination.ts";
-import { asciiJson, H, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
+import { type MoveDestination, withFailures } from "./destination.ts";
+import { asciiJson, HEADER, type HeaderList, ownHeaders, toNats } from "./envelope.ts";
 import { locationOf, newUid } from "./identity.ts";
 import { laterTail, levelTail, type QueueNames } from "./names.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 import { isPlainText } from "./tracking/holding.ts";
-import { hasTies, type JobRecord, keyOf, startedWith, untracked } from "./tracking/record.ts";
+import { hasTies, type JobRecord, jobRecordKey, startedWith, untracked } from "./tracking/record.ts";
 import type { JobEntry } from "./tracking/records.ts";
 import type { Results } from "./tracking/results.ts";
 
 export async function moveIn(
-  queue: QueueState,
+  queue: NatsQueueState,
   results: Results,
-  api: Api,
+  api: JetStreamApi,
   { id, jobs }: MovedBatch,
 ): Promise<number> {
   const { names, store, clock } = queue;
@@ -35,7 +35,7 @@ export async function moveIn(
     const entry = entries[at];
     const { stream, subject, headers } = placeOf(names, job, `${id}/${at}`, now);
     const all: HeaderList = entry
-      ? [...headers, [H.uid, entry.value.uid], [H.turn, "0"]]
+      ? [...headers, [HEADER.uid, entry.value.uid], [HEADER.turn, "0"]]
       : withFailures(headers, job.saved, queue.maxMessageBytes - byteLength(job.body));
     const ack = await publishMessage(api, {
       stream,
@@ -60,8 +60,8 @@ export async function moveIn(
 
 /** Stores the data that must be there when a worker gets the job. Returns undefined for a plain job. */
 async function prepare(
-  { store, options }: QueueState,
-  api: Api,
+  { store, options }: NatsQueueState,
+  api: JetStreamApi,
   job: MovedJob,
   name: string,
 ): Promise<JobEntry | undefined> {
@@ -70,24 +70,24 @@ async function prepare(
   const first = untracked({ ...job, uid: newUid(hashOf(name), job.dedupe) });
   const awaited = job.diedAt === undefined ? wait?.names : undefined;
   const record: JobRecord = { ...first, saved, signals, awaited, children: wait?.children };
-  return store.update<JobRecord>(api, keyOf(record), (stored) => (stored ? undefined : record), null);
+  return store.update<JobRecord>(api, jobRecordKey(record), (stored) => (stored ? undefined : record), null);
 }
 
-function placeOf(names: QueueNames, job: MovedJob, name: string, now: number): Destination {
+function placeOf(names: QueueNames, job: MovedJob, name: string, now: number): MoveDestination {
   const { priority, attempts, enqueuedAt, dueAt = 0, diedAt, error = "" } = job;
   const level = levelOf(priority);
   const headers: HeaderList = [
-    [H.messageId, `moved:${name}`],
-    [H.id, job.id],
-    [H.attempts, String(attempts)],
-    [H.enqueuedAt, String(enqueuedAt)],
+    [HEADER.messageId, `moved:${name}`],
+    [HEADER.id, job.id],
+    [HEADER.attempts, String(attempts)],
+    [HEADER.enqueuedAt, String(enqueuedAt)],
     ...ownHeaders(job.headers),
   ];
   if (diedAt !== undefined)
     return {
       stream: names.dead,
       subject: names.deadSubject,
-      headers: [...headers, [H.priority, priority], [H.error, asciiJson(error)]],
+      headers: [...headers, [HEADER.priority, priority], [HEADER.error, asciiJson(error)]],
     };
   const tail = dueAt > now ? laterTail(dueAt, level, name.replace("/", "-")) : levelTail(level);
   return { stream: names.jobs, subject: names.subject + tail, headers };

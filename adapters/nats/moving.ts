@@ -11,13 +11,21 @@ import type { BrokerQueue, Delivery, MovedBatch, MovedJob } from "../../src/brok
 import { byteLength } from "../kit/core.ts";
 import { MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { deadLetters } from "./admin.ts";
-import type { Api, StoredMessage } from "./api.ts";
+import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import { MOVE_LEASE } from "./claim.ts";
 import { type Identity, identifyDelivered, identifyStored } from "./identity.ts";
 import { peeked } from "./peeked.ts";
-import { isPaused, type QueueState } from "./queue_state.ts";
-import { ended, isTracked, JOB, type JobRecord, keyOf, untracked, withMessage } from "./tracking/record.ts";
+import { isPaused, type NatsQueueState } from "./queue_state.ts";
+import {
+  ended,
+  isTracked,
+  JOB,
+  type JobRecord,
+  jobRecordKey,
+  untracked,
+  withMessage,
+} from "./tracking/record.ts";
 import type { JobRecords } from "./tracking/records.ts";
 
 /** How long a claim waits for jobs that the consumer has not seen yet, in milliseconds. */
@@ -29,7 +37,7 @@ const LEAVING_MS = 600_000;
 /** A batch on its way. */
 interface Open extends MovedBatch {
   /** Deletes its jobs. */
-  end(api: Api): Promise<unknown>;
+  end(api: JetStreamApi): Promise<unknown>;
 }
 
 interface Leaving {
@@ -38,18 +46,22 @@ interface Leaving {
 }
 
 export class Moving {
-  readonly #state: QueueState;
+  readonly #state: NatsQueueState;
   readonly #records: JobRecords;
   readonly #queue: BrokerQueue;
   #open: Open | undefined;
 
-  constructor(state: QueueState, records: JobRecords, queue: BrokerQueue) {
+  constructor(state: NatsQueueState, records: JobRecords, queue: BrokerQueue) {
     this.#state = state;
     this.#records = records;
     this.#queue = queue;
   }
 
-  async moveOut(api: Api, limit: number, arrivedId: string | undefined): Promise<MovedBatch | undefined> {
+  async moveOut(
+    api: JetStreamApi,
+    limit: number,
+    arrivedId: string | undefined,
+  ): Promise<MovedBatch | undefined> {
     if (this.#open !== undefined && this.#open.id === arrivedId) {
       await this.#open.end(api);
       this.#open = undefined;
@@ -73,7 +85,7 @@ export class Moving {
   }
 
   /** Returns ready jobs under a lease. */
-  async #ready(api: Api, limit: number): Promise<Open | undefined> {
+  async #ready(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const deliveries = await this.#claim(limit);
     if (deliveries.length === 0) return undefined;
     const leaving = deliveries.flatMap((delivery): Leaving[] => {
@@ -90,7 +102,7 @@ export class Moving {
   }
 
   /** Returns delayed jobs, or else dead letters. */
-  async #parked(api: Api, limit: number): Promise<Open | undefined> {
+  async #parked(api: JetStreamApi, limit: number): Promise<Open | undefined> {
     const { names } = this.#state;
     const later = [...(await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()].sort();
     const delayed = await api.newest(names.jobs, later.slice(0, limit));
@@ -102,7 +114,7 @@ export class Moving {
     return undefined;
   }
 
-  #ofStored(api: Api, stream: string, messages: readonly StoredMessage[]): Promise<Open> {
+  #ofStored(api: JetStreamApi, stream: string, messages: readonly StoredMessage[]): Promise<Open> {
     const leaving = messages.map((stored): Leaving => {
       const identity = identifyStored(this.#state.names, stored);
       const { state: _, ...job } = peeked(this.#state, stored, identity.location.state);
@@ -114,9 +126,9 @@ export class Moving {
 
   /** @param remove deletes the first messages, which are those that fit into the batch. */
   async #opened(
-    api: Api,
+    api: JetStreamApi,
     leaving: readonly Leaving[],
-    remove: (api: Api, count: number) => Promise<unknown>,
+    remove: (api: JetStreamApi, count: number) => Promise<unknown>,
   ): Promise<Open> {
     const { store } = this.#state;
     const hasRecords =
@@ -128,9 +140,9 @@ export class Moving {
       bytes += byteLength(body) + JSON.stringify([headers, saved, signals, wait]).length;
     }
     const batch = whole.slice(0, count).filter((one) => one !== undefined);
-    const end = async (ending: Api): Promise<unknown> => {
+    const end = async (ending: JetStreamApi): Promise<unknown> => {
       const forget = ({ identity }: Leaving): Promise<unknown> =>
-        store.update<JobRecord>(ending, keyOf(identity), (record) => record && ended(record, "done"));
+        store.update<JobRecord>(ending, jobRecordKey(identity), (record) => record && ended(record, "done"));
       if (hasRecords) await allEnded(batch.map(forget));
       return remove(ending, count);
     };
@@ -138,12 +150,12 @@ export class Moving {
   }
 
   /** Closes a job to signals, and adds the data of its record. Returns undefined if its message is stale. */
-  async #leave(api: Api, { job, identity }: Leaving): Promise<Leaving | undefined> {
+  async #leave(api: JetStreamApi, { job, identity }: Leaving): Promise<Leaving | undefined> {
     const leavingUntil = (await this.#state.serverNow(api)) + LEAVING_MS;
     let record: JobRecord | undefined;
     const entry = await this.#state.store.update<JobRecord>(
       api,
-      keyOf(identity),
+      jobRecordKey(identity),
       (stored = untracked(identity)) => {
         record = identity.turn === undefined && !isTracked(stored) ? stored : withMessage(stored, identity);
         return record && { ...record, leavingUntil };

@@ -23,7 +23,7 @@ export interface QueueNames {
   readonly news: string;
 }
 
-export function namesOf(prefix: string, queue: string): QueueNames {
+export function queueNamesOf(prefix: string, queue: string): QueueNames {
   const root = prefix.toLowerCase();
   return {
     jobs: `${prefix}_JOBS_${queue}`,

@@ -5,13 +5,13 @@
  */
 
 import { type Level, levelOf } from "../kit/levels.ts";
-import type { Api, StoredMessage } from "./api.ts";
+import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { getMessage, publishMessage, removeMessage } from "./batched.ts";
-import { H, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
+import { HEADER, ownHeaders, priorityIn, readEnvelope, savedHeaders, toNats } from "./envelope.ts";
 import { locationOf, uidOf } from "./identity.ts";
 import { CLOCK_TAIL, levelTail, parseLater, type QueueNames, urgentTail } from "./names.ts";
 import { type Publication, tryPublish } from "./publish.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 
 /**
  * Each copy of a message has the same id, so the server stores only one.
@@ -35,20 +35,24 @@ export function readyCopy(
       (urgent === undefined ? levelTail(later?.level ?? levelOf(priorityIn(envelope))) : urgentTail(urgent)),
     payload: stored.data,
     headers: toNats([
-      [H.messageId, later ? `due:${sequence}` : redriveId(stored)],
+      [HEADER.messageId, later ? `due:${sequence}` : redriveId(stored)],
       // Another client may have published it without an id.
-      [H.id, envelope.id ?? `seq:${sequence}`],
-      [H.uid, uidOf(envelope, sequence, storedAt)],
-      [H.enqueuedAt, String(envelope.enqueuedAt ?? storedAt)],
-      [H.attempts, String(later || urgent !== undefined ? envelope.attemptsBefore : 0)],
-      ...(turn === undefined ? savedHeaders(envelope.saved) : ([[H.turn, String(turn)]] as const)),
+      [HEADER.id, envelope.id ?? `seq:${sequence}`],
+      [HEADER.uid, uidOf(envelope, sequence, storedAt)],
+      [HEADER.enqueuedAt, String(envelope.enqueuedAt ?? storedAt)],
+      [HEADER.attempts, String(later || urgent !== undefined ? envelope.attemptsBefore : 0)],
+      ...(turn === undefined ? savedHeaders(envelope.saved) : ([[HEADER.turn, String(turn)]] as const)),
       ...ownHeaders(envelope.headers),
     ]),
   };
 }
 
 /** Replaces the parked message of a plain job by a ready one. */
-export async function makeReady(queue: QueueState, api: Api, stored: StoredMessage): Promise<void> {
+export async function makeReady(
+  queue: NatsQueueState,
+  api: JetStreamApi,
+  stored: StoredMessage,
+): Promise<void> {
   const { subject, sequence } = stored;
   const copy = readyCopy(queue.names, stored);
   await publishMessage(api, copy);
@@ -62,11 +66,15 @@ export async function makeReady(queue: QueueState, api: Api, stored: StoredMessa
  * It first publishes an empty message with the id that a redrive would use. The server then drops the copy of
  * any later redrive as a duplicate.
  */
-export async function discardDead({ names }: QueueState, api: Api, stored: StoredMessage): Promise<boolean> {
+export async function discardDead(
+  { names }: NatsQueueState,
+  api: JetStreamApi,
+  stored: StoredMessage,
+): Promise<boolean> {
   const subject = names.subject + CLOCK_TAIL;
   const headers = toNats([
-    [H.messageId, redriveId(stored)],
-    [H.rollup, "sub"],
+    [HEADER.messageId, redriveId(stored)],
+    [HEADER.rollup, "sub"],
   ]);
   // A refusal is ignored, because a full stream refuses redrives too.
   const { acks } = await tryPublish(api.session, api.verb, api.timeoutMs, [

@@ -7,12 +7,12 @@ import type { JobState, PeekedJob } from "../../src/broker.ts";
 import { priorityOf } from "../kit/levels.ts";
 import type { StoredMessage } from "./api.ts";
 import { priorityIn, readEnvelope } from "./envelope.ts";
-import { bodyOf } from "./message.ts";
+import { rawBodyOf } from "./message.ts";
 import { parseLater } from "./names.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 import type { JobRecord } from "./tracking/record.ts";
 
-export function peeked({ consumers }: QueueState, stored: StoredMessage, state: JobState): PeekedJob {
+export function peeked({ consumers }: NatsQueueState, stored: StoredMessage, state: JobState): PeekedJob {
   const { subject, sequence, storedAt } = stored;
   const envelope = readEnvelope(stored.headers);
   const {
@@ -33,7 +33,7 @@ export function peeked({ consumers }: QueueState, stored: StoredMessage, state: 
     enqueuedAt,
     priority: level === undefined ? priorityIn(envelope) : priorityOf(level),
     headers,
-    body: bodyOf(stored.data),
+    body: rawBodyOf(stored.data),
     ...(saved !== undefined && { saved }),
     ...(state === "delayed" && { dueAt: delayMs === undefined ? (later?.dueAt ?? 0) : storedAt + delayMs }),
     ...(state === "dead" && { error, diedAt: storedAt }),

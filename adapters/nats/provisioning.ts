@@ -10,9 +10,9 @@ import type { ConsumerConfig, ConsumerInfo, StreamConfig } from "nats.ws";
 import type { QueueSettings } from "../../src/broker.ts";
 import { BrokerRefusedError, QueueAbsentError } from "../kit/core.ts";
 import {
-  Api,
-  ApiError,
   CONSUMER_NOT_FOUND,
+  JetStreamApi,
+  JetStreamError,
   NO_CLUSTER,
   STREAM_NOT_FOUND,
   SUBJECTS_OVERLAP,
@@ -27,16 +27,16 @@ import {
   deadStream,
   jobsObjection,
   jobsStream,
+  limitsWithin,
   type NewStream,
   NO_LIMITS,
   streamObjection,
-  within,
 } from "./config.ts";
 import type { Consumer } from "./consumers.ts";
 import { createStream, UnsafeSizeError } from "./create_stream.ts";
-import { checkWindow, DedupeWindow, MAX_WINDOW_MS, MIN_WINDOW_MS, type Opener } from "./dedupe_window.ts";
-import type { QueueState } from "./queue_state.ts";
-import { SAFE_CLUSTER_VERSION, type Session } from "./session.ts";
+import { checkWindow, DedupeWindow, MAX_WINDOW_MS, MIN_WINDOW_MS, type OpenerRole } from "./dedupe_window.ts";
+import type { NatsQueueState } from "./queue_state.ts";
+import { type NatsSession, SAFE_CLUSTER_VERSION } from "./session.ts";
 import { skipsJobs } from "./skipped_jobs.ts";
 
 /** Space for headers in the server's `max_payload`, in bytes. The rest is for the body. */
@@ -50,7 +50,7 @@ const CLUSTER_LIMITS: ConsumerLimits = { ...NO_LIMITS, maxWaitMs: 3_000 };
 
 export class Provisioning {
   readonly window: DedupeWindow;
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   /** The shortest `ack_wait` of the queue's existing consumers, in milliseconds. */
   #leastLeaseMs = 0;
   /** The `ack_wait` of the source's consumer, in milliseconds. It belongs to the user and is not changed. */
@@ -61,7 +61,7 @@ export class Provisioning {
   #isOpen = false;
   #opening: Promise<void> | undefined;
 
-  constructor(queue: QueueState) {
+  constructor(queue: NatsQueueState) {
     this.#queue = queue;
     this.window = new DedupeWindow(queue);
   }
@@ -74,7 +74,7 @@ export class Provisioning {
    */
   async open(
     settings: QueueSettings,
-    opener: Opener = settings.rules ? "worker" : "producer",
+    opener: OpenerRole = settings.rules ? "worker" : "producer",
   ): Promise<void> {
     const queue = this.#queue;
     const { names, options, source } = queue;
@@ -86,7 +86,7 @@ export class Provisioning {
         `This NATS cluster runs nats-server ${session.serverVersion.slice(0, 20)}, which can lose jobs after a node was down. Update all nodes to ${SAFE_CLUSTER_VERSION} or later`,
       );
     }
-    const api = new Api(session, "open", settings.requestTimeoutMs);
+    const api = new JetStreamApi(session, "open", settings.requestTimeoutMs);
     const memory = options.storage === "memory";
     const makes = settings.create !== false;
     if (makes) this.#opened = settings;
@@ -115,7 +115,7 @@ export class Provisioning {
       this.#mostLeaseMs = ackWaitMs(config);
       configs.push(config);
     }
-    queue.limits = configs.reduce(within, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
+    queue.limits = configs.reduce(limitsWithin, session.isClustered ? CLUSTER_LIMITS : NO_LIMITS);
     this.#isOpen ||= makes;
   }
 
@@ -147,7 +147,7 @@ export class Provisioning {
     try {
       return await write();
     } catch (error) {
-      if (!(error instanceof ApiError) || error.errCode !== STREAM_NOT_FOUND) throw error;
+      if (!(error instanceof JetStreamError) || error.errCode !== STREAM_NOT_FOUND) throw error;
       await this.makeAnew();
       return write();
     }
@@ -186,9 +186,9 @@ export class Provisioning {
   }
 
   /** Makes sure, once per connection, that a consumer exists and waits for acks as long as a lease. */
-  async ensureConsumer(session: Session, consumer: Consumer, timeoutMs: number): Promise<void> {
+  async ensureConsumer(session: NatsSession, consumer: Consumer, timeoutMs: number): Promise<void> {
     const { leaseMs } = this.#queue;
-    const api = new Api(session, "claim", timeoutMs);
+    const api = new JetStreamApi(session, "claim", timeoutMs);
     const info = await api.consumerInfo(consumer.stream, consumer.name);
     if (info === undefined && consumer.kind === "source") {
       this.#refuse(
@@ -217,7 +217,7 @@ export class Provisioning {
   }
 
   /** Returns true if it has deleted the consumer. A new one delivers all jobs of its subject. */
-  async #removeIfSkipping(api: Api, consumer: Consumer, info: ConsumerInfo): Promise<boolean> {
+  async #removeIfSkipping(api: JetStreamApi, consumer: Consumer, info: ConsumerInfo): Promise<boolean> {
     if (!(await skipsJobs(api, consumer, info))) return false;
     const { stream, name } = consumer;
     this.#queue.link.warn(
@@ -249,7 +249,7 @@ export class Provisioning {
     }
   }
 
-  async #checkSource(api: Api, settings: QueueSettings): Promise<ConsumerConfig> {
+  async #checkSource(api: JetStreamApi, settings: QueueSettings): Promise<ConsumerConfig> {
     const queue = this.#queue;
     const { stream, consumer } = queue.source as { stream: string; consumer: string };
     const found = await this.#find(api, stream);
@@ -266,7 +266,7 @@ export class Provisioning {
 
   /** Returns the stream, and creates it if it is missing. */
   async #stream(
-    api: Api,
+    api: JetStreamApi,
     wanted: NewStream,
     makes: boolean,
     objection: (config: StreamConfig) => string | undefined,
@@ -279,11 +279,11 @@ export class Provisioning {
     return config;
   }
 
-  async #find(api: Api, stream: string): Promise<StreamConfig | undefined> {
+  async #find(api: JetStreamApi, stream: string): Promise<StreamConfig | undefined> {
     return (await unless(STREAM_NOT_FOUND, api.streamInfo(stream)))?.config;
   }
 
-  async #create(api: Api, wanted: NewStream): Promise<StreamConfig> {
+  async #create(api: JetStreamApi, wanted: NewStream): Promise<StreamConfig> {
     try {
       return await createStream(api, wanted, this.#queue.options);
     } catch (error) {
@@ -294,7 +294,7 @@ export class Provisioning {
           `the server has no stream ${wanted.name}. Open the queue once as a user who may create it. ${error.message}`,
         );
       }
-      if (!(error instanceof ApiError)) throw error;
+      if (!(error instanceof JetStreamError)) throw error;
       // Another client created the stream at this moment, perhaps with another window. The server has several
       // errors for this.
       const found = await this.#find(api, wanted.name);
@@ -314,7 +314,7 @@ export class Provisioning {
    * A subject belongs to one stream only. Subjects use the prefix in lower case, so prefixes that differ only
    * in case collide.
    */
-  async #refuseOverlap(api: Api, wanted: NewStream): Promise<void> {
+  async #refuseOverlap(api: JetStreamApi, wanted: NewStream): Promise<void> {
     const names = new Set<string>();
     for (const subject of wanted.subjects) {
       const answer = await api.ask<{ streams?: string[] | null }>("STREAM.NAMES", { subject });
@@ -348,7 +348,7 @@ function sizeLimit(config: StreamConfig): number {
 /**
  * Version 2.9 is the first that republishes only headers, and whose `no_wait` pulls wait for a first message.
  */
-function assertVersion(session: Session): void {
+function assertVersion(session: NatsSession): void {
   if (!session.isOlderThan("2.9")) return;
   throw new BrokerRefusedError(
     "nats",

@@ -5,12 +5,12 @@
  */
 import type { Msg } from "nats.ws";
 import { asError, BrokerError } from "../kit/core.ts";
-import { Api, ApiError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
-import type { Outgoing, Session } from "./session.ts";
-import { sleep } from "./sleep.ts";
+import { JetStreamApi, JetStreamError, STREAM_NOT_FOUND, StreamGoneError } from "./api.ts";
+import type { NatsSession, OutgoingRequest } from "./session.ts";
+import { sleepFor } from "./sleep.ts";
 
 /** A message for a stream. */
-export interface Publication extends Outgoing {
+export interface Publication extends OutgoingRequest {
   readonly stream: string;
 }
 
@@ -52,7 +52,7 @@ const LONGEST_PAUSE_MS = 250;
  * @throws {BrokerError} if a response is missing after `timeoutMs`, or the connection dies.
  */
 export async function tryPublish(
-  session: Session,
+  session: NatsSession,
   verb: string,
   timeoutMs: number,
   messages: readonly Publication[],
@@ -85,7 +85,7 @@ export async function tryPublish(
       failure ??= notCommitted(verb, messages[open[0] as number] as Publication, timeoutMs);
       return { acks, failure };
     }
-    await sleep(pauseMs);
+    await sleepFor(pauseMs);
   }
 }
 
@@ -95,7 +95,7 @@ export async function tryPublish(
  * @throws {BrokerError} if one is not stored, or its result is unknown.
  */
 export async function publish(
-  session: Session,
+  session: NatsSession,
   verb: string,
   timeoutMs: number,
   messages: readonly Publication[],
@@ -110,7 +110,7 @@ export async function publish(
  * @returns `undefined` if the stream has a leader, so the message can be published again.
  */
 async function whyUnheard(
-  session: Session,
+  session: NatsSession,
   verb: string,
   timeoutMs: number,
   stream: string,
@@ -119,10 +119,10 @@ async function whyUnheard(
   const mayBeNew = verb === "open" && session.isOlderThan("2.10");
   if (!session.isClustered && !mayBeNew) return new StreamGoneError(verb, stream);
   try {
-    await new Api(session, verb, timeoutMs).streamInfo(stream);
+    await new JetStreamApi(session, verb, timeoutMs).streamInfo(stream);
     return undefined;
   } catch (error) {
-    const isGone = error instanceof ApiError && error.errCode === STREAM_NOT_FOUND;
+    const isGone = error instanceof JetStreamError && error.errCode === STREAM_NOT_FOUND;
     return isGone ? new StreamGoneError(verb, stream) : asError(error);
   }
 }

@@ -10,9 +10,9 @@ import type { Msg } from "nats.ws";
 import { BrokerError, type Timeout } from "../kit/core.ts";
 import type { Consumer } from "./consumers.ts";
 import type { Inbox } from "./inbox.ts";
-import { type JobMessage, readMessage } from "./message.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { Session } from "./session.ts";
+import { type PulledJob, readPulledJob } from "./message.ts";
+import type { NatsQueueState } from "./queue_state.ts";
+import type { NatsSession } from "./session.ts";
 
 /** How long after the end of its wait a pull without a message is given up, in milliseconds. */
 const UNANSWERED_MS = 250;
@@ -29,13 +29,13 @@ export interface PullOwner {
   /** When the pull fails if there is no answer, by the broker's clock. */
   readonly failAt: number;
   /** Receives each message. Some may come after the pull has ended. */
-  took(message: JobMessage): void;
+  took(message: PulledJob): void;
   /** True if a wait until `until` should end early. */
   hasNews(until: number): boolean;
 }
 
 export interface PullRequest {
-  readonly session: Session;
+  readonly session: NatsSession;
   readonly consumer: Consumer;
   /** The number of messages to request. */
   readonly batch: number;
@@ -61,14 +61,14 @@ export interface Pulled {
  * @throws {BrokerError} if the connection dies, there is no answer by `failAt`, or the server ends the pull
  * with an error.
  */
-export function pull(queue: QueueState, owner: PullOwner, request: PullRequest): Promise<Pulled> {
+export function pull(queue: NatsQueueState, owner: PullOwner, request: PullRequest): Promise<Pulled> {
   return new Pull(queue, owner, request).start();
 }
 
 /** A pull in flight. It has its own inbox, so all messages in that belong to this pull. */
 class Pull {
-  readonly #session: Session;
-  readonly #queue: QueueState;
+  readonly #session: NatsSession;
+  readonly #queue: NatsQueueState;
   readonly #owner: PullOwner;
   readonly #request: PullRequest;
   readonly #result = Promise.withResolvers<Pulled>();
@@ -85,7 +85,7 @@ class Pull {
   #timeout: Timeout | undefined;
   #unlisten = () => {};
 
-  constructor(queue: QueueState, owner: PullOwner, request: PullRequest) {
+  constructor(queue: NatsQueueState, owner: PullOwner, request: PullRequest) {
     this.#session = request.session;
     this.#queue = queue;
     this.#owner = owner;
@@ -125,7 +125,7 @@ class Pull {
 
   #received(message: Msg): void {
     const { consumer, batch } = this.#request;
-    const job = readMessage(consumer, message, this.#sentAt);
+    const job = readPulledJob(consumer, message, this.#sentAt);
     if (job === undefined) return this.#ended(message);
     job.session = this.#session;
     this.#got += 1;

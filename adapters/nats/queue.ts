@@ -27,12 +27,12 @@ import type {
   Watch,
 } from "../../src/broker.ts";
 import { Admin } from "./admin.ts";
-import type { Api } from "./api.ts";
-import { Claims } from "./claims.ts";
+import type { JetStreamApi } from "./api.ts";
+import { NatsClaims } from "./claims.ts";
 import { moveIn } from "./move_in.ts";
 import { Moving } from "./moving.ts";
 import { Provisioning } from "./provisioning.ts";
-import type { QueueState } from "./queue_state.ts";
+import type { NatsQueueState } from "./queue_state.ts";
 import { Settling } from "./settle.ts";
 import { Tracking } from "./tracking/tracking.ts";
 import { watchJob } from "./tracking/watch.ts";
@@ -42,19 +42,19 @@ const MAX_AT_ONCE = 1000;
 
 /** The parts of a queue that all its handles on a connection share. */
 export class QueueParts {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly provisioning: Provisioning;
   readonly tracking: Tracking;
   readonly settling: Settling;
-  readonly claims: Claims;
+  readonly claims: NatsClaims;
   readonly admin: Admin;
 
-  constructor(queue: QueueState, peer: (queue: string) => Tracking) {
+  constructor(queue: NatsQueueState, peer: (queue: string) => Tracking) {
     this.queue = queue;
     this.provisioning = new Provisioning(queue);
     this.tracking = new Tracking(queue, this.provisioning, peer);
     this.settling = new Settling(queue, this.provisioning, this.tracking.holding);
-    this.claims = new Claims(queue, this.provisioning, this.settling, this.tracking);
+    this.claims = new NatsClaims(queue, this.provisioning, this.settling, this.tracking);
     this.admin = new Admin(this.tracking);
   }
 
@@ -97,7 +97,7 @@ export class NatsQueue implements BrokerQueue {
     return this.#settings.requestTimeoutMs;
   }
 
-  #api(verb: string): Promise<Api> {
+  #api(verb: string): Promise<JetStreamApi> {
     return this.#parts.queue.api(verb, this.#timeoutMs);
   }
 

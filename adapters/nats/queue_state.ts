@@ -7,22 +7,22 @@
 import type { Subscription } from "nats.ws";
 import { BrokerError, Chain, Chained } from "../kit/core.ts";
 import type { PerLevel } from "../kit/levels.ts";
-import { Api } from "./api.ts";
+import { JetStreamApi } from "./api.ts";
 import { batched } from "./batched.ts";
 import { ServerClock } from "./clock.ts";
 import { type ConsumerLimits, NO_LIMITS } from "./config.ts";
 import { Consumers } from "./consumers.ts";
 import { DelayedJobs } from "./delayed_jobs.ts";
-import { H, toNats } from "./envelope.ts";
-import { Leases } from "./leases.ts";
+import { HEADER, toNats } from "./envelope.ts";
+import { NatsLeases } from "./leases.ts";
 import { Admission } from "./limits/admission.ts";
 import { Throttle } from "./limits/throttle.ts";
-import type { Link } from "./link.ts";
-import { CLOCK_TAIL, namesOf, PAUSED_TAIL, type QueueNames } from "./names.ts";
+import type { NatsLink } from "./link.ts";
+import { CLOCK_TAIL, PAUSED_TAIL, type QueueNames, queueNamesOf } from "./names.ts";
 import type { NatsSource, ResolvedNatsOptions } from "./options.ts";
 import { tryPublish } from "./publish.ts";
 import { Timetable } from "./schedules/timetable.ts";
-import type { Session } from "./session.ts";
+import type { NatsSession } from "./session.ts";
 import { StateStore } from "./state/store.ts";
 import { Watched } from "./state/watched.ts";
 
@@ -34,11 +34,11 @@ class Listener extends Chained {
   }
 }
 
-export class QueueState {
+export class NatsQueueState {
   readonly name: string;
   readonly names: QueueNames;
   readonly options: ResolvedNatsOptions;
-  readonly link: Link;
+  readonly link: NatsLink;
   readonly source: NatsSource | undefined;
   readonly consumers: Consumers;
   readonly store: StateStore;
@@ -47,7 +47,7 @@ export class QueueState {
   /** Set for good by the first signal to a job without a record. Claims then look for each job's record. */
   readonly signalsPlainJobs: Watched<true>;
   readonly admission: Admission = new Admission(this);
-  readonly leases = new Leases();
+  readonly leases = new NatsLeases();
   readonly delayed = new DelayedJobs();
   readonly clock = new ServerClock();
   /** The lease of claims, in milliseconds: the longest that any worker of this broker asked for. */
@@ -63,18 +63,18 @@ export class QueueState {
   /** How often each waiting level was passed over since it last gave a job. */
   passedOver: Readonly<PerLevel<number>> = [0, 0, 0];
   paused = false;
-  #session: Session | undefined;
+  #session: NatsSession | undefined;
   #attached = Promise.resolve();
-  #heardOver: Session | undefined;
+  #heardOver: NatsSession | undefined;
   #subscriptions: Subscription[] = [];
   readonly #listeners = new Chain<Listener>();
   readonly #signals = new WeakSet<AbortSignal>();
 
-  constructor(name: string, link: Link, options: ResolvedNatsOptions) {
+  constructor(name: string, link: NatsLink, options: ResolvedNatsOptions) {
     this.name = name;
     this.options = options;
     this.link = link;
-    this.names = namesOf(options.prefix, name);
+    this.names = queueNamesOf(options.prefix, name);
     this.source = options.sources[name];
     this.consumers = new Consumers(this.names, this.source);
     this.store = new StateStore(this.names, options);
@@ -88,8 +88,8 @@ export class QueueState {
   }
 
   /** Connects if necessary. Requests that share the result are sent together. */
-  async api(verb: string, timeoutMs: number): Promise<Api> {
-    return new Api(await this.link.session(verb, timeoutMs), verb, timeoutMs);
+  async api(verb: string, timeoutMs: number): Promise<JetStreamApi> {
+    return new JetStreamApi(await this.link.session(verb, timeoutMs), verb, timeoutMs);
   }
 
   now(): number {
@@ -127,7 +127,7 @@ export class QueueState {
    * Makes sure, once per connection, that notifications arrive and the queue's state is known: which
    * consumers have jobs, which jobs are delayed, whether the queue is paused, its schedules and its limits.
    */
-  attach(session: Session, timeoutMs: number): Promise<void> {
+  attach(session: NatsSession, timeoutMs: number): Promise<void> {
     if (this.#session !== session) {
       this.#session = session;
       this.#attached = this.#attach(session, timeoutMs).catch((error) => {
@@ -138,12 +138,12 @@ export class QueueState {
     return this.#attached;
   }
 
-  async #attach(session: Session, timeoutMs: number): Promise<void> {
+  async #attach(session: NatsSession, timeoutMs: number): Promise<void> {
     this.consumers.forget();
     this.delayed.clear();
     this.#hear(session, timeoutMs);
     const { names } = this;
-    const api = new Api(session, "claim", timeoutMs);
+    const api = new JetStreamApi(session, "claim", timeoutMs);
     await Promise.all([this.#askPaused(api), ...this.#watched.map((one) => one.read(api))]);
     for (const subject of (await api.subjects(names.jobs, `${names.subject}.later.>`)).keys()) {
       this.delayed.add(subject);
@@ -157,7 +157,7 @@ export class QueueState {
   }
 
   /** Subscribes to notifications, once per connection. The steps after it may fail and are then repeated. */
-  #hear(session: Session, timeoutMs: number): void {
+  #hear(session: NatsSession, timeoutMs: number): void {
     if (this.#heardOver === session) return;
     this.#heardOver = session;
     const { names } = this;
@@ -183,17 +183,17 @@ export class QueueState {
    * Asks the server whether the pauses and the rate still hold. The notification of a change may arrive after
    * the call that made it has returned.
    */
-  async askLimits(api: Api): Promise<void> {
+  async askLimits(api: JetStreamApi): Promise<void> {
     const { paused, throttle } = this;
     await Promise.all([paused && this.#askPaused(api), throttle.isOn && throttle.ledger.read(api)]);
   }
 
-  async #askPaused(api: Api): Promise<void> {
+  async #askPaused(api: JetStreamApi): Promise<void> {
     this.#setPaused(await isPaused(api, this.names));
   }
 
   /** Counts the jobs of each consumer, held ones included. */
-  async countJobs(api: Api): Promise<void> {
+  async countJobs(api: JetStreamApi): Promise<void> {
     const { names, consumers } = this;
     // Delayed jobs are not listed, because their subjects are longer.
     const filters = [`${names.subject}.*`, `${names.subject}.returned.*`];
@@ -210,12 +210,12 @@ export class QueueState {
    *
    * @throws {BrokerError}
    */
-  async readClock(session: Session, verb: string, timeoutMs: number): Promise<void> {
+  async readClock(session: NatsSession, verb: string, timeoutMs: number): Promise<void> {
     if (!this.clock.isStale(this.now())) return;
     const subject = this.names.subject + CLOCK_TAIL;
-    const api = new Api(session, verb, timeoutMs);
+    const api = new JetStreamApi(session, verb, timeoutMs);
     const sentAt = this.now();
-    const headers = toNats([[H.rollup, "sub"]]);
+    const headers = toNats([[HEADER.rollup, "sub"]]);
     // This fails if the stream is full. The message from last time would give an old time.
     const { acks, failure } = await tryPublish(session, verb, timeoutMs, [
       { stream: this.names.jobs, subject, payload: "", headers },
@@ -239,7 +239,7 @@ export class QueueState {
   }
 
   /** Returns the earliest possible server time. */
-  async serverNow(api: Api): Promise<number> {
+  async serverNow(api: JetStreamApi): Promise<number> {
     if (this.clock.isStale(this.now())) await this.#readClockOnce(api, "");
     return this.clock.earliest(this.now());
   }
@@ -247,7 +247,7 @@ export class QueueState {
   readonly #readClockOnce = batched<void, void>((api) => this.needClock(api).then(() => []));
 
   /** Like `readClock`, but uses the state's stream if the jobs' stream is full. Claims must go on then. */
-  async needClock(api: Api): Promise<void> {
+  async needClock(api: JetStreamApi): Promise<void> {
     try {
       await this.readClock(api.session, api.verb, api.timeoutMs);
     } catch (error) {
@@ -279,7 +279,7 @@ export class QueueState {
   }
 }
 
-export async function isPaused(api: Api, { jobs, subject }: QueueNames): Promise<boolean> {
+export async function isPaused(api: JetStreamApi, { jobs, subject }: QueueNames): Promise<boolean> {
   const [state] = await api.newest(jobs, [subject + PAUSED_TAIL]);
   return state !== undefined && new TextDecoder().decode(state.data) === "1";
 }

@@ -10,7 +10,7 @@ import { tidyUrl } from "./options.ts";
 import type { SteadySocket } from "./steady_socket.ts";
 
 /** A message that expects a response. */
-export interface Outgoing {
+export interface OutgoingRequest {
   readonly subject: string;
   readonly payload: Uint8Array | string;
   readonly headers?: MsgHdrs | undefined;
@@ -19,7 +19,7 @@ export interface Outgoing {
 /** Messages that were sent and have no responses yet. */
 interface Call {
   readonly verb: string;
-  readonly messages: readonly Outgoing[];
+  readonly messages: readonly OutgoingRequest[];
   /** Receives the reply to the message with this index. */
   readonly take: (reply: Msg, at: number) => void;
   readonly fail: (error: Error) => void;
@@ -44,7 +44,7 @@ const LEAVE_AFTER_MS = 6_000;
 /** After this time without such a failure, the count starts again. In milliseconds. */
 const FORGIVE_AFTER_MS = 15_000;
 
-export class Session {
+export class NatsSession {
   /** The server's address. */
   readonly url: string;
   /** Its scheme, host and port. The rest can contain a token. */
@@ -190,7 +190,7 @@ export class Session {
   call(
     verb: string,
     timeoutMs: number,
-    messages: readonly Outgoing[],
+    messages: readonly OutgoingRequest[],
     repeats = false,
   ): Promise<(Msg | undefined)[]> {
     if (!this.#isUp) return Promise.reject(this.lost(verb));
@@ -228,7 +228,7 @@ export class Session {
       let repeat: Timeout | undefined;
       const send = () => {
         for (const at of open) {
-          const { subject, payload, headers } = messages[at] as Outgoing;
+          const { subject, payload, headers } = messages[at] as OutgoingRequest;
           const reply = `${this.inbox}.replies.${name}.${at}`;
           this.#nc.publish(subject, payload, headers === undefined ? { reply } : { reply, headers });
         }

@@ -13,19 +13,19 @@
 
 import type { Save, Settlement, SettleResult, Verdict } from "../../src/broker.ts";
 import { asError, BrokerError } from "../kit/core.ts";
-import { Api, ApiError, StreamGoneError } from "./api.ts";
+import { JetStreamApi, JetStreamError, StreamGoneError } from "./api.ts";
 import { allEnded } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
 import { destinationOf } from "./destination.ts";
 import { toNats } from "./envelope.ts";
-import type { Held } from "./leases.ts";
-import { placeOf } from "./message.ts";
+import type { HeldDelivery } from "./leases.ts";
+import { placeInLevel } from "./message.ts";
 import type { Provisioning } from "./provisioning.ts";
 import { type Publication, tryPublish } from "./publish.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { Session } from "./session.ts";
+import type { NatsQueueState } from "./queue_state.ts";
+import type { NatsSession } from "./session.ts";
 import { stillStored } from "./skipped_jobs.ts";
-import { sleep } from "./sleep.ts";
+import { sleepFor } from "./sleep.ts";
 import { type Holding, needsAdmission } from "./tracking/holding.ts";
 
 const encoder = new TextEncoder();
@@ -39,23 +39,23 @@ const RELEASE_SHARE = 1 / 8;
 const RELEASE_PAUSE_MS = 50;
 
 /** A verdict on a delivery that is held. */
-type Ruling = readonly [held: Held, verdict: Verdict];
-type TrackedRuling = readonly [held: Held, verdict: Verdict | Save, position: number];
+type Ruling = readonly [held: HeldDelivery, verdict: Verdict];
+type TrackedRuling = readonly [held: HeldDelivery, verdict: Verdict | Save, position: number];
 
 /** A copy of a job that is being published. */
 interface Copy extends Publication {
-  readonly held: Held;
+  readonly held: HeldDelivery;
 }
 
 export class Settling {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #provisioning: Provisioning;
   readonly #holding: Holding;
   /** Releases in the background. */
   readonly #background = new Set<Promise<void>>();
   #isClosing = false;
 
-  constructor(queue: QueueState, provisioning: Provisioning, holding: Holding) {
+  constructor(queue: NatsQueueState, provisioning: Provisioning, holding: Holding) {
     this.#holding = holding;
     this.#queue = queue;
     this.#provisioning = provisioning;
@@ -65,7 +65,7 @@ export class Settling {
     const queue = this.#queue;
     const now = queue.now();
     // By delivery: one that is named twice counts once.
-    const rulings = new Map<Held, Verdict>();
+    const rulings = new Map<HeldDelivery, Verdict>();
     const tracked: TrackedRuling[] = [];
     const results = settlements.map(({ delivery, verdict }, at): SettleResult => {
       const held = queue.leases.find(delivery, now);
@@ -85,15 +85,19 @@ export class Settling {
       others.length === 0 ? undefined : this.#move(session, others, "settle", timeoutMs),
       tracked.length === 0
         ? undefined
-        : this.#commit(new Api(session, "settle", timeoutMs), tracked, results),
+        : this.#commit(new JetStreamApi(session, "settle", timeoutMs), tracked, results),
     ]);
     for (const part of parts) if (part.status === "rejected") throw part.reason;
     return results;
   }
 
   /** Settles jobs through their records. Sets the result at each one's position. */
-  async #commit(api: Api, tracked: readonly TrackedRuling[], results: SettleResult[] = []): Promise<void> {
-    const served = new Set<Held>();
+  async #commit(
+    api: JetStreamApi,
+    tracked: readonly TrackedRuling[],
+    results: SettleResult[] = [],
+  ): Promise<void> {
+    const served = new Set<HeldDelivery>();
     const settling = tracked.toSorted(byPlace).map(async ([held, verdict, at]) => {
       const { result, mustAck } = await this.#holding
         .settle(api, held, verdict)
@@ -113,8 +117,12 @@ export class Settling {
   }
 
   /** Rethrows an error. Without room for a state stream, first dead-letters the job to free its slot. */
-  async #failed({ session, verb, timeoutMs }: Api, held: Held, error: unknown): Promise<never> {
-    if (error instanceof ApiError && error.isLimit && !this.#queue.store.exists)
+  async #failed(
+    { session, verb, timeoutMs }: JetStreamApi,
+    held: HeldDelivery,
+    error: unknown,
+  ): Promise<never> {
+    if (error instanceof JetStreamError && error.isLimit && !this.#queue.store.exists)
       await this.#move(session, [[held, { kind: "dead", error: error.message }]], verb, timeoutMs, "lost");
     throw error;
   }
@@ -122,7 +130,7 @@ export class Settling {
   /**
    * Returns deliveries to the queue without using an attempt. If that fails, it retries in the background.
    */
-  async release(helds: readonly Held[], verb: string, timeoutMs: number): Promise<void> {
+  async release(helds: readonly HeldDelivery[], verb: string, timeoutMs: number): Promise<void> {
     try {
       await this.#release(helds, verb, timeoutMs);
     } catch (error) {
@@ -135,7 +143,7 @@ export class Settling {
    * Releases deliveries in the background. If that fails, the server delivers them again after a lease. Never
    * rejects.
    */
-  releaseLater(helds: readonly Held[]): void {
+  releaseLater(helds: readonly HeldDelivery[]): void {
     if (helds.length === 0) return;
     const releasing = this.#keepReleasing(helds).finally(() => this.#background.delete(releasing));
     this.#background.add(releasing);
@@ -148,7 +156,7 @@ export class Settling {
   }
 
   /** Retry, because a copy may be stored whose original was not acked. Then both would run. */
-  async #keepReleasing(helds: readonly Held[]): Promise<void> {
+  async #keepReleasing(helds: readonly HeldDelivery[]): Promise<void> {
     const queue = this.#queue;
     const until = queue.now() + queue.leaseMs / 2;
     do {
@@ -156,13 +164,13 @@ export class Settling {
         const timeoutMs = Math.min(until - queue.now(), queue.leaseMs * RELEASE_SHARE);
         return await this.#release(helds, "claim", Math.max(1, timeoutMs));
       } catch {
-        await sleep(RELEASE_PAUSE_MS);
+        await sleepFor(RELEASE_PAUSE_MS);
       }
     } while (!this.#isClosing && queue.now() < until);
     for (const held of helds) queue.leases.settled(held, queue.now());
   }
 
-  async #release(helds: readonly Held[], verb: string, timeoutMs: number): Promise<void> {
+  async #release(helds: readonly HeldDelivery[], verb: string, timeoutMs: number): Promise<void> {
     const api = await this.#queue.api(verb, timeoutMs);
     const verdict = { kind: "release" } as const;
     const plain: Ruling[] = [];
@@ -183,7 +191,7 @@ export class Settling {
 
   /** Publishes a copy of each job where its verdict sends it, and then ends the originals. */
   async #move(
-    session: Session,
+    session: NatsSession,
     rulings: readonly Ruling[],
     verb: string,
     timeoutMs: number,
@@ -192,7 +200,7 @@ export class Settling {
     const queue = this.#queue;
     const delays = rulings.some(([, verdict]) => verdict.kind === "retry" && verdict.delayMs > 0);
     if (delays) await queue.readClock(session, verb, timeoutMs);
-    const api = new Api(session, verb, timeoutMs);
+    const api = new JetStreamApi(session, verb, timeoutMs);
     const copies: Copy[] = [];
     let failed: Error | undefined;
     for (const [held, verdict] of [...rulings].sort(byPlace)) {
@@ -218,14 +226,14 @@ export class Settling {
 
   /** Acks deliveries, which ends them at the server. */
   async #end(
-    session: Session,
-    helds: readonly Held[],
+    session: NatsSession,
+    helds: readonly HeldDelivery[],
     verb: string,
     timeoutMs: number,
     result?: "lost",
   ): Promise<void> {
     const mayBeStale = !session.isClustered && helds.some(({ message }) => message.session !== session);
-    const stored = mayBeStale ? await stillStored(new Api(session, verb, timeoutMs), helds) : helds;
+    const stored = mayBeStale ? await stillStored(new JetStreamApi(session, verb, timeoutMs), helds) : helds;
     await tellServer(session, stored, ACK, verb, timeoutMs);
     const now = this.#queue.now();
     for (const held of helds) this.#queue.leases.settled(held, now, result);
@@ -239,13 +247,13 @@ export class Settling {
  * @throws {BrokerError} if a reply is missing, or a consumer no longer exists.
  */
 export async function tellServer(
-  session: Session,
-  helds: readonly Held[],
+  session: NatsSession,
+  helds: readonly HeldDelivery[],
   word: Uint8Array,
   verb: string,
   timeoutMs: number,
 ): Promise<void> {
-  const last = new Map<Consumer, Held>();
+  const last = new Map<Consumer, HeldDelivery>();
   for (const held of helds) last.set(held.message.consumer, held);
   const asked = [...last.values()].map(({ reply }) => ({ subject: reply, payload: word }));
   const until = session.now() + timeoutMs;
@@ -258,7 +266,7 @@ export async function tellServer(
     const unheard = [...last.keys()].find((_, at) => replies[at] === undefined);
     if (unheard === undefined) return;
     const { stream, name } = unheard;
-    const api = new Api(session, verb, leftMs);
+    const api = new JetStreamApi(session, verb, leftMs);
     if (!session.isClustered || (await api.consumerInfo(stream, name)) === undefined) {
       const why = `Check that the consumer ${name} of the stream ${stream} exists`;
       throw new BrokerError("nats", verb, `Cannot ${verb}: nobody received the acks. ${why}`);
@@ -268,6 +276,6 @@ export async function tellServer(
 
 /** Jobs that are released together keep their order. */
 function byPlace([a]: Ruling | TrackedRuling, [b]: Ruling | TrackedRuling): number {
-  const [one, two] = [placeOf(a.message), placeOf(b.message)];
+  const [one, two] = [placeInLevel(a.message), placeInLevel(b.message)];
   return one < two ? -1 : one > two ? 1 : 0;
 }

@@ -8,15 +8,15 @@
  * @module
  */
 import type { ConsumerInfo } from "nats.ws";
-import type { Api } from "./api.ts";
+import type { JetStreamApi } from "./api.ts";
 import { allEnded, getMessage } from "./batched.ts";
 import type { Consumer } from "./consumers.ts";
-import type { Held } from "./leases.ts";
+import type { HeldDelivery } from "./leases.ts";
 import { storedMs } from "./message.ts";
 
 /** True if the consumer's position is beyond jobs that it never delivered, or beyond those to come. */
 export async function skipsJobs(
-  api: Api,
+  api: JetStreamApi,
   { kind, stream, subject }: Consumer,
   { delivered, ack_floor }: ConsumerInfo,
 ): Promise<boolean> {
@@ -37,7 +37,10 @@ export async function skipsJobs(
  * Returns the deliveries whose messages still exist. Call before acks that follow a lost connection: an ack
  * names only a sequence, and would delete a new job that has the same one.
  */
-export async function stillStored(api: Api, helds: readonly Held[]): Promise<Held[]> {
+export async function stillStored(
+  api: JetStreamApi,
+  helds: readonly HeldDelivery[],
+): Promise<HeldDelivery[]> {
   const checks = helds.map(async ({ message: { consumer, info, session } }) => {
     // A worker needs no permission to read a source.
     if (session === api.session || consumer.kind === "source") return true;
@@ -53,7 +56,7 @@ export async function stillStored(api: Api, helds: readonly Held[]): Promise<Hel
  * taking a deleted message for its subject's newest, and then jumps there when only one other is left.
  */
 export async function guardsOthers(
-  api: Api,
+  api: JetStreamApi,
   consumer: Consumer | undefined,
   sequence: number,
 ): Promise<boolean> {

@@ -4,6 +4,6 @@
  * @module
  */
 
-export function sleep(ms: number): Promise<void> {
+export function sleepFor(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Api, StoredMessage } from "./api.ts";
+import type { JetStreamApi, StoredMessage } from "./api.ts";
 import { getMessage } from "./batched.ts";
 
 const LANE_LENGTH = 8;
@@ -12,7 +12,7 @@ const MAX_LANES = 32;
 
 /** Yields the messages whose subjects match, from a sequence on, oldest first. No page is empty. */
 export async function* walk(
-  api: Api,
+  api: JetStreamApi,
   stream: string,
   filter: string,
   from = 1,

@@ -55,7 +55,7 @@ const BYTEA = 17;
 const TEXT = 25;
 
 /** @throws {InvalidOptionError} if the client has no method that runs a statement. */
-export function queryOf(client: PostgresClient): Query {
+export function queryFunctionOf(client: PostgresClient): Query {
   const any = Object(client) as Methods;
   // Neon has `unsafe` too, but it does not run statements.
   if (typeof any.query === "function") return (text, params) => any.query?.(text, params) as Reply;

@@ -4,7 +4,7 @@ import { isDirect, type Params, type PostgresListen, type Query, withNames } fro
 import { brokerError, sqlState } from "./errors.ts";
 import { Notifications, type Watcher } from "./notifications.ts";
 import type { HeldCall } from "./pair.ts";
-import { VERSION } from "./sql/constants.ts";
+import { SCHEMA_VERSION } from "./sql/constants.ts";
 import { MIGRATION } from "./sql/migration.ts";
 
 /** The schema, a function or a table is missing. */
@@ -27,7 +27,7 @@ const LASTS = `(
 ) tables`;
 
 /** Postgres checks this first. On an older schema the statement then does nothing and returns no row. */
-const IF_CURRENT = `where (select n from eddy.version) >= ${VERSION}`;
+const IF_CURRENT = `where (select n from eddy.version) >= ${SCHEMA_VERSION}`;
 
 /** The first statement also returns this column, for `isDirect`. */
 const PID = "pg_backend_pid() pid";
@@ -58,11 +58,11 @@ export interface ConnectionOptions {
   readonly schema: string;
   readonly onWarning: (text: string) => void;
   /** The broker's own connection, if `query` runs statements within a caller's transaction. */
-  readonly outer?: Connection;
+  readonly outer?: PostgresConnection;
 }
 
 /** The state that all queues of a broker share. */
-export class Connection {
+export class PostgresConnection {
   isClosed = false;
   requests = 0;
   /** True if the schema is older than version 4, and was not upgraded. Undefined until a queue was opened. */
@@ -153,8 +153,8 @@ export class Connection {
   }
 
   /** Returns a connection that sends everything within a caller's transaction. */
-  within(query: Query): Connection {
-    return new Connection({ ...this.#options, query, listen: undefined, outer: this });
+  within(query: Query): PostgresConnection {
+    return new PostgresConnection({ ...this.#options, query, listen: undefined, outer: this });
   }
 
   /** Adds a watcher, if the client can listen. Returns a function that removes it. */
@@ -186,8 +186,10 @@ export class Connection {
     this.isBeforeVersion5 = (installed ?? 0) < 5;
     this.isBeforeVersion6 = (installed ?? 0) < 6;
     this.isBeforeVersion7 = (installed ?? 0) < 7;
-    if (version > VERSION)
-      refuse(`its tables have version ${version}, but this Eddy supports version ${VERSION}. Update Eddy`);
+    if (version > SCHEMA_VERSION)
+      refuse(
+        `its tables have version ${version}, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,
+      );
     if (encoding !== "UTF8" && encoding !== "SQL_ASCII")
       refuse(`the database has the encoding ${encoding}, which lacks characters. Use a database with UTF8`);
     // Neon stores each commit on other machines, so it needs no fsync.
@@ -231,7 +233,7 @@ export class Connection {
   }
 
   /** Runs within a caller's transaction. It upgrades nothing, because workers would wait for the commit. */
-  async #runWithin<Row>(outer: Connection, from: string, params: Params): Promise<Row> {
+  async #runWithin<Row>(outer: PostgresConnection, from: string, params: Params): Promise<Row> {
     if (!outer.#isReady) {
       // A statement that fails would end the transaction.
       const { lasts } = withNames(await this.#select<{ lasts: string | null }>(LASTS), ["lasts"]);
@@ -294,7 +296,7 @@ export class Connection {
       const state = sqlState(error);
       if (state === undefined || CONFLICT.has(state)) throw error;
       this.#warnOnce(
-        `Cannot upgrade the Postgres schema ${this.#options.schema} to version ${VERSION} ` +
+        `Cannot upgrade the Postgres schema ${this.#options.schema} to version ${SCHEMA_VERSION} ` +
           `(error ${state}). Jobs still run, but without its fixes. Run Eddy once as the schema's owner`,
       );
     }

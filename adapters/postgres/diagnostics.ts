@@ -4,7 +4,7 @@
  * @module
  */
 import { type Diagnostics, type Finding, failed, ok, warning } from "../kit/core.ts";
-import type { Connection } from "./connection.ts";
+import type { PostgresConnection } from "./connection.ts";
 
 interface Settings {
   readonly schema: string;
@@ -32,7 +32,7 @@ const READ_SETTINGS = `(select json_build_object(
 )::text as reply from pg_class where oid = 'eddy.jobs'::regclass) settings`;
 
 /** Returns the statement that deletes a queue. A schema that was not upgraded lacks some of the tables. */
-function deletion({ isOutdated, isBeforeVersion5 }: Connection): string {
+function deletion({ isOutdated, isBeforeVersion5 }: PostgresConnection): string {
   const tables = `seen recent new_in_line ${isOutdated ? "" : "records key_floors"} ${isBeforeVersion5 ? "" : "delay_counts"}`;
   // Names the jobs' states and places, so that Postgres need not read the jobs of other queues.
   return `with gone as (delete from eddy.queues where name = $1::text returning n),
@@ -46,7 +46,7 @@ select count(*)::text as reply from gone`;
 }
 
 /** Returns the doctor's access to a database. */
-export function postgresDiagnostics(connection: Connection, timeoutMs: number): Diagnostics {
+export function postgresDiagnostics(connection: PostgresConnection, timeoutMs: number): Diagnostics {
   return {
     fixes: {
       cache:

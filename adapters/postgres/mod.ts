@@ -54,12 +54,12 @@ import {
   isSameForAllCallers,
   type PostgresClient,
   type PostgresListen,
-  queryOf,
+  queryFunctionOf,
 } from "./client.ts";
-import { Connection } from "./connection.ts";
+import { PostgresConnection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
 import { hasSpareConnection, listenOf } from "./listen.ts";
-import { Opener } from "./opener.ts";
+import { QueueOpener } from "./opener.ts";
 import { sendTogether } from "./pair.ts";
 import { PostgresQueue } from "./queue.ts";
 import { surveyQueues } from "./survey.ts";
@@ -82,7 +82,7 @@ export interface PostgresBrokerOptions {
 }
 
 const OPTIONS = options({
-  // `queryOf` refuses a client that cannot run statements.
+  // `queryFunctionOf` refuses a client that cannot run statements.
   client: unchecked(),
   endsClient: unchecked(),
   listen: unchecked(),
@@ -118,8 +118,8 @@ const CAPABILITIES: ReadonlySet<Capability> = new Set([
 export class PostgresBroker implements Broker {
   readonly name = "postgres";
   readonly #capabilities: ReadonlySet<Capability>;
-  readonly #connection: Connection;
-  readonly #opener: Opener;
+  readonly #connection: PostgresConnection;
+  readonly #opener: QueueOpener;
   readonly #options: PostgresBrokerOptions;
 
   /**
@@ -129,11 +129,11 @@ export class PostgresBroker implements Broker {
    */
   constructor(options: PostgresBrokerOptions);
   /** @internal */
-  constructor(options: PostgresBrokerOptions, connection: Connection);
-  constructor(options: PostgresBrokerOptions, connection?: Connection) {
+  constructor(options: PostgresBrokerOptions, connection: PostgresConnection);
+  constructor(options: PostgresBrokerOptions, connection?: PostgresConnection) {
     const { schema, onWarning } = checkOptions("the Postgres broker", OPTIONS, options);
     const { client } = options;
-    const query = queryOf(client);
+    const query = queryFunctionOf(client);
     const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
     const capabilities = new Set(CAPABILITIES);
     if (listen === undefined) capabilities.delete("wake");
@@ -143,7 +143,7 @@ export class PostgresBroker implements Broker {
     const isHttp = options.isHttp ?? isNeonOverHttp(client);
     this.#connection =
       connection ??
-      new Connection({
+      new PostgresConnection({
         query,
         isHttp,
         listen,
@@ -151,7 +151,7 @@ export class PostgresBroker implements Broker {
         schema,
         onWarning,
       });
-    this.#opener = new Opener(this.#connection);
+    this.#opener = new QueueOpener(this.#connection);
   }
 
   get capabilities(): ReadonlySet<Capability> {
@@ -219,7 +219,7 @@ export class PostgresBroker implements Broker {
       );
     }
     const options = { ...this.#options, client: transaction, listen: false } as const;
-    return new PostgresBroker(options, this.#connection.within(queryOf(transaction)));
+    return new PostgresBroker(options, this.#connection.within(queryFunctionOf(transaction)));
   }
 
   diagnostics(requestTimeoutMs: number): Diagnostics {

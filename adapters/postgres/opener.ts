@@ -1,6 +1,6 @@
 import type { QueueSettings } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
-import type { Connection, ServerState } from "./connection.ts";
+import type { PostgresConnection, ServerState } from "./connection.ts";
 
 /** Opens each queue of a list. Only Neon has the setting `neon.timeline_id`. */
 const OPEN = `(
@@ -30,11 +30,11 @@ interface Batch {
 }
 
 /** Opens queues and checks the server. Over HTTP, queues that are opened together share one request. */
-export class Opener {
-  readonly #connection: Connection;
+export class QueueOpener {
+  readonly #connection: PostgresConnection;
   #batch: Batch | undefined;
 
-  constructor(connection: Connection) {
+  constructor(connection: PostgresConnection) {
     this.#connection = connection;
   }
 

@@ -7,21 +7,23 @@ import { BrokerError, BrokerRefusedError } from "../kit/core.ts";
 import type { Params } from "./client.ts";
 
 /** The row that a function of the database returns. */
-export interface Row {
+export interface FunctionRow {
   readonly reply: string | null;
   readonly jobs?: string | null;
   readonly bodies?: Uint8Array | null;
 }
 
-type PairRow = Required<Row> & { readonly [Name in keyof Row as `next_${Name}`]-?: Required<Row>[Name] };
+type PairRow = Required<FunctionRow> & {
+  readonly [Name in keyof FunctionRow as `next_${Name}`]-?: Required<FunctionRow>[Name];
+};
 
 /** A call that `together` holds back. */
 export interface HeldCall {
   readonly name: "enqueue" | "exchange";
   readonly timeoutMs: number;
   readonly params: Params;
-  sendAlone(): Promise<Row>;
-  resolve(row: Promise<Row>): void;
+  sendAlone(): Promise<FunctionRow>;
+  resolve(row: Promise<FunctionRow>): void;
 }
 
 /** The members of the class in `connection.ts` that are used here. Importing it would make a cycle. */

@@ -35,13 +35,13 @@ import { BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { type GroupFields, readGroup } from "../kit/group_fields.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import { REMEMBER_BATCH_MS, REMEMBER_LEASE_MS, REMEMBER_REQUEST_MS, Remembered } from "../kit/remembered.ts";
-import { ANY_JOB, type Connection } from "./connection.ts";
+import { ANY_JOB, type PostgresConnection } from "./connection.ts";
 import { schemaTooOld } from "./errors.ts";
 import { groupRow } from "./groups.ts";
 import { Bodies, readDeliveries, readMoved, readPeeked, wholeMs } from "./jobs.ts";
-import type { Opener } from "./opener.ts";
-import type { Row } from "./pair.ts";
-import { type Acks, addAck, appendsOf, seenOf, storable, verdictOf } from "./verdicts.ts";
+import type { QueueOpener } from "./opener.ts";
+import type { FunctionRow } from "./pair.ts";
+import { type Acks, addAck, appendsOf, seenOf, storable, verdictArgumentOf } from "./verdicts.ts";
 
 /** The largest body. SQLite has the same limit. */
 const MAX_BODY_BYTES = 16 * 1024 * 1024;
@@ -66,7 +66,7 @@ interface Reply<T> {
 }
 
 /** The columns of the functions that return more than `reply`. */
-const COLUMNS: Readonly<Record<string, readonly (keyof Row)[]>> = {
+const COLUMNS: Readonly<Record<string, readonly (keyof FunctionRow)[]>> = {
   exchange: ["reply", "jobs", "bodies"],
   peek: ["reply", "bodies"],
   find: ["reply", "bodies"],
@@ -98,8 +98,8 @@ export class PostgresQueue implements BrokerQueue {
   readonly opensOnEnqueue = true;
   memo: string | undefined;
   readonly #settings: QueueSettings;
-  readonly #connection: Connection;
-  readonly #opener: Opener;
+  readonly #connection: PostgresConnection;
+  readonly #opener: QueueOpener;
   /** Claims that returned nothing. Those without a reply are `"unknown"`. */
   readonly #claims = new Remembered<"spent" | "unknown">(REMEMBER_LEASE_MS);
   /** The saved text of each delivery, if the schema cannot append. */
@@ -107,7 +107,7 @@ export class PostgresQueue implements BrokerQueue {
   readonly watch?: NonNullable<BrokerQueue["watch"]>;
   readonly watchJob?: NonNullable<BrokerQueue["watchJob"]>;
 
-  constructor(name: string, settings: QueueSettings, connection: Connection, opener: Opener) {
+  constructor(name: string, settings: QueueSettings, connection: PostgresConnection, opener: QueueOpener) {
     this.name = name;
     this.limits = looseLimits(settings.leaseMs, MAX_BODY_BYTES);
     this.#settings = settings;
@@ -369,7 +369,10 @@ export class PostgresQueue implements BrokerQueue {
       // A verdict's appended text is refused together with that verdict, which comes next.
       const isPart = settlement.verdict.kind === "save" && !request.settle.includes(settlement);
       const seen = seenOf(settle[position + Number(isPart)] as Settlement);
-      others.push({ position, verdict: { ...verdictOf(this.#forSchema(settlement), bodies), ...seen } });
+      others.push({
+        position,
+        verdict: { ...verdictArgumentOf(this.#forSchema(settlement), bodies), ...seen },
+      });
     }
     const args = {
       acks: acks.length === 0 ? undefined : acks.map(({ leaseId, places }) => [leaseId, `{${places}}`]),
@@ -467,10 +470,11 @@ export class PostgresQueue implements BrokerQueue {
     const sent = this.#connection.isWithin && !Array.isArray(args) ? { ...args, isWithin: true } : args;
     const params = [this.name, JSON.stringify(sent), ...(bodies ? [bodies.bytes()] : [])];
     const timeoutMs = this.#settings.requestTimeoutMs;
-    const sendAlone = (): Promise<Row> => this.#connection.run(verb, timeoutMs, call, params, COLUMNS[name]);
+    const sendAlone = (): Promise<FunctionRow> =>
+      this.#connection.run(verb, timeoutMs, call, params, COLUMNS[name]);
     const { heldCalls } = this.#connection;
     const row = await (heldCalls && (name === "enqueue" || name === "exchange")
-      ? new Promise<Row>((resolve) => heldCalls.push({ name, timeoutMs, params, sendAlone, resolve }))
+      ? new Promise<FunctionRow>((resolve) => heldCalls.push({ name, timeoutMs, params, sendAlone, resolve }))
       : sendAlone());
     const [reply, jobs] = [row.reply, row.jobs].map((json) => JSON.parse(json ?? "null"));
     return { reply, jobs, bodies: row.bodies ?? null };

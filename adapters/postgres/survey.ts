@@ -1,6 +1,6 @@
 import type { QueueOutlook, SurveyedQueue } from "../../src/broker.ts";
 import { closedError } from "../kit/checked_queue.ts";
-import type { Connection } from "./connection.ts";
+import type { PostgresConnection } from "./connection.ts";
 import { schemaTooOld } from "./errors.ts";
 
 /** A drain may open no queue, so this checks the server too. No queue has an empty name. */
@@ -17,7 +17,7 @@ interface Row {
 
 /** Finds the queues with work, in one statement. */
 export async function surveyQueues(
-  connection: Connection,
+  connection: PostgresConnection,
   queues: readonly SurveyedQueue[],
   timeoutMs: number,
 ): Promise<QueueOutlook[]> {

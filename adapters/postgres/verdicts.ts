@@ -61,7 +61,7 @@ export function seenOf({ verdict }: Settlement): object | undefined {
 }
 
 /** Returns a settlement as the database's function `settle` reads it. */
-export function verdictOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
+export function verdictArgumentOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
   const { kind, saved, writes, messages } = verdict;
   const enqueue = verdict.enqueue?.map((next) => followUpOf(next, bodies));
   const common = { lease: delivery.leaseId, place: delivery.token, kind, saved, writes, enqueue, messages };

@@ -8,9 +8,9 @@ import type { Broker, BrokerQueue, Capability, QueueSettings } from "../../src/b
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { type Diagnostics, options } from "../kit/core.ts";
 import { checkOptions, textThat } from "../kit/options.ts";
-import { Claims } from "./claims.ts";
+import { RabbitMqClaims } from "./claims.ts";
 import { fixedClient } from "./client.ts";
-import { Connection } from "./connection.ts";
+import { RabbitMqConnection } from "./connection.ts";
 import { rabbitMqDiagnostics } from "./diagnostics.ts";
 import { Publisher } from "./publisher.ts";
 import { RabbitMqQueue } from "./queue.ts";
@@ -29,17 +29,17 @@ export class BaseRabbitMqBroker implements Broker {
   readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["waits", "delay", "abandon"]);
   readonly requests = 0;
   /** For claims and acks. If the server lacks memory or disk space, it reads nothing from `#publishing`. */
-  readonly #connection: Connection;
-  readonly #publishing: Connection;
+  readonly #connection: RabbitMqConnection;
+  readonly #publishing: RabbitMqConnection;
   readonly #publisher: Publisher;
-  readonly #claims = new Map<string, Claims>();
+  readonly #claims = new Map<string, RabbitMqClaims>();
   #closing: Promise<void> | undefined;
 
   constructor(Library: typeof AMQPClient, options: RabbitMqBrokerOptions) {
     const { url } = checkOptions("the RabbitMQ broker", OPTIONS, options);
     const Client = fixedClient(Library);
-    this.#connection = new Connection(Client, new URL(url));
-    this.#publishing = new Connection(Client, new URL(url));
+    this.#connection = new RabbitMqConnection(Client, new URL(url));
+    this.#publishing = new RabbitMqConnection(Client, new URL(url));
     this.#publisher = new Publisher(this.#publishing);
   }
 
@@ -51,7 +51,7 @@ export class BaseRabbitMqBroker implements Broker {
     return checkedQueue(this, name, settings, () => {
       let claims = this.#claims.get(name);
       if (claims === undefined) {
-        claims = new Claims(name, this.#connection, this.#publisher);
+        claims = new RabbitMqClaims(name, this.#connection, this.#publisher);
         this.#claims.set(name, claims);
       }
       return new RabbitMqQueue(name, settings, {

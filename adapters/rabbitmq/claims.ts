@@ -7,8 +7,8 @@ import type { AMQPChannel, AMQPMessage } from "@cloudamqp/amqp-client";
 import type { ClaimReply, ClaimRequest } from "../../src/broker.ts";
 import { BrokerRefusedError } from "../kit/core.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
-import { type Connection, closeSoon, pause, replyCode, within } from "./connection.ts";
-import { Lease, MAX_PENDING_ACKS } from "./lease.ts";
+import { closeSoon, pauseUntil, type RabbitMqConnection, replyCode, withinTimeout } from "./connection.ts";
+import { MAX_PENDING_ACKS, RabbitMqLease } from "./lease.ts";
 import { attemptsBefore, copied, deliveryOf, isSuspect, isUncounted } from "./message.ts";
 import type { Publisher } from "./publisher.ts";
 import { countReady, type Received, receive } from "./receive.ts";
@@ -23,12 +23,12 @@ interface Times {
   readonly timeoutMs: number;
 }
 
-export class Claims {
+export class RabbitMqClaims {
   readonly #queue: string;
-  readonly #connection: Connection;
+  readonly #connection: RabbitMqConnection;
   readonly #publisher: Publisher;
-  readonly #known = new Remembered<Lease>(REMEMBER_LEASE_MS);
-  readonly #held = new Set<Lease>();
+  readonly #known = new Remembered<RabbitMqLease>(REMEMBER_LEASE_MS);
+  readonly #held = new Set<RabbitMqLease>();
   readonly #inFlight = new Set<Promise<unknown>>();
   /** True if the server may have held acks back. Leases that have not ended do not count. */
   #hadManyAcks = false;
@@ -36,14 +36,14 @@ export class Claims {
   /** False for a quorum queue with a single active consumer, which refuses `basic.get`. */
   #canGet: boolean | undefined;
 
-  constructor(queue: string, connection: Connection, publisher: Publisher) {
+  constructor(queue: string, connection: RabbitMqConnection, publisher: Publisher) {
     this.#queue = queue;
     this.#connection = connection;
     this.#publisher = publisher;
   }
 
   /** Returns a lease that lasts, or one that ended lately. */
-  lease(id: string): Lease | undefined {
+  lease(id: string): RabbitMqLease | undefined {
     return this.#known.get(id, Date.now());
   }
 
@@ -56,14 +56,14 @@ export class Claims {
       await this.renew(known.id, leaseMs);
       return { deliveries: known.deliveries };
     }
-    const lease = new Lease(request.leaseId, (ended, channel) => {
+    const lease = new RabbitMqLease(request.leaseId, (ended, channel) => {
       this.#held.delete(ended);
       this.#hadManyAcks ||= ended.hasManyAcks;
       this.#connection.reuse(channel);
     });
     this.#known.set(lease.id, lease, Date.now());
     // A claim that got stuck must end, because its copies wait for it.
-    lease.claim = within(
+    lease.claim = withinTimeout(
       "claim",
       waitMs + timeoutMs,
       this.track(this.#take(lease, request, { waitMs, leaseMs, timeoutMs })),
@@ -89,7 +89,7 @@ export class Claims {
 
   /** Releases the jobs of a claim whose reply the worker did not wait for. */
   async abandon(id: string, timeoutMs: number): Promise<void> {
-    const lease = this.lease(id) ?? new Lease(id, () => {});
+    const lease = this.lease(id) ?? new RabbitMqLease(id, () => {});
     this.#known.set(id, lease, Date.now());
     await lease.claim?.catch(() => {});
     await lease.abandon((message) => this.#copy([message], timeoutMs));
@@ -106,7 +106,7 @@ export class Claims {
   /** Waits until the server has all verdicts, and stops all clocks. */
   async close(): Promise<void> {
     this.#isClosing = true;
-    await pause(
+    await pauseUntil(
       FINISH_MS,
       Promise.allSettled(this.#inFlight).then(() => this.#flushAcks()),
     );
@@ -122,7 +122,7 @@ export class Claims {
     await countReady(channel, this.#queue);
   }
 
-  async #take(lease: Lease, request: ClaimRequest, times: Times): Promise<ClaimReply> {
+  async #take(lease: RabbitMqLease, request: ClaimRequest, times: Times): Promise<ClaimReply> {
     const { waitMs, leaseMs, timeoutMs } = times;
     await this.#publisher.declare(this.#queue);
     const channel = await this.#connection.channel();

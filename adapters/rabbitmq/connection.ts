@@ -18,7 +18,7 @@ const FRAME_BYTES = 131_072;
 const CLOSE_MS = 2_000;
 
 /** Opens the connection when it is first needed, and again after it was lost. */
-export class Connection {
+export class RabbitMqConnection {
   readonly #Client: typeof AMQPClient;
   readonly #url: string;
   #client: Promise<AMQPClient> | undefined;
@@ -66,7 +66,7 @@ export class Connection {
     this.#isClosed = true;
     const client = await this.#client?.catch(() => undefined);
     if (client === undefined || client.closed) return;
-    await pause(CLOSE_MS, client.close());
+    await pauseUntil(CLOSE_MS, client.close());
     client.socket?.destroy();
   }
 
@@ -95,7 +95,7 @@ export function closeSoon(channel: AMQPChannel): void {
 }
 
 /** Resolves after this time, or as soon as `work` has ended in any way. */
-export function pause(ms: number, work?: Promise<unknown>): Promise<void> {
+export function pauseUntil(ms: number, work?: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, ms);
     const end = () => {
@@ -126,7 +126,7 @@ function denialOf(error: unknown): string | undefined {
  * Returns the error for callers. The client's error is not its cause, because it holds the connection, which
  * has the password.
  */
-export function brokerError(verb: string, error: unknown): Error {
+export function rabbitMqError(verb: string, error: unknown): Error {
   if (error instanceof BrokerError || error instanceof RangeError) return error;
   const refused = denialOf(error) ?? REFUSED[replyCode(error) ?? 0];
   if (refused !== undefined) return new BrokerRefusedError("rabbitmq", verb, `Cannot ${verb}: ${refused}`);
@@ -137,7 +137,7 @@ export function brokerError(verb: string, error: unknown): Error {
 export class LateError extends BrokerError {}
 
 /** Rejects with an error for callers, at the latest after `timeoutMs`. */
-export async function within<T>(verb: string, timeoutMs: number, work: Promise<T>): Promise<T> {
+export async function withinTimeout<T>(verb: string, timeoutMs: number, work: Promise<T>): Promise<T> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {
     const error = new LateError("rabbitmq", verb, `Cannot ${verb}: no response within ${timeoutMs} ms`);
@@ -146,7 +146,7 @@ export async function within<T>(verb: string, timeoutMs: number, work: Promise<T
   try {
     return await Promise.race([work, late]);
   } catch (error) {
-    throw brokerError(verb, error);
+    throw rabbitMqError(verb, error);
   } finally {
     clearTimeout(timer);
   }

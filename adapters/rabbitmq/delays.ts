@@ -19,7 +19,7 @@ const STEPS = 26;
 export const LONGEST_DELAY_MS = SHORTEST_STEP_MS * (2 ** STEPS - 1);
 
 /** The exchange that hands due jobs to their queues. */
-export const DUE = "eddy.due";
+export const DUE_EXCHANGE = "eddy.due";
 
 /** Keeps due jobs whose queue was deleted. They would hold up all others. */
 const LOST = "eddy.due.lost";
@@ -29,7 +29,7 @@ function nameOf(step: number): string {
 }
 
 /** Returns where to publish a delayed job. The delay is rounded up to 125 ms. */
-export function routeOf(queue: string, delayMs: number): { exchange: string; key: string } {
+export function delayRouteOf(queue: string, delayMs: number): { exchange: string; key: string } {
   const units = Math.ceil(delayMs / SHORTEST_STEP_MS);
   const bits = units.toString(2).padStart(STEPS, "0").split("").reverse();
   return { exchange: nameOf(longestStep(delayMs)), key: `${bits.join(".")}.${queue}` };
@@ -44,10 +44,10 @@ export async function declareDelays(channel: AMQPChannel, delayMs: number): Prom
   await channel.exchangeDeclare(LOST, "fanout");
   await channel.queueDeclare(LOST, {}, { "x-queue-type": "classic" });
   await channel.queueBind(LOST, LOST, "");
-  await channel.exchangeDeclare(DUE, "topic", {}, { "alternate-exchange": LOST });
+  await channel.exchangeDeclare(DUE_EXCHANGE, "topic", {}, { "alternate-exchange": LOST });
   for (let step = 0; step <= longestStep(delayMs); step += 1) {
     const name = nameOf(step);
-    const next = step === 0 ? DUE : nameOf(step - 1);
+    const next = step === 0 ? DUE_EXCHANGE : nameOf(step - 1);
     const skipped = "*.".repeat(step);
     await Promise.all([
       channel.exchangeDeclare(name, "topic"),

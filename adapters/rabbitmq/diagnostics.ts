@@ -1,11 +1,11 @@
 import type { AMQPChannel } from "@cloudamqp/amqp-client";
 import { type Diagnostics, skipped } from "../kit/core.ts";
-import { type Connection, closeSoon, within } from "./connection.ts";
+import { closeSoon, type RabbitMqConnection, withinTimeout } from "./connection.ts";
 import { deadName } from "./publisher.ts";
 
 /** Returns the doctor's access to a RabbitMQ server. */
-export function rabbitMqDiagnostics(connection: Connection, timeoutMs: number): Diagnostics {
-  const open = (): Promise<AMQPChannel> => within("connect", timeoutMs, connection.newChannel());
+export function rabbitMqDiagnostics(connection: RabbitMqConnection, timeoutMs: number): Diagnostics {
+  const open = (): Promise<AMQPChannel> => withinTimeout("connect", timeoutMs, connection.newChannel());
   return {
     skips: {
       delays: "A delayed job creates the shared queues eddy.delay.*, which the doctor must not delete",
@@ -20,7 +20,7 @@ export function rabbitMqDiagnostics(connection: Connection, timeoutMs: number): 
       const channel = await open();
       try {
         for (const queue of [name, deadName(name)])
-          await within("delete the queue", timeoutMs, channel.queueDelete(queue));
+          await withinTimeout("delete the queue", timeoutMs, channel.queueDelete(queue));
       } finally {
         closeSoon(channel);
       }

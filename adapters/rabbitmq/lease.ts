@@ -10,7 +10,7 @@ export const MAX_PENDING_ACKS = 32;
  * The jobs of one claim. They have a channel of their own: when it closes, for whatever reason, the server
  * gives them to other workers.
  */
-export class Lease {
+export class RabbitMqLease {
   readonly id: string;
   /** The claim, until it has ended. Its result would keep all bodies in memory. */
   claim: Promise<ClaimReply> | undefined;
@@ -18,14 +18,14 @@ export class Lease {
   /** The unsettled messages by their tokens, in the order of their delivery. */
   readonly #held = new Map<string, AMQPMessage>();
   readonly #verdicts = new Map<string, Promise<SettleResult>>();
-  readonly #onEnd: (lease: Lease, channel: AMQPChannel) => void;
+  readonly #onEnd: (lease: RabbitMqLease, channel: AMQPChannel) => void;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #acksSent = 0;
   #acked: string[] = [];
   #acking: Promise<void> | undefined;
 
   /** @param onEnd gets the channel, which is closed unless all jobs were settled. */
-  constructor(id: string, onEnd: (lease: Lease, channel: AMQPChannel) => void) {
+  constructor(id: string, onEnd: (lease: RabbitMqLease, channel: AMQPChannel) => void) {
     this.id = id;
     this.#onEnd = onEnd;
   }

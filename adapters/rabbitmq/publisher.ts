@@ -7,14 +7,14 @@ import type { AMQPChannel, AMQPProperties } from "@cloudamqp/amqp-client";
 import type { RawBody } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, NotSupportedError } from "../kit/core.ts";
-import { type Connection, closeSoon, LateError, replyCode, within } from "./connection.ts";
-import { DUE, declareDelays, LONGEST_DELAY_MS, routeOf } from "./delays.ts";
+import { closeSoon, LateError, type RabbitMqConnection, replyCode, withinTimeout } from "./connection.ts";
+import { DUE_EXCHANGE, declareDelays, delayRouteOf, LONGEST_DELAY_MS } from "./delays.ts";
 
 /** The client keeps a buffer for each message that is on its way. */
 const MAX_ON_THE_WAY = 64;
 
 /** A message to publish. */
-export interface Outgoing {
+export interface OutgoingMessage {
   readonly body: RawBody;
   readonly properties: AMQPProperties;
   readonly delayMs: number;
@@ -26,10 +26,10 @@ export function deadName(queue: string): string {
 }
 
 export class Publisher {
-  readonly #connection: Connection;
+  readonly #connection: RabbitMqConnection;
   #session: Promise<Session> | undefined;
 
-  constructor(connection: Connection) {
+  constructor(connection: RabbitMqConnection) {
     this.#connection = connection;
   }
 
@@ -68,7 +68,7 @@ export class Publisher {
   }
 
   /** Resolves when the server has stored all messages in the queue. */
-  async publish(queue: string, messages: readonly Outgoing[], timeoutMs: number): Promise<void> {
+  async publish(queue: string, messages: readonly OutgoingMessage[], timeoutMs: number): Promise<void> {
     const longest = messages.reduce((most, { delayMs }) => Math.max(most, delayMs), 0);
     if (longest > LONGEST_DELAY_MS) {
       throw new NotSupportedError(
@@ -77,7 +77,7 @@ export class Publisher {
     }
     const session = await this.#open();
     try {
-      await within("enqueue", timeoutMs, session.publishAll(queue, messages, longest));
+      await withinTimeout("enqueue", timeoutMs, session.publishAll(queue, messages, longest));
     } catch (error) {
       // A queue without a leader holds up the messages for all other queues on the same channel.
       if (error instanceof LateError) closeSoon(session.channel);
@@ -139,7 +139,11 @@ class Session {
     };
   }
 
-  async publishAll(queue: string, messages: readonly Outgoing[], longestDelayMs: number): Promise<void> {
+  async publishAll(
+    queue: string,
+    messages: readonly OutgoingMessage[],
+    longestDelayMs: number,
+  ): Promise<void> {
     if (longestDelayMs > 0) await this.#prepareDelay(queue, longestDelayMs);
     for (let at = 0; at < messages.length; at += MAX_ON_THE_WAY) {
       const some = messages.slice(at, at + MAX_ON_THE_WAY);
@@ -153,12 +157,12 @@ class Session {
       this.#longestDelayMs = delayMs;
     }
     // Each time, because others may have deleted the queue. A new one would not get its due jobs.
-    await this.channel.queueBind(queue, DUE, `#.${queue}`);
+    await this.channel.queueBind(queue, DUE_EXCHANGE, `#.${queue}`);
   }
 
   /** Resolves when the message is in a queue. */
-  async #publish(queue: string, { body, properties, delayMs }: Outgoing): Promise<void> {
-    const { exchange, key } = delayMs > 0 ? routeOf(queue, delayMs) : { exchange: "", key: queue };
+  async #publish(queue: string, { body, properties, delayMs }: OutgoingMessage): Promise<void> {
+    const { exchange, key } = delayMs > 0 ? delayRouteOf(queue, delayMs) : { exchange: "", key: queue };
     const before = this.#returned.get(key);
     await this.channel.basicPublish(exchange, key, body, properties, true);
     // The server returns a message before it confirms it.

@@ -17,8 +17,8 @@ import type {
   SettleResult,
 } from "../../src/broker.ts";
 import { NotSupportedError, searchFor } from "../kit/core.ts";
-import type { Claims } from "./claims.ts";
-import { type Connection, replyCode, within } from "./connection.ts";
+import type { RabbitMqClaims } from "./claims.ts";
+import { type RabbitMqConnection, replyCode, withinTimeout } from "./connection.ts";
 import { copied, deadLetterOf, propertiesOf } from "./message.ts";
 import { deadName, type Publisher } from "./publisher.ts";
 
@@ -36,14 +36,18 @@ export class RabbitMqQueue implements BrokerQueue {
   readonly limits: BrokerLimits;
   readonly opensOnEnqueue = true;
   readonly #settings: QueueSettings;
-  readonly #connection: Connection;
+  readonly #connection: RabbitMqConnection;
   readonly #publisher: Publisher;
-  readonly #claims: Claims;
+  readonly #claims: RabbitMqClaims;
 
   constructor(
     name: string,
     settings: QueueSettings,
-    parts: { readonly connection: Connection; readonly publisher: Publisher; readonly claims: Claims },
+    parts: {
+      readonly connection: RabbitMqConnection;
+      readonly publisher: Publisher;
+      readonly claims: RabbitMqClaims;
+    },
   ) {
     this.name = name;
     this.#settings = settings;
@@ -74,7 +78,7 @@ export class RabbitMqQueue implements BrokerQueue {
     // The worker counts the lease from when it sent the claim.
     const waitMs = Math.min(request.waitMs, leaseMs / 4);
     const claiming = this.#claims.claim(request, { waitMs, leaseMs, timeoutMs: requestTimeoutMs });
-    return within("claim", waitMs + requestTimeoutMs, claiming);
+    return withinTimeout("claim", waitMs + requestTimeoutMs, claiming);
   }
 
   settle(settlements: readonly Settlement[]): Promise<readonly SettleResult[]> {
@@ -220,7 +224,7 @@ export class RabbitMqQueue implements BrokerQueue {
   }
 
   #within<T>(verb: string, work: Promise<T>): Promise<T> {
-    return within(verb, this.#settings.requestTimeoutMs, work);
+    return withinTimeout(verb, this.#settings.requestTimeoutMs, work);
   }
 }
 

@@ -9,7 +9,7 @@
  */
 import type { AMQPChannel, AMQPMessage } from "@cloudamqp/amqp-client";
 import type { ClaimRequest } from "../../src/broker.ts";
-import { pause } from "./connection.ts";
+import { pauseUntil } from "./connection.ts";
 
 /** Enough ready messages for five of the largest claims. */
 const BACKLOG = 1_000;
@@ -52,7 +52,7 @@ export async function receive(
     const messages = ready === 0 ? [] : await take(channel, queue, Math.min(ready, max), getMs, isOver);
     if (messages.length > 0) return { messages, hasMore: ready > messages.length };
     const leftMs = until - performance.now();
-    if (leftMs > 0 && !isOver()) await pause(Math.min(pauseMs, leftMs));
+    if (leftMs > 0 && !isOver()) await pauseUntil(Math.min(pauseMs, leftMs));
     if (leftMs <= 0 || isOver()) return { messages, hasMore: false };
   }
 }
@@ -93,7 +93,7 @@ async function consume(channel: AMQPChannel, queue: string, count: number): Prom
   consumer.wait().then(fill, fill);
   for (const until = performance.now() + FILL_MS; messages.length < count && performance.now() < until; ) {
     const before = messages.length;
-    await pause(POLL_MS, isFull);
+    await pauseUntil(POLL_MS, isFull);
     if (messages.length > before) continue;
     // Other workers may have emptied the queue. Messages on their way arrive before this reply.
     if ((await countReady(channel, queue)) === 0 && messages.length === before) break;

@@ -9,7 +9,7 @@ import type {
 import { checkedQueue, closedError } from "../kit/checked_queue.ts";
 import type { Diagnostics } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
-import type { Connection } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
 import { redisDiagnostics } from "./diagnostics.ts";
 import { RedisQueue } from "./queue.ts";
 import { surveyQueues } from "./survey.ts";
@@ -30,9 +30,9 @@ export abstract class BaseRedisBroker implements Broker {
     "sharing",
     "signals",
   ]);
-  readonly #connection: Connection;
+  readonly #connection: RedisConnection;
 
-  constructor(connection: Connection) {
+  constructor(connection: RedisConnection) {
     this.#connection = connection;
   }
 
@@ -69,7 +69,7 @@ export abstract class BaseRedisBroker implements Broker {
 const KEYS_AT_ONCE = 10_000;
 
 /** Returns the names of all queues with the connection's prefix. Looks at every key of the database. */
-async function listQueues(connection: Connection, timeoutMs: number): Promise<readonly string[]> {
+async function listQueues(connection: RedisConnection, timeoutMs: number): Promise<readonly string[]> {
   if (connection.isClosed) throw closedError("redis", "list queues");
   const client = connection.client(timeoutMs);
   const [start, end] = [`${connection.options.prefix}:{`, "}:queue"];

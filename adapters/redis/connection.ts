@@ -3,7 +3,7 @@ import type { RedisClient, Transport } from "./client.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
 
 /** The state that all queues of a broker share. */
-export class Connection {
+export class RedisConnection {
   readonly options: ResolvedRedisOptions;
   requests = 0;
   #isClosed = false;

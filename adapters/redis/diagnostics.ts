@@ -5,7 +5,7 @@
  */
 
 import { BrokerError, type Diagnostics, type Finding, failed, ok, skipped, warning } from "../kit/core.ts";
-import type { Connection } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
 import { orPlainInfo } from "./data_loss.ts";
 
 /** Reads INFO in a script, as workers do. A section that is not allowed there is left out. */
@@ -31,7 +31,7 @@ const IS_CLUSTER = warning(
 );
 
 /** Returns the doctor's access to a Redis. */
-export function redisDiagnostics(connection: Connection, timeoutMs: number): Diagnostics {
+export function redisDiagnostics(connection: RedisConnection, timeoutMs: number): Diagnostics {
   const client = connection.client(timeoutMs);
   const { prefix, onEvictions } = connection.options;
   return {

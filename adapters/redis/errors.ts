@@ -100,7 +100,7 @@ const NOTHING_DONE =
 export const DENIED: readonly string[] = ["The user executing the script can't", "ACL failure in script"];
 
 /** Returns the harmless part of an error reply, or else its code and the line of the script. */
-export function harmless(text: string): string {
+export function harmlessPartOf(text: string): string {
   for (const pattern of HARMLESS) {
     const match = pattern.exec(text);
     if (match !== null) return match[0];
@@ -146,7 +146,7 @@ export function errorReply(verb: string, text: string, login = "token"): Request
   for (const [quota, advice] of Object.entries(QUOTAS)) {
     if (text.includes(quota)) return new RequestFailure(`has reached a quota (${quota}); ${advice}`);
   }
-  const shown = harmless(text);
+  const shown = harmlessPartOf(text);
   if (text.startsWith("WRONGTYPE")) {
     const why = `has a key of this queue with the wrong type (${shown}); find out what wrote it, then remove or rename it`;
     return new RequestFailure(why);

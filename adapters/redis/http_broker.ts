@@ -4,16 +4,16 @@
  * @module
  */
 import { BaseRedisBroker } from "./broker.ts";
-import { Connection } from "./connection.ts";
-import { type ClientOptions, HttpClient } from "./http_client.ts";
+import { RedisConnection } from "./connection.ts";
+import { HttpClient, type HttpClientOptions } from "./http_client.ts";
 import { type RedisBrokerOptions, resolveRedisOptions } from "./options.ts";
 
 export class HttpBroker extends BaseRedisBroker {
-  constructor(Redis: ClientOptions["Redis"], options: RedisBrokerOptions) {
+  constructor(Redis: HttpClientOptions["Redis"], options: RedisBrokerOptions) {
     const resolved = resolveRedisOptions(options);
     const { url, token } = resolved;
     const client = (timeoutMs: number, onRequest: () => void): HttpClient =>
       new HttpClient({ Redis, url, token, timeoutMs, onRequest });
-    super(new Connection(resolved, { client }));
+    super(new RedisConnection(resolved, { client }));
   }
 }

@@ -13,7 +13,7 @@ import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
 import { subscribe } from "./http_watch.ts";
 
-export interface ClientOptions {
+export interface HttpClientOptions {
   readonly Redis: typeof Redis;
   readonly url: string;
   readonly token: string;
@@ -48,11 +48,11 @@ export class HttpClient implements RedisClient {
   /** Scheme, host and port. */
   readonly origin: string;
   readonly timeoutMs: number;
-  readonly #options: ClientOptions;
+  readonly #options: HttpClientOptions;
   readonly #redis: Redis;
   readonly #scripts = new Map<string, Script>();
 
-  constructor(options: ClientOptions) {
+  constructor(options: HttpClientOptions) {
     this.origin = new URL(options.url).origin;
     this.timeoutMs = options.timeoutMs;
     this.#options = options;

@@ -8,7 +8,7 @@
 import { BrokerError } from "../kit/core.ts";
 import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, RequestFailure } from "./errors.ts";
-import { deliver, PING } from "./watch.ts";
+import { PING, passOnNews } from "./watch.ts";
 
 interface StreamingClient extends RedisClient {
   readonly timeoutMs: number;
@@ -139,7 +139,7 @@ class Subscription {
       this.#confirmed.resolve();
     } else if (data.startsWith("message,")) {
       // `message,CHANNEL,TEXT`. The channel may contain commas.
-      deliver(data.slice(`message,${this.#options.channel},`.length), this.#options);
+      passOnNews(data.slice(`message,${this.#options.channel},`.length), this.#options);
     }
   }
 

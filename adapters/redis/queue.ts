@@ -36,7 +36,7 @@ import { BrokerError, BrokerRefusedError, lowerCase } from "../kit/core.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import { looseLimits, MAX_MOVED_BYTES } from "../kit/offers.ts";
 import type { RedisClient } from "./client.ts";
-import type { Connection } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
 import {
   type EvictionInfo,
   evictionBaseline,
@@ -95,7 +95,7 @@ export class RedisQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
   readonly #settings: QueueSettings;
-  readonly #connection: Connection;
+  readonly #connection: RedisConnection;
   readonly #client: RedisClient;
   readonly #keys: string[];
   readonly #source: RedisSource | undefined;
@@ -115,7 +115,7 @@ export class RedisQueue implements BrokerQueue {
   #countedBy: string | undefined;
   #verifiedAt = 0;
 
-  constructor(name: string, settings: QueueSettings, connection: Connection) {
+  constructor(name: string, settings: QueueSettings, connection: RedisConnection) {
     const { options } = connection;
     this.name = name;
     this.limits = looseLimits(settings.leaseMs, options.maxBodyBytes);

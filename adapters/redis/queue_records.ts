@@ -11,7 +11,7 @@ import type {
   RecordQuery,
   RecordWrite,
 } from "../../src/broker.ts";
-import { limitOf, summaryOf } from "../kit/records.ts";
+import { limitOf, recordSummaryOf } from "../kit/records.ts";
 import { jobArgs } from "./enqueue_parts.ts";
 
 export function queryArgs(query: RecordQuery): string[] {
@@ -44,6 +44,6 @@ export function readPage(pairs: readonly unknown[], hasMore: boolean): RecordPag
 
 export function readSummary(text: unknown): Pick<ClaimReply, "records"> | undefined {
   const [ms, version] = String(text ?? "").split("|");
-  const records = summaryOf(version || undefined, ms ? Number(ms) : Infinity);
+  const records = recordSummaryOf(version || undefined, ms ? Number(ms) : Infinity);
   return records && { records };
 }

@@ -6,7 +6,7 @@
 
 import { isJobId, type NewJob, type Priority, type RawBody } from "../../src/broker.ts";
 import { fromBase64, toBase64 } from "../kit/core.ts";
-import { readWaits, type Waits, writeWaits } from "./waits.ts";
+import { type RedisWaits, readWaits, writeWaits } from "./waits.ts";
 
 const PRIORITIES: readonly Priority[] = ["high", "normal", "low"];
 const NO_HEADERS: Readonly<Record<string, string>> = Object.freeze({});
@@ -26,7 +26,7 @@ export interface ReadRecord {
   readonly body: RawBody;
   /** The text that was last saved with the job. */
   readonly saved: string | undefined;
-  readonly waits: Waits | undefined;
+  readonly waits: RedisWaits | undefined;
   /** True if the caller chose the id, so that it keeps other jobs out until this one has ended. */
   readonly holdsId: boolean;
   /** Why the job cannot run, if its record is malformed. */
@@ -34,7 +34,7 @@ export interface ReadRecord {
 }
 
 /** Returns a new job's record, without its place and time: Redis adds them. */
-export function newRecord(job: NewJob & Waits): string {
+export function newRecord(job: NewJob & RedisWaits): string {
   const level = PRIORITIES.indexOf(job.priority);
   let encoding = "t";
   let body: string | undefined;
@@ -87,7 +87,7 @@ export function readRecord(record: string): ReadRecord {
   let body: RawBody = record.slice(end + 1);
   let key: string | undefined;
   let saved: string | undefined;
-  let waits: Waits | undefined;
+  let waits: RedisWaits | undefined;
   let broken: string | undefined;
   if (encoding !== "t" || end > d + 1) {
     try {

@@ -7,14 +7,14 @@ import type { JobState } from "../../src/broker.ts";
 import { BUILD_INDEX, SEARCH } from "./scripts/mod.ts";
 
 /** Runs a script on the queue. */
-export type Run = (script: string, args: string[]) => Promise<unknown[]>;
+export type ScriptCaller = (script: string, args: string[]) => Promise<unknown[]>;
 
 /** The place in a reply of `SEARCH` that asks for an index. */
 const NEEDS_INDEX = -1;
 
 /** Returns the last reply of `SEARCH`. */
 export async function searchById(
-  run: Run,
+  run: ScriptCaller,
   verb: string,
   id: string,
   states: readonly JobState[],
@@ -37,7 +37,7 @@ export async function searchById(
 }
 
 /** Indexes jobs until none is left, or until producers add them faster. */
-async function buildIndex(run: Run): Promise<void> {
+async function buildIndex(run: ScriptCaller): Promise<void> {
   for (let before = Infinity; ; ) {
     const left = Number((await run(BUILD_INDEX, []))[1]);
     if (!(left > 0 && left < before)) return;

@@ -58,7 +58,7 @@ export const SETTING_SCHEMAS = {
   onWarning: v.nullish(callable<(text: string) => void>(), () => warnOnConsole),
 } satisfies Record<keyof RedisSettings, v.GenericSchema>;
 
-export function resolveSettings(settings: RedisSettings): Required<RedisSettings> {
+export function resolveRedisSettings(settings: RedisSettings): Required<RedisSettings> {
   return checkOptions(REDIS_BROKER, options(SETTING_SCHEMAS), settings);
 }
 

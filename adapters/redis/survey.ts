@@ -5,13 +5,13 @@
  */
 import type { QueueOutlook, SurveyedQueue } from "../../src/broker.ts";
 import { closedError } from "../kit/checked_queue.ts";
-import type { Connection } from "./connection.ts";
+import type { RedisConnection } from "./connection.ts";
 import { rulesText } from "./queue.ts";
 import { SURVEY } from "./scripts/mod.ts";
 
 /** Rejects on a cluster that keeps the queues in different slots. */
 export async function surveyQueues(
-  connection: Connection,
+  connection: RedisConnection,
   queues: readonly SurveyedQueue[],
   timeoutMs: number,
 ): Promise<QueueOutlook[]> {

@@ -5,7 +5,7 @@
  */
 import type { JobRef, MovedJob, Signal, Wait } from "../../src/broker.ts";
 
-export type Waits = Pick<MovedJob, "wait" | "signals">;
+export type RedisWaits = Pick<MovedJob, "wait" | "signals">;
 
 /** Returns the names and the children as they are stored. */
 export function waitTexts({ names, children }: Omit<Wait, "seen">): string[] {
@@ -13,12 +13,12 @@ export function waitTexts({ names, children }: Omit<Wait, "seen">): string[] {
   return lists.map((items) => (items.length === 0 ? "" : ` ${items.join(" ")} `));
 }
 
-export function writeWaits({ wait = { names: [], children: [] }, signals = [] }: Waits): string {
+export function writeWaits({ wait = { names: [], children: [] }, signals = [] }: RedisWaits): string {
   const text = ["", ...waitTexts(wait), ...signals.map((signal) => signal.join(" "))].join("\r");
   return text === "\r\r" ? "" : text;
 }
 
-export function readWaits(text: string): Waits {
+export function readWaits(text: string): RedisWaits {
   const [, names = "", children = "", ...signals] = text.split("\r");
   const items = (list: string) => list.split(" ").slice(1, -1);
   return {

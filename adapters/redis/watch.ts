@@ -11,7 +11,7 @@ export const PING = "ping";
 export const CANCELLED = "cancelled ";
 
 /** Passes a message of the queue's channel on to the worker. */
-export function deliver(text: string, watch: WatchOptions): void {
+export function passOnNews(text: string, watch: WatchOptions): void {
   if (text.startsWith(CANCELLED)) watch.onCancel(text.slice(CANCELLED.length));
   else if (text !== PING) watch.onWake(text);
 }

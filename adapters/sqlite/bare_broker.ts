@@ -7,12 +7,12 @@
 import type { Broker } from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
-import type { Connection } from "./connection.ts";
+import type { SqliteConnection } from "./connection.ts";
 import { SqliteQueue } from "./queue.ts";
 import { Watchers } from "./watcher.ts";
 
 /** Returns a broker on a database that no other process uses. Does no I/O. */
-export function bareBroker(connection: Connection, wallNow: () => number): Broker {
+export function bareBroker(connection: SqliteConnection, wallNow: () => number): Broker {
   const watchers = new Watchers(connection, wallNow);
   const broker: Broker & { readonly isClosed: boolean } = {
     name: "sqlite",

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import type { Found } from "./find.ts";
+import type { FoundRow } from "./find.ts";
 import { seqsOf } from "./rows.ts";
 import type { Tables } from "./statements.ts";
 import { notifyRelatives, removeJob } from "./tend.ts";
 
 /** Deletes a job, unless it is done. */
-export function cancelJob(tables: Tables, { state, row }: Found, now: number): void {
+export function cancelJob(tables: Tables, { state, row }: FoundRow, now: number): void {
   if (state !== "done") tables.sql.groups.countDeleted(row);
   if (state === "held") {
     notifyRelatives(tables, row);

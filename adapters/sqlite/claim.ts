@@ -154,7 +154,7 @@ function bytesOf(row: SqlRow): number {
 }
 
 /** The bytes of each level's first jobs, in order. */
-export type Waiting = Readonly<PerLevel<readonly number[]>>;
+export type WaitingBytes = Readonly<PerLevel<readonly number[]>>;
 
 /**
  * As {@linkcode shareOut}, with at most `mostBytes` of bodies. The first `least` jobs come however large they
@@ -163,7 +163,7 @@ export type Waiting = Readonly<PerLevel<readonly number[]>>;
 export function shareWithin(
   max: number,
   mostBytes: number,
-  waiting: Waiting,
+  waiting: WaitingBytes,
   before: Readonly<PerLevel<number>>,
   least: 0 | 1 = 1,
 ): Share {
@@ -183,7 +183,7 @@ export function shareWithin(
 }
 
 /** Returns the bytes of a share's jobs. */
-function bytesIn({ take }: Share, waiting: Waiting): number {
+function bytesIn({ take }: Share, waiting: WaitingBytes): number {
   let sum = 0;
   for (const [level, bytes] of waiting.entries()) {
     for (const one of bytes.slice(0, take[level])) sum += one;

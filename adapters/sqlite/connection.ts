@@ -19,7 +19,7 @@ interface Opened {
  * A connection to a database, shared by all queues. Each verb is one transaction, and each error a
  * `BrokerError`.
  */
-export class Connection {
+export class SqliteConnection {
   /**
    * Claims that returned nothing, by queue and lease id. Copies of a claim arrive on the same connection, so
    * these need not be stored, and the claims of an idle worker write nothing.

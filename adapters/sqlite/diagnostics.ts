@@ -1,5 +1,5 @@
 import type { Diagnostics } from "../kit/core.ts";
-import type { Connection } from "./connection.ts";
+import type { SqliteConnection } from "./connection.ts";
 import type { Statements } from "./statements.ts";
 
 /** The jobs of a scratch queue. They are found by index, because a scan would block other queues' writes. */
@@ -21,7 +21,7 @@ const ROWS = [
 ];
 
 /** Returns the doctor's access to a database. It has no settings to inspect, because Eddy chooses them. */
-export function sqliteDiagnostics(connection: Connection): Diagnostics {
+export function sqliteDiagnostics(connection: SqliteConnection): Diagnostics {
   return {
     async inspect() {
       await connection.open();
@@ -32,7 +32,7 @@ export function sqliteDiagnostics(connection: Connection): Diagnostics {
   };
 }
 
-function deleteQueue(connection: Connection, sql: Statements, name: string): void {
+function deleteQueue(connection: SqliteConnection, sql: Statements, name: string): void {
   const n = sql.queueNumber.get(name)?.n;
   if (typeof n !== "number") return;
   for (const rows of ROWS) connection.exec(`DELETE FROM ${rows.replaceAll("?", String(n))}`);

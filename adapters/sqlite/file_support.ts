@@ -7,12 +7,12 @@
 import type { SqlTrouble } from "./driver.ts";
 import type { Patience } from "./patience.ts";
 import { TransactionQueue } from "./transactions.ts";
-import { type Explain, SENTENCES } from "./trouble.ts";
+import { type ExplainTrouble, TROUBLE_MESSAGES } from "./trouble.ts";
 
 export interface FileSupport {
   readonly transactions: (patience: Patience) => TransactionQueue;
   readonly poll: typeof poll;
-  readonly explain: Explain;
+  readonly explain: ExplainTrouble;
 }
 
 export const FILE_SUPPORT: FileSupport = {
@@ -30,13 +30,13 @@ const LOOK_EVERY_MS = 5;
 /** The message for each kind of error, with what users can do. */
 const FILE_SENTENCES: Readonly<Record<Exclude<SqlTrouble, "cantopen">, string>> = {
   busy: "another process has kept a transaction open for longer than busyTimeoutMs. End that transaction, or raise busyTimeoutMs",
-  full: SENTENCES.full,
+  full: TROUBLE_MESSAGES.full,
   io: "reading or writing the file failed. Check the disk",
   readonly: "the file is read-only. Let this process write to the file and its folder",
   corrupt:
     "the file is damaged. Stop all workers and restore it, or recover what can be read with sqlite3's .recover",
   notadb: "the file is not a SQLite database. Use another file",
-  other: SENTENCES.other,
+  other: TROUBLE_MESSAGES.other,
 };
 
 function explain(trouble: SqlTrouble, verb: string, where: string, error: unknown): string {
@@ -48,7 +48,7 @@ function explain(trouble: SqlTrouble, verb: string, where: string, error: unknow
   }
   const code = (error as { code?: unknown } | null)?.code;
   return trouble === "other" && typeof code === "string"
-    ? `${SENTENCES.other} (${code})`
+    ? `${TROUBLE_MESSAGES.other} (${code})`
     : FILE_SENTENCES[trouble];
 }
 

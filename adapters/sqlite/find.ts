@@ -9,10 +9,10 @@
  */
 import type { JobState } from "../../src/broker.ts";
 import type { SqlRow } from "./driver.ts";
-import { type Tables, WAITS } from "./statements.ts";
+import { type Tables, TURN_WAITING } from "./statements.ts";
 
 /** A job that was found. A finished one is a row of `eddy_done`, and any other one of `eddy_jobs`. */
-export interface Found {
+export interface FoundRow {
   readonly state: JobState;
   readonly row: SqlRow;
 }
@@ -28,7 +28,7 @@ export function findJob(
   id: string,
   states: readonly JobState[],
   now: number,
-): Found | undefined {
+): FoundRow | undefined {
   const [first] = jobsWithId(tables, id, states, now);
   if (first !== undefined) return first;
   const row = states.includes("done") ? tables.sql.doneJob.get(tables.queue, id, now) : undefined;
@@ -36,7 +36,7 @@ export function findJob(
 }
 
 /** Returns the unfinished jobs and the oldest dead letter with this id, if they are in one of the states. */
-export function jobsWithId(tables: Tables, id: string, states: readonly JobState[], now: number): Found[] {
+export function jobsWithId(tables: Tables, id: string, states: readonly JobState[], now: number): FoundRow[] {
   const { sql, queue } = tables;
   const mayBeLive = states.some((state) => state !== "dead" && state !== "done");
   return [...(mayBeLive ? [sql.withChosenId, sql.withGeneratedId] : []), sql.deadWithId]
@@ -49,10 +49,10 @@ export function jobsWithId(tables: Tables, id: string, states: readonly JobState
  * Returns the job in this row if it is in one of the states. Delayed jobs that are due count as ready, and so
  * do jobs that wait for others of their key.
  */
-function jobAt({ sql }: Tables, seq: number, states: readonly JobState[], now: number): Found | undefined {
+function jobAt({ sql }: Tables, seq: number, states: readonly JobState[], now: number): FoundRow | undefined {
   const row = sql.look.get(seq);
   if (row === undefined) return undefined;
   const isDue = row.state === "delayed" && Number(row.due_at) <= now;
-  const state = isDue || row.turn === WAITS ? "ready" : (row.state as JobState);
+  const state = isDue || row.turn === TURN_WAITING ? "ready" : (row.state as JobState);
   return states.includes(state) ? { state, row } : undefined;
 }

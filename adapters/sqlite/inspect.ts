@@ -3,7 +3,7 @@ import { searchFor } from "../kit/core.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { withAppended } from "./appends.ts";
 import type { SqlRow } from "./driver.ts";
-import type { Found } from "./find.ts";
+import type { FoundRow } from "./find.ts";
 import { heldRows, waitingRows } from "./leases.ts";
 import { recordsDueAt } from "./records.ts";
 import { peekedOf, wantedOf } from "./rows.ts";
@@ -51,17 +51,19 @@ export function peekJobs(
   { withBodies = true, search = "" }: PeekOptions,
   now: number,
 ): PeekedJob[] {
-  return rowsOf(tables, state, limit, search, now).map((row) => shown(tables, { state, row }, withBodies));
+  return rowsInState(tables, state, limit, search, now).map((row) =>
+    peekedJobOf(tables, { state, row }, withBodies),
+  );
 }
 
 /** Returns a row as users see it. Reads its body only if that is wanted. */
-export function shown({ sql }: Tables, { state, row }: Found, withBody: boolean): PeekedJob {
+export function peekedJobOf({ sql }: Tables, { state, row }: FoundRow, withBody: boolean): PeekedJob {
   const body = () => (state === "done" ? sql.doneBody.get(Number(row.n)) : sql.body.get(Number(row.seq)));
   return peekedOf(state === "held" ? withAppended(sql, row) : row, withBody ? body()?.body : "", state);
 }
 
 /** Returns the rows of up to `limit` jobs of a state, without their bodies. */
-export function rowsOf(
+export function rowsInState(
   tables: Tables,
   state: JobState,
   limit: number,

@@ -8,7 +8,7 @@ import type { JobListener, Watch } from "../../src/broker.ts";
 import { JobListeners } from "../kit/job_listeners.ts";
 import { withAppended } from "./appends.ts";
 import { wholeMs } from "./clock.ts";
-import type { Connection } from "./connection.ts";
+import type { SqliteConnection } from "./connection.ts";
 import { ALL_STATES, findJob } from "./find.ts";
 import { groupHolding } from "./groups.ts";
 import { type Statements, Tables } from "./statements.ts";
@@ -26,14 +26,14 @@ interface Watched {
 }
 
 export class JobWatchers {
-  readonly #connection: Connection;
+  readonly #connection: SqliteConnection;
   readonly #wallNow: () => number;
   readonly #listeners = new JobListeners();
   readonly #watched = new Set<Watched>();
   #seenCommits: number | undefined;
   #restsUntil = 0;
 
-  constructor(connection: Connection, wallNow: () => number) {
+  constructor(connection: SqliteConnection, wallNow: () => number) {
     this.#connection = connection;
     this.#wallNow = wallNow;
   }

@@ -8,7 +8,7 @@
  */
 import { nextOfKeyAt } from "../kit/rate.ts";
 import type { SqlRow } from "./driver.ts";
-import { type Tables, UP_NEXT, WAITS } from "./statements.ts";
+import { type Tables, TURN_NEXT, TURN_WAITING } from "./statements.ts";
 
 /** Where a job of a key is put. */
 interface Place {
@@ -17,8 +17,8 @@ interface Place {
   readonly turn: number;
 }
 
-const IN_LINE: Place = { state: "held", dueAt: null, turn: WAITS };
-const READY: Place = { state: "ready", dueAt: null, turn: UP_NEXT };
+const IN_LINE: Place = { state: "held", dueAt: null, turn: TURN_WAITING };
+const READY: Place = { state: "ready", dueAt: null, turn: TURN_NEXT };
 
 /** Returns the place of a new job that has a key. */
 export function placeOfNew(tables: Tables, key: string, now: number): Place {
@@ -58,7 +58,7 @@ export function callAll(tables: Tables, now: number): void {
  * the others. Returns the row.
  */
 export function callIfFirst(tables: Tables, row: SqlRow | undefined, now: number): SqlRow | undefined {
-  if (row?.turn === WAITS) callNext(tables, String(row.key), now);
+  if (row?.turn === TURN_WAITING) callNext(tables, String(row.key), now);
   return row;
 }
 
@@ -110,5 +110,5 @@ function placeOfNext(tables: Tables, key: string, now: number): Place | undefine
   if (most !== undefined && Number(sql.runningOfKey.get(queue, key)?.n) >= most) return undefined;
   if (rate === undefined) return READY;
   const at = Math.ceil(readyAt(tables, key, now));
-  return at <= now ? READY : { state: "delayed", dueAt: at, turn: UP_NEXT };
+  return at <= now ? READY : { state: "delayed", dueAt: at, turn: TURN_NEXT };
 }

@@ -26,7 +26,7 @@ export function setRules(tables: Tables, rules: QueueRules, now: number): void {
 }
 
 /** Pauses a queue for a time, or until a resume. A pause that ends later stays. */
-export function pause({ sql, queue, state }: Tables, forMs: number | undefined, now: number): void {
+export function pauseQueue({ sql, queue, state }: Tables, forMs: number | undefined, now: number): void {
   const until = forMs === undefined ? Infinity : now + forMs;
   if (until > state.pausedUntil) sql.setPaused.run(until === Infinity ? UNTIL_RESUME : until, queue);
 }

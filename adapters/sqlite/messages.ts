@@ -5,10 +5,10 @@
  * @module
  */
 import type { JobRef } from "../../src/broker.ts";
-import { deliver, type MessageTarget } from "../kit/messages.ts";
+import { carryOutMessage, type MessageTarget } from "../kit/messages.ts";
 import { cancelJob } from "./cancel.ts";
 import type { Forwarding } from "./driver.ts";
-import { type Found, jobsWithId } from "./find.ts";
+import { type FoundRow, jobsWithId } from "./find.ts";
 import { updateGroups } from "./groups.ts";
 import type { MessageToJob } from "./mailbox_rows.ts";
 import { addAnswer } from "./signals.ts";
@@ -36,7 +36,7 @@ export function deliverMessages(
     for (const message of messages.splice(0)) {
       if (forwardToJob !== undefined && message.queue !== here) forwardToJob(here, message, now);
       else {
-        const reply = deliver(targetOf(sql, message, now, news), message);
+        const reply = carryOutMessage(targetOf(sql, message, now, news), message);
         if (reply !== undefined) messages.push(reply);
       }
     }
@@ -73,10 +73,10 @@ function targetOf(sql: Statements, message: MessageToJob, now: number, news: Mes
 }
 
 /** Several jobs may share an id. An answer is then for the one that has its sender as a child. */
-function recipientOf(tables: Tables, { id, kind, sender }: MessageToJob, now: number): Found | undefined {
+function recipientOf(tables: Tables, { id, kind, sender }: MessageToJob, now: number): FoundRow | undefined {
   const jobs = jobsWithId(tables, id, ["held", "ready", "delayed", "dead"], now);
   if (kind !== "answer" || jobs.length < 2) return jobs[0];
-  const isParent = ({ row }: Found): boolean =>
+  const isParent = ({ row }: FoundRow): boolean =>
     tables.sql.mailboxes.waitOf(row).children.some((child) => isSame(child, sender));
   return jobs.find(isParent) ?? jobs[0];
 }

@@ -108,7 +108,7 @@ import { checkedQueue } from "../kit/checked_queue.ts";
 import { callable, type Diagnostics, having, isRecord, options } from "../kit/core.ts";
 import { checkOptions } from "../kit/options.ts";
 import { SQLITE_CAPABILITIES } from "./capabilities.ts";
-import { Connection } from "./connection.ts";
+import { SqliteConnection } from "./connection.ts";
 import { sqliteDiagnostics } from "./diagnostics.ts";
 import type { SqlSource } from "./driver.ts";
 import { FILE_SUPPORT } from "./file_support.ts";
@@ -141,16 +141,18 @@ export interface SqliteBrokerOptions {
 const DRIVERS =
   'bunSqlite({ file }) from "eddy/adapters/sqlite/bun" or nodeSqlite({ file }) from "eddy/adapters/sqlite/node"';
 
+const FIELDS = options({
+  database: having<SqlSource>("open", DRIVERS),
+  wallNow: v.nullish(callable<() => number>(), () => Date.now),
+});
+
 const OPTIONS = v.pipe(
   // People may pass the driver's options, because the driver is in a module of its own.
-  v.custom<SqliteBrokerOptions>(
+  v.custom<v.InferInput<typeof FIELDS>>(
     (given) => !isRecord(given) || "database" in given || !("file" in given),
     `the option database, set to ${DRIVERS}`,
   ),
-  options({
-    database: having<SqlSource>("open", DRIVERS),
-    wallNow: v.nullish(callable<() => number>(), () => Date.now),
-  }),
+  FIELDS,
 );
 
 /** A broker on a SQLite database. */
@@ -159,7 +161,7 @@ export class SqliteBroker implements Broker {
   readonly capabilities: ReadonlySet<Capability> = SQLITE_CAPABILITIES;
   /** Always 0, because the engine runs in this process. */
   readonly requests = 0;
-  readonly #connection: Connection;
+  readonly #connection: SqliteConnection;
   readonly #watchers: Watchers;
   readonly #wallNow: () => number;
 
@@ -167,7 +169,7 @@ export class SqliteBroker implements Broker {
   constructor(options: SqliteBrokerOptions) {
     const { database, wallNow } = checkOptions("SQLite", OPTIONS, options);
     this.#wallNow = wallNow;
-    this.#connection = new Connection(database, FILE_SUPPORT);
+    this.#connection = new SqliteConnection(database, FILE_SUPPORT);
     this.#watchers = new Watchers(this.#connection, this.#wallNow);
   }
 

@@ -50,7 +50,7 @@ const SELF = "";
 const BATCH = { jobs: 1_000, characters: 1_000_000 } as const;
 
 /** The names of the queue whose jobs enqueue follow-ups, and of the queue that gets them. */
-export interface Route {
+export interface FollowUpRoute {
   readonly source: string;
   readonly target: string;
 }
@@ -66,13 +66,13 @@ export type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | Envelope) 
 };
 
 /** The oldest follow-ups of a route. */
-export interface OutboxBatch extends Route {
+export interface OutboxBatch extends FollowUpRoute {
   /** Identifies the database that they come from. */
   readonly sender: string;
   readonly entries: readonly OutboxEntry[];
 }
 
-export class Outbox {
+export class FollowUpOutbox {
   readonly #driver: Omit<SqlDriver, "prepare">;
   readonly #prepare: Prepare;
 
@@ -93,7 +93,7 @@ export class Outbox {
     this.#insert({ source, target }, now, [0, JSON.stringify(envelope), ""]);
   }
 
-  #insert({ source, target }: Route, now: number, content: readonly SqlValue[]): void {
+  #insert({ source, target }: FollowUpRoute, now: number, content: readonly SqlValue[]): void {
     this.#driver.exec(TABLES);
     const newest = this.#prepare(`SELECT max(seq) AS seq FROM eddy_outbox WHERE ${ON_ROUTE}`);
     const last = Number(newest.get(source, target)?.seq ?? this.#cursor(SELF, { source, target }));
@@ -104,14 +104,14 @@ export class Outbox {
   }
 
   /** Returns the routes on which follow-ups wait. */
-  routes(): Route[] {
+  routes(): FollowUpRoute[] {
     try {
       // Jumps from route to route. DISTINCT would read all rows.
       const next = this.#prepare(
         `SELECT source, target FROM eddy_outbox WHERE (source, target, seq) > (?, ?, 1e18)
           ORDER BY source, target, seq LIMIT 1`,
       );
-      const routes: Route[] = [];
+      const routes: FollowUpRoute[] = [];
       for (let row = next.get("", ""); row !== undefined; ) {
         const route = { source: String(row.source), target: String(row.target) };
         routes.push(route);
@@ -131,7 +131,7 @@ export class Outbox {
   }
 
   /** Returns the entries of a route's next batch. */
-  oldest({ source, target }: Route, now: number): OutboxEntry[] {
+  oldest({ source, target }: FollowUpRoute, now: number): OutboxEntry[] {
     const next = this.#prepare(
       `SELECT * FROM eddy_outbox WHERE ${ON_ROUTE} AND seq > ? ORDER BY seq LIMIT 1`,
     );
@@ -185,7 +185,7 @@ export class Outbox {
     }, true);
   }
 
-  #cursor(sender: string, { source, target }: Route): number {
+  #cursor(sender: string, { source, target }: FollowUpRoute): number {
     const cursor = this.#prepare(`SELECT seq FROM eddy_cursors WHERE sender = ? AND ${ON_ROUTE}`);
     return Number(cursor.get(sender, source, target)?.seq ?? 0);
   }

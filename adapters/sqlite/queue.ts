@@ -36,15 +36,15 @@ import { looseLimits } from "../kit/offers.ts";
 import { cancelJob } from "./cancel.ts";
 import { claimJobs } from "./claim.ts";
 import { wholeMs } from "./clock.ts";
-import type { Connection } from "./connection.ts";
+import type { SqliteConnection } from "./connection.ts";
 import { clearDone, countDone, forgetDone } from "./done.ts";
 import { addFollowUp, addOneJob, countAck, enqueueJobs, queueNumber } from "./enqueue.ts";
-import { ALL_STATES, type Found, findJob } from "./find.ts";
+import { ALL_STATES, type FoundRow, findJob } from "./find.ts";
 import { changeGroup, groupHolding, listGroups } from "./groups.ts";
 import { addToHistory, historyOf } from "./history.ts";
-import { overdueIn, peekJobs, shown, sizesOf } from "./inspect.ts";
+import { overdueIn, peekedJobOf, peekJobs, sizesOf } from "./inspect.ts";
 import { abandonLease, extendLease } from "./leases.ts";
-import { pause, setRules } from "./limits.ts";
+import { pauseQueue, setRules } from "./limits.ts";
 import { deliverMessages, dropMessages } from "./messages.ts";
 import { moveIn, moveOut } from "./moving.ts";
 import { oversizedIn, type SmallerVerdict, smallerVerdicts } from "./oversized.ts";
@@ -72,7 +72,7 @@ export class SqliteQueue implements BrokerQueue {
   readonly name: string;
   readonly publish?: NonNullable<BrokerQueue["publish"]>;
   #limits: BrokerLimits;
-  readonly #connection: Connection;
+  readonly #connection: SqliteConnection;
   readonly #watchers: Watchers;
   readonly #wallNow: () => number;
   readonly #windowMs: number;
@@ -88,7 +88,7 @@ export class SqliteQueue implements BrokerQueue {
   constructor(
     name: string,
     settings: QueueSettings,
-    connection: Connection,
+    connection: SqliteConnection,
     watchers: Watchers,
     wallNow: () => number,
   ) {
@@ -252,7 +252,9 @@ export class SqliteQueue implements BrokerQueue {
       const group = states.includes("delayed") && groupHolding(tables, this.name, id, now);
       if (group) return shownPending(group);
       const found = findJob(tables, id, states, now);
-      return found && shown(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true);
+      return (
+        found && peekedJobOf(tables, { ...found, row: tables.sql.mailboxes.withSignals(found.row) }, true)
+      );
     });
   }
 
@@ -347,7 +349,7 @@ export class SqliteQueue implements BrokerQueue {
   }
 
   async pause(forMs?: number): Promise<void> {
-    await this.#write("pause", (tables, now) => pause(tables, forMs, now));
+    await this.#write("pause", (tables, now) => pauseQueue(tables, forMs, now));
   }
 
   async resume(): Promise<void> {
@@ -430,7 +432,7 @@ export class SqliteQueue implements BrokerQueue {
     verb: string,
     id: string,
     states: readonly JobState[],
-    use: (tables: Tables, found: Found, now: number) => T,
+    use: (tables: Tables, found: FoundRow, now: number) => T,
   ): Promise<T | undefined> {
     return this.#write(verb, (tables, now) => {
       const found = findJob(tables, id, states, now);

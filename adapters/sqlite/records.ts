@@ -4,7 +4,7 @@
  * @module
  */
 import type { QueueRecord, RecordPage, RecordQuery, RecordSummary, RecordWrite } from "../../src/broker.ts";
-import { limitOf, pageOf, summaryOf } from "../kit/records.ts";
+import { limitOf, pageOf, recordSummaryOf } from "../kit/records.ts";
 import type { Tables } from "./statements.ts";
 
 export function readRecords({ sql, queue }: Tables, query: RecordQuery, now: number): RecordPage {
@@ -60,7 +60,7 @@ export function putRecords(
 export function recordSummary({ state }: Tables, now: number): RecordSummary | undefined {
   if (state.records === undefined) return undefined;
   const [version, dueAt] = JSON.parse(state.records) as [string | null, number | null];
-  return summaryOf(version ?? undefined, Math.max(dueAt ?? Infinity, state.pausedUntil) - now);
+  return recordSummaryOf(version ?? undefined, Math.max(dueAt ?? Infinity, state.pausedUntil) - now);
 }
 
 /** Returns when the first record is due. */

@@ -9,7 +9,7 @@ import { type SqlDriver, SqlRefusal } from "./driver.ts";
 import { GROUP_TABLES } from "./group_rows.ts";
 import { MAILBOX_TABLE } from "./mailbox_rows.ts";
 import { RECORD_TABLE } from "./record_table.ts";
-import { endOf, HAS_GENERATED_ID, ID_BLOCK, type Statements } from "./statements.ts";
+import { HAS_GENERATED_ID, ID_BLOCK, indexedPartOf, type Statements } from "./statements.ts";
 import { NOTHING_BUFFERED, preparing } from "./uses.ts";
 
 /** Increase this with every change of the tables. Eddy refuses a database with a higher version. */
@@ -69,7 +69,7 @@ CREATE INDEX IF NOT EXISTS eddy_dead_ids ON eddy_jobs (queue, id) WHERE state = 
 CREATE INDEX IF NOT EXISTS eddy_ids ON eddy_jobs (queue, id) WHERE dedupe_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS eddy_turns ON eddy_jobs (queue, turn, key) WHERE turn IS NOT NULL;
 CREATE INDEX IF NOT EXISTS eddy_urgent ON eddy_jobs (queue, state, turn) WHERE urgent = 1;
-CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, ${endOf("id")})
+CREATE INDEX IF NOT EXISTS eddy_generated_ids ON eddy_jobs (queue, ${ID_BLOCK}, ${indexedPartOf("id")})
   WHERE ${HAS_GENERATED_ID};
 
 CREATE TABLE IF NOT EXISTS eddy_appends (

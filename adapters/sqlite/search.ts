@@ -6,7 +6,7 @@
  */
 import type { JobState, PeekedJob, PeekOptions } from "../../src/broker.ts";
 import type { SqlStatement } from "./driver.ts";
-import { shown } from "./inspect.ts";
+import { peekedJobOf } from "./inspect.ts";
 import { elapse } from "./patience.ts";
 import { wantedOf } from "./rows.ts";
 import type { Statements, Tables } from "./statements.ts";
@@ -62,7 +62,7 @@ export async function searchJobs(
         const end = border.get(queue, ...where, from, to, ROWS_PER_PART)?.place as Place | undefined;
         const part = isReversed ? [end ?? from, to] : [from, end ?? to];
         const rows = matching.all(queue, ...where, ...part, ...wantedOf(search, isKey), limit - found.length);
-        for (const row of rows) found.push(shown(tables, { state, row }, withBodies));
+        for (const row of rows) found.push(peekedJobOf(tables, { state, row }, withBodies));
         if (isReversed) to = end ?? from;
         else from = end ?? to;
         return end !== undefined;

@@ -16,7 +16,7 @@ import { hasRate } from "../kit/core.ts";
 import { isAwaited, isOverAlready, isUrgent, resultOfSignal, signalsAfter } from "../kit/messages.ts";
 import type { Ended } from "./done.ts";
 import type { SqlRow } from "./driver.ts";
-import { ALL_STATES, type Found, findJob } from "./find.ts";
+import { ALL_STATES, type FoundRow, findJob } from "./find.ts";
 import type { StoredWait } from "./mailbox_rows.ts";
 import type { Tables } from "./statements.ts";
 import { runJobNow } from "./tend.ts";
@@ -44,12 +44,12 @@ export function signalJob(
 }
 
 /** Adds a child's answer. It does not read the earlier ones, because a thousand may arrive together. */
-export function addAnswer(tables: Tables, found: Found, answer: Signal, now: number): void {
+export function addAnswer(tables: Tables, found: FoundRow, answer: Signal, now: number): void {
   const fits = tables.sql.mailboxes.charactersOf(found.row, answer) <= 2 * MOST_SIGNALS_LENGTH;
   addSignal(tables, found, fits ? answer : [answer[0], TOO_LARGE], now);
 }
 
-function addSignal(tables: Tables, found: Found, signal: Signal, now: number): void {
+function addSignal(tables: Tables, found: FoundRow, signal: Signal, now: number): void {
   const { sql, queue } = tables;
   const { row, state } = found;
   if (state === "held") {

@@ -9,18 +9,18 @@ const ROWS_PER_SLICE = 1000;
 const BYTES_PER_SLICE = 4 * 1024 * 1024;
 
 /** Runs one transaction. */
-export type Write = <T>(fn: (tables: Tables, now: number) => T) => Promise<T>;
+export type TransactionRunner = <T>(fn: (tables: Tables, now: number) => T) => Promise<T>;
 
 /**
  * Runs transactions in turn, with as many jobs in each as possible. If the disk is full it tries fewer, down
  * to one, because deleting also needs some space.
  */
 export class Slices {
-  readonly #write: Write;
+  readonly #write: TransactionRunner;
   readonly #isFull: (error: unknown) => boolean;
   #rows = ROWS_PER_SLICE;
 
-  constructor(write: Write, isFull: (error: unknown) => boolean) {
+  constructor(write: TransactionRunner, isFull: (error: unknown) => boolean) {
     this.#write = write;
     this.#isFull = isFull;
   }

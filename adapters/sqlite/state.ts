@@ -1,13 +1,13 @@
 import type { QueueRules } from "../../src/broker.ts";
 import type { PerLevel } from "../kit/levels.ts";
-import type { Recent } from "../kit/rate.ts";
+import type { RecentDeliveries } from "../kit/rate.ts";
 import type { SqlRow } from "./driver.ts";
 
 /** The column `paused` of a queue that is paused until a resume. Other pauses have the time of their end. */
 export const UNTIL_RESUME = 1;
 
 /** The row of a queue. */
-export interface QueueState {
+export interface QueueRow {
   /** Unix milliseconds, `Infinity` until a resume, or 0. */
   readonly pausedUntil: number;
   readonly memo: string | undefined;
@@ -15,13 +15,13 @@ export interface QueueState {
   readonly records: string | undefined;
   readonly rules: QueueRules;
   /** The deliveries that count for the queue's rate. */
-  recent: Recent;
+  recent: RecentDeliveries;
   /** How often each level was passed over since it last gave a job. */
   passed: Readonly<PerLevel<number>>;
 }
 
 /** Returns a queue's row. Columns that were not read count as empty. */
-export function queueStateOf(row: SqlRow = {}): QueueState {
+export function queueStateOf(row: SqlRow = {}): QueueRow {
   const { paused, memo, rules, recent } = row;
   return {
     pausedUntil: paused === UNTIL_RESUME ? Infinity : Number(paused ?? 0),

@@ -2,24 +2,24 @@ import type { SqlDriver, SqlRow } from "./driver.ts";
 import { GroupRows } from "./group_rows.ts";
 import { MailboxRows } from "./mailbox_rows.ts";
 import { recordStatements } from "./record_table.ts";
-import { type QueueState, queueStateOf } from "./state.ts";
+import { type QueueRow, queueStateOf } from "./state.ts";
 import * as Use from "./uses.ts";
 
 /** The column `turn` of a job that is the next one of its key. It is ready, or delayed. */
-export const UP_NEXT = 0;
+export const TURN_NEXT = 0;
 /** The column `turn` of a job that waits for others of its key. */
-export const WAITS = 1;
+export const TURN_WAITING = 1;
 /**
  * The column `turn` of a job with a key that a lease holds. A claim adds it to the column, and a release
  * subtracts it again. For a job without a key the column is NULL, and stays NULL.
  */
-export const RUNS = 2;
+export const TURN_HELD = 2;
 
 /** The rows of the index `eddy_generated_ids`, and the block that each is in. See `find.ts`. */
 export const HAS_GENERATED_ID = "dedupe_ms IS NULL AND died_at IS NULL";
 export const ID_BLOCK = "CASE WHEN due_at IS NULL THEN seq >> 9 ELSE -1 END";
 /** Returns the part of an id that this index holds. */
-export const endOf = (id: string): string => `substr(${id}, -5)`;
+export const indexedPartOf = (id: string): string => `substr(${id}, -5)`;
 
 /**
  * All statements of the adapter, prepared once per connection. Each uses one row's key, or names its index.
@@ -41,7 +41,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
   // Puts a job behind the others of its level. If it has a key but no turn, it waits for others of its key.
   const APPEND = `seq = ${NEXT_SEQ},
     state = iif(key IS NULL OR turn IS NOT NULL, 'ready', 'held'),
-    turn = iif(key IS NULL, NULL, iif(turn IS NULL, ${WAITS}, ${UP_NEXT}))`;
+    turn = iif(key IS NULL, NULL, iif(turn IS NULL, ${TURN_WAITING}, ${TURN_NEXT}))`;
   // Takes a new saved text, and a text to add to the old one. Either may be null.
   const TEXT = "coalesce(?, coalesce(saved, '') || ?, saved)";
   // Also takes the number of a new mailbox, or null.
@@ -63,7 +63,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     + iif(mailbox IS NULL, 0, (SELECT characters FROM eddy_mailboxes WHERE n = mailbox)) AS bytes`;
   const URGENT = "eddy_jobs AS j INDEXED BY eddy_urgent WHERE queue = ? AND urgent = 1";
   const RUNNING_OF_KEY = `(SELECT count(*) FROM eddy_jobs INDEXED BY eddy_turns
-    WHERE queue = j.queue AND turn = ${RUNS} AND key = j.key)`;
+    WHERE queue = j.queue AND turn = ${TURN_HELD} AND key = j.key)`;
   const select = (columns: string, index: string, where: string, order: string) =>
     onIndex(index)(
       `SELECT ${columns} FROM eddy_jobs INDEXED BY ${index} WHERE queue = ? AND ${where} ORDER BY ${order} LIMIT ?`,
@@ -147,16 +147,16 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     readyOf: select(`seq, ${BYTES}`, "eddy_ready", "level = ? AND state = 'ready' AND seq > ?", "seq"),
     firstReady: seqs("eddy_ready", "level = ? AND state = 'ready'"),
     hold: using(Use.JOBS | Use.CLAIMS)(
-      `UPDATE eddy_jobs INDEXED BY eddy_ready SET state = 'held', attempts = attempts + 1, turn = turn + ${RUNS}
+      `UPDATE eddy_jobs INDEXED BY eddy_ready SET state = 'held', attempts = attempts + 1, turn = turn + ${TURN_HELD}
         WHERE queue = ? AND level = ? AND state = 'ready' AND seq <= ? RETURNING ${JOB}`,
     ),
     job: onJobs(`SELECT ${JOB} FROM eddy_jobs WHERE seq = ?`),
     remove: onJobs("DELETE FROM eddy_jobs WHERE seq = ?"),
     release: updateJob(
-      `UPDATE eddy_jobs SET state = 'ready', attempts = attempts - 1, turn = turn - ${RUNS} WHERE seq = ?`,
+      `UPDATE eddy_jobs SET state = 'ready', attempts = attempts - 1, turn = turn - ${TURN_HELD} WHERE seq = ?`,
     ),
     takeBack: updateJob(
-      `UPDATE eddy_jobs SET state = 'ready', suspect = 1, turn = turn - ${RUNS} WHERE seq = ? RETURNING ${BYTES}`,
+      `UPDATE eddy_jobs SET state = 'ready', suspect = 1, turn = turn - ${TURN_HELD} WHERE seq = ? RETURNING ${BYTES}`,
     ),
     save: updateJob("UPDATE eddy_jobs SET saved = ? WHERE seq = ?"),
     // A late copy of an older save changes nothing.
@@ -180,7 +180,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
       `UPDATE eddy_jobs SET ${APPEND}, suspect = 0, attempts = attempts - ?, error = ?, ${SAVED} WHERE seq = ?`,
     ),
     retryLater: updateJob(
-      `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'delayed', turn = turn - ${RUNS}, suspect = 0,
+      `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = 'delayed', turn = turn - ${TURN_HELD}, suspect = 0,
         attempts = attempts - ?, error = ?, due_at = ?, retry_at = ?, ${SAVED} WHERE seq = ?`,
     ),
     bury: updateJob(
@@ -202,23 +202,23 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     // The queue and the key are given twice.
     lineOfKey: plain(
       `SELECT
-        EXISTS (SELECT 1 FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${UP_NEXT} AND key = ?) AS has_next,
-        (SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${WAITS} AND key = ?
+        EXISTS (SELECT 1 FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_NEXT} AND key = ?) AS has_next,
+        (SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_WAITING} AND key = ?
           ORDER BY seq LIMIT 1) AS first`,
     ),
     runningOfKey: plain(
-      `SELECT count(*) AS n FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${RUNS} AND key = ?`,
+      `SELECT count(*) AS n FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_HELD} AND key = ?`,
     ),
     nextKey: plain(
-      `SELECT key FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${WAITS} AND key > ?
+      `SELECT key FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_WAITING} AND key > ?
         ORDER BY key LIMIT 1`,
     ),
     call: updateJob(
-      `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = ?, due_at = ?, turn = ${UP_NEXT} WHERE seq = ?`,
+      `UPDATE eddy_jobs SET seq = ${NEXT_SEQ}, state = ?, due_at = ?, turn = ${TURN_NEXT} WHERE seq = ?`,
     ),
     paced: plain(
       `SELECT seq, key, due_at FROM eddy_jobs INDEXED BY eddy_turns
-        WHERE queue = ? AND turn = ${UP_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`,
+        WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'delayed' AND due_at IS NOT retry_at`,
     ),
     setDue: updateJob("UPDATE eddy_jobs SET due_at = ? WHERE seq = ?"),
     endTurn: updateJob("UPDATE eddy_jobs SET turn = NULL WHERE seq = ?"),
@@ -228,19 +228,19 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     // Takes how many jobs of a key may run.
     urgentInTurn: plain(
       `SELECT seq FROM ${URGENT} AND state IN ('ready', 'delayed') AND ${RUNNING_OF_KEY} < ?
-        AND (state = 'ready' OR turn = ${UP_NEXT} AND due_at IS NOT retry_at) LIMIT 1`,
+        AND (state = 'ready' OR turn = ${TURN_NEXT} AND due_at IS NOT retry_at) LIMIT 1`,
     ),
     urgentInLine: plain(
-      `SELECT seq FROM ${URGENT} AND state = 'held' AND turn = ${WAITS} AND ${RUNNING_OF_KEY} < ? LIMIT 1`,
+      `SELECT seq FROM ${URGENT} AND state = 'held' AND turn = ${TURN_WAITING} AND ${RUNNING_OF_KEY} < ? LIMIT 1`,
     ),
     urgentDue: plain(`SELECT min(due_at) AS due_at FROM ${URGENT} AND state = 'delayed'`),
     overtaken: plain(
-      `SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${UP_NEXT} AND state = 'ready'
-        AND key IN (SELECT key FROM ${URGENT} AND state = 'held' AND turn = ${RUNS} AND ${RUNNING_OF_KEY} >= ?)`,
+      `SELECT seq FROM eddy_jobs INDEXED BY eddy_turns WHERE queue = ? AND turn = ${TURN_NEXT} AND state = 'ready'
+        AND key IN (SELECT key FROM ${URGENT} AND state = 'held' AND turn = ${TURN_HELD} AND ${RUNNING_OF_KEY} >= ?)`,
     ),
     holdUrgent: updateJob(
       `UPDATE eddy_jobs SET state = 'held', attempts = attempts + 1, due_at = NULL,
-        turn = iif(key IS NULL, NULL, ${RUNS}) WHERE seq = ? RETURNING ${JOB}`,
+        turn = iif(key IS NULL, NULL, ${TURN_HELD}) WHERE seq = ? RETURNING ${JOB}`,
     ),
 
     lease: onLeases(`SELECT n, ended, held, stopping, signalled,
@@ -290,7 +290,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     holdersOfId: onJobs(
       `SELECT seq, dedupe_ms >= 0 AS lasts FROM eddy_jobs INDEXED BY eddy_ids
         WHERE queue = ? AND id = ? AND dedupe_ms IS NOT NULL AND state <> 'dead'
-          AND (dedupe_ms >= 0 OR state <> 'held' OR turn = ${WAITS})`,
+          AND (dedupe_ms >= 0 OR state <> 'held' OR turn = ${TURN_WAITING})`,
     ),
     heldId: onJobs("SELECT id, dedupe_ms FROM eddy_jobs WHERE seq = ?"),
 
@@ -308,7 +308,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
             WHERE queue = n AND ${ID_BLOCK} > block AND ${HAS_GENERATED_ID}
           ) FROM blocks WHERE block IS NOT NULL
         ) SELECT seq FROM blocks CROSS JOIN eddy_jobs INDEXED BY eddy_generated_ids
-        WHERE queue = n AND ${ID_BLOCK} = block AND ${endOf("id")} = ${endOf("wanted")}
+        WHERE queue = n AND ${ID_BLOCK} = block AND ${indexedPartOf("id")} = ${indexedPartOf("wanted")}
           AND +id = wanted AND ${HAS_GENERATED_ID}`,
     ),
 
@@ -346,7 +346,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     counts: onJobs(
       `SELECT ${count("eddy_ready", "state = 'ready'")} AS ready,
         ${count("eddy_delayed", "state = 'delayed'")} AS delayed,
-        ${count("eddy_turns", `turn = ${WAITS}`)} AS waiting,
+        ${count("eddy_turns", `turn = ${TURN_WAITING}`)} AS waiting,
         ${count("eddy_dead", "state = 'dead'")} AS dead
       FROM eddy_queues WHERE n = ?`,
     ),
@@ -363,7 +363,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     body: onJobs("SELECT body FROM eddy_jobs WHERE seq = ?"),
     peekReady: select(LOOK, "eddy_ready", "level = ? AND state = 'ready'", "seq"),
     // Only `seq`, because SQLite sorts all waiting jobs.
-    firstWaiting: seqs("eddy_turns", `turn = ${WAITS}`),
+    firstWaiting: seqs("eddy_turns", `turn = ${TURN_WAITING}`),
     peekDue: select(LOOK, "eddy_delayed", "level = ? AND state = 'delayed' AND due_at <= ?", "due_at, seq"),
     peekDelayed: select(LOOK, "eddy_delayed", "state = 'delayed' AND due_at > ?", "due_at, seq"),
     peekDead: select(LOOK, "eddy_dead", "state = 'dead'", "seq"),
@@ -371,8 +371,8 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     searchReady: search("eddy_ready", "level = ? AND state = 'ready'", "seq", "seq"),
     delayedBorder: border("eddy_delayed", "state = 'delayed'", "due_at"),
     searchDelayed: search("eddy_delayed", "state = 'delayed'", "due_at", "due_at, seq"),
-    waitingBorder: border("eddy_turns", `turn = ${WAITS}`, "key"),
-    searchWaiting: search("eddy_turns", `turn = ${WAITS}`, "key", "key, seq"),
+    waitingBorder: border("eddy_turns", `turn = ${TURN_WAITING}`, "key"),
+    searchWaiting: search("eddy_turns", `turn = ${TURN_WAITING}`, "key", "key, seq"),
     deadBorder: border("eddy_dead", "state = 'dead'", "seq"),
     searchDead: search("eddy_dead", "state = 'dead'", "seq", "seq", WITH_ERROR),
     newestDeadBorder: border("eddy_dead", "state = 'dead'", "seq", "seq DESC"),
@@ -389,7 +389,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
       `DELETE FROM eddy_jobs WHERE seq = ? RETURNING id, dedupe_ms, key, turn, state, headers, mailbox,
         ${BYTES}`,
     ),
-    waitingUpTo: seqs("eddy_turns", `turn = ${WAITS} AND seq <= ?`, "key, seq"),
+    waitingUpTo: seqs("eddy_turns", `turn = ${TURN_WAITING} AND seq <= ?`, "key, seq"),
     readyUpTo: seqs("eddy_ready", "state = 'ready' AND seq <= ?", "level, seq"),
     dueUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at <= ? AND seq <= ?", "due_at, seq"),
     delayedUpTo: seqs("eddy_delayed", "state = 'delayed' AND due_at > ? AND seq <= ?", "due_at, seq"),
@@ -427,7 +427,7 @@ export class Tables {
   hasNews = false;
   readonly messageNews: MessageNews = { ready: [], held: new Set() };
   #name: string | undefined;
-  #state: QueueState | undefined;
+  #state: QueueRow | undefined;
 
   /** @param row the queue's row, if it was read already. */
   constructor(sql: Statements, queue: number, row?: SqlRow) {
@@ -442,7 +442,7 @@ export class Tables {
   }
 
   /** The queue's row. It is read only once. */
-  get state(): QueueState {
+  get state(): QueueRow {
     this.#state ??= queueStateOf(this.sql.queueState.get(this.queue));
     return this.#state;
   }

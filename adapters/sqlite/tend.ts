@@ -1,11 +1,11 @@
 import { type ClearedState, PARENT_HEADER } from "../../src/broker.ts";
 import { messagesOfDeleted } from "../kit/messages.ts";
 import type { SqlRow } from "./driver.ts";
-import { type Found, findJob } from "./find.ts";
+import { type FoundRow, findJob } from "./find.ts";
 import { callIfFirst, callNext } from "./keys.ts";
 import { headersOf } from "./rows.ts";
 import { inSlice } from "./slices.ts";
-import { type Tables, WAITS } from "./statements.ts";
+import { type Tables, TURN_WAITING } from "./statements.ts";
 
 /**
  * Returns a `seq` that separates the jobs that are there from later ones. It is above all existing ones and
@@ -81,7 +81,7 @@ export function removeJob(tables: Tables, seq: number, now: number): SqlRow | un
   const row = sql.clear.get(seq);
   if (row !== undefined) notifyRelatives(tables, row);
   if (typeof row?.dedupe_ms === "number") sql.forgetSeen.run(queue, "job", String(row.id));
-  if (typeof row?.turn === "number" && row.turn !== WAITS) callNext(tables, String(row.key), now);
+  if (typeof row?.turn === "number" && row.turn !== TURN_WAITING) callNext(tables, String(row.key), now);
   return row;
 }
 
@@ -127,7 +127,7 @@ export function redriveSlice(
 }
 
 /** Makes a delayed job or a dead letter ready. Returns false for other jobs, which stay as they are. */
-export function runJobNow(tables: Tables, { state, row }: Found, now: number): boolean {
+export function runJobNow(tables: Tables, { state, row }: FoundRow, now: number): boolean {
   if (state !== "delayed" && state !== "dead") return false;
   if (state === "dead") tables.sql.groups.count(row, "revived");
   const { becomeReady, revive } = tables.sql;

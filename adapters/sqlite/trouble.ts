@@ -2,7 +2,7 @@ import { BrokerError, BrokerRefusedError, rootCause } from "../kit/core.ts";
 import { SqlRefusal, type SqlSource, type SqlTrouble, SqlUnavailable } from "./driver.ts";
 
 /** The message for each kind of error, where users have no file to look after. */
-export const SENTENCES: Readonly<Record<SqlTrouble, string>> = {
+export const TROUBLE_MESSAGES: Readonly<Record<SqlTrouble, string>> = {
   busy: "it is busy",
   full: "the disk is full, or the database has reached its size limit. Free some space",
   io: "reading or writing failed",
@@ -14,7 +14,7 @@ export const SENTENCES: Readonly<Record<SqlTrouble, string>> = {
 };
 
 /** Returns what is wrong, and what users can do. */
-export type Explain = (trouble: SqlTrouble, verb: string, where: string, error: unknown) => string;
+export type ExplainTrouble = (trouble: SqlTrouble, verb: string, where: string, error: unknown) => string;
 
 /** Errors that do not go away by retrying. */
 const FINAL: ReadonlySet<SqlTrouble> = new Set<SqlTrouble>(["readonly", "corrupt", "notadb"]);
@@ -32,7 +32,12 @@ const IN_SLICES: ReadonlySet<string> = new Set(["clear", "redrive"]);
  * Returns a driver's error as a `BrokerError`. The message has the verb, the file and what to do. SQLite's
  * own error is the `cause`. Its texts contain no bound values, such as bodies.
  */
-export function brokerError(verb: string, source: SqlSource, error: unknown, explain?: Explain): BrokerError {
+export function brokerError(
+  verb: string,
+  source: SqlSource,
+  error: unknown,
+  explain?: ExplainTrouble,
+): BrokerError {
   const { where, broker = "sqlite" } = source;
   if (error instanceof BrokerError) return error;
   if (error instanceof SqlRefusal)
@@ -52,7 +57,7 @@ export function brokerError(verb: string, source: SqlSource, error: unknown, exp
 /** A Durable Object's limits, such as that of written rows, have no code. Only their text tells them apart. */
 function sentenceOf(trouble: SqlTrouble, error: unknown): string {
   const text = trouble === "other" ? rootCause({ cause: error }) : undefined;
-  return text ? `${SENTENCES.other}: ${text}` : SENTENCES[trouble];
+  return text ? `${TROUBLE_MESSAGES.other}: ${text}` : TROUBLE_MESSAGES[trouble];
 }
 
 function said(verb: string, where: string, why: string): string {

@@ -11,7 +11,7 @@ export const NOTHING_BUFFERED = 0;
 export const JOBS = 1;
 export const LEASES = 2;
 export const SEEN = 4;
-/** The columns of `eddy_queues` and `eddy_history` that `QueueColumns` lists. */
+/** The columns of `eddy_queues` and `eddy_history` that `BufferedQueueColumns` lists. */
 export const QUEUES = 8;
 /** Adds one job. The first parameters are its queue and its state. */
 export const ADDS = 16;

@@ -1,7 +1,7 @@
 import type { JobListener, Watch } from "../../src/broker.ts";
 import type { BrokerError } from "../kit/core.ts";
 import { wholeMs } from "./clock.ts";
-import type { Connection } from "./connection.ts";
+import type { SqliteConnection } from "./connection.ts";
 import type { SqlRow } from "./driver.ts";
 import { JobWatchers } from "./job_watchers.ts";
 import { roomOf } from "./limits.ts";
@@ -22,7 +22,7 @@ interface Watcher {
  */
 export class Watchers {
   readonly jobs: JobWatchers;
-  readonly #connection: Connection;
+  readonly #connection: SqliteConnection;
   readonly #wallNow: () => number;
   readonly #watchers = new Set<Watcher>();
   readonly #news = new Set<number>();
@@ -35,7 +35,7 @@ export class Watchers {
   /** The cancelled and the signalled held jobs of each watched queue at the last check. */
   readonly #heldNews = new Map<number, ReadonlySet<string>>();
 
-  constructor(connection: Connection, wallNow: () => number) {
+  constructor(connection: SqliteConnection, wallNow: () => number) {
     this.#connection = connection;
     this.#wallNow = wallNow;
     this.jobs = new JobWatchers(connection, wallNow);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Connection } from "../../adapters/sqlite/connection.ts";
+import { SqliteConnection } from "../../adapters/sqlite/connection.ts";
 import type { Statements } from "../../adapters/sqlite/statements.ts";
 
 /** How long calls wait for a claim that does not come, in milliseconds. */
@@ -16,7 +16,7 @@ interface WaitingWrite {
   readonly writeAlone: () => void;
 }
 
-export class JoiningConnection extends Connection {
+export class JoiningConnection extends SqliteConnection {
   /** True if the last write included calls that had waited for it. */
   hasJoined = false;
   #waiting: WaitingWrite[] | undefined;

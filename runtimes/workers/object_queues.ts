@@ -14,7 +14,7 @@ import {
   objectDriver,
 } from "../../adapters/sqlite/durable_object_driver.ts";
 import { nextClaimAt } from "../../adapters/sqlite/limits.ts";
-import { Outbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
+import { FollowUpOutbox, type OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import { recordSummary, recordsDueAt } from "../../adapters/sqlite/records.ts";
 import { prepareSchema } from "../../adapters/sqlite/schema.ts";
 import { prepareStatements, type Statements, Tables } from "../../adapters/sqlite/statements.ts";
@@ -55,7 +55,7 @@ export const OWN_LEASE = "own.";
 export class ObjectQueues {
   readonly broker: Broker;
   readonly connection: JoiningConnection;
-  readonly outbox: Outbox;
+  readonly outbox: FollowUpOutbox;
   /** How many messages and children were added to the outbox. Their callers wait for them to arrive. */
   awaitedEntries = 0;
   readonly #database: SqlSource;
@@ -71,8 +71,8 @@ export class ObjectQueues {
     this.#sockets = sockets;
     this.#wallNow = wallNow;
     this.#driver = objectDriver(storage);
-    this.outbox = new Outbox(this.#driver);
-    const send: Outbox["addMessage"] = (source, envelope, now) => {
+    this.outbox = new FollowUpOutbox(this.#driver);
+    const send: FollowUpOutbox["addMessage"] = (source, envelope, now) => {
       this.outbox.addMessage(source, envelope, now);
       this.awaitedEntries += 1;
       onOutgoing();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Route } from "../../adapters/sqlite/outbox.ts";
+import type { FollowUpRoute } from "../../adapters/sqlite/outbox.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { ObjectContext, ObjectNamespace } from "./types.ts";
 
@@ -13,7 +13,7 @@ import type { ObjectContext, ObjectNamespace } from "./types.ts";
  *
  * @throws {InvalidOptionError} if there is no such namespace. A guess could give jobs to the wrong tenant.
  */
-export function findObject(ctx: ObjectContext, env: unknown, { source, target }: Route): unknown {
+export function findObject(ctx: ObjectContext, env: unknown, { source, target }: FollowUpRoute): unknown {
   const namespace = [...Object.values(env ?? {}), ...Object.values(ctx.exports ?? {})]
     .filter(isNamespace)
     .find((one) => String(one.idFromName(source)) === String(ctx.id));

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { Outbox, OutboxBatch, Route } from "../../adapters/sqlite/outbox.ts";
+import type { FollowUpOutbox, FollowUpRoute, OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import { BrokerError, describeThrown } from "../../src/errors.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { CancelTimer, Platform } from "../../src/platform.ts";
@@ -30,7 +30,7 @@ const STUCK_MS = 60_000;
 const PACE = { burst: 250, gapMs: 2_000 } as const;
 
 export interface OutboxRelayOptions {
-  readonly outbox: Outbox;
+  readonly outbox: FollowUpOutbox;
   /** The id of this object. */
   readonly sender: string;
   readonly platform: Pick<Platform, "wallNow" | "setTimer" | "random">;
@@ -45,7 +45,7 @@ export interface OutboxRelayOptions {
 }
 
 interface WaitingRoute {
-  readonly route: Route;
+  readonly route: FollowUpRoute;
   /** The time of its next call, in Unix milliseconds. */
   dueAt: number;
   isSending: boolean;
@@ -163,7 +163,7 @@ export class OutboxRelay {
   }
 
   /** Sends the oldest follow-ups of a route. Returns the pause before its next call, in milliseconds. */
-  async #sendBatch(route: Route, now: number): Promise<number> {
+  async #sendBatch(route: FollowUpRoute, now: number): Promise<number> {
     const { outbox, sender, send, platform, log } = this.#options;
     let waitedMs = STUCK_MS;
     try {

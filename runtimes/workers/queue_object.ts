@@ -18,7 +18,7 @@
  * @module
  */
 import { DurableObject } from "cloudflare:workers";
-import type { OutboxBatch, Route } from "../../adapters/sqlite/outbox.ts";
+import type { FollowUpRoute, OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { isScratchName } from "../../src/diagnostics.ts";
 import { describeThrown } from "../../src/errors.ts";
@@ -122,7 +122,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         },
         () => Math.min(this.#relay.dueAt, this.#events.wantedAt),
       );
-      const stubOf = (route: Route): unknown =>
+      const stubOf = (route: FollowUpRoute): unknown =>
         options.objectOf?.(route.target, env, ctx.id as ObjectId, route.source) ??
         findObject(ctx, env, route);
       this.#relay = new OutboxRelay({
@@ -203,7 +203,7 @@ function makeRuns<Env>(
   queues: ObjectQueues,
   alarm: ObjectAlarm,
   events: ObjectEvents,
-  stubOf: (route: Route) => unknown,
+  stubOf: (route: FollowUpRoute) => unknown,
   report: (error: unknown) => void,
 ): ObjectRuns {
   const { plan, limits, budget, on } = options;

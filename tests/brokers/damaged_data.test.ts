@@ -9,14 +9,14 @@ import { bytes, job } from "../../adapters/conformance/steps.ts";
 import {
   asciiJson,
   decodeHeaders,
-  H,
+  HEADER,
   ownHeaders,
   readEnvelope,
   toNats,
 } from "../../adapters/nats/envelope.ts";
-import { bodyOf, parseAckSubject } from "../../adapters/nats/message.ts";
+import { parseAckSubject, rawBodyOf } from "../../adapters/nats/message.ts";
 import { parseLater } from "../../adapters/nats/names.ts";
-import { harmless } from "../../adapters/redis/errors.ts";
+import { harmlessPartOf } from "../../adapters/redis/errors.ts";
 import { readPeeked } from "../../adapters/redis/peek.ts";
 import { newRecord, readRecord } from "../../adapters/redis/record.ts";
 import { isHeaderValue, isJobId, type JobState } from "../../src/broker.ts";
@@ -137,7 +137,7 @@ describe("a record of Redis", () => {
         text,
         fc.constantFrom("ERR ", "WRONGTYPE ", "NOPERM ", "", "ERR unknown command "),
         (some, code) => {
-          const told = harmless(`${code}${some} '${BODY}', with args beginning with: '${BODY}'`);
+          const told = harmlessPartOf(`${code}${some} '${BODY}', with args beginning with: '${BODY}'`);
           expectNoCanary(told);
           expect(told.length).toBeLessThan(100);
         },
@@ -151,7 +151,7 @@ describe("an envelope of NATS", () => {
   const read = (block: string) => readEnvelope(decodeHeaders(new TextEncoder().encode(block)));
 
   test("is read with any headers", () => {
-    const name = fc.oneof(fc.constantFrom(...Object.values(H), "__proto__", "constructor", "X-Y"), text);
+    const name = fc.oneof(fc.constantFrom(...Object.values(HEADER), "__proto__", "constructor", "X-Y"), text);
     fc.assert(
       fc.property(fc.array(fc.tuple(name, fc.oneof(text, body.map(String)))), (list) => {
         const envelope = read(
@@ -173,7 +173,7 @@ describe("an envelope of NATS", () => {
         text,
         (headers, any) => {
           const error = any.toWellFormed();
-          const list = [...ownHeaders(headers), [H.error, asciiJson(error)] as const];
+          const list = [...ownHeaders(headers), [HEADER.error, asciiJson(error)] as const];
           const block = String(toNats(list));
           expect(block.split("\r\n")).toHaveLength(list.length + 3);
           const envelope = read(block);
@@ -199,7 +199,7 @@ describe("an envelope of NATS", () => {
           parseAckSubject(subject);
           parseLater(subject);
         }
-        expect(bytes(bodyOf(raw))).toEqual(new Uint8Array(raw));
+        expect(bytes(rawBodyOf(raw))).toEqual(new Uint8Array(raw));
       }),
       tried(1_000),
     );

@@ -13,8 +13,8 @@ import {
   CLOCK_TAIL,
   laterTail,
   levelTail,
-  namesOf,
   PAUSED_TAIL,
+  queueNamesOf,
   returnedTail,
 } from "../../adapters/nats/names.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
@@ -126,7 +126,7 @@ describe("two queues", () => {
   test("share no NATS stream or subject, and are not notified of each other's jobs", () => {
     fc.assert(
       fc.property(pair, fc.stringMatching(/^[A-Za-z0-9_-]{1,60}$/), ([a, b], prefix) => {
-        const [ours, theirs] = [namesOf(prefix, a), namesOf(prefix, b)];
+        const [ours, theirs] = [queueNamesOf(prefix, a), queueNamesOf(prefix, b)];
         const streams = [ours.jobs, ours.dead, theirs.jobs, theirs.dead];
         expect(new Set(streams).size).toBe(4);
         for (const stream of streams) expect(stream).toMatch(/^[A-Za-z0-9_-]+$/);

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { PGlite } from "@electric-sql/pglite";
-import { VERSION } from "../../adapters/postgres/sql/constants.ts";
+import { SCHEMA_VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
 import { buildPackage, compile } from "../support/build_package.ts";
 
@@ -50,7 +50,7 @@ test("Postgres accepts that SQL", async () => {
   const database = new PGlite();
   try {
     await database.exec(builtMigration);
-    expect((await database.query("select n from eddy.version")).rows).toEqual([{ n: VERSION }]);
+    expect((await database.query("select n from eddy.version")).rows).toEqual([{ n: SCHEMA_VERSION }]);
   } finally {
     await database.close();
   }

@@ -4,13 +4,13 @@
  *
  * @module
  */
-import { type PostgresClient, type PostgresQuery, queryOf } from "../../adapters/postgres/client.ts";
+import { type PostgresClient, type PostgresQuery, queryFunctionOf } from "../../adapters/postgres/client.ts";
 
 const UNCACHEABLE = /\b(?:NOW|TIMEOFDAY|RANDOM|LASTVAL|TXID_CURRENT)\(\)|\bCURRENT_(?:DATE|TIME)/;
 
 /** Returns a client that answers a repeated `select` from its cache. Nothing expires. */
 export function withHyperdriveCache(client: PostgresClient): PostgresQuery {
-  const query = queryOf(client);
+  const query = queryFunctionOf(client);
   const cache = new Map<string, Awaited<ReturnType<PostgresQuery>>>();
   return async (text, params) => {
     if (!/^\s*select\b/i.test(text) || UNCACHEABLE.test(text)) return query(text, params);

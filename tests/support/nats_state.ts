@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { Link } from "../../adapters/nats/link.ts";
+import { NatsLink } from "../../adapters/nats/link.ts";
 import { resolveNatsOptions } from "../../adapters/nats/options.ts";
 import { QueueParts } from "../../adapters/nats/queue.ts";
-import { QueueState } from "../../adapters/nats/queue_state.ts";
+import { NatsQueueState } from "../../adapters/nats/queue_state.ts";
 import type { NatsFixture } from "./nats_fixture.ts";
 import { until } from "./until.ts";
 
@@ -22,8 +22,8 @@ export async function kindsIn({ operator }: NatsFixture, queue: string): Promise
 /** Sweeps a queue whose effects stay within it. By default all entries count as old. */
 export async function sweep({ server }: NatsFixture, queue: string, ageMs = 0): Promise<void> {
   const options = resolveNatsOptions({ url: server.url });
-  const link = new Link(options);
-  const parts: QueueParts = new QueueParts(new QueueState(queue, link, options), () => parts.tracking);
+  const link = new NatsLink(options);
+  const parts: QueueParts = new QueueParts(new NatsQueueState(queue, link, options), () => parts.tracking);
   // A visit may change a record, which the next round then removes.
   for (let round = 0; round < 3; round += 1) {
     const [api, lastWrite] = [await parts.queue.api("claim", 10_000), Date.now()];

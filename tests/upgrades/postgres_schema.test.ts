@@ -6,7 +6,7 @@ import { join } from "node:path";
 import postgres from "postgres";
 import { drain, ids, idsOf, job, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../adapters/postgres/mod.ts";
-import { VERSION } from "../../adapters/postgres/sql/constants.ts";
+import { SCHEMA_VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { bunPlatform } from "../../runtimes/bun/platform.ts";
 import { queue as defineQueue, defineWorker, drain as drainWorker, jobFor, Producer } from "../../src/mod.ts";
 import { every, Schedules } from "../../src/schedules/mod.ts";
@@ -28,7 +28,13 @@ const COMMITS = [
 ].filter((commit) => !hasTodaysVersion(commit));
 
 function hasTodaysVersion(commit: string) {
-  const search = ["grep", "-qF", `const VERSION = ${VERSION};`, commit, "adapters/postgres/sql/constants.ts"];
+  const search = [
+    "grep",
+    "-qF",
+    `VERSION = ${SCHEMA_VERSION};`,
+    commit,
+    "adapters/postgres/sql/constants.ts",
+  ];
   return Bun.spawnSync(["git", ...search], { cwd: ROOT }).success;
 }
 
@@ -215,7 +221,7 @@ describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (com
     });
     await upgrade;
     expect(ids(await drain(old))).toEqual(["slow"]);
-    expect(await version()).toBe(VERSION);
+    expect(await version()).toBe(SCHEMA_VERSION);
   });
 
   test("refuses signals by name until it has version 5", async () => {
@@ -266,8 +272,8 @@ describe.each(sized(["2f20e1ae", "87c04888"], COMMITS))("the schema of %s", (com
   test("is not upgraded within a caller's transaction, but by the next request", async () => {
     const broker = new PostgresBroker({ client: sql });
     await sql.begin((tx) => put(broker.within(tx).queue("jobs", SETTINGS), "new"));
-    expect(await version()).toBeLessThan(VERSION);
+    expect(await version()).toBeLessThan(SCHEMA_VERSION);
     expect(ids(await drain(await opened(broker)))).toEqual(["old", "new"]);
-    expect(await version()).toBe(VERSION);
+    expect(await version()).toBe(SCHEMA_VERSION);
   });
 });

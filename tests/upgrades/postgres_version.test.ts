@@ -1,6 +1,6 @@
 // needs: nothing
 import { expect, test } from "bun:test";
-import { VERSION } from "../../adapters/postgres/sql/constants.ts";
+import { SCHEMA_VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
 
 /** The SHA-256 of each version's SQL. Never change a line: databases have that version already. */
@@ -14,6 +14,6 @@ const DIGESTS: Readonly<Record<number, string>> = {
 };
 
 test("the SQL does not change without a new version", () => {
-  const fix = "Increase VERSION in adapters/postgres/sql/constants.ts, and add a line to DIGESTS";
-  expect(Bun.SHA256.hash(MIGRATION, "hex"), fix).toBe(DIGESTS[VERSION]!);
+  const fix = "Increase SCHEMA_VERSION in adapters/postgres/sql/constants.ts, and add a line to DIGESTS";
+  expect(Bun.SHA256.hash(MIGRATION, "hex"), fix).toBe(DIGESTS[SCHEMA_VERSION]!);
 });

@@ -9,15 +9,15 @@
  * @module
  */
 import { ignoreRejection } from "../../kit/core.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import {
   type Ledger,
-  type Moment,
+  type LedgerRoom,
+  type RateUse,
   RESERVED_MS,
-  type Room,
   roomIn,
+  type ServerTimeRange,
   UNLIMITED,
-  type Use,
   withClosed,
   withUses,
 } from "./ledger.ts";
@@ -29,7 +29,7 @@ const MAX_SHARE_MS = 125;
 
 interface OwnReservation {
   readonly id: string;
-  readonly uses: Use[];
+  readonly uses: RateUse[];
   readonly isForSeveral: boolean;
   /** Unix milliseconds of the server's clock. */
   until: number;
@@ -42,7 +42,7 @@ export class Admission {
   readonly #queue: ThrottledQueue;
   #own: OwnReservation | undefined;
   /** The uses of the reservations that the next write closes. */
-  readonly #ended = new Map<string, readonly Use[]>();
+  readonly #ended = new Map<string, readonly RateUse[]>();
   /** For how many claims to reserve. It grows while the worker comes back quickly. */
   #claims = 1;
   /** Set from an admission until the next claim, on the broker's clock. */
@@ -53,7 +53,7 @@ export class Admission {
   }
 
   /** The room as far as it is known without a request. */
-  get room(): Room {
+  get room(): LedgerRoom {
     const { throttle, clock } = this.#queue;
     if (!throttle.isOn || clock.isUnread) return UNLIMITED;
     const jobs = this.#reserved;
@@ -61,7 +61,7 @@ export class Admission {
   }
 
   /** Returns how many messages a claim may pull. With a reservation it must call `admit` without waiting. */
-  async allow(api: Api, max: number): Promise<{ jobs: number; isReserved: boolean }> {
+  async allow(api: JetStreamApi, max: number): Promise<{ jobs: number; isReserved: boolean }> {
     const wanted = this.#toReserve(max);
     if (this.#reserved === 0) {
       await this.#queue.throttle.refresh(api);
@@ -75,7 +75,7 @@ export class Admission {
   }
 
   /** Returns how many of a claim's messages may start, and counts them. */
-  async admit(api: Api, messages: number): Promise<number> {
+  async admit(api: JetStreamApi, messages: number): Promise<number> {
     const { throttle } = this.#queue;
     let jobs = messages;
     if (this.#own?.isForSeveral && this.expectsJobs && messages <= this.#reserved) {
@@ -107,7 +107,7 @@ export class Admission {
     return Math.max(max, Math.min(max * this.#claims, Math.floor((jobs * MAX_SHARE_MS) / perMs)));
   }
 
-  async #reserve(api: Api, wanted: number, isForSeveral: boolean): Promise<void> {
+  async #reserve(api: JetStreamApi, wanted: number, isForSeveral: boolean): Promise<void> {
     const id = crypto.randomUUID();
     const own: OwnReservation = { id, uses: [], isForSeveral, until: 0, left: 0 };
     try {
@@ -127,15 +127,15 @@ export class Admission {
     });
   }
 
-  #count(api: Api, wanted: number): Promise<number> {
+  #count(api: JetStreamApi, wanted: number): Promise<number> {
     return this.#take(api, wanted, (ledger, jobs, now) => withUses(ledger, [[now.latest, jobs]], now));
   }
 
   /** Closes this connection's reservations, and takes room for up to `wanted` jobs. Returns for how many. */
   async #take(
-    api: Api,
+    api: JetStreamApi,
     wanted: number,
-    record: (ledger: Ledger, jobs: number, now: Moment) => Ledger,
+    record: (ledger: Ledger, jobs: number, now: ServerTimeRange) => Ledger,
   ): Promise<number> {
     const { throttle } = this.#queue;
     this.#replace(undefined);

@@ -33,7 +33,7 @@ interface ShardHead {
   readonly dueAt?: number | undefined;
 }
 
-export interface Root {
+export interface RecordsRoot {
   /** Tells this root from one that was purged. */
   readonly id: string;
   /** Counts the writes. */
@@ -54,9 +54,9 @@ export interface Shard {
 
 export type RecordsByName = ReadonlyMap<string, StoredRecord>;
 
-export type Write = Omit<RecordWrite, "ifVersion">;
+export type RootWrite = Omit<RecordWrite, "ifVersion">;
 
-export function emptyRoot(id: string): Root {
+export function emptyRoot(id: string): RecordsRoot {
   return { id, serial: 0, writtenAt: 0, heads: {} };
 }
 
@@ -67,7 +67,7 @@ export function shardOf(name: string): string {
 }
 
 /** Returns the records of a shard, with the root's later changes. */
-export function recordsOf(root: Root, number: string, shard: Shard | undefined): StoredRecord[] {
+export function recordsOfShard(root: RecordsRoot, number: string, shard: Shard | undefined): StoredRecord[] {
   const later = root.heads[number]?.changes.filter(({ serial }) => serial > (shard?.serial ?? 0));
   return applied(shard?.records ?? [], later ?? []);
 }
@@ -78,11 +78,11 @@ export function recordsOf(root: Root, number: string, shard: Shard | undefined):
  * @param current has all records of the shards that the writes belong to.
  */
 export function withWrites(
-  root: Root,
+  root: RecordsRoot,
   current: RecordsByName,
-  writes: readonly Write[],
+  writes: readonly RootWrite[],
   now: number,
-): Root | undefined {
+): RecordsRoot | undefined {
   const serial = root.serial + 1;
   const needed = writes.filter(({ name, value }) => value !== undefined || current.has(name));
   if (needed.length === 0) return undefined;
@@ -103,12 +103,12 @@ export function withWrites(
 }
 
 /** Returns the numbers of the shards that lack some writes. */
-export function changedShards({ heads }: Root): string[] {
+export function changedShards({ heads }: RecordsRoot): string[] {
   return Object.keys(heads).filter((number) => heads[number]?.changes.length);
 }
 
 /** Returns a root without the changes of an earlier one, which the shards have by now. */
-export function withoutCopied(root: Root, earlier: Root): Root {
+export function withoutCopied(root: RecordsRoot, earlier: RecordsRoot): RecordsRoot {
   const heads = { ...root.heads };
   for (const number of changedShards(earlier)) {
     const head = heads[number] as ShardHead;

@@ -5,11 +5,11 @@
  * @module
  */
 import type { QueueRecord } from "../../../src/broker.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import { fromToken, toToken } from "../names.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Entry, StateStore } from "../state/store.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { StateEntry, StateStore } from "../state/store.ts";
 
 /** The key of the first characters of all their names. Other names, like those of schedules, need no lookup. */
 const INITIALS = "initials";
@@ -19,18 +19,18 @@ const RECORD = "record";
 export type Fence = () => Promise<boolean>;
 
 export class Singles {
-  readonly #queue: QueueState;
-  readonly #api: Api;
+  readonly #queue: NatsQueueState;
+  readonly #api: JetStreamApi;
   readonly #initials: readonly string[];
 
-  private constructor(queue: QueueState, api: Api, initials: readonly string[]) {
+  private constructor(queue: NatsQueueState, api: JetStreamApi, initials: readonly string[]) {
     this.#queue = queue;
     this.#api = api;
     this.#initials = initials;
   }
 
   /** Returns a reader for one call. */
-  static async open(queue: QueueState, api: Api): Promise<Singles> {
+  static async open(queue: NatsQueueState, api: JetStreamApi): Promise<Singles> {
     const entry = await queue.store.ifPermitted(api, () => queue.store.read<string[]>(api, INITIALS));
     return new Singles(queue, api, entry?.value ?? []);
   }
@@ -50,8 +50,8 @@ export class Singles {
   }
 
   /** Returns the entries by name. Their texts are left out, because together they may not fit into memory. */
-  async entries(names: readonly string[]): Promise<Map<string, Entry<QueueRecord>>> {
-    const found = new Map<string, Entry<QueueRecord>>();
+  async entries(names: readonly string[]): Promise<Map<string, StateEntry<QueueRecord>>> {
+    const found = new Map<string, StateEntry<QueueRecord>>();
     const reading = this.#keysOf(names).map(async (key) => {
       const entry = await this.#queue.store.read<QueueRecord>(this.#api, key);
       if (entry !== undefined)
@@ -80,8 +80,8 @@ export class Singles {
 
 /** Writes records. Returns those that the fence has stopped. */
 export async function putSingles(
-  { store }: QueueState,
-  api: Api,
+  { store }: NatsQueueState,
+  api: JetStreamApi,
   records: readonly QueueRecord[],
   fence: Fence,
 ): Promise<QueueRecord[]> {
@@ -106,9 +106,9 @@ export async function putSingles(
  */
 export async function addSingles(
   store: StateStore,
-  api: Api,
+  api: JetStreamApi,
   records: readonly QueueRecord[],
-): Promise<Map<QueueRecord | undefined, Entry<QueueRecord> | undefined>> {
+): Promise<Map<QueueRecord | undefined, StateEntry<QueueRecord> | undefined>> {
   if (records.length === 0) return new Map();
   const writing = records.map((record) =>
     store.update<QueueRecord>(api, keyOf(record.name.split(":")), (old) => old ?? record, null),
@@ -117,7 +117,11 @@ export async function addSingles(
   return new Map((await Promise.all(writing)).map((entry) => [entry?.value, entry]));
 }
 
-function listInitials(store: StateStore, api: Api, records: readonly QueueRecord[]): Promise<unknown> {
+function listInitials(
+  store: StateStore,
+  api: JetStreamApi,
+  records: readonly QueueRecord[],
+): Promise<unknown> {
   return store.update<string[]>(api, INITIALS, (known = []) => {
     const all = new Set([...known, ...records.map(({ name }) => name.charAt(0))]);
     return all.size > known.length ? [...all] : undefined;

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Change } from "./store.ts";
+import type { StateChange } from "./store.ts";
 
 interface Write<T> {
-  readonly changes: Change<T>[];
+  readonly changes: StateChange<T>[];
   readonly done: Promise<void>;
   hasBegun: boolean;
 }
@@ -16,7 +16,7 @@ export class CombinedChanges<T> {
   readonly #writes = new Map<string, Write<T>>();
 
   /** Joins the key's next write. If there is none, calls `write` after the one in flight. */
-  add(key: string, change: Change<T>, write: (all: Change<T>) => Promise<void>): Promise<void> {
+  add(key: string, change: StateChange<T>, write: (all: StateChange<T>) => Promise<void>): Promise<void> {
     const last = this.#writes.get(key);
     if (last !== undefined && !last.hasBegun) {
       last.changes.push(change);
@@ -36,7 +36,7 @@ export class CombinedChanges<T> {
   }
 }
 
-async function applyAll<T>(changes: readonly Change<T>[], value: T | undefined): Promise<T | undefined> {
+async function applyAll<T>(changes: readonly StateChange<T>[], value: T | undefined): Promise<T | undefined> {
   let changed: T | undefined;
   for (const change of changes) changed = (await change(changed ?? value)) ?? changed;
   return changed;

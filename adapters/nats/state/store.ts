@@ -9,7 +9,7 @@
 
 import { BrokerError, BrokerRefusedError, fullJitter } from "../../kit/core.ts";
 import {
-  type Api,
+  type JetStreamApi,
   type MessageQuery,
   STREAM_NOT_FOUND,
   type StoredMessage,
@@ -21,8 +21,8 @@ import { type HeaderList, toNats } from "../envelope.ts";
 import type { QueueNames } from "../names.ts";
 import type { ResolvedNatsOptions } from "../options.ts";
 import type { PubAck } from "../publish.ts";
-import type { Session } from "../session.ts";
-import { sleep } from "../sleep.ts";
+import type { NatsSession } from "../session.ts";
+import { sleepFor } from "../sleep.ts";
 import { walk } from "../walk.ts";
 import { ensureStateStream } from "./stream.ts";
 
@@ -45,7 +45,7 @@ const wasWritten = batched<void, boolean>(async (api, stream, callers) => {
   return callers.map(() => state.last_seq > 0);
 });
 
-export interface Entry<T> {
+export interface StateEntry<T> {
   /** Tokens of a subject. See `toToken`. */
   readonly key: string;
   readonly value: T;
@@ -55,7 +55,7 @@ export interface Entry<T> {
   readonly parts: readonly number[];
 }
 
-export interface StoredEntry<T> extends Entry<T> {
+export interface StoredEntry<T> extends StateEntry<T> {
   /** Unix milliseconds of the server's clock. */
   readonly storedAt: number;
 }
@@ -64,7 +64,7 @@ export interface StoredEntry<T> extends Entry<T> {
  * Returns the next value, or undefined to change nothing. It is called again after a conflict. If a reply was
  * lost, the value may then include its own change already.
  */
-export type Change<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>;
+export type StateChange<T> = (value: T | undefined) => T | undefined | Promise<T | undefined>;
 
 export class StateStore {
   /** True once the stream has answered. */
@@ -72,7 +72,7 @@ export class StateStore {
   readonly #names: QueueNames;
   readonly #options: ResolvedNatsOptions;
   #ensured: Promise<void> | undefined;
-  #deniedOver: Session | undefined;
+  #deniedOver: NatsSession | undefined;
   #isReadable = false;
 
   constructor(names: QueueNames, options: ResolvedNatsOptions) {
@@ -94,7 +94,7 @@ export class StateStore {
   }
 
   /** Runs reads that plain queues make too, whose users need no permission for the state. */
-  async ifPermitted<T>({ session }: Api, read: () => Promise<T>): Promise<T | undefined> {
+  async ifPermitted<T>({ session }: JetStreamApi, read: () => Promise<T>): Promise<T | undefined> {
     if (this.#deniedOver === session) return undefined;
     try {
       return await read();
@@ -105,7 +105,7 @@ export class StateStore {
     }
   }
 
-  async read<T>(api: Api, key: string): Promise<StoredEntry<T> | undefined> {
+  async read<T>(api: JetStreamApi, key: string): Promise<StoredEntry<T> | undefined> {
     for (let before = 0; ; ) {
       const message = await this.#newest(api, key);
       if (message === undefined) return undefined;
@@ -118,7 +118,7 @@ export class StateStore {
   }
 
   /** Returns undefined if the value is damaged, or was replaced while its parts were read. */
-  async entryOf<T>(api: Api, message: StoredMessage): Promise<StoredEntry<T> | undefined> {
+  async entryOf<T>(api: JetStreamApi, message: StoredMessage): Promise<StoredEntry<T> | undefined> {
     const { headers, sequence: revision, storedAt } = message;
     const key = this.keyOf(message.subject);
     const writeId = headers?.get(WRITE) ?? "";
@@ -141,26 +141,26 @@ export class StateStore {
   }
 
   /** Returns the keys that match a filter, such as `group.*`, in any order. */
-  async keys(api: Api, filter: string): Promise<string[]> {
+  async keys(api: JetStreamApi, filter: string): Promise<string[]> {
     const subjects = await this.#ask(api.subjects(this.#names.state, this.subjectOf(filter)));
     return [...(subjects?.keys() ?? [])].map((subject) => this.keyOf(subject));
   }
 
   /** Reads the entries whose keys match a filter. Only for filters that match a few. */
-  async readAll<T>(api: Api, filter: string): Promise<StoredEntry<T>[]> {
+  async readAll<T>(api: JetStreamApi, filter: string): Promise<StoredEntry<T>[]> {
     const keys = await this.keys(api, filter);
     const entries = await Promise.all(keys.map((key) => this.read<T>(api, key)));
     return entries.filter((entry) => entry !== undefined);
   }
 
   /** True if a key matches the filter, and the user may read it. */
-  async has(api: Api, filter: string): Promise<boolean> {
+  async has(api: JetStreamApi, filter: string): Promise<boolean> {
     const query = { seq: 1, next_by_subj: this.subjectOf(filter) };
     return (await this.ifPermitted(api, () => this.#get(api, query))) !== undefined;
   }
 
   /** Yields the entries whose keys match a filter, in the order of their writes. */
-  async *pages<T>(api: Api, filter: string): AsyncGenerator<StoredEntry<T>[]> {
+  async *pages<T>(api: JetStreamApi, filter: string): AsyncGenerator<StoredEntry<T>[]> {
     if (!(await this.has(api, filter))) return;
     for await (const page of walk(api, this.#names.state, this.subjectOf(filter))) {
       const entries = await Promise.all(page.map((message) => this.entryOf<T>(api, message)));
@@ -169,12 +169,12 @@ export class StateStore {
   }
 
   /** Makes sure that reads see all confirmed writes. A new leader answers reads before it has applied them. */
-  async catchUp(api: Api): Promise<void> {
+  async catchUp(api: JetStreamApi): Promise<void> {
     if (api.session.isClustered && this.exists) await this.put(api, "barrier", null);
   }
 
   /** Stores a value, whatever the key has. */
-  async put(api: Api, key: string, value: unknown): Promise<void> {
+  async put(api: JetStreamApi, key: string, value: unknown): Promise<void> {
     await this.#write(api, key, value, []);
   }
 
@@ -185,11 +185,11 @@ export class StateStore {
    * @throws {BrokerError} if other writers come first until the request's time is over.
    */
   async update<T>(
-    api: Api,
+    api: JetStreamApi,
     key: string,
-    change: Change<T>,
-    known?: Entry<T> | null,
-  ): Promise<Entry<T> | undefined> {
+    change: StateChange<T>,
+    known?: StateEntry<T> | null,
+  ): Promise<StateEntry<T> | undefined> {
     const until = api.session.now() + api.timeoutMs;
     let current = known === undefined ? await this.read<T>(api, key) : (known ?? undefined);
     for (let conflicts = 0; ; conflicts += 1) {
@@ -198,7 +198,7 @@ export class StateStore {
       const before = current;
       const written = await this.#write(api, key, value, [[EXPECTED, String(before?.revision ?? 0)]]);
       const isConflict = written.revision === 0;
-      if (isConflict && conflicts > 0) await sleep(fullJitter(conflicts, this.#options.random(), 4, 100));
+      if (isConflict && conflicts > 0) await sleepFor(fullJitter(conflicts, this.#options.random(), 4, 100));
       current = isConflict ? await this.read<T>(api, key) : written;
       if (current?.writeId === written.writeId) {
         if (before?.parts.length) await this.#removeAll(api, before.parts);
@@ -212,11 +212,11 @@ export class StateStore {
 
   /** Stores a value if the key still has this entry. Returns undefined if it may have another. */
   async replace<T>(
-    api: Api,
+    api: JetStreamApi,
     key: string,
-    entry: Entry<T> | undefined,
+    entry: StateEntry<T> | undefined,
     value: T,
-  ): Promise<Entry<T> | undefined> {
+  ): Promise<StateEntry<T> | undefined> {
     const after = await this.update(
       api,
       key,
@@ -227,19 +227,19 @@ export class StateStore {
   }
 
   /** Removes an entry, unless it was replaced. After that, a writer who has never seen it succeeds. */
-  remove(api: Api, { revision, parts }: Entry<unknown>): Promise<void> {
+  remove(api: JetStreamApi, { revision, parts }: StateEntry<unknown>): Promise<void> {
     return this.#removeAll(api, [revision, ...parts]);
   }
 
   /** Removes an old part if no value has it. */
-  async removeUnusedPart(api: Api, { subject, sequence }: StoredMessage): Promise<void> {
+  async removeUnusedPart(api: JetStreamApi, { subject, sequence }: StoredMessage): Promise<void> {
     const [, writeId, , ...key] = this.keyOf(subject).split(".");
     const owner = await this.#newest(api, key.join("."));
     if (owner?.headers?.get(WRITE) !== writeId) await this.#removeAll(api, [sequence]);
   }
 
   /** Creates or checks the stream, once. */
-  ensure(api: Api): Promise<void> {
+  ensure(api: JetStreamApi): Promise<void> {
     this.#ensured ??= ensureStateStream(api, this.#names, this.#options).catch((error) => {
       this.#ensured = undefined;
       throw error;
@@ -248,7 +248,7 @@ export class StateStore {
   }
 
   /** The result has the revision 0 after a conflict. */
-  async #write<T>(api: Api, key: string, value: T, conditions: HeaderList): Promise<Entry<T>> {
+  async #write<T>(api: JetStreamApi, key: string, value: T, conditions: HeaderList): Promise<StateEntry<T>> {
     const writeId = crypto.randomUUID();
     const headers: HeaderList = [...conditions, [WRITE, writeId]];
     const bytes = encoder.encode(JSON.stringify(value));
@@ -269,7 +269,12 @@ export class StateStore {
     return { key, value, revision: sequence, writeId, parts };
   }
 
-  async #publish(api: Api, key: string, payload: Uint8Array | string, headers: HeaderList): Promise<PubAck> {
+  async #publish(
+    api: JetStreamApi,
+    key: string,
+    payload: Uint8Array | string,
+    headers: HeaderList,
+  ): Promise<PubAck> {
     const message = {
       stream: this.#names.state,
       subject: this.subjectOf(key),
@@ -289,15 +294,15 @@ export class StateStore {
     }
   }
 
-  async #removeAll(api: Api, sequences: readonly number[]): Promise<void> {
+  async #removeAll(api: JetStreamApi, sequences: readonly number[]): Promise<void> {
     await Promise.all(sequences.map((sequence) => removeMessage(api, this.#names.state, sequence)));
   }
 
-  #newest(api: Api, key: string): Promise<StoredMessage | undefined> {
+  #newest(api: JetStreamApi, key: string): Promise<StoredMessage | undefined> {
     return this.#get(api, { last_by_subj: this.subjectOf(key) });
   }
 
-  async #get(api: Api, query: MessageQuery): Promise<StoredMessage | undefined> {
+  async #get(api: JetStreamApi, query: MessageQuery): Promise<StoredMessage | undefined> {
     // nats-server 2.9 crashes if it is asked for a message of a stream that it is still creating.
     if (!this.#isReadable && api.session.isOlderThan("2.10")) {
       if (!(await this.#ask(wasWritten(api, this.#names.state)))) return undefined;
@@ -315,7 +320,7 @@ export class StateStore {
     return unless(STREAM_NOT_FOUND, asking.then(answered));
   }
 
-  #failure({ verb }: Api, why: string): BrokerError {
+  #failure({ verb }: JetStreamApi, why: string): BrokerError {
     return new BrokerError("nats", verb, `Cannot ${verb}: the stream ${this.#names.state} ${why}`);
   }
 }

@@ -5,7 +5,7 @@
  */
 import type { StreamConfig } from "nats.ws";
 import { BrokerRefusedError } from "../../kit/core.ts";
-import { type Api, ApiError, STREAM_NOT_FOUND, unless } from "../api.ts";
+import { type JetStreamApi, JetStreamError, STREAM_NOT_FOUND, unless } from "../api.ts";
 import { deletions, type NewStream, streamObjection } from "../config.ts";
 import { createStream } from "../create_stream.ts";
 import { nats } from "../library.ts";
@@ -21,7 +21,7 @@ export const SHARED = "shared";
  * @throws {BrokerRefusedError} if the stream could lose data.
  */
 export async function ensureStateStream(
-  api: Api,
+  api: JetStreamApi,
   names: QueueNames,
   options: ResolvedNatsOptions,
 ): Promise<void> {
@@ -33,7 +33,7 @@ export async function ensureStateStream(
     config ??= await createStream(api, stateStream(names, jobs), { ...options, replicas: jobs.num_replicas });
   } catch (error) {
     // Another client may have created it at this moment.
-    if (error instanceof ApiError) config = await find();
+    if (error instanceof JetStreamError) config = await find();
     if (config === undefined) throw error;
   }
   const why = objection(config, names, jobs);

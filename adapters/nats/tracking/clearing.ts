@@ -4,17 +4,17 @@
  * @module
  */
 import type { JobState } from "../../../src/broker.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { allEnded } from "../batched.ts";
 import { freeIds } from "../freed_ids.ts";
 import { hasOwnId } from "../identity.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import type { Lookup } from "./lookup.ts";
 import { cancelled, hasEnded, isPending, JOB, type JobRecord, onlyKeepsSignals, trailOf } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
 interface ClearingDeps {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly lookup: Lookup;
   readonly records: JobRecords;
 }
@@ -26,7 +26,7 @@ interface ClearingDeps {
  * @returns how many jobs `purge` has removed.
  */
 export async function clearJobs(
-  api: Api,
+  api: JetStreamApi,
   deps: ClearingDeps,
   states: readonly JobState[],
   purge: () => Promise<number>,
@@ -63,7 +63,7 @@ export async function clearJobs(
 
 /** Passes each record to `cancel`. Returns the entries that it has cancelled, in pages. */
 async function cancelEach(
-  api: Api,
+  api: JetStreamApi,
   { queue: { store, names }, records }: ClearingDeps,
   cancel: (entry: JobEntry) => Promise<JobEntry | undefined>,
 ): Promise<JobEntry[][]> {
@@ -80,7 +80,7 @@ async function cancelEach(
 }
 
 async function cancelInStates(
-  api: Api,
+  api: JetStreamApi,
   { queue, lookup }: ClearingDeps,
   states: readonly JobState[],
   entry: JobEntry,
@@ -95,7 +95,7 @@ async function cancelInStates(
 }
 
 async function cancelIfPurged(
-  api: Api,
+  api: JetStreamApi,
   { queue, lookup, records }: ClearingDeps,
   states: readonly JobState[],
   entry: JobEntry,

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import type { StateStore } from "../state/store.ts";
 import type { HasOutbox, Sender } from "./outbox.ts";
 
@@ -27,14 +27,14 @@ export interface Receipts {
 
 /** The checks of one change to a group, which may take several tries. */
 export class CountedOnce {
-  readonly #api: Api;
+  readonly #api: JetStreamApi;
   readonly #storeOf: (queue: string) => StateStore;
   /** The ids of the events that have left their outboxes. */
   readonly #finished = new Set<string>();
   #checkedEpoch = 0;
   #hasCheckedListed = false;
 
-  constructor(api: Api, storeOf: (queue: string) => StateStore) {
+  constructor(api: JetStreamApi, storeOf: (queue: string) => StateStore) {
     this.#api = api;
     this.#storeOf = storeOf;
   }

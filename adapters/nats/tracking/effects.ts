@@ -6,12 +6,12 @@
 import { AFTER_HEADER, type FollowUp, type NewGroup } from "../../../src/broker.ts";
 import { fromSavedFollowUp, NO_MEMBERS, toSavedFollowUp, withHeader } from "../../kit/core.ts";
 import type { SentMessage } from "../../kit/messages.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { allEnded, batched } from "../batched.ts";
 import { PartlyStoredError } from "../enqueue.ts";
 import type { Provisioning } from "../provisioning.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Records } from "../schedules/records.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { NatsRecords } from "../schedules/records.ts";
 import type { Receipt } from "./counted_once.ts";
 import type { Groups } from "./groups.ts";
 import type { Intake, SentJob } from "./intake.ts";
@@ -23,10 +23,10 @@ const MESSAGES_AT_ONCE = 16;
 
 /** The parts of a queue that receive effects. */
 export interface Receiver {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly provisioning: Provisioning;
   readonly intake: Intake;
-  readonly queueRecords: Records;
+  readonly queueRecords: NatsRecords;
   readonly mail: Mail;
   readonly groups: Groups;
 }
@@ -38,7 +38,7 @@ export class Effects {
     this.#peer = peer;
   }
 
-  async carryOut(api: Api, sender: Sender, effects: readonly Effect[]): Promise<void> {
+  async carryOut(api: JetStreamApi, sender: Sender, effects: readonly Effect[]): Promise<void> {
     const added = new Map<string, number[]>();
     try {
       await this.#carryOut(api, sender, effects, added);
@@ -55,7 +55,7 @@ export class Effects {
   }
 
   async #carryOut(
-    api: Api,
+    api: JetStreamApi,
     sender: Sender,
     effects: readonly Effect[],
     added: Map<string, number[]>,
@@ -88,7 +88,11 @@ export class Effects {
   }
 
   /** Once another client has carried the effect out, the records may have newer values. Those must stay. */
-  async #write(api: Api, sender: Sender, { id, writes }: Effect & { kind: "records" }): Promise<void> {
+  async #write(
+    api: JetStreamApi,
+    sender: Sender,
+    { id, writes }: Effect & { kind: "records" },
+  ): Promise<void> {
     const { queue, queueRecords } = this.#peer(sender.queue);
     const isPending = batched<void, boolean>(async (_, key, callers) => {
       await queue.store.catchUp(api);
@@ -98,12 +102,12 @@ export class Effects {
     await queueRecords.commit(api, writes, () => isPending(api, sender.key));
   }
 
-  async #deliver(api: Api, id: string, message: SentMessage): Promise<void> {
+  async #deliver(api: JetStreamApi, id: string, message: SentMessage): Promise<void> {
     const reply = await this.#peer(message.queue).mail.deliver(api, id, message);
     if (reply !== undefined) await this.#deliver(api, id, reply);
   }
 
-  async #follow(api: Api, followUp: FollowUp, receipt: Receipt): Promise<void> {
+  async #follow(api: JetStreamApi, followUp: FollowUp, receipt: Receipt): Promise<void> {
     const { queue, job, dedupeWindowMs, group } = followUp;
     const { provisioning, groups } = this.#peer(queue);
     await provisioning.openAsTarget(dedupeWindowMs, api.timeoutMs);

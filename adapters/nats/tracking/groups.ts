@@ -5,11 +5,11 @@
  */
 import type { FollowUp, GroupQuery, StoredGroup } from "../../../src/broker.ts";
 import { applyMessages, type GroupMessage, type GroupRecord, storedGroupOf } from "../../kit/groups.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { batched } from "../batched.ts";
 import { fromToken, toToken } from "../names.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Entry } from "../state/store.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { StateEntry } from "../state/store.ts";
 import { CountedOnce, type Receipt, type Receipts } from "./counted_once.ts";
 import { type CarryOut, type HasOutbox, withEffects, withoutEffects } from "./outbox.ts";
 import type { Results } from "./results.ts";
@@ -35,15 +35,15 @@ interface Arrival {
 }
 
 /** The parts of another queue that a group needs. */
-export type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: QueueState };
+export type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: NatsQueueState };
 
 export class Groups {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #carryOut: CarryOut;
   readonly #peer: GroupPeer;
   readonly #results: Results;
 
-  constructor(queue: QueueState, carryOut: CarryOut, peer: GroupPeer, results: Results) {
+  constructor(queue: NatsQueueState, carryOut: CarryOut, peer: GroupPeer, results: Results) {
     this.#queue = queue;
     this.#carryOut = carryOut;
     this.#peer = peer;
@@ -55,12 +55,12 @@ export class Groups {
    *
    * @param receipt needed for a count. All other messages may be repeated.
    */
-  send(api: Api, message: GroupMessage, receipt?: Receipt): Promise<boolean> {
+  send(api: JetStreamApi, message: GroupMessage, receipt?: Receipt): Promise<boolean> {
     const arrival = { message, receipt: message.kind === "count" ? receipt : undefined };
     return this.#peer(message.queue).groups.#receive(api, message.id, arrival);
   }
 
-  async list(api: Api, query: GroupQuery): Promise<StoredGroup[]> {
+  async list(api: JetStreamApi, query: GroupQuery): Promise<StoredGroup[]> {
     const keys = "id" in query ? [keyOf(query.id)] : await this.#queue.store.keys(api, `${GROUP}.*`);
     const { after, limit } = "id" in query ? { after: "", limit: 1 } : query;
     const ids = keys
@@ -76,7 +76,7 @@ export class Groups {
   }
 
   /** Returns a group that is followed by a job with this id. */
-  async pendingWithId(api: Api, id: string): Promise<GroupRecord | undefined> {
+  async pendingWithId(api: JetStreamApi, id: string): Promise<GroupRecord | undefined> {
     const keys = await this.#queue.store.keys(api, `${PENDING}.${toToken(id)}.*`);
     if (keys.length === 0) return undefined;
     const states = await this.#read(api, keys.map(idIn));
@@ -88,7 +88,7 @@ export class Groups {
    *
    * @returns true if the entry is to be removed.
    */
-  async sweep(api: Api, entry: Entry<GroupState>, wasVisited: boolean): Promise<boolean> {
+  async sweep(api: JetStreamApi, entry: StateEntry<GroupState>, wasVisited: boolean): Promise<boolean> {
     const { store } = this.#queue;
     const { key, value } = entry;
     if (isLive(value) && !wasVisited) {
@@ -100,14 +100,14 @@ export class Groups {
     return true;
   }
 
-  async #read(api: Api, ids: readonly string[]): Promise<GroupState[]> {
+  async #read(api: JetStreamApi, ids: readonly string[]): Promise<GroupState[]> {
     const { store } = this.#queue;
     const reading = Promise.all(ids.map((id) => store.read<GroupState>(api, keyOf(id))));
     return (await withoutRevived(api, store, reading, isLive)).map(({ value }) => value);
   }
 
   /** Returns a group's entry for a change. Removes a revived one, which would complete again. */
-  async #readToChange(api: Api, key: string): Promise<Entry<GroupState> | undefined> {
+  async #readToChange(api: JetStreamApi, key: string): Promise<StateEntry<GroupState> | undefined> {
     const { store } = this.#queue;
     const reading = store.read<GroupState>(api, key);
     const [entry] = await withoutRevived(api, store, Promise.all([reading]), isLive);
@@ -163,7 +163,7 @@ export class Groups {
     return arrivals.map(() => existed);
   });
 
-  async #finish(api: Api, entry: Entry<GroupState>): Promise<void> {
+  async #finish(api: JetStreamApi, entry: StateEntry<GroupState>): Promise<void> {
     const { store, name } = this.#queue;
     const { key, value } = entry;
     if (value.outbox === undefined) return;

@@ -13,15 +13,15 @@ import {
 import { readSaved, type Saved } from "../../kit/core.ts";
 import { messagesOf } from "../../kit/groups.ts";
 import { hasUnseen, isOverAlready } from "../../kit/messages.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { destinationOf } from "../destination.ts";
 import { hasOwnId, type Identity, identifyDelivered, locationOf } from "../identity.ts";
-import type { Held } from "../leases.ts";
-import type { JobMessage } from "../message.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Records } from "../schedules/records.ts";
+import type { HeldDelivery } from "../leases.ts";
+import type { PulledJob } from "../message.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { NatsRecords } from "../schedules/records.ts";
 import { withEffects } from "./outbox.ts";
-import { ended, isTracked, type JobRecord, keyOf, withMessage, withWait } from "./record.ts";
+import { ended, isTracked, type JobRecord, jobRecordKey, withMessage, withWait } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
 /** The saved fields that any job may get. They travel in a header, so a job that only fails stays plain. */
@@ -53,17 +53,17 @@ export interface Settled {
 }
 
 /** True if the job may have a record that has to be read before anything is done with the message. */
-export function needsAdmission({ envelope, info, mayHaveSignals = false, isAdmitted }: JobMessage): boolean {
+export function needsAdmission({ envelope, info, mayHaveSignals = false, isAdmitted }: PulledJob): boolean {
   return (envelope.turn !== undefined || info.delivered > 1 || mayHaveSignals) && !isAdmitted;
 }
 
 export class Holding {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
-  readonly #queueRecords: Records;
-  readonly #holds = new WeakMap<JobMessage, Hold>();
+  readonly #queueRecords: NatsRecords;
+  readonly #holds = new WeakMap<PulledJob, Hold>();
 
-  constructor(queue: QueueState, records: JobRecords, queueRecords: Records) {
+  constructor(queue: NatsQueueState, records: JobRecords, queueRecords: NatsRecords) {
     this.#queue = queue;
     this.#records = records;
     this.#queueRecords = queueRecords;
@@ -74,9 +74,9 @@ export class Holding {
    *
    * @returns false if the message is stale. Its pending verdict is carried out, and the caller acks it.
    */
-  async admit(api: Api, message: JobMessage): Promise<boolean> {
+  async admit(api: JetStreamApi, message: PulledJob): Promise<boolean> {
     const { store } = this.#queue;
-    const key = keyOf(identifyDelivered(message));
+    const key = jobRecordKey(identifyDelivered(message));
     const read = (): Promise<JobEntry | undefined> => store.read(api, key);
     const isPlain = message.envelope.turn === undefined;
     const known = await (isPlain ? store.ifPermitted(api, read) : read());
@@ -101,16 +101,16 @@ export class Holding {
   }
 
   /** True if a verdict goes through the job's record. All later ones then do too. */
-  takes({ message }: Held, verdict: Verdict | Save): boolean {
+  takes({ message }: HeldDelivery, verdict: Verdict | Save): boolean {
     if (needsRecord(verdict) || message.envelope.turn !== undefined) this.#holdOf(message);
     return this.#holds.has(message);
   }
 
-  recordOf({ message }: Held): JobRecord | undefined {
+  recordOf({ message }: HeldDelivery): JobRecord | undefined {
     return this.#holds.get(message)?.entry?.value;
   }
 
-  settle(api: Api, held: Held, verdict: Verdict | Save): Promise<Settled> {
+  settle(api: JetStreamApi, held: HeldDelivery, verdict: Verdict | Save): Promise<Settled> {
     const hold = this.#holdOf(held.message);
     const settling = Promise.allSettled([hold.busy]).then(() => this.#settle(api, held, hold, verdict));
     hold.busy = settling;
@@ -118,17 +118,22 @@ export class Holding {
   }
 
   /** Returns the jobs that were cancelled. Never rejects: their verdicts have no effect anyway. */
-  async cancelled(api: Api, helds: readonly Held[]): Promise<Held[]> {
+  async cancelled(api: JetStreamApi, helds: readonly HeldDelivery[]): Promise<HeldDelivery[]> {
     const tracked = helds.filter((held) => this.recordOf(held) !== undefined);
     const entries = await Promise.all(
       tracked.map(({ message }) =>
-        this.#queue.store.read<JobRecord>(api, keyOf(this.#holdOf(message).identity)),
+        this.#queue.store.read<JobRecord>(api, jobRecordKey(this.#holdOf(message).identity)),
       ),
     ).catch(() => []);
     return tracked.filter((_, at) => entries[at]?.value.state === "cancelled");
   }
 
-  async #settle(api: Api, held: Held, hold: Hold, verdict: Verdict | Save): Promise<Settled> {
+  async #settle(
+    api: JetStreamApi,
+    held: HeldDelivery,
+    hold: Hold,
+    verdict: Verdict | Save,
+  ): Promise<Settled> {
     const { message } = held;
     const { identity, holder } = hold;
     if (verdict.kind === "retry" ? verdict.delayMs > 0 : verdict.kind === "dead" && verdict.keepIdMs)
@@ -153,7 +158,7 @@ export class Holding {
     };
     // After a commit, other clients may have carried it out.
     const known = hold.hasCommitted ? undefined : (hold.entry ?? null);
-    const entry = await this.#queue.store.update(api, keyOf(identity), change, known);
+    const entry = await this.#queue.store.update(api, jobRecordKey(identity), change, known);
     if (entry === undefined) return { result: "lost", mustAck: false };
     const isOurs = entry.value.holder === holder;
     if (isOurs) this.#saw(message, hold, entry);
@@ -180,7 +185,7 @@ export class Holding {
     });
   }
 
-  #decided(api: Api, record: JobRecord, held: Held, verdict: Verdict): JobRecord {
+  #decided(api: JetStreamApi, record: JobRecord, held: HeldDelivery, verdict: Verdict): JobRecord {
     const queue = this.#queue;
     const { saved = record.saved } = verdict;
     const next = this.#withEffects({ ...record, saved }, verdict);
@@ -203,13 +208,13 @@ export class Holding {
     };
   }
 
-  #saw(message: JobMessage, hold: Hold, entry: JobEntry): void {
+  #saw(message: PulledJob, hold: Hold, entry: JobEntry): void {
     hold.entry = entry;
     message.saved = entry.value.saved;
     message.signals = entry.value.signals;
   }
 
-  #holdOf(message: JobMessage): Hold {
+  #holdOf(message: PulledJob): Hold {
     const hold = this.#holds.get(message) ?? {
       identity: identifyDelivered(message),
       holder: crypto.randomUUID(),
@@ -222,7 +227,7 @@ export class Holding {
 function takenOver(
   stored: JobRecord | undefined,
   { identity, holder }: Hold,
-  message: JobMessage,
+  message: PulledJob,
 ): JobRecord | undefined {
   const record = withMessage(stored, identity);
   if (record === undefined) return undefined;

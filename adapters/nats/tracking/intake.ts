@@ -7,17 +7,17 @@
 import type { Enqueued, NewJob } from "../../../src/broker.ts";
 import { hashOf } from "../../kit/core.ts";
 import { messagesOfNew } from "../../kit/groups.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { allEnded, getMessage } from "../batched.ts";
-import { type OutgoingJob, outgoing, type Placed, publishJobs } from "../enqueue.ts";
+import { type OutgoingJob, outgoing, type PlacedJob, publishJobs } from "../enqueue.ts";
 import { identifyStored, locationOf, newUid } from "../identity.ts";
 import type { Provisioning } from "../provisioning.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import { addSingles } from "../schedules/singles.ts";
 import type { StoredEntry } from "../state/store.ts";
 import type { Groups } from "./groups.ts";
 import type { Sender } from "./outbox.ts";
-import { hasTies, isTracked, type JobRecord, keyOf, startedWith, untracked } from "./record.ts";
+import { hasTies, isTracked, type JobRecord, jobRecordKey, startedWith, untracked } from "./record.ts";
 import type { Results } from "./results.ts";
 import type { TakenIds } from "./taken_ids.ts";
 
@@ -29,14 +29,14 @@ export interface SentJob extends OutgoingJob {
 type NamedJob = SentJob & { readonly uid: string };
 
 export class Intake {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #provisioning: Provisioning;
   readonly #groups: Groups;
   readonly #takenIds: TakenIds;
   readonly #results: Results;
 
   constructor(
-    queue: QueueState,
+    queue: NatsQueueState,
     provisioning: Provisioning,
     groups: Groups,
     takenIds: TakenIds,
@@ -60,7 +60,7 @@ export class Intake {
     return placed.map(({ id, duplicate }) => ({ id, duplicate }));
   }
 
-  async add(api: Api, sent: readonly SentJob[]): Promise<readonly Enqueued[]> {
+  async add(api: JetStreamApi, sent: readonly SentJob[]): Promise<readonly Enqueued[]> {
     const jobs = sent.map((one): NamedJob => {
       // A repeat of these must be the same job even if the server has forgotten its message's id.
       const name =
@@ -97,7 +97,7 @@ export class Intake {
   }
 
   /** Writes the jobs' `records` first. Removes those again that it wrote for a duplicate or a repeat. */
-  async #publish(api: Api, jobs: readonly NamedJob[]): Promise<readonly Placed[]> {
+  async #publish(api: JetStreamApi, jobs: readonly NamedJob[]): Promise<readonly PlacedJob[]> {
     const { store } = this.#queue;
     const write = (from: number, to?: number) => {
       const records = jobs.flatMap(({ job }) => job.records?.slice(from, to) ?? []);
@@ -108,7 +108,7 @@ export class Intake {
       publishJobs(this.#queue, this.#provisioning, some, api.timeoutMs);
     const placed = [...(await publish(jobs))];
     for (const [at, one] of jobs.entries()) {
-      const { duplicate, ack } = placed[at] as Placed;
+      const { duplicate, ack } = placed[at] as PlacedJob;
       if (!duplicate || !one.job.replacesDone) continue;
       if ((await this.#takenIds.freeIfDone(api, one, ack.sequence)) && !(await this.#hasLaterEnd(api, one)))
         placed.splice(at, 1, ...(await publish([one])));
@@ -121,7 +121,7 @@ export class Intake {
     return placed;
   }
 
-  async #hasLaterEnd(api: Api, { job }: NamedJob): Promise<boolean> {
+  async #hasLaterEnd(api: JetStreamApi, { job }: NamedJob): Promise<boolean> {
     return ((await this.#results.find(api, job.id))?.job.doneAt ?? 0) > (job.replacesDone?.doneAt ?? 0);
   }
 
@@ -134,21 +134,30 @@ export class Intake {
   }
 
   /** Stores the data that must be there when a worker gets the job. */
-  async #prepare(api: Api, { job, uid }: NamedJob): Promise<void> {
+  async #prepare(api: JetStreamApi, { job, uid }: NamedJob): Promise<void> {
     for (const message of messagesOfNew(job, true)) await this.#groups.send(api, message);
     if (job.saved === undefined) return;
     const record = { ...untracked({ ...job, uid }), saved: job.saved };
-    await this.#queue.store.update(api, keyOf(record), (stored) => (stored ? undefined : record), null);
+    await this.#queue.store.update(
+      api,
+      jobRecordKey(record),
+      (stored) => (stored ? undefined : record),
+      null,
+    );
   }
 
   /** @param placed is undefined for a duplicate. */
-  async #track(api: Api, { job, uid, name, sender }: NamedJob, placed: Placed | undefined): Promise<void> {
+  async #track(
+    api: JetStreamApi,
+    { job, uid, name, sender }: NamedJob,
+    placed: PlacedJob | undefined,
+  ): Promise<void> {
     const { store, names } = this.#queue;
     if (placed === undefined) {
       // A repeat looks like a duplicate once the job has left its first message.
       if (
         sender === undefined ||
-        isTracked((await store.read<JobRecord>(api, keyOf({ ...job, uid })))?.value)
+        isTracked((await store.read<JobRecord>(api, jobRecordKey({ ...job, uid })))?.value)
       )
         return;
       for (const message of messagesOfNew(job, false))
@@ -161,6 +170,11 @@ export class Intake {
       ? earlier && identifyStored(names, earlier)
       : { ...job, uid, turn: 0, location: locationOf(names, subject, ack.sequence) };
     if (identity?.turn === undefined) return;
-    await store.update<JobRecord>(api, keyOf(identity), (record) => startedWith(record, identity), null);
+    await store.update<JobRecord>(
+      api,
+      jobRecordKey(identity),
+      (record) => startedWith(record, identity),
+      null,
+    );
   }
 }

@@ -6,11 +6,11 @@
 import type { JobState, PeekedJob } from "../../../src/broker.ts";
 import { BrokerError } from "../../kit/core.ts";
 import { type GroupRecord, UNFINISHED } from "../../kit/groups.ts";
-import type { Api, StoredMessage } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { hasOwnId, identifyStored, type Location } from "../identity.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import type { Groups } from "./groups.ts";
-import { isSettling, isTracked, type JobRecord, keyOf, withMessage } from "./record.ts";
+import { isSettling, isTracked, type JobRecord, jobRecordKey, withMessage } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 import { MAX_ROUNDS, MAX_SCANNED, Scan } from "./scan.ts";
@@ -19,7 +19,7 @@ export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 
-export type Found = { readonly state: JobState } & (
+export type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "tracked"; readonly entry: JobEntry }
   | { readonly kind: "plain"; readonly stored: StoredMessage; readonly entry: JobEntry | undefined }
   | { readonly kind: "pending"; readonly group: GroupRecord }
@@ -27,14 +27,14 @@ export type Found = { readonly state: JobState } & (
 );
 
 export class Lookup {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
   readonly #results: Results;
   readonly #groups: Groups;
   readonly #jobs: Scan;
   readonly #dead: Scan;
 
-  constructor(queue: QueueState, records: JobRecords, results: Results, groups: Groups) {
+  constructor(queue: NatsQueueState, records: JobRecords, results: Results, groups: Groups) {
     this.#queue = queue;
     this.#records = records;
     this.#results = results;
@@ -48,7 +48,11 @@ export class Lookup {
    *
    * @throws {BrokerError} if a stream is too long to tell whether it has the job.
    */
-  async find(api: Api, id: string, states: readonly JobState[] = ALL): Promise<Found | undefined> {
+  async find(
+    api: JetStreamApi,
+    id: string,
+    states: readonly JobState[] = ALL,
+  ): Promise<FoundNatsJob | undefined> {
     const entries = await this.#records.withId(api, id);
     const isPurged = await Promise.all(entries.map((entry) => this.#isPurged(api, entry)));
     // A purged job comes last, so that it hides no later job with its id.
@@ -58,16 +62,16 @@ export class Lookup {
   }
 
   async #find(
-    api: Api,
+    api: JetStreamApi,
     id: string,
     states: readonly JobState[],
     entries: readonly JobEntry[],
-  ): Promise<Found | undefined> {
+  ): Promise<FoundNatsJob | undefined> {
     const oldestFirst = entries.toSorted(
       (a, b) => (a.value.message?.sequence ?? 0) - (b.value.message?.sequence ?? 0),
     );
     const all = await Promise.all(oldestFirst.map((entry) => this.#tracked(api, entry)));
-    const tracked = (state: JobState): Found | undefined =>
+    const tracked = (state: JobState): FoundNatsJob | undefined =>
       states.includes(state) ? all.find((one) => one?.state === state) : undefined;
     const unfinished = UNFINISHED.map(tracked).find(Boolean);
     if (unfinished !== undefined) return unfinished;
@@ -82,9 +86,9 @@ export class Lookup {
     const { index } = this.#queue.options;
     const isOnlyJob = uids.some((uid) => index || !hasOwnId(uid));
     let isCertain = true;
-    const scanned = async (scan: Scan, among: readonly JobState[]): Promise<Found | undefined> => {
+    const scanned = async (scan: Scan, among: readonly JobState[]): Promise<FoundNatsJob | undefined> => {
       if (isOnlyJob || !among.some((state) => states.includes(state))) return undefined;
-      let found: Found | undefined;
+      let found: FoundNatsJob | undefined;
       const result = await scan.find(api, id, async (stored) => {
         const one = await this.#ofMessage(api, stored);
         if (one !== undefined && states.includes(one.state)) found ??= one;
@@ -118,7 +122,7 @@ export class Lookup {
   }
 
   /** True if neither stream has a message of this job. */
-  async isGone(api: Api, { id, uid }: JobRecord): Promise<boolean> {
+  async isGone(api: JetStreamApi, { id, uid }: JobRecord): Promise<boolean> {
     const isOwn = (one: StoredMessage): boolean => identifyStored(this.#queue.names, one).uid === uid;
     const mayExist = await this.#despiteRedrives(async () => {
       for (const scan of [this.#jobs, this.#dead]) {
@@ -140,7 +144,7 @@ export class Lookup {
   }
 
   /** Returns a tracked job's state as users see it. Undefined once it has ended. */
-  async stateOf(api: Api, record: JobRecord): Promise<JobState | undefined> {
+  async stateOf(api: JetStreamApi, record: JobRecord): Promise<JobState | undefined> {
     const { state, message } = record;
     if (isSettling(record)) return "held";
     if (state === "untracked" || state === "cancelled" || state === "done") return undefined;
@@ -148,22 +152,22 @@ export class Lookup {
   }
 
   /** True if a record has outlived its message. Only checks ids that can be used again. */
-  async #isPurged(api: Api, { key, revision, value }: JobEntry): Promise<boolean> {
+  async #isPurged(api: JetStreamApi, { key, revision, value }: JobEntry): Promise<boolean> {
     if (!hasOwnId(value.uid) || !(await this.#records.lacksMessage(api, value))) return false;
     return (await this.#queue.store.read(api, key))?.revision === revision;
   }
 
-  async #tracked(api: Api, entry: JobEntry): Promise<Found | undefined> {
+  async #tracked(api: JetStreamApi, entry: JobEntry): Promise<FoundNatsJob | undefined> {
     const state = await this.stateOf(api, entry.value);
     return state && { kind: "tracked", state, entry };
   }
 
-  async #ofMessage(api: Api, stored: StoredMessage): Promise<Found | undefined> {
+  async #ofMessage(api: JetStreamApi, stored: StoredMessage): Promise<FoundNatsJob | undefined> {
     const { names, store, consumers } = this.#queue;
     const identity = identifyStored(names, stored);
     const { location, turn } = identity;
     // A producer that died may have left a tracked job without its record.
-    const entry = await store.update<JobRecord>(api, keyOf(identity), (record) =>
+    const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (record) =>
       turn === undefined || isTracked(record) ? undefined : withMessage(record, identity),
     );
     if (entry !== undefined && isTracked(entry.value)) return this.#tracked(api, entry);
@@ -174,11 +178,11 @@ export class Lookup {
     return { kind: "plain", state, stored, entry };
   }
 
-  async #isRecent(api: Api, { doneAt = 0 }: PeekedJob): Promise<boolean> {
+  async #isRecent(api: JetStreamApi, { doneAt = 0 }: PeekedJob): Promise<boolean> {
     return doneAt + this.#queue.dedupeWindowMs > (await this.#queue.serverNow(api));
   }
 
-  async #isDue(api: Api, location: Location | undefined): Promise<boolean> {
+  async #isDue(api: JetStreamApi, location: Location | undefined): Promise<boolean> {
     return location?.dueAt !== undefined && location.dueAt <= (await this.#queue.serverNow(api));
   }
 }

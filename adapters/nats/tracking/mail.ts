@@ -6,9 +6,9 @@
 import { GONE } from "../../../src/broker.ts";
 import { hashOf } from "../../kit/core.ts";
 import { fittedAnswer, type SentMessage } from "../../kit/messages.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { batched } from "../batched.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import { cancelled, hasEnded, isSettling, type JobRecord, withSignal, woken } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 
@@ -18,16 +18,16 @@ interface Answer {
 }
 
 export class Mail {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
 
-  constructor(queue: QueueState, records: JobRecords) {
+  constructor(queue: NatsQueueState, records: JobRecords) {
     this.#queue = queue;
     this.#records = records;
   }
 
   /** Returns the reply to send, if there is one. */
-  async deliver(api: Api, effectId: string, message: SentMessage): Promise<SentMessage | undefined> {
+  async deliver(api: JetStreamApi, effectId: string, message: SentMessage): Promise<SentMessage | undefined> {
     const { queue, id, sender } = message;
     if (message.kind === "answer") return this.#answer(api, id, { effectId, message });
     const [entry] = await this.#withId(api, id);
@@ -58,7 +58,7 @@ export class Mail {
   });
 
   /** Returns jobs that can still run first, then dead letters. */
-  async #withId(api: Api, id: string): Promise<JobEntry[]> {
+  async #withId(api: JetStreamApi, id: string): Promise<JobEntry[]> {
     let entries = await this.#records.withId(api, id);
     if (entries.length === 0) {
       await this.#queue.store.catchUp(api);

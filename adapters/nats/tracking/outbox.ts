@@ -8,8 +8,8 @@ import type { FollowUp } from "../../../src/broker.ts";
 import { toSavedFollowUp } from "../../kit/core.ts";
 import type { GroupMessage } from "../../kit/groups.ts";
 import type { SentMessage } from "../../kit/messages.ts";
-import type { Api } from "../api.ts";
-import type { Write } from "../schedules/root.ts";
+import type { JetStreamApi } from "../api.ts";
+import type { RootWrite } from "../schedules/root.ts";
 
 export type Effect = { readonly id: string } & (
   | {
@@ -18,7 +18,7 @@ export type Effect = { readonly id: string } & (
       /** The positions of the jobs that a failed try has added. */
       readonly added?: readonly number[];
     }
-  | { readonly kind: "records"; readonly writes: readonly Write[] }
+  | { readonly kind: "records"; readonly writes: readonly RootWrite[] }
   | { readonly kind: "job"; readonly message: SentMessage }
   | { readonly kind: "group"; readonly message: GroupMessage }
 );
@@ -33,10 +33,10 @@ export interface Sender {
   readonly key: string;
 }
 
-export type CarryOut = (api: Api, sender: Sender, effects: readonly Effect[]) => Promise<void>;
+export type CarryOut = (api: JetStreamApi, sender: Sender, effects: readonly Effect[]) => Promise<void>;
 
 export interface NewEffects {
-  readonly writes?: readonly Write[] | undefined;
+  readonly writes?: readonly RootWrite[] | undefined;
   readonly jobs?: readonly FollowUp[] | undefined;
   readonly toJobs?: readonly SentMessage[] | undefined;
   readonly toGroups?: readonly GroupMessage[] | undefined;

@@ -17,11 +17,11 @@ import {
 } from "../../../src/broker.ts";
 import { messagesOf } from "../../kit/groups.ts";
 import { isAwaited, messagesOfDeleted, signalsAfter } from "../../kit/messages.ts";
-import type { Destination } from "../destination.ts";
+import type { MoveDestination } from "../destination.ts";
 import { type Identity, isSameLocation, type Location } from "../identity.ts";
 import { toToken } from "../names.ts";
 import { type HasOutbox, withEffects } from "./outbox.ts";
-import type { Ending } from "./results.ts";
+import type { AckRemains } from "./results.ts";
 
 /** The first token of a record's key. */
 export const JOB = "job";
@@ -42,7 +42,7 @@ export interface JobRecord extends HasOutbox {
   /** Its last messages before that. A crash may have left them behind. */
   readonly former?: readonly Location[] | undefined;
   /** The message of this turn, until that is published. `ready` is a copy of a parked one. */
-  readonly move?: Destination | "ready" | undefined;
+  readonly move?: MoveDestination | "ready" | undefined;
   /** True if it is to be made ready after that move. */
   readonly isWoken?: boolean | undefined;
   /** Names the delivery that has the job, or had it last. */
@@ -63,10 +63,10 @@ export interface JobRecord extends HasOutbox {
   /** Until when its id stays taken as a dead letter. A time of the server. */
   readonly idKeptUntil?: number | undefined;
   /** Set until the result of a job that is done is stored. */
-  readonly ending?: Ending | undefined;
+  readonly ending?: AckRemains | undefined;
 }
 
-export function keyOf({ id, uid }: Pick<Identity, "id" | "uid">): string {
+export function jobRecordKey({ id, uid }: Pick<Identity, "id" | "uid">): string {
   return `${JOB}.${toToken(id)}.${uid}`;
 }
 

@@ -7,17 +7,17 @@
 
 import type { RawBody } from "../../../src/broker.ts";
 import { isUrgent } from "../../kit/messages.ts";
-import type { Api, StoredMessage } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { getMessage, publishMessage, removeMessage } from "../batched.ts";
-import { H, readEnvelope, toNats } from "../envelope.ts";
+import { HEADER, readEnvelope, toNats } from "../envelope.ts";
 import { identifyStored, isSameLocation, type Location, locationOf, uidOf } from "../identity.ts";
-import { bodyOf } from "../message.ts";
+import { rawBodyOf } from "../message.ts";
 import { parseLater } from "../names.ts";
 import { readyCopy } from "../parked.ts";
 import type { Publication } from "../publish.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import { guardsOthers } from "../skipped_jobs.ts";
-import type { Entry } from "../state/store.ts";
+import type { StateEntry } from "../state/store.ts";
 import { type CarryOut, withoutEffects } from "./outbox.ts";
 import {
   arrived,
@@ -25,7 +25,7 @@ import {
   isPending,
   isSettling,
   type JobRecord,
-  keyOf,
+  jobRecordKey,
   leavingTrail,
   withMessage,
   woken,
@@ -33,7 +33,7 @@ import {
 import type { Results } from "./results.ts";
 import { withoutRevived } from "./revived.ts";
 
-export type JobEntry = Entry<JobRecord>;
+export type JobEntry = StateEntry<JobRecord>;
 
 /** The things that a caller has at hand, which saves requests. */
 export interface AtHand {
@@ -44,35 +44,35 @@ export interface AtHand {
 }
 
 export class JobRecords {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #results: Results;
   readonly #carryOut: CarryOut;
 
-  constructor(queue: QueueState, results: Results, carryOut: CarryOut) {
+  constructor(queue: NatsQueueState, results: Results, carryOut: CarryOut) {
     this.#queue = queue;
     this.#results = results;
     this.#carryOut = carryOut;
   }
 
-  withId(api: Api, id: string): Promise<JobEntry[]> {
-    return this.withoutRevived(api, this.#queue.store.readAll(api, keyOf({ id, uid: "*" })));
+  withId(api: JetStreamApi, id: string): Promise<JobEntry[]> {
+    return this.withoutRevived(api, this.#queue.store.readAll(api, jobRecordKey({ id, uid: "*" })));
   }
 
-  withoutRevived(api: Api, entries: Promise<JobEntry[]> | JobEntry[]): Promise<JobEntry[]> {
+  withoutRevived(api: JetStreamApi, entries: Promise<JobEntry[]> | JobEntry[]): Promise<JobEntry[]> {
     const isOutdated = (record: JobRecord): boolean | Promise<boolean> =>
       isPending(record) || this.lacksMessage(api, record);
     return withoutRevived(api, this.#queue.store, entries, isOutdated);
   }
 
   /** True if the message of a job that has not ended is missing. False for a source. */
-  async lacksMessage(api: Api, record: JobRecord): Promise<boolean> {
+  async lacksMessage(api: JetStreamApi, record: JobRecord): Promise<boolean> {
     const { message } = record;
     if (hasEnded(record) || message === undefined || !this.isOwn(message)) return false;
     return (await this.load(api, record, message)) === undefined;
   }
 
   /** Changes a record as a client that does not hold the job. `change` may return it as it is. */
-  async change(api: Api, known: JobEntry, change: (record: JobRecord) => JobRecord): Promise<void> {
+  async change(api: JetStreamApi, known: JobEntry, change: (record: JobRecord) => JobRecord): Promise<void> {
     const changed = (record: JobRecord | undefined): JobRecord | undefined => {
       const next = record && change(record);
       return next === record ? undefined : next;
@@ -82,11 +82,11 @@ export class JobRecords {
   }
 
   /** Makes the job of a parked message ready, and removes the message. Returns false if it was stale. */
-  async wake(api: Api, parked: StoredMessage): Promise<boolean> {
+  async wake(api: JetStreamApi, parked: StoredMessage): Promise<boolean> {
     const { store, names } = this.#queue;
     const identity = identifyStored(names, parked);
     let isWoken = false;
-    const entry = await store.update<JobRecord>(api, keyOf(identity), (stored) => {
+    const entry = await store.update<JobRecord>(api, jobRecordKey(identity), (stored) => {
       const record = withMessage(stored, identity);
       isWoken = record !== undefined;
       return record && woken(record);
@@ -97,7 +97,7 @@ export class JobRecords {
   }
 
   /** Carries out a record's effects, and then its move. */
-  async finish(api: Api, first: JobEntry, atHand: AtHand = {}): Promise<void> {
+  async finish(api: JetStreamApi, first: JobEntry, atHand: AtHand = {}): Promise<void> {
     const { store, name } = this.#queue;
     const { key } = first;
     let entry: JobEntry | undefined = first;
@@ -132,7 +132,7 @@ export class JobRecords {
   }
 
   /** Moves a ready job to the urgent ones, if the queue has a rate. */
-  async #urge(api: Api, known: JobEntry): Promise<void> {
+  async #urge(api: JetStreamApi, known: JobEntry): Promise<void> {
     const { store, throttle, consumers } = this.#queue;
     const { turn, message } = known.value;
     const stored = (await throttle.ledger.read(api))?.rate && (await this.load(api, known.value, message));
@@ -147,7 +147,7 @@ export class JobRecords {
 
   /** Returns a message of the job, if it exists. A stream that was created again may have another one there. */
   async load(
-    api: Api,
+    api: JetStreamApi,
     { uid }: JobRecord,
     location: Location | undefined,
   ): Promise<StoredMessage | undefined> {
@@ -163,7 +163,7 @@ export class JobRecords {
   }
 
   /** Removes a message of the job, if it exists. Returns false if it has to stay until a worker drops it. */
-  async discard(api: Api, record: JobRecord, location: Location | undefined): Promise<boolean> {
+  async discard(api: JetStreamApi, record: JobRecord, location: Location | undefined): Promise<boolean> {
     if (location === undefined || !this.isOwn(location)) return true;
     const stored = await this.load(api, record, location);
     if (stored === undefined) return true;
@@ -175,7 +175,7 @@ export class JobRecords {
   }
 
   /** Publishes the message of a record's turn. Returns undefined if the one before it is missing. */
-  async #copy(api: Api, record: JobRecord, atHand: AtHand): Promise<Location | undefined> {
+  async #copy(api: JetStreamApi, record: JobRecord, atHand: AtHand): Promise<Location | undefined> {
     const { names } = this.#queue;
     const copy = await this.#publication(api, record, atHand);
     if (copy === undefined) return undefined;
@@ -187,13 +187,13 @@ export class JobRecords {
     return locationOf(names, copy.subject, sequence);
   }
 
-  async #publication(api: Api, record: JobRecord, atHand: AtHand): Promise<Publication | undefined> {
+  async #publication(api: JetStreamApi, record: JobRecord, atHand: AtHand): Promise<Publication | undefined> {
     const { names } = this.#queue;
     const { move, message, turn } = record;
     if (typeof move === "object") {
       const payload = await this.#body(api, record, atHand);
       if (payload === undefined) return undefined;
-      return { ...move, payload, headers: toNats([...move.headers, [H.turn, String(turn)]]) };
+      return { ...move, payload, headers: toNats([...move.headers, [HEADER.turn, String(turn)]]) };
     }
     const { parked } = atHand;
     const isAtHand = parked && isSameLocation(message, locationOf(names, parked.subject, parked.sequence));
@@ -201,9 +201,9 @@ export class JobRecords {
     return stored && readyCopy(names, stored, turn, this.#queue.consumers.bySubject(stored.subject)?.level);
   }
 
-  async #body(api: Api, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {
+  async #body(api: JetStreamApi, record: JobRecord, { body }: AtHand): Promise<RawBody | undefined> {
     if (body !== undefined) return body;
     const stored = await this.load(api, record, record.message);
-    return stored && bodyOf(stored.data);
+    return stored && rawBodyOf(stored.data);
   }
 }

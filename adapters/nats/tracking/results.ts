@@ -5,11 +5,11 @@
  */
 import { ENDED_KNOWN_MS, type KeepDone, type PeekedJob, type RawBody } from "../../../src/broker.ts";
 import { fromBase64, toBase64 } from "../../kit/core.ts";
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { batched, getMessage } from "../batched.ts";
 import { toToken } from "../names.ts";
 import type { PubAck } from "../publish.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import type { StoredEntry } from "../state/store.ts";
 
 /**
@@ -39,20 +39,25 @@ interface Done extends Kept {
 }
 
 /** The parts of an acked job that outlast its record. */
-export interface Ending {
+export interface AckRemains {
   readonly kept?: Kept | undefined;
   readonly hadSignals: boolean;
   readonly keepIdMs?: number | undefined;
 }
 
 export class Results {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
 
-  constructor(queue: QueueState) {
+  constructor(queue: NatsQueueState) {
     this.#queue = queue;
   }
 
-  async add(api: Api, id: string, { kept, hadSignals, keepIdMs }: Ending, body: RawBody): Promise<void> {
+  async add(
+    api: JetStreamApi,
+    id: string,
+    { kept, hadSignals, keepIdMs }: AckRemains,
+    body: RawBody,
+  ): Promise<void> {
     const { store } = this.#queue;
     const forMs = Math.max(hadSignals ? ENDED_KNOWN_MS : 0, keepIdMs ?? 0);
     if (forMs > 0) await store.put(api, `ended.${toToken(id)}`, { forMs, keepIdMs });
@@ -68,17 +73,20 @@ export class Results {
     return [];
   });
 
-  async find(api: Api, id: string): Promise<{ readonly job: PeekedJob; readonly uid: string } | undefined> {
+  async find(
+    api: JetStreamApi,
+    id: string,
+  ): Promise<{ readonly job: PeekedJob; readonly uid: string } | undefined> {
     const entry = await this.#read<Done>(api, `done.${toToken(id)}`);
     return entry && { job: shown(entry), uid: entry.value.uid };
   }
 
-  async hasEndedWithSignals(api: Api, id: string): Promise<boolean> {
+  async hasEndedWithSignals(api: JetStreamApi, id: string): Promise<boolean> {
     return (await this.#read(api, `ended.${toToken(id)}`)) !== undefined;
   }
 
   /** Returns the entries of the job that is done and has this id. Read them before a newer job can end. */
-  async entriesOf(api: Api, id: string): Promise<StoredEntry<unknown>[]> {
+  async entriesOf(api: JetStreamApi, id: string): Promise<StoredEntry<unknown>[]> {
     const { store } = this.#queue;
     const read = () =>
       Promise.all(["done", "ended"].map((kind) => store.read(api, `${kind}.${toToken(id)}`)));
@@ -86,9 +94,9 @@ export class Results {
   }
 
   /** True if one of these entries keeps the id taken. */
-  async keepId(api: Api, entries: readonly StoredEntry<unknown>[]): Promise<boolean> {
+  async keepId(api: JetStreamApi, entries: readonly StoredEntry<unknown>[]): Promise<boolean> {
     for (const { storedAt, value } of entries) {
-      const { keepIdMs } = value as Pick<Ending, "keepIdMs">;
+      const { keepIdMs } = value as Pick<AckRemains, "keepIdMs">;
       if (keepIdMs !== undefined) return storedAt + keepIdMs > (await this.#queue.serverNow(api));
     }
     return false;
@@ -96,7 +104,7 @@ export class Results {
 
   /** Removes such entries, so that they are not taken for the newer job that `ack` confirms in a stream. */
   async forget(
-    api: Api,
+    api: JetStreamApi,
     entries: readonly StoredEntry<unknown>[],
     ack?: PubAck,
     stream: string = this.#queue.names.jobs,
@@ -110,7 +118,7 @@ export class Results {
   }
 
   /** Returns the newest first. */
-  async peek(api: Api, limit: number, matches: (job: PeekedJob) => boolean): Promise<PeekedJob[]> {
+  async peek(api: JetStreamApi, limit: number, matches: (job: PeekedJob) => boolean): Promise<PeekedJob[]> {
     let found: PeekedJob[] = [];
     for await (const page of this.#queue.store.pages<Done>(api, "done.*")) {
       const now = await this.#queue.serverNow(api);
@@ -120,13 +128,13 @@ export class Results {
     return found.reverse();
   }
 
-  async clear(api: Api): Promise<number> {
+  async clear(api: JetStreamApi): Promise<number> {
     const { names, store } = this.#queue;
     return (await store.has(api, "done.*")) ? api.purge(names.state, store.subjectOf("done.*")) : 0;
   }
 
   /** Removes the oldest entries of each kind, up to one that has not expired. */
-  async removeExpired(api: Api, now: number): Promise<void> {
+  async removeExpired(api: JetStreamApi, now: number): Promise<void> {
     const removing = EXPIRING.map(async (kind) => {
       for await (const page of this.#queue.store.pages<Expiring>(api, `${kind}.*`)) {
         const expired = page.filter((entry) => hasExpired(entry, now));
@@ -137,7 +145,7 @@ export class Results {
     await Promise.all(removing);
   }
 
-  async #read<T extends Expiring>(api: Api, key: string): Promise<StoredEntry<T> | undefined> {
+  async #read<T extends Expiring>(api: JetStreamApi, key: string): Promise<StoredEntry<T> | undefined> {
     const entry = await this.#queue.store.read<T>(api, key);
     return entry && !hasExpired(entry, await this.#queue.serverNow(api)) ? entry : undefined;
   }

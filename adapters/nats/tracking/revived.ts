@@ -7,14 +7,14 @@
  *
  * @module
  */
-import type { Api } from "../api.ts";
-import type { Entry, StateStore } from "../state/store.ts";
+import type { JetStreamApi } from "../api.ts";
+import type { StateEntry, StateStore } from "../state/store.ts";
 
-/** The key of the {@linkcode Cursor}. */
-export const CURSOR = "sweep";
+/** The key of the {@linkcode SweepCursor}. */
+export const SWEEP_CURSOR_KEY = "sweep";
 
 /** The progress of the sweeps, in sequences of the state stream. */
-export interface Cursor {
+export interface SweepCursor {
   /** Where the next sweep begins. */
   readonly from: number;
   /** All entries before this have had a visit, in this round or an earlier one. */
@@ -24,12 +24,12 @@ export interface Cursor {
 
 /** @param isOutdated returns true for a value that a visit would not have left as it is. */
 export async function withoutRevived<T>(
-  api: Api,
+  api: JetStreamApi,
   store: StateStore,
-  reading: Promise<readonly (Entry<T> | undefined)[]> | readonly Entry<T>[],
+  reading: Promise<readonly (StateEntry<T> | undefined)[]> | readonly StateEntry<T>[],
   isOutdated: (value: T) => boolean | Promise<boolean>,
-): Promise<Entry<T>[]> {
-  const [found, cursor] = await Promise.all([reading, store.read<Cursor>(api, CURSOR)]);
+): Promise<StateEntry<T>[]> {
+  const [found, cursor] = await Promise.all([reading, store.read<SweepCursor>(api, SWEEP_CURSOR_KEY)]);
   const entries = found.flatMap((entry) => entry ?? []);
   const checking = entries.map(async ({ key, revision, value }) => {
     if (revision >= (cursor?.value.visitedTo ?? 0) || !(await isOutdated(value))) return false;

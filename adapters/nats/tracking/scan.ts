@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Api, StoredMessage } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { batched, getMessage } from "../batched.ts";
 import { identifyStored } from "../identity.ts";
 import type { QueueNames } from "../names.ts";
@@ -58,7 +58,7 @@ export class Scan {
 
   /** Returns some messages of jobs with this id, if there are any that `accepts` accepts. */
   async find(
-    api: Api,
+    api: JetStreamApi,
     id: string,
     accepts: (stored: StoredMessage) => boolean | Promise<boolean>,
   ): Promise<Scanned> {
@@ -100,7 +100,7 @@ export class Scan {
     return counts.map(() => coverage);
   });
 
-  async #load(api: Api, id: string): Promise<StoredMessage[]> {
+  async #load(api: JetStreamApi, id: string): Promise<StoredMessage[]> {
     const sequences = this.#sequences.get(id) ?? new Set();
     const loading = [...sequences].map(async (seq) => {
       const stored = await getMessage(api, this.#stream, { seq });
@@ -112,7 +112,7 @@ export class Scan {
   }
 
   /** Reads the newest `count` sequences. */
-  async #read(api: Api, count: number): Promise<Coverage> {
+  async #read(api: JetStreamApi, count: number): Promise<Coverage> {
     const { state, created } = await api.streamInfo(this.#stream);
     this.removed = state.last_seq - state.messages;
     if (state.messages === 0) return "exact";
@@ -131,7 +131,7 @@ export class Scan {
   }
 
   /** Returns true if the range has no gaps, so that no job can have left it unseen. */
-  async #readRange(api: Api, from: number, to: number): Promise<boolean> {
+  async #readRange(api: JetStreamApi, from: number, to: number): Promise<boolean> {
     if (from >= to) return true;
     let inRange = 0;
     for await (const page of walk(api, this.#stream, ">", from)) {

@@ -7,13 +7,13 @@ import type { JobState, PeekedJob, Signal, SignalResult } from "../../../src/bro
 import { NotSupportedError } from "../../kit/core.ts";
 import { messageForPending, shownPending } from "../../kit/groups.ts";
 import { resultOfSignal } from "../../kit/messages.ts";
-import type { Api } from "../api.ts";
-import { originOf } from "../destination.ts";
+import type { JetStreamApi } from "../api.ts";
+import { originalLocationOf } from "../destination.ts";
 import { freeIds, type Removed } from "../freed_ids.ts";
 import { hasOwnId, identifyStored } from "../identity.ts";
 import { discardDead, makeReady } from "../parked.ts";
 import { peeked, withRecord } from "../peeked.ts";
-import type { QueueState } from "../queue_state.ts";
+import type { NatsQueueState } from "../queue_state.ts";
 import { CombinedChanges } from "../state/combined.ts";
 import type { Groups } from "./groups.ts";
 import { type Lookup, USE_INDEX } from "./lookup.ts";
@@ -22,7 +22,7 @@ import {
   hasEnded,
   isSettling,
   type JobRecord,
-  keyOf,
+  jobRecordKey,
   onlyKeepsSignals,
   trailOf,
   untracked,
@@ -33,14 +33,14 @@ import type { JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 
 export interface SingleJobsDeps {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly lookup: Lookup;
   readonly records: JobRecords;
   readonly results: Results;
   readonly groups: Groups;
 }
 
-export class SingleJobs {
+export class NatsSingleJobs {
   readonly #deps: SingleJobsDeps;
   readonly #signals = new CombinedChanges<JobRecord>();
 
@@ -48,7 +48,7 @@ export class SingleJobs {
     this.#deps = deps;
   }
 
-  async find(api: Api, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
+  async find(api: JetStreamApi, id: string, states?: readonly JobState[]): Promise<PeekedJob | undefined> {
     const { queue, lookup, records } = this.#deps;
     let before: number | undefined;
     for (;;) {
@@ -68,7 +68,7 @@ export class SingleJobs {
   }
 
   /** @throws {NotSupportedError} for a plain job that has not ended. Its worker would not notice. */
-  async cancel(api: Api, id: string, only?: readonly ["dead"]): Promise<JobState | undefined> {
+  async cancel(api: JetStreamApi, id: string, only?: readonly ["dead"]): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
     const found = await lookup.find(api, id, only);
     if (found === undefined) {
@@ -89,7 +89,7 @@ export class SingleJobs {
       if (!(await discardDead(queue, api, found.stored))) return this.cancel(api, id, only);
       if (found.entry !== undefined) await queue.store.remove(api, found.entry);
       uid = identifyStored(queue.names, found.stored).uid;
-      messages = [originOf(found.stored)];
+      messages = [originalLocationOf(found.stored)];
     }
     if (found.kind === "tracked") {
       await records.change(api, found.entry, (record) => {
@@ -108,11 +108,11 @@ export class SingleJobs {
     return state;
   }
 
-  async forget(api: Api, id: string): Promise<boolean> {
+  async forget(api: JetStreamApi, id: string): Promise<boolean> {
     const { queue, records, results } = this.#deps;
     const done = await results.find(api, id);
     if (done === undefined) return false;
-    const entry = await queue.store.read<JobRecord>(api, keyOf({ id, uid: done.uid }));
+    const entry = await queue.store.read<JobRecord>(api, jobRecordKey({ id, uid: done.uid }));
     // An ack that is still pending would store the result again.
     for (const pending of await records.withoutRevived(api, entry ? [entry] : []))
       await records.finish(api, pending);
@@ -121,7 +121,7 @@ export class SingleJobs {
     return true;
   }
 
-  async runNow(api: Api, id: string): Promise<JobState | undefined> {
+  async runNow(api: JetStreamApi, id: string): Promise<JobState | undefined> {
     const { queue, lookup, records, groups } = this.#deps;
     const found = await lookup.find(api, id);
     if (found?.kind === "pending") await groups.send(api, messageForPending(found.group, "runNow"));
@@ -135,7 +135,7 @@ export class SingleJobs {
   }
 
   async signal(
-    api: Api,
+    api: JetStreamApi,
     id: string,
     signal: Signal,
     reserve?: number,
@@ -156,15 +156,15 @@ export class SingleJobs {
         result = resultOfSignal(record.signals ?? [], signal, reserve, unlessDead && record.state === "dead");
       return result === "delivered" ? withSignal(record, signal) : undefined;
     };
-    await this.#signals.add(keyOf(first), add, async (addAll) => {
-      const entry = await queue.store.update(api, keyOf(first), addAll, found.entry ?? null);
+    await this.#signals.add(jobRecordKey(first), add, async (addAll) => {
+      const entry = await queue.store.update(api, jobRecordKey(first), addAll, found.entry ?? null);
       if (entry !== undefined && !isSettling(entry.value)) await records.finish(api, entry);
     });
     return result;
   }
 
   /** For a job that was not found. The sweeper replaces the record of a plain one by a note. */
-  async #hasEndedWithSignals(api: Api, id: string): Promise<boolean> {
+  async #hasEndedWithSignals(api: JetStreamApi, id: string): Promise<boolean> {
     const { lookup, records, results } = this.#deps;
     for (const { value } of await records.withId(api, id))
       if (onlyKeepsSignals(value) && (await lookup.isGone(api, value))) return true;

@@ -7,17 +7,17 @@
  *
  * @module
  */
-import type { Api, StoredMessage } from "../api.ts";
+import type { JetStreamApi, StoredMessage } from "../api.ts";
 import { allEnded } from "../batched.ts";
-import type { QueueState } from "../queue_state.ts";
-import { type Entry, PART } from "../state/store.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { PART, type StateEntry } from "../state/store.ts";
 import { walk } from "../walk.ts";
 import { GROUP, type GroupState, type Groups } from "./groups.ts";
 import type { Lookup } from "./lookup.ts";
 import { cancelled, hasEnded, isTracked, JOB, onlyKeepsSignals } from "./record.ts";
 import type { JobEntry, JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
-import { CURSOR, type Cursor } from "./revived.ts";
+import { SWEEP_CURSOR_KEY, type SweepCursor } from "./revived.ts";
 
 /** The cursor's distance in milliseconds, unless two leases are longer. No write arrives that late. */
 const LEAST_AGE_MS = 600_000;
@@ -28,7 +28,7 @@ const ROUND_MS = 7 * 86_400_000;
 const CLOSING_MS = 500;
 
 export interface SweeperDeps {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly records: JobRecords;
   readonly results: Results;
   readonly groups: Groups;
@@ -68,14 +68,14 @@ export class Sweeper {
     clearTimeout(timer);
   }
 
-  async sweep(api: Api, ageMs: number): Promise<void> {
+  async sweep(api: JetStreamApi, ageMs: number): Promise<void> {
     const now = await this.#deps.queue.serverNow(api);
     await allEnded([this.#deps.results.removeExpired(api, now), this.#advance(api, now, ageMs)]);
   }
 
-  async #advance(api: Api, now: number, ageMs: number): Promise<void> {
+  async #advance(api: JetStreamApi, now: number, ageMs: number): Promise<void> {
     const { store, names } = this.#deps.queue;
-    let cursor: Entry<Cursor> | undefined = await store.read<Cursor>(api, CURSOR);
+    let cursor: StateEntry<SweepCursor> | undefined = await store.read<SweepCursor>(api, SWEEP_CURSOR_KEY);
     if (cursor === undefined && !(await store.has(api, ">"))) return;
     let at = cursor?.value ?? { from: 1, visitedTo: 1, roundBeganAt: now };
     if (now - at.roundBeganAt >= ROUND_MS) at = { ...at, from: 1, roundBeganAt: now };
@@ -91,7 +91,7 @@ export class Sweeper {
       try {
         await allEnded(visits);
         // The cursor moves before the removals, because a removed entry may be revived at once.
-        if (!isStuck) cursor = await store.replace(api, CURSOR, cursor, { ...at, visitedTo });
+        if (!isStuck) cursor = await store.replace(api, SWEEP_CURSOR_KEY, cursor, { ...at, visitedTo });
       } catch {
         // A full stream refuses writes. The removals go on, to make room.
         isStuck = true;
@@ -100,7 +100,7 @@ export class Sweeper {
       await allEnded(garbage.map((entry) => entry && store.remove(api, entry)));
       if (!isStuck) {
         at = { ...at, from: last.sequence + 1, visitedTo };
-        cursor &&= await store.replace(api, CURSOR, cursor, at);
+        cursor &&= await store.replace(api, SWEEP_CURSOR_KEY, cursor, at);
         // Another worker is ahead.
         if (cursor === undefined) return;
       }
@@ -109,7 +109,11 @@ export class Sweeper {
   }
 
   /** Returns the message's entry if that is to be removed. */
-  async #visit(api: Api, message: StoredMessage, wasVisited: boolean): Promise<Entry<unknown> | undefined> {
+  async #visit(
+    api: JetStreamApi,
+    message: StoredMessage,
+    wasVisited: boolean,
+  ): Promise<StateEntry<unknown> | undefined> {
     const { queue, groups } = this.#deps;
     const [kind] = queue.store.keyOf(message.subject).split(".");
     if (kind === PART) await queue.store.removeUnusedPart(api, message);
@@ -118,7 +122,7 @@ export class Sweeper {
     try {
       const isGarbage = await (kind === JOB
         ? this.#visitJob(api, entry as JobEntry, wasVisited)
-        : groups.sweep(api, entry as Entry<GroupState>, wasVisited));
+        : groups.sweep(api, entry as StateEntry<GroupState>, wasVisited));
       return isGarbage ? entry : undefined;
     } catch {
       // Its follow-up may be for a full queue. A rewrite puts it behind the others, for a later visit.
@@ -128,7 +132,7 @@ export class Sweeper {
   }
 
   /** Returns true if the record is to be removed. Only its first visit has effects. See `revived.ts`. */
-  async #visitJob(api: Api, entry: JobEntry, wasVisited: boolean): Promise<boolean> {
+  async #visitJob(api: JetStreamApi, entry: JobEntry, wasVisited: boolean): Promise<boolean> {
     const { queue, records, results, lookup } = this.#deps;
     const record = entry.value;
     const { message, former = [] } = record;

@@ -4,27 +4,27 @@
  *
  * @module
  */
-import type { Api } from "../api.ts";
+import type { JetStreamApi } from "../api.ts";
 import { getMessage } from "../batched.ts";
 import type { OutgoingJob } from "../enqueue.ts";
 import { readEnvelope } from "../envelope.ts";
 import { freeIds } from "../freed_ids.ts";
 import { hasOwnId, identifyStored } from "../identity.ts";
 import { toToken } from "../names.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Session } from "../session.ts";
-import { hasEnded, isTracked, JOB, type JobRecord, keyOf } from "./record.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { NatsSession } from "../session.ts";
+import { hasEnded, isTracked, JOB, type JobRecord, jobRecordKey } from "./record.ts";
 import type { JobRecords } from "./records.ts";
 
 /** Older servers read the whole stream to find a subject with a wildcard. */
 const SUBJECT_TREE_VERSION = "2.10.10";
 
 export class TakenIds {
-  readonly #queue: QueueState;
+  readonly #queue: NatsQueueState;
   readonly #records: JobRecords;
-  #known: { readonly session: Session; readonly at: number; readonly hasRecords: boolean } | undefined;
+  #known: { readonly session: NatsSession; readonly at: number; readonly hasRecords: boolean } | undefined;
 
-  constructor(queue: QueueState, records: JobRecords) {
+  constructor(queue: NatsQueueState, records: JobRecords) {
     this.#queue = queue;
     this.#records = records;
   }
@@ -33,7 +33,7 @@ export class TakenIds {
    * False if the queue has no tracked jobs and remembers none as done, so that enqueues need no lookup. The
    * result is cached for half a dedupe window. Until then the server still knows the ids of newer jobs.
    */
-  async mayExist(api: Api): Promise<boolean> {
+  async mayExist(api: JetStreamApi): Promise<boolean> {
     const { dedupeWindowMs } = this.#queue;
     const at = this.#queue.now();
     if (this.#known?.session !== api.session || at - this.#known.at > dedupeWindowMs / 2)
@@ -41,14 +41,14 @@ export class TakenIds {
     return this.#known.hasRecords;
   }
 
-  async #hasRecords(api: Api): Promise<boolean> {
+  async #hasRecords(api: JetStreamApi): Promise<boolean> {
     const { store } = this.#queue;
     if (await store.has(api, `${JOB}.>`)) return true;
     return store.exists && ((await store.has(api, "done.*")) || store.has(api, "ended.*"));
   }
 
   /** Returns the jobs whose id belongs to another job that has not ended, or to a dead letter that keeps it. */
-  async duplicatesAmong<T extends OutgoingJob>(api: Api, jobs: readonly T[]): Promise<Set<T>> {
+  async duplicatesAmong<T extends OutgoingJob>(api: JetStreamApi, jobs: readonly T[]): Promise<Set<T>> {
     let asked = jobs.filter(({ job }) => job.dedupe);
     // The server's memory of ids is of no use to these, so they need a fresh answer.
     if (asked.some(({ job }) => job.replacesDone)) this.#known = undefined;
@@ -68,17 +68,17 @@ export class TakenIds {
    * Frees the id for a job with `replacesDone`, which the server has kept out for the message with this
    * sequence. Returns false if that message's job lives. All callers get the same next message id.
    */
-  async freeIfDone(api: Api, one: OutgoingJob, sequence: number): Promise<boolean> {
+  async freeIfDone(api: JetStreamApi, one: OutgoingJob, sequence: number): Promise<boolean> {
     const { names, store } = this.#queue;
     const stored = await getMessage(api, names.jobs, { seq: sequence });
-    const entry = stored && (await store.read<JobRecord>(api, keyOf(identifyStored(names, stored))));
+    const entry = stored && (await store.read<JobRecord>(api, jobRecordKey(identifyStored(names, stored))));
     if ((stored && !(entry && hasEnded(entry.value))) || (await this.#hasLiveJob(api, one))) return false;
     await freeIds(this.#queue, api, [{ id: one.job.id, messages: [{ stream: names.jobs, sequence }] }]);
     return true;
   }
 
   /** The job's own record counts once it has left its first message, so that a repeat adds nothing. */
-  async #hasLiveJob(api: Api, { job, uid }: OutgoingJob): Promise<boolean> {
+  async #hasLiveJob(api: JetStreamApi, { job, uid }: OutgoingJob): Promise<boolean> {
     for (const entry of await this.#records.withId(api, job.id)) {
       const { key, revision, value } = entry;
       if (value.uid === uid) {
@@ -92,9 +92,9 @@ export class TakenIds {
     return false;
   }
 
-  async #isTaken(api: Api, { job, name }: OutgoingJob): Promise<boolean> {
+  async #isTaken(api: JetStreamApi, { job, name }: OutgoingJob): Promise<boolean> {
     const { store } = this.#queue;
-    for await (const page of store.pages<JobRecord>(api, keyOf({ id: job.id, uid: "*" }))) {
+    for await (const page of store.pages<JobRecord>(api, jobRecordKey({ id: job.id, uid: "*" }))) {
       for (const { key, revision, value } of page) {
         if (!(await this.#keepsId(api, value))) continue;
         const stored = await this.#records.load(api, value, value.message);
@@ -109,7 +109,7 @@ export class TakenIds {
     return false;
   }
 
-  async #keepsId(api: Api, record: JobRecord): Promise<boolean> {
+  async #keepsId(api: JetStreamApi, record: JobRecord): Promise<boolean> {
     const { state, uid, ending, idKeptUntil } = record;
     if (!isTracked(record) || !hasOwnId(uid)) return false;
     if (state === "dead")

@@ -5,8 +5,8 @@
  * @module
  */
 import type { Provisioning } from "../provisioning.ts";
-import type { QueueState } from "../queue_state.ts";
-import { Records } from "../schedules/records.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import { NatsRecords } from "../schedules/records.ts";
 import { Effects } from "./effects.ts";
 import { Groups } from "./groups.ts";
 import { Holding } from "./holding.ts";
@@ -16,12 +16,12 @@ import { Mail } from "./mail.ts";
 import type { CarryOut } from "./outbox.ts";
 import { JobRecords } from "./records.ts";
 import { Results } from "./results.ts";
-import { SingleJobs } from "./single_jobs.ts";
+import { NatsSingleJobs } from "./single_jobs.ts";
 import { Sweeper } from "./sweeper.ts";
 import { TakenIds } from "./taken_ids.ts";
 
 export class Tracking {
-  readonly queue: QueueState;
+  readonly queue: NatsQueueState;
   readonly provisioning: Provisioning;
   readonly results: Results;
   readonly records: JobRecords;
@@ -29,14 +29,14 @@ export class Tracking {
   readonly holding: Holding;
   readonly takenIds: TakenIds;
   readonly intake: Intake;
-  readonly queueRecords: Records;
+  readonly queueRecords: NatsRecords;
   readonly mail: Mail;
   readonly lookup: Lookup;
-  readonly singleJobs: SingleJobs;
+  readonly singleJobs: NatsSingleJobs;
   readonly sweeper: Sweeper;
 
   /** @param peer returns the same for any queue of the broker. */
-  constructor(queue: QueueState, provisioning: Provisioning, peer: (queue: string) => Tracking) {
+  constructor(queue: NatsQueueState, provisioning: Provisioning, peer: (queue: string) => Tracking) {
     const effects = new Effects(peer);
     const carryOut: CarryOut = (...args) => effects.carryOut(...args);
     this.queue = queue;
@@ -46,11 +46,11 @@ export class Tracking {
     this.groups = new Groups(queue, carryOut, peer, this.results);
     this.takenIds = new TakenIds(queue, this.records);
     this.intake = new Intake(queue, provisioning, this.groups, this.takenIds, this.results);
-    this.queueRecords = new Records(queue, this.intake);
+    this.queueRecords = new NatsRecords(queue, this.intake);
     this.holding = new Holding(queue, this.records, this.queueRecords);
     this.mail = new Mail(queue, this.records);
     this.lookup = new Lookup(queue, this.records, this.results, this.groups);
-    this.singleJobs = new SingleJobs(this);
+    this.singleJobs = new NatsSingleJobs(this);
     this.sweeper = new Sweeper(this);
   }
 }

@@ -8,9 +8,9 @@
 import type { Msg } from "nats.ws";
 import type { JobListener, Watch } from "../../../src/broker.ts";
 import type { Timeout } from "../../kit/core.ts";
-import type { QueueState } from "../queue_state.ts";
-import type { Session } from "../session.ts";
-import { hasEnded, isSettling, isTracked, type JobRecord, keyOf } from "./record.ts";
+import type { NatsQueueState } from "../queue_state.ts";
+import type { NatsSession } from "../session.ts";
+import { hasEnded, isSettling, isTracked, type JobRecord, jobRecordKey } from "./record.ts";
 
 /** A write can arrive before the stream has stored it. Its report is repeated after these pauses. */
 const REPEATS_MS: readonly number[] = [25, 100, 400];
@@ -20,8 +20,8 @@ const MAX_BYTES = 32_768;
 const MAX_WATCHES = 64;
 
 export async function watchJob(
-  { names, store }: QueueState,
-  session: Session,
+  { names, store }: NatsQueueState,
+  session: NatsSession,
   id: string,
   { endsOnly, onChange }: JobListener,
 ): Promise<Watch> {
@@ -35,7 +35,7 @@ export async function watchJob(
     if (pauseMs !== undefined) repeat = session.timer.start(pauseMs, () => report(repeats + 1));
     onChange();
   };
-  const subscription = session.subscribe(store.subjectOf(keyOf({ id, uid: "*" })), (message) => {
+  const subscription = session.subscribe(store.subjectOf(jobRecordKey({ id, uid: "*" })), (message) => {
     const record = recordIn(message);
     if (record === undefined) {
       subscription.unsubscribe();

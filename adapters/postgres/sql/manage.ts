@@ -1,6 +1,6 @@
 import { PERIOD_FACTOR } from "../../kit/rate.ts";
 import { FOUND_JOBS, SHOWN_JOBS } from "./claim.ts";
-import { NEVER, OLDEST_COMPATIBLE, PLANS, VERSION } from "./constants.ts";
+import { NEVER, OLDEST_COMPATIBLE, PLANS, SCHEMA_VERSION } from "./constants.ts";
 import { SAME_ID } from "./ids.ts";
 import { HAS_MESSAGES } from "./messages.ts";
 
@@ -40,7 +40,7 @@ begin
     perform eddy.catch_up(_queue, _now);
     perform eddy.announce(_queue);
   end if;
-  reply := json_build_object('version', ${OLDEST_COMPATIBLE}, 'installed', ${VERSION},
+  reply := json_build_object('version', ${OLDEST_COMPATIBLE}, 'installed', ${SCHEMA_VERSION},
     'isAbsent', _queue.n is null, 'memo', _queue.memo, 'fsync', current_setting('fsync'),
     'encoding', current_setting('server_encoding'));
 end $$;

@@ -1,5 +1,5 @@
 import { CLAIM } from "./claim.ts";
-import { VERSION } from "./constants.ts";
+import { SCHEMA_VERSION } from "./constants.ts";
 import { DELAY_TABLE, DELAYED } from "./delayed.ts";
 import { ENQUEUE } from "./enqueue.ts";
 import { FLOORS } from "./floors.ts";
@@ -115,7 +115,7 @@ begin
   if _version < 6 and to_regproc('eddy.keep_all') is not null then
     drop function eddy.keep_all, eddy.save;
   end if;
-  if _version < ${VERSION} then
+  if _version < ${SCHEMA_VERSION} then
     ${IDS}
     ${DELAYED}
     ${ENQUEUE}
@@ -138,6 +138,6 @@ begin
     ${RECORDS}
     ${WATCHES}
     ${SURVEY}
-    update eddy.version set n = ${VERSION};
+    update eddy.version set n = ${SCHEMA_VERSION};
   end if;
 end $eddy$`;

@@ -21,7 +21,7 @@ const LEVEL_SPAN = 2 ** 50;
  * A script stops moving jobs between keys after about this many bytes. For each megabyte it would block Redis
  * for tens of milliseconds.
  */
-export const MAX_MOVED_BYTES = 262_144;
+export const MAX_BYTES_PER_SCRIPT = 262_144;
 
 /** Replaces the record of a settled or cancelled job in its lease. No record begins with this byte. */
 export const SETTLED = "\u0000settled";
@@ -62,7 +62,7 @@ local PREFIX = string.sub(QUEUE, 1, -6)
 local ${NAMING.join("\nlocal ")}
 local SETTLED = '\0settled'
 local SPAN = ${LEVEL_SPAN}
-local MAX_MOVED = ${MAX_MOVED_BYTES}
+local MAX_MOVED = ${MAX_BYTES_PER_SCRIPT}
 
 -- Returns the same time throughout a script. Scripts that need none save the command.
 local now_ms

@@ -5,13 +5,13 @@
  */
 
 import { ARRIVALS } from "./arrivals.ts";
-import { MAX_MOVED_BYTES } from "./head.ts";
+import { MAX_BYTES_PER_SCRIPT } from "./head.ts";
 import { lua } from "./lua.ts";
 import { APPENDED } from "./saves.ts";
 import { script } from "./script.ts";
 
 /** People inspect a queue rarely, so a peek may move more than a claim. */
-const MAX_PEEKED_INBOX_BYTES = 4 * MAX_MOVED_BYTES;
+const MAX_PEEKED_INBOX_BYTES = 4 * MAX_BYTES_PER_SCRIPT;
 const MAX_PEEKED_SOURCE = 1_000;
 /** Without bodies, a peek may look at this many times more bytes. */
 const HEADS_BYTES = 8;

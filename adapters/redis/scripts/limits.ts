@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { GRAIN, KEY_SLACK, PERIOD_FACTOR } from "../../kit/rate.ts";
+import { KEY_SLACK, PERIOD_FACTOR, RATE_GRAIN } from "../../kit/rate.ts";
 import { lua } from "./lua.ts";
 
 export const LIMITS = lua`
@@ -79,7 +79,7 @@ local function delivered(count)
   local rate = rules_of(state).rate
   if not rate or count == 0 then return end
   local periods = recent()
-  local grain = math.max(1, math.ceil(rate.perMs * ${GRAIN}))
+  local grain = math.max(1, math.ceil(rate.perMs * ${RATE_GRAIN}))
   local ends = math.ceil((now() + rate.perMs * ${PERIOD_FACTOR}) / grain) * grain
   local last = periods[#periods]
   if last and last.ends == ends then last.jobs = last.jobs + count

@@ -10,17 +10,17 @@ import { ADD } from "./add.ts";
 import { ARRIVALS } from "./arrivals.ts";
 import { ENDED } from "./ended.ts";
 import { GROUPS } from "./groups.ts";
-import { MAX_MOVED_BYTES } from "./head.ts";
+import { MAX_BYTES_PER_SCRIPT } from "./head.ts";
 import { ENDING_LEASES } from "./leases.ts";
 import { lua } from "./lua.ts";
 import { script } from "./script.ts";
 import { SWEEP } from "./sweep.ts";
 
 /** A redrive only copies, so it may move more than a claim. */
-const MAX_REDRIVEN_BYTES = 16 * MAX_MOVED_BYTES;
+const MAX_REDRIVEN_BYTES = 16 * MAX_BYTES_PER_SCRIPT;
 /** One call of CLEAR reads up to this many jobs or bytes, so that it does not block the server for long. */
 const MAX_CLEARED = 10_000;
-const MAX_CLEARED_BYTES = 64 * MAX_MOVED_BYTES;
+const MAX_CLEARED_BYTES = 64 * MAX_BYTES_PER_SCRIPT;
 
 /** Ends leases and returns their jobs. Arguments: generation; the leases' ids. Reply: `ok`. */
 export const ABANDON = script(

@@ -42,13 +42,13 @@ type Refuse = (fault: string, fix: string) => never;
 
 /** Removes the parameter `onEvictions` from a URL, and returns its value. */
 export function takeOnEvictions(params: URLSearchParams, refuse: Refuse): RedisSettings["onEvictions"] {
-  const value = take(params, "onEvictions");
+  const value = takeParameter(params, "onEvictions");
   if (value === undefined || value === "ignore" || value === "refuse") return value;
   return refuse("unknown value of onEvictions", "Use onEvictions=ignore or onEvictions=refuse");
 }
 
 /** Removes a parameter from a URL, and returns its value. */
-export function take(params: URLSearchParams, name: string): string | undefined {
+export function takeParameter(params: URLSearchParams, name: string): string | undefined {
   const value = params.get(name) ?? undefined;
   params.delete(name);
   return value;
@@ -80,7 +80,7 @@ export function readAddress(text: string, refuse: Refuse): RedisAddress {
   const path = url.pathname.slice(1);
   const onEvictions = takeOnEvictions(url.searchParams, refuse);
   const own = group === "sentinel" ? ["name", "sentinelUsername", "sentinelPassword"] : [];
-  const [name = "", username = "", password = ""] = own.map((one) => take(url.searchParams, one));
+  const [name = "", username = "", password = ""] = own.map((one) => takeParameter(url.searchParams, one));
   if (group === "sentinel" && name === "") refuse("the primary's name is missing", "Add ?name=mymaster");
   // URLs that were written for ioredis may have `family` and `db`.
   const { family = "0", db = path, prefix, ...tls } = Object.fromEntries(url.searchParams);

@@ -4,13 +4,13 @@
  * @module
  */
 import { BaseRedisBroker } from "../broker.ts";
-import { Connection } from "../connection.ts";
-import { resolveSettings, unusableRedis } from "../settings.ts";
+import { RedisConnection } from "../connection.ts";
+import { resolveRedisSettings, unusableRedis } from "../settings.ts";
 import { ClusterFinder, clusterSettings } from "./cluster.ts";
-import { FailoverTransport, type Finder } from "./failover.ts";
+import { FailoverTransport, type PrimaryFinder } from "./failover.ts";
 import { type RedisTcpOptions, resolveEndpoint } from "./options.ts";
 import { SentinelFinder } from "./sentinel.ts";
-import { type Library, useLibrary } from "./socket.ts";
+import { type RedisLibrary, useLibrary } from "./socket.ts";
 import { TcpTransport } from "./transport.ts";
 
 /** The test of a silent subscription is how an idle process learns that its primary hangs or has changed. */
@@ -20,7 +20,7 @@ export class TcpBroker extends BaseRedisBroker {
   /** All calls share one connection, on which they are pipelined. */
   readonly together = (send: () => void): void => send();
 
-  constructor(library: Library, options: RedisTcpOptions) {
+  constructor(library: RedisLibrary, options: RedisTcpOptions) {
     useLibrary(library);
     const endpoint = resolveEndpoint(options);
     const login = { url: `${endpoint.origin}/${endpoint.database}`, token: endpoint.username };
@@ -30,14 +30,14 @@ export class TcpBroker extends BaseRedisBroker {
       throw unusableRedis("the URL has another prefix than the option");
     const defaults = endpoint.group && { watchSilenceMs: options.watchSilenceMs ?? GROUP_SILENCE_MS };
     const { url: _url, tls: _tls, ...given } = options;
-    let settings = resolveSettings({ ...given, ...defaults, onEvictions, prefix });
-    let finder: Finder | undefined;
+    let settings = resolveRedisSettings({ ...given, ...defaults, onEvictions, prefix });
+    let finder: PrimaryFinder | undefined;
     if (endpoint.group === "sentinel") finder = new SentinelFinder();
     if (endpoint.group === "cluster") {
       finder = new ClusterFinder(library, settings.prefix);
       settings = clusterSettings(settings);
     }
     const transport = finder ? new FailoverTransport(endpoint, finder) : new TcpTransport(endpoint);
-    super(new Connection({ ...settings, ...login }, transport));
+    super(new RedisConnection({ ...settings, ...login }, transport));
   }
 }

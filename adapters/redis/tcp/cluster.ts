@@ -13,9 +13,9 @@ import { connectionFailure, type RequestFailure } from "../errors.ts";
 import { type RedisSettings, unusableRedis } from "../settings.ts";
 import type { RedisNode } from "./address.ts";
 import { Outage } from "./errors.ts";
-import { FIND, type Finder, type Found } from "./failover.ts";
+import { FIND_PRIMARY_VERB, type FoundPrimary, type PrimaryFinder } from "./failover.ts";
 import type { Endpoint } from "./options.ts";
-import { clientOptions, failureOf, type Library } from "./socket.ts";
+import { clientOptions, type RedisLibrary, requestFailureOf } from "./socket.ts";
 
 /** Commands without a key, whose reply is only right on the node with all keys. */
 const OF_THE_OWNER: readonly string[] = ["SCAN", "PUBLISH"];
@@ -37,18 +37,18 @@ export function clusterSettings(settings: Required<RedisSettings>): Required<Red
   return { ...settings, prefix };
 }
 
-export class ClusterFinder implements Finder {
-  readonly #library: Library;
+export class ClusterFinder implements PrimaryFinder {
+  readonly #library: RedisLibrary;
   readonly #slot: number;
   readonly #fence: string;
 
-  constructor(library: Library, tag: string) {
+  constructor(library: RedisLibrary, tag: string) {
     this.#library = library;
     this.#slot = slotOf(tag);
     this.#fence = `{${tag}}:fence`;
   }
 
-  async find(node: Endpoint, timeoutMs: number): Promise<Found> {
+  async find(node: Endpoint, timeoutMs: number): Promise<FoundPrimary> {
     const ending = new AbortController();
     const cluster = this.#library.createCluster({
       rootNodes: [clientOptions(node, timeoutMs, ending.signal)],
@@ -57,7 +57,7 @@ export class ClusterFinder implements Finder {
       useReplicas: true,
     });
     const outcome = Promise.withResolvers<RequestFailure | undefined>();
-    const fail = (error: unknown): void => outcome.resolve(failureOf(FIND, error));
+    const fail = (error: unknown): void => outcome.resolve(requestFailureOf(FIND_PRIMARY_VERB, error));
     const timer = setTimeout(() => outcome.resolve(connectionFailure(undefined, timeoutMs)), timeoutMs);
     // The event has the cause. The rejection only says that no node has answered.
     cluster.on("error", fail);
@@ -69,7 +69,7 @@ export class ClusterFinder implements Finder {
         const why =
           failure?.message ?? `knows no owner of slot ${this.#slot}; assign all slots of the cluster`;
         throw new Outage(why, failure?.outcome === "refused" ? "refused" : "unchanged").during(
-          FIND,
+          FIND_PRIMARY_VERB,
           node.origin,
         );
       }

@@ -18,7 +18,7 @@ import { Outage, Unavailable } from "./errors.ts";
 import { type Endpoint, endpointAt } from "./options.ts";
 import { TcpTransport } from "./transport.ts";
 
-export interface Found {
+export interface FoundPrimary {
   readonly primary: RedisNode;
   /** More nodes that can be asked. */
   readonly others: readonly RedisNode[];
@@ -28,20 +28,20 @@ export interface Found {
 export type OnDoubt = (announcer?: Endpoint) => void;
 
 /** The part in which a cluster and sentinels differ. */
-export interface Finder {
+export interface PrimaryFinder {
   /**
    * Asks one node for the primary. May call `onDoubt` later, if the answer should be checked.
    *
    * @throws {BrokerError} after `timeoutMs` at the latest.
    */
-  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found>;
+  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<FoundPrimary>;
   /** Returns a client whose requests only take effect on the primary. */
   guard?(client: RedisClient): RedisClient;
   close?(): void;
 }
 
-/** The verb in the errors of a {@linkcode Finder}. */
-export const FIND = "find the primary";
+/** The verb in the errors of a {@linkcode PrimaryFinder}. */
+export const FIND_PRIMARY_VERB = "find the primary";
 
 /** The verbs that may be sent again after a lost reply. The callers decide for all others. */
 const REPEATABLE: ReadonlySet<string> = new Set([
@@ -61,7 +61,7 @@ const CHECK_AGAIN_MS = 1_000;
 
 export class FailoverTransport implements Transport {
   readonly #endpoint: Endpoint;
-  readonly #finder: Finder;
+  readonly #finder: PrimaryFinder;
   /** The nodes of the URL, then those that they have named. */
   #nodes: readonly Endpoint[];
   /** Selects the node to ask. It advances after each failure, because that node may know too little. */
@@ -72,7 +72,7 @@ export class FailoverTransport implements Transport {
   #primary: { readonly origin: string; readonly transport: TcpTransport } | undefined;
   #isClosed = false;
 
-  constructor(endpoint: Endpoint, finder: Finder) {
+  constructor(endpoint: Endpoint, finder: PrimaryFinder) {
     this.#endpoint = endpoint;
     this.#finder = finder;
     this.#nodes = endpoint.nodes.map((node) => endpointAt(endpoint, node));
@@ -158,7 +158,7 @@ export class FailoverTransport implements Transport {
         if (!(error instanceof BrokerRefusedError)) throw error;
         this.#refusing.add(node.origin);
         if (this.#nodes.every(({ origin }) => this.#refusing.has(origin))) throw error;
-        throw new Unavailable("redis", FIND, error.message, { unchanged: true });
+        throw new Unavailable("redis", FIND_PRIMARY_VERB, error.message, { unchanged: true });
       })
       .finally(() => {
         this.#finding = undefined;
@@ -166,7 +166,7 @@ export class FailoverTransport implements Transport {
     return this.#finding;
   }
 
-  #follow({ primary, others }: Found): void {
+  #follow({ primary, others }: FoundPrimary): void {
     this.#refusing.clear();
     const nodes = [...this.#endpoint.nodes, ...others].map((node) => endpointAt(this.#endpoint, node));
     this.#nodes = [...new Map(nodes.map((node) => [node.origin, node])).values()];

@@ -8,22 +8,22 @@
  */
 import { type BrokerError, BrokerRefusedError, ignoreRejection } from "../../kit/core.ts";
 import { Outage, Unavailable } from "./errors.ts";
-import { FIND, type Finder, type Found, type OnDoubt } from "./failover.ts";
+import { FIND_PRIMARY_VERB, type FoundPrimary, type OnDoubt, type PrimaryFinder } from "./failover.ts";
 import { type Endpoint, endpointAt } from "./options.ts";
 import { RedisSocket } from "./socket.ts";
 
-export class SentinelFinder implements Finder {
+export class SentinelFinder implements PrimaryFinder {
   /** The connection to each sentinel, by its origin. */
   readonly #sockets = new Map<string, RedisSocket>();
 
-  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found> {
+  find(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<FoundPrimary> {
     const finding = this.#ask(node, timeoutMs, onDoubt);
     for (const other of node.nodes.map((one) => endpointAt(node, one)))
       if (!this.#sockets.get(other.origin)?.isUsable) ignoreRejection(this.#ask(other, timeoutMs, onDoubt));
     return finding;
   }
 
-  async #ask(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<Found> {
+  async #ask(node: Endpoint, timeoutMs: number, onDoubt: OnDoubt): Promise<FoundPrimary> {
     const { name, ...login } = node.sentinel;
     let isListening = false;
     const socket = new RedisSocket({ ...node, ...login, database: 0 }, timeoutMs, () => {
@@ -37,7 +37,7 @@ export class SentinelFinder implements Finder {
     };
     try {
       // Both commands leave together, so that no change falls between them.
-      const [address] = await socket.request(FIND, timeoutMs, (client) =>
+      const [address] = await socket.request(FIND_PRIMARY_VERB, timeoutMs, (client) =>
         Promise.all([
           client.sendCommand<unknown[] | null>(["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name]),
           client.subscribe("+switch-master", onSwitch),
@@ -45,7 +45,7 @@ export class SentinelFinder implements Finder {
       );
       if (address === null) {
         const why = "knows no primary of that name; correct the parameter name in the URL";
-        throw new Outage(why, "refused").during(FIND, node.origin);
+        throw new Outage(why, "refused").during(FIND_PRIMARY_VERB, node.origin);
       }
       isListening = true;
       // A connection that subscribes returns bytes.
@@ -64,9 +64,9 @@ export class SentinelFinder implements Finder {
 /** The request that waits for the answer has not been sent, so it has changed nothing. */
 function explained(error: BrokerError): BrokerError {
   if (!(error instanceof BrokerRefusedError))
-    return new Unavailable("redis", FIND, error.message, { unchanged: true });
+    return new Unavailable("redis", FIND_PRIMARY_VERB, error.message, { unchanged: true });
   if (!error.message.includes("password")) return error;
   const why =
     "the sentinel refuses the login; correct the URL's parameters sentinelUsername and sentinelPassword";
-  return new BrokerRefusedError("redis", FIND, `Cannot ${FIND}: ${why}`);
+  return new BrokerRefusedError("redis", FIND_PRIMARY_VERB, `Cannot ${FIND_PRIMARY_VERB}: ${why}`);
 }

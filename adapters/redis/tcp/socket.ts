@@ -20,8 +20,8 @@ import {
 } from "./errors.ts";
 import type { Endpoint } from "./options.ts";
 
-export type Library = Pick<typeof redis, "createClient" | "createCluster" | "ErrorReply">;
-export type LibraryClient = ReturnType<Library["createClient"]>;
+export type RedisLibrary = Pick<typeof redis, "createClient" | "createCluster" | "ErrorReply">;
+export type LibraryClient = ReturnType<RedisLibrary["createClient"]>;
 
 type ClientOptions = redis.RedisClientOptions<
   redis.RedisModules,
@@ -30,11 +30,11 @@ type ClientOptions = redis.RedisClientOptions<
   2
 >;
 
-let createClient: Library["createClient"];
-let ErrorReply: Library["ErrorReply"];
+let createClient: RedisLibrary["createClient"];
+let ErrorReply: RedisLibrary["ErrorReply"];
 
 /** Call this before the first socket is created. */
-export function useLibrary(library: Library): void {
+export function useLibrary(library: RedisLibrary): void {
   ({ createClient, ErrorReply } = library);
 }
 
@@ -102,7 +102,7 @@ export class RedisSocket {
     this.#onEnd = onEnd;
     const options = clientOptions(endpoint, connectTimeout, this.#ending.signal);
     this.#client = createClient(options) as unknown as LibraryClient;
-    const fail = (error: unknown): void => this.#end(failureOf("open", error));
+    const fail = (error: unknown): void => this.#end(requestFailureOf("open", error));
     this.#client.on("error", fail);
     // Only the timer of a request keeps the process alive, so a script that enqueues ends by itself.
     this.#client.unref();
@@ -132,7 +132,7 @@ export class RedisSocket {
       // After a failover, a new connection leads to the new primary.
       if (group ? isNotPrimary(reply) : isFromReplica(reply)) this.#isRetired = true;
       const passing = group && passingFailure(reply);
-      throw (this.#failure ?? passing ?? failureOf(verb, error)).during(verb, origin);
+      throw (this.#failure ?? passing ?? requestFailureOf(verb, error)).during(verb, origin);
     } finally {
       clearTimeout(timer);
       this.#inFlight -= 1;
@@ -163,6 +163,6 @@ export class RedisSocket {
 }
 
 /** Returns the failure for an error of the library. */
-export function failureOf(verb: string, error: unknown): RequestFailure {
+export function requestFailureOf(verb: string, error: unknown): RequestFailure {
   return error instanceof ErrorReply ? replyFailure(verb, error.message) : socketFailure(error);
 }

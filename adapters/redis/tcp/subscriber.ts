@@ -5,7 +5,7 @@
  */
 import { BrokerError } from "../../kit/core.ts";
 import type { RedisClient, WatchOptions } from "../client.ts";
-import { deliver, PING } from "../watch.ts";
+import { PING, passOnNews } from "../watch.ts";
 import type { Endpoint } from "./options.ts";
 import { RedisSocket } from "./socket.ts";
 
@@ -29,7 +29,7 @@ export class Subscriber {
     let isClosed = false;
     const listener = (text: string): void => {
       this.#waitForMore();
-      if (!isClosed) deliver(text, watch);
+      if (!isClosed) passOnNews(text, watch);
     };
     this.#opening += 1;
     try {

@@ -4,16 +4,16 @@
  * @module
  */
 
-export interface Contents {
+export interface BufferContents {
   /** In the order of their `seq`s, which are above all in the table. */
   readonly jobs: BufferedJob[];
   leases: BufferedLease[];
   readonly endedLeases: RecentContents;
   readonly seen: RecentContents;
   /** Newer values for columns, by the queue's number. */
-  queues: Record<number, QueueColumns>;
+  queues: Record<number, BufferedQueueColumns>;
   /** The jobs in the table, by the queue's number. A queue is missing until they were counted. */
-  counts: Record<number, Counts>;
+  counts: Record<number, BufferedCounts>;
 }
 
 /** The columns of `eddy_jobs` that can have a value for such a job. */
@@ -44,15 +44,15 @@ export type BufferedLease = {
   held: string | null;
 };
 
-export type Entry = [key: string, until: number, value: string | null];
+export type BufferedEntry = [key: string, until: number, value: string | null];
 
 export interface RecentContents {
-  newest: Entry[];
+  newest: BufferedEntry[];
   /** The row of each page, and when its last entry expires. */
   pages: [n: number, until: number][];
 }
 
-export type QueueColumns = {
+export type BufferedQueueColumns = {
   memo?: string;
   recent?: string;
   normal_passed?: number;
@@ -60,4 +60,4 @@ export type QueueColumns = {
   later?: string;
 };
 
-export type Counts = Record<"ready" | "delayed" | "waiting" | "dead", number>;
+export type BufferedCounts = Record<"ready" | "delayed" | "waiting" | "dead", number>;

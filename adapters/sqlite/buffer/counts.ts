@@ -5,9 +5,9 @@
  */
 
 import type { SqlRow, SqlStatement } from "../driver.ts";
-import { prepareStatements, WAITS } from "../statements.ts";
+import { prepareStatements, TURN_WAITING } from "../statements.ts";
 import { ADDS, CLAIMS, DELETES, type Prepare, RECOUNTS, UPDATES } from "../uses.ts";
-import type { Counts } from "./contents.ts";
+import type { BufferedCounts } from "./contents.ts";
 import { statementOf } from "./part.ts";
 import type { BufferRow } from "./row.ts";
 
@@ -24,11 +24,11 @@ export class JobCounts {
     this.#lastJob = prepare("SELECT queue, state, turn FROM eddy_jobs ORDER BY seq DESC LIMIT 1");
   }
 
-  of(queue: number): Counts {
+  of(queue: number): BufferedCounts {
     const known = this.#row.read().counts[queue];
     // A count gets negative if the application has inserted jobs with SQL of its own.
     if (known !== undefined && Object.values(known).every((jobs) => jobs >= 0)) return known;
-    const counted = this.#count.get(queue) as Counts;
+    const counted = this.#count.get(queue) as BufferedCounts;
     this.#row.edit().counts[queue] = counted;
     return counted;
   }
@@ -55,7 +55,7 @@ export class JobCounts {
   }
 
   #add({ queue, state, turn }: SqlRow = {}, jobs: number): void {
-    const kind = turn === WAITS ? "waiting" : (state as keyof Counts | "held");
+    const kind = turn === TURN_WAITING ? "waiting" : (state as keyof BufferedCounts | "held");
     if (kind === "held") return;
     const counts = this.#row.edit().counts[Number(queue)];
     if (counts !== undefined) counts[kind] += jobs;

@@ -6,7 +6,7 @@
 
 import type { Statements } from "../statements.ts";
 import { QUEUES } from "../uses.ts";
-import type { QueueColumns } from "./contents.ts";
+import type { BufferedQueueColumns } from "./contents.ts";
 import type { BufferPart, StatementName } from "./part.ts";
 import type { BufferRow } from "./row.ts";
 
@@ -19,7 +19,7 @@ export function bufferedQueues(row: BufferRow, table: Statements): BufferPart {
     return stored && { ...stored, ...row.read().queues[queue] };
   };
 
-  function set(queue: number, columns: QueueColumns): void {
+  function set(queue: number, columns: BufferedQueueColumns): void {
     const { queues } = row.edit();
     queues[queue] = { ...queues[queue], ...columns };
     if (JSON.stringify(queues).length > MAX_CHARACTERS) spill();

@@ -6,7 +6,7 @@
  */
 
 import type { SqlDriver, SqlStatement } from "../driver.ts";
-import type { Entry, RecentContents } from "./contents.ts";
+import type { BufferedEntry, RecentContents } from "./contents.ts";
 import type { BufferRow } from "./row.ts";
 
 const PAGE_ENTRIES = 64;
@@ -19,7 +19,7 @@ export class RecentEntries {
   readonly #insert: SqlStatement;
   readonly #delete: SqlStatement;
   /** A page never changes, and its number is random. So these copies stay right after a rollback. */
-  readonly #loaded = new Map<number, ReadonlyMap<string, Entry>>();
+  readonly #loaded = new Map<number, ReadonlyMap<string, BufferedEntry>>();
 
   constructor(row: BufferRow, name: "seen" | "endedLeases", prepare: SqlDriver["prepare"]) {
     this.#row = row;
@@ -30,7 +30,7 @@ export class RecentEntries {
   }
 
   /** Returns an entry. It may have expired. */
-  get(key: string): Entry | undefined {
+  get(key: string): BufferedEntry | undefined {
     const n = this.#pageWith(key);
     return n === undefined
       ? this.#row.read()[this.#name].newest.find(([one]) => one === key)
@@ -38,7 +38,7 @@ export class RecentEntries {
   }
 
   /** Adds an entry with a new key. Returns false if there is no room. */
-  add(...entry: Entry): boolean {
+  add(...entry: BufferedEntry): boolean {
     const { newest, pages } = this.#edit();
     if (pages.length >= MAX_PAGES) return false;
     if (newest.push(entry) >= PAGE_ENTRIES) this.#addPage(newest.splice(0));
@@ -48,7 +48,7 @@ export class RecentEntries {
   /** Returns false if there is no such entry. */
   delete(key: string): boolean {
     if (this.get(key) === undefined) return false;
-    const others = (entries: Entry[]) => entries.filter(([one]) => one !== key);
+    const others = (entries: BufferedEntry[]) => entries.filter(([one]) => one !== key);
     const n = this.#pageWith(key);
     if (n === undefined) this.#edit().newest = others(this.#edit().newest);
     else this.#addPage(others(this.#takePage(n)));
@@ -62,7 +62,7 @@ export class RecentEntries {
   }
 
   /** Removes and returns all entries. */
-  takeAll(): Entry[] {
+  takeAll(): BufferedEntry[] {
     const { newest, pages } = this.#edit();
     return [...pages.flatMap(([n]) => this.#takePage(n)), ...newest.splice(0)];
   }
@@ -75,22 +75,22 @@ export class RecentEntries {
     return this.#row.read()[this.#name].pages.find(([n]) => this.#page(n).has(key))?.[0];
   }
 
-  #page(n: number): ReadonlyMap<string, Entry> {
+  #page(n: number): ReadonlyMap<string, BufferedEntry> {
     let page = this.#loaded.get(n);
     if (page === undefined) {
-      const entries: Entry[] = JSON.parse(String(this.#select.get(n)?.contents));
+      const entries: BufferedEntry[] = JSON.parse(String(this.#select.get(n)?.contents));
       page = new Map(entries.map((entry) => [entry[0], entry]));
       this.#loaded.set(n, page);
     }
     return page;
   }
 
-  #addPage(entries: readonly Entry[]): void {
+  #addPage(entries: readonly BufferedEntry[]): void {
     const n = Number(this.#insert.get(JSON.stringify(entries))?.n);
     this.#edit().pages.push([n, Math.max(0, ...entries.map(([, until]) => until))]);
   }
 
-  #takePage(n: number): Entry[] {
+  #takePage(n: number): BufferedEntry[] {
     const entries = [...this.#page(n).values()];
     this.#edit().pages = this.#edit().pages.filter(([other]) => other !== n);
     this.#delete.run(n);

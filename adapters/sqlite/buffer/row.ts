@@ -5,7 +5,7 @@
  */
 
 import type { SqlDriver, SqlStatement } from "../driver.ts";
-import type { Contents, RecentContents } from "./contents.ts";
+import type { BufferContents, RecentContents } from "./contents.ts";
 
 const NONE: RecentContents = { newest: [], pages: [] };
 const EMPTY = JSON.stringify({
@@ -15,7 +15,7 @@ const EMPTY = JSON.stringify({
   seen: NONE,
   queues: {},
   counts: {},
-} satisfies Contents);
+} satisfies BufferContents);
 
 /**
  * Reads the row once in each transaction, and writes it once if it has changed. A copy in memory would not
@@ -26,9 +26,9 @@ export class BufferRow {
   readonly #select: SqlStatement;
   readonly #store: SqlStatement;
   /** Saves parsing while the stored text stays the same. */
-  #parsed: { readonly text: string; readonly contents: Contents } | undefined;
+  #parsed: { readonly text: string; readonly contents: BufferContents } | undefined;
   /** The contents, once this transaction has read them. */
-  #current: Contents | undefined;
+  #current: BufferContents | undefined;
   #isChanged = false;
   #depth = 0;
 
@@ -39,7 +39,7 @@ export class BufferRow {
   }
 
   /** Returns the contents. Call within a transaction. */
-  read(): Contents {
+  read(): BufferContents {
     if (this.#current !== undefined) return this.#current;
     const text = String(this.#select.get()?.contents ?? EMPTY);
     if (this.#parsed?.text !== text) this.#parsed = { text, contents: JSON.parse(text) };
@@ -48,7 +48,7 @@ export class BufferRow {
   }
 
   /** Returns the contents, and has them stored at the end of the transaction. */
-  edit(): Contents {
+  edit(): BufferContents {
     const contents = this.read();
     this.#isChanged = true;
     return contents;

@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type PostgresClient, queryOf } from "../../../adapters/postgres/client.ts";
+import { type PostgresClient, queryFunctionOf } from "../../../adapters/postgres/client.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
@@ -39,7 +39,7 @@ export function sqliteEngine(): Engine {
 
 /** @param client a single connection, because the clock is a setting of its session. */
 export async function postgresEngine(client: PostgresClient, stop: Engine["stop"]): Promise<Engine> {
-  const query = queryOf(client);
+  const query = queryFunctionOf(client);
   const connect = () => new PostgresBroker({ client, listen: false, onWarning: () => {} });
   await connect().queues(60_000);
   await query(

@@ -9,21 +9,21 @@ import { DelayedJobs } from "../../../adapters/nats/delayed_jobs.ts";
 import {
   asciiJson,
   decodeHeaders,
-  H,
+  HEADER,
   type HeaderList,
+  headerBytes,
   ownHeaders,
   readEnvelope,
-  sizeOf,
   toNats,
 } from "../../../adapters/nats/envelope.ts";
-import { type Held, type Lease, Leases } from "../../../adapters/nats/leases.ts";
+import { type HeldDelivery, type NatsLease, NatsLeases } from "../../../adapters/nats/leases.ts";
 import {
-  type JobMessage,
+  type PulledJob,
   parseAckSubject,
   receivedDeliveries,
   storedMs,
 } from "../../../adapters/nats/message.ts";
-import { laterTail, namesOf, parseLater } from "../../../adapters/nats/names.ts";
+import { laterTail, parseLater, queueNamesOf } from "../../../adapters/nats/names.ts";
 
 /** Returns headers as they arrive. */
 const sent = (list: HeaderList) => decodeHeaders(new TextEncoder().encode(String(toNats(list))));
@@ -45,7 +45,7 @@ describe("headers", () => {
     fc.assert(
       fc.property(fc.dictionary(name, value), (headers) => {
         const list = ownHeaders(headers);
-        expect(String(toNats(list)).length).toBe(list.length === 0 ? 0 : sizeOf(list));
+        expect(String(toNats(list)).length).toBe(list.length === 0 ? 0 : headerBytes(list));
       }),
     );
   });
@@ -75,7 +75,7 @@ describe("headers", () => {
         const error = text.toWellFormed();
         const header = asciiJson(error);
         expect(header).toMatch(/^[\x20-\x7e]*$/);
-        expect(readEnvelope(sent([[H.error, header]])).error).toBe(error);
+        expect(readEnvelope(sent([[HEADER.error, header]])).error).toBe(error);
       }),
     );
   });
@@ -124,7 +124,7 @@ describe("names", () => {
   test("of similar queues never collide", () => {
     const queues = ["q", "q_q", "DEAD_q", "JOBS_q", "q-b", "Q"];
     const all = queues.flatMap((queue) => {
-      const names = namesOf("EDDY", queue);
+      const names = queueNamesOf("EDDY", queue);
       return [names.jobs, names.dead];
     });
     expect(new Set(all).size).toBe(all.length);
@@ -195,16 +195,17 @@ test("a message was received once, plus once for each whole lease in its age", (
 
 describe("messages put under a lease", () => {
   const consumer = () => new Consumer(1, "main", "EDDY_JOBS_q", "eddy_normal", "eddy.jobs.q");
-  const message = (of: Consumer, sequence: number, more = ""): JobMessage => {
+  const message = (of: Consumer, sequence: number, more = ""): PulledJob => {
     const reply = `$JS.ACK.EDDY_JOBS_q.eddy_normal.1.${sequence}.${sequence}.1700000000000000000.0${more}`;
     const info = parseAckSubject(reply);
     if (info === undefined) throw new Error("no reply subject");
     return { consumer: of, reply, info, envelope: readEnvelope(undefined), body: "", sentAt: 0, received: 1 };
   };
-  const held = (lease: Lease) => lease.held.map(({ message, reply }) => [message.info.streamSequence, reply]);
+  const held = (lease: NatsLease) =>
+    lease.held.map(({ message, reply }) => [message.info.streamSequence, reply]);
 
   test("are not added twice if the server delivers them again; their acks use the newer delivery", () => {
-    const leases = new Leases();
+    const leases = new NatsLeases();
     const main = consumer();
     const first = leases.hold("first", 1_000, [message(main, 1), message(main, 2)], 0);
     const again = message(main, 2, "0");
@@ -215,10 +216,10 @@ describe("messages put under a lease", () => {
   });
 
   test("are added again after their verdict took effect or their lease expired", () => {
-    const leases = new Leases();
+    const leases = new NatsLeases();
     const main = consumer();
     const first = leases.hold("first", 1_000, [message(main, 1), message(main, 2), message(main, 3)], 0);
-    leases.settled(first.slots[0] as Held, 5);
+    leases.settled(first.slots[0] as HeldDelivery, 5);
     const second = leases.hold("second", 3_000, [message(main, 1)], 10);
     expect(held(second).map(([sequence]) => sequence)).toEqual([1]);
     const third = leases.hold("third", 3_000, [message(main, 1), message(main, 3)], 1_000);

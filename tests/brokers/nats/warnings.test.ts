@@ -1,6 +1,6 @@
 /** The warning about a cluster whose version loses jobs, and the text of a request that has no time left. */
 import { expect, test } from "bun:test";
-import { Link } from "../../../adapters/nats/link.ts";
+import { NatsLink } from "../../../adapters/nats/link.ts";
 import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { resolveNatsOptions } from "../../../adapters/nats/options.ts";
 import { bunPlatform, chooseBroker, openBroker } from "../../../runtimes/bun/mod.ts";
@@ -63,7 +63,7 @@ test("a request whose time was used up names no negative time", async () => {
   const server = await startNats();
   // The constructor hands the adapter its library.
   await new NatsBroker({ url: server.url }).close();
-  const link = new Link(resolveNatsOptions({ url: server.url }));
+  const link = new NatsLink(resolveNatsOptions({ url: server.url }));
   try {
     const session = await link.session("claim", 30_000);
     await server.freeze();

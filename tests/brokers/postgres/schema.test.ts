@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import postgres from "postgres";
 import { brokerError } from "../../../adapters/postgres/errors.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
-import { VERSION } from "../../../adapters/postgres/sql/constants.ts";
+import { SCHEMA_VERSION } from "../../../adapters/postgres/sql/constants.ts";
 import type { NewJob } from "../../../src/broker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
@@ -57,7 +57,9 @@ test("tables of a newer version are refused", async () => {
     .open()
     .catch((thrown) => thrown);
   expect(error).toBeInstanceOf(BrokerRefusedError);
-  expect(error.message).toContain(`version 1000, but this Eddy supports version ${VERSION}. Update Eddy`);
+  expect(error.message).toContain(
+    `version 1000, but this Eddy supports version ${SCHEMA_VERSION}. Update Eddy`,
+  );
   await sql.end();
 });
 

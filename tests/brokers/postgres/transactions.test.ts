@@ -1,7 +1,7 @@
 /** Jobs within the caller's own transaction exist exactly if it commits. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { MemoryBroker } from "../../../adapters/memory.ts";
-import { type PostgresClient, queryOf } from "../../../adapters/postgres/client.ts";
+import { type PostgresClient, queryFunctionOf } from "../../../adapters/postgres/client.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
@@ -41,7 +41,7 @@ for (const [name, open] of Object.entries(LIBRARIES)) {
     await Promise.all(Array.from({ length: 60 }, (_, n) => enqueue(n)));
 
     const failed = begin(async (tx) => {
-      await Promise.resolve(queryOf(tx)("select 1 / 0", [])).catch(() => {});
+      await Promise.resolve(queryFunctionOf(tx)("select 1 / 0", [])).catch(() => {});
       await producer.with(tx).enqueue(orders, { n: 101 });
     });
     expect(await failed.catch((error) => error.message)).toContain("error 25P02. Roll the transaction back");

@@ -1,7 +1,12 @@
 // needs: nothing
 /** Errors say what to do, and contain nothing that was sent. */
 import { expect, test } from "bun:test";
-import { connectionFailure, errorReply, harmless, RequestFailure } from "../../../adapters/redis/errors.ts";
+import {
+  connectionFailure,
+  errorReply,
+  harmlessPartOf,
+  RequestFailure,
+} from "../../../adapters/redis/errors.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
 
 const HOST = "https://host";
@@ -20,11 +25,11 @@ test("an error reply is repeated only as far as it cannot quote the command", ()
     expect(Bun.inspect(error)).not.toContain("SECRET");
     expect(error.cause).toBeUndefined();
   }
-  expect(harmless("ERR max daily request limit exceeded. Limit: 10000, Usage: 10000.")).toBe(
+  expect(harmlessPartOf("ERR max daily request limit exceeded. Limit: 10000, Usage: 10000.")).toBe(
     "ERR max daily request limit exceeded",
   );
-  expect(harmless("ERR x @user_script:12: y")).toBe("ERR, line 12 of the script");
-  expect(harmless("HTTP 503")).toBe("HTTP 503");
+  expect(harmlessPartOf("ERR x @user_script:12: y")).toBe("ERR, line 12 of the script");
+  expect(harmlessPartOf("HTTP 503")).toBe("HTTP 503");
 });
 
 test("of an error thrown by fetch, only the code is repeated", () => {

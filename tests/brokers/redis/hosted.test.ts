@@ -4,9 +4,9 @@ import * as library from "@redis/client";
 import { ids, put, take } from "../../../adapters/conformance/steps.ts";
 import { BaseRedisBroker } from "../../../adapters/redis/broker.ts";
 import type { Transport } from "../../../adapters/redis/client.ts";
-import { Connection } from "../../../adapters/redis/connection.ts";
+import { RedisConnection } from "../../../adapters/redis/connection.ts";
 import { errorReply } from "../../../adapters/redis/errors.ts";
-import { resolveSettings } from "../../../adapters/redis/settings.ts";
+import { resolveRedisSettings } from "../../../adapters/redis/settings.ts";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
 import { resolveEndpoint } from "../../../adapters/redis/tcp/options.ts";
 import { useLibrary } from "../../../adapters/redis/tcp/socket.ts";
@@ -44,8 +44,8 @@ async function likeRedisCloud(onWarning: (text: string) => void = () => {}) {
       };
     },
   };
-  const options = { ...resolveSettings({ verifyEveryMs: 1, onWarning }), url, token: "cloud" };
-  return closing(new (class extends BaseRedisBroker {})(new Connection(options, transport)));
+  const options = { ...resolveRedisSettings({ verifyEveryMs: 1, onWarning }), url, token: "cloud" };
+  return closing(new (class extends BaseRedisBroker {})(new RedisConnection(options, transport)));
 }
 
 test("without INFO in scripts, workers still refuse eviction, at their start and later", async () => {

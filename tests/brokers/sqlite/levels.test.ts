@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { type PerLevel, shareOut } from "../../../adapters/kit/levels.ts";
-import { shareWithin, type Waiting } from "../../../adapters/sqlite/claim.ts";
+import { shareWithin, type WaitingBytes } from "../../../adapters/sqlite/claim.ts";
 
 const NEVER: PerLevel<number> = [0, 0, 0];
 
@@ -66,7 +66,7 @@ test("a limit in bytes cuts the claim after its first jobs, but never to nothing
     fc.nat({ max: 60 }),
     fc.tuple(level, level, level),
     passed,
-    (max, mostBytes, waiting: Waiting, before) => {
+    (max, mostBytes, waiting: WaitingBytes, before) => {
       const shareOf = (count: number) =>
         shareOut(count, [waiting[0].length, waiting[1].length, waiting[2].length], before);
       const bytes = (count: number) =>

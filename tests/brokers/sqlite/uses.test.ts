@@ -1,14 +1,19 @@
 /** Compares the flags of each statement (`adapters/sqlite/uses.ts`) with what SQLite does when it runs it. */
 import { Database } from "bun:sqlite";
 import { describe, expect, test } from "bun:test";
-import type { QueueColumns } from "../../../adapters/sqlite/buffer/contents.ts";
+import type { BufferedQueueColumns } from "../../../adapters/sqlite/buffer/contents.ts";
 import { JobCounts } from "../../../adapters/sqlite/buffer/counts.ts";
 import { statementOf } from "../../../adapters/sqlite/buffer/part.ts";
 import { BufferRow } from "../../../adapters/sqlite/buffer/row.ts";
 import type { SqlDriver, SqlRow, SqlValue } from "../../../adapters/sqlite/driver.ts";
-import { Outbox } from "../../../adapters/sqlite/outbox.ts";
+import { FollowUpOutbox } from "../../../adapters/sqlite/outbox.ts";
 import { prepareSchema } from "../../../adapters/sqlite/schema.ts";
-import { prepareStatements, RUNS, UP_NEXT, WAITS } from "../../../adapters/sqlite/statements.ts";
+import {
+  prepareStatements,
+  TURN_HELD,
+  TURN_NEXT,
+  TURN_WAITING,
+} from "../../../adapters/sqlite/statements.ts";
 import * as Use from "../../../adapters/sqlite/uses.ts";
 
 interface Declared {
@@ -37,7 +42,7 @@ function database(): SqlDriver & { readonly using: Use.Using } {
     close: () => db.close(),
   };
   prepareSchema(driver);
-  const outbox = new Outbox(driver);
+  const outbox = new FollowUpOutbox(driver);
   const job = { id: "a", body: "", headers: {}, priority: "normal", delayMs: 0, dedupe: false } as const;
   outbox.add("from", { queue: "to", job, dedupeWindowMs: 0 }, 1);
   outbox.count("from");
@@ -64,7 +69,7 @@ function tablesOf(sql: string, ...opcodes: string[]): unknown[] {
 const writesJobs = (sql: string): boolean => tablesOf(sql, "OpenWrite").includes("eddy_jobs");
 
 describe("the declared tables", () => {
-  const TABLE_OF: Record<keyof QueueColumns, string> = {
+  const TABLE_OF: Record<keyof BufferedQueueColumns, string> = {
     memo: "eddy_queues",
     recent: "eddy_queues",
     normal_passed: "eddy_queues",
@@ -109,10 +114,10 @@ describe("the declared effect", () => {
   /** The state, key and turn of each kind of job. The first two are held. */
   const JOBS: SqlValue[][] = [
     ["held", null, null],
-    ["held", "k", RUNS],
-    ["held", "k", WAITS],
+    ["held", "k", TURN_HELD],
+    ["held", "k", TURN_WAITING],
     ["ready", null, null],
-    ["ready", "l", UP_NEXT],
+    ["ready", "l", TURN_NEXT],
     ["delayed", null, null],
     ["dead", null, null],
   ];
