@@ -7,7 +7,7 @@ import { env } from "cloudflare:workers";
 import type { Hono } from "hono";
 import { ASSETS_FOLDER, dashboardRoutes, type FileName } from "../../src/http/dashboard/routes.ts";
 import { having, isRecord, validateValue } from "../../src/util/validate.ts";
-import { createWorkersHandler } from "../workers/handler.ts";
+import { createWorkersHandler } from "../workers/http_api.ts";
 import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";
 import type { RouteHandler, Tokens } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";

@@ -8,6 +8,12 @@
  */
 
 export { CloudflareQueues } from "./cloudflare_queues.ts";
+export {
+  type CronHandler,
+  type CronHandlerOptions,
+  createCronHandler,
+  type WorkersDrainOptions,
+} from "./compat/cron_handler.ts";
 export { consoleLog } from "./console_log.ts";
 export {
   type ConsumerObjectClass,
@@ -16,19 +22,13 @@ export {
   type ConsumerStatus,
   consumerObject,
 } from "./consumer_object.ts";
-export {
-  type CronHandler,
-  type CronHandlerOptions,
-  createCronHandler,
-  type WorkersDrainOptions,
-} from "./cron.ts";
 export type { DefinitionSource } from "./definition.ts";
 export type { GapOptions } from "./gaps.ts";
 export {
   createWorkersHandler,
   type WorkersHandler,
   type WorkersHandlerOptions,
-} from "./handler.ts";
+} from "./http_api.ts";
 export type { InvocationOptions } from "./invocations.ts";
 export { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
 export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./object_broker.ts";

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import type { ConsumerObjectStub } from "../../../runtimes/workers/consumer_object.ts";
-import { createWorkersHandler } from "../../../runtimes/workers/handler.ts";
+import { createWorkersHandler } from "../../../runtimes/workers/http_api.ts";
 import { Invocations } from "../../../runtimes/workers/invocations.ts";
 import { defineWorker, queue } from "../../../src/mod.ts";
 

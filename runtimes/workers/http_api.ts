@@ -13,7 +13,7 @@ import { isToken } from "../../src/http/auth.ts";
 import { DrainLock } from "../../src/http/drain.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
-import { type CronHandler, type CronHandlerOptions, createCronHandler } from "./cron.ts";
+import { type CronHandler, type CronHandlerOptions, createCronHandler } from "./compat/cron_handler.ts";
 import { definitionOf } from "./definition.ts";
 import { HealthCache } from "./health_cache.ts";
 import { Invocations, WHERE_TO_SET } from "./invocations.ts";

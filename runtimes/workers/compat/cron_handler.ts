@@ -5,12 +5,12 @@
  * @module
  */
 
-import { Producer } from "../../src/producer/producer.ts";
-import { type BudgetOptions, type DrainReport, hostedDrain } from "../../src/worker/drain/drain.ts";
-import type { EventListener } from "../../src/worker/events.ts";
-import { definitionOf } from "./definition.ts";
-import { type InvocationOptions, Invocations } from "./invocations.ts";
-import type { InvocationContext, ScheduledEvent } from "./types.ts";
+import { Producer } from "../../../src/producer/producer.ts";
+import { type BudgetOptions, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
+import type { EventListener } from "../../../src/worker/events.ts";
+import { definitionOf } from "../definition.ts";
+import { type InvocationOptions, Invocations } from "../invocations.ts";
+import type { InvocationContext, ScheduledEvent } from "../types.ts";
 
 export interface WorkersDrainOptions {
   /** The queues that a cron drains. Default: all of the worker's. */
