@@ -3,17 +3,18 @@
  *
  * @example
  * ```ts
- * const jobs = testWorker(worker);
+ * await using app = testJobs(jobs);
  * await jobs.enqueue(emails, { to: "ada@example.com" });
- * const [result] = await jobs.run();
+ * const [result] = await app.run();
  * assert.equal(result?.state, "done");
  * ```
  *
  * @module
  */
 
+export { testWorker } from "./testing/compat.ts";
 export { interruptEverywhere } from "./testing/interrupt.ts";
 export { replay } from "./testing/replay.ts";
 export { type Attempt, type EnqueuedJob, runOnce } from "./testing/run_once.ts";
 export { type TestJobs, type TestJobsOptions, testJobs } from "./testing/test_jobs.ts";
-export { type TestOptions, type TestResult, type TestWorker, testWorker } from "./testing/test_worker.ts";
+export type { TestOptions, TestResult, TestWorker } from "./testing/test_worker.ts";

@@ -46,6 +46,8 @@ export type {
   Verdict,
   Watch,
 } from "./broker.ts";
+export { defineWorker } from "./compat/define_worker.ts";
+export { Producer } from "./compat/producer.ts";
 export type { Codec, SchemaIssue, SchemaResult, StandardSchema } from "./define/body.ts";
 export type { AppContext, ContextRequest, Register } from "./define/context.ts";
 export {
@@ -85,7 +87,7 @@ export type { Exact, JobResult, Returning } from "./define/result_type.ts";
 export type { RaceWinner, Run, RunInvokeOptions, RunStepOptions, Step } from "./define/run.ts";
 export type { StepResult } from "./define/step_result.ts";
 export type { InvokeOptions, SignalName, StepOptions, WaitOptions } from "./define/wait_options.ts";
-export { defineWorker, type WorkerDefinition, type WorkerQueue } from "./define/worker.ts";
+export type { WorkerDefinition, WorkerQueue } from "./define/worker.ts";
 export type { Workflow, WorkflowOptions } from "./define/workflow.ts";
 export type { Diagnostics, Finding, ScratchName } from "./diagnostics.ts";
 export {
@@ -139,7 +141,7 @@ export { shownId, storedId } from "./names.ts";
 export type { CancelTimer, FetchInterceptor, Platform, PlatformLimits, RequestMeter } from "./platform.ts";
 export type { GroupCounts, GroupRef } from "./port/groups.ts";
 export type { JobRef } from "./port/signals.ts";
-export { Producer, type ProducerDeps } from "./producer/producer.ts";
+export type { ProducerDeps } from "./producer/producer.ts";
 export type { ClearOptions, QueueCounts, RedriveOptions } from "./producer/queue_control.ts";
 export type { BulkOptions, ListOptions, RunQuery } from "./producer/run_queries.ts";
 export type { JobDetails, ResultOptions } from "./producer/single_jobs.ts";

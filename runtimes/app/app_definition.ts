@@ -6,7 +6,7 @@
 import type { CreateContext } from "../../src/define/context.ts";
 import type { QueueRef } from "../../src/define/enqueue_options.ts";
 import type { WorkerOptions } from "../../src/define/options.ts";
-import { defineWorker, type WorkerDefinition } from "../../src/define/worker.ts";
+import { resolveWorker, type WorkerDefinition } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { AppHeaders } from "./app_headers.ts";
 
@@ -49,6 +49,6 @@ export function withOptions(definition: WorkerDefinition, options: WorkerOptions
   if (names.length === 0) return definition;
   const twice = (["log", "around", "schedules"] as const).find((name) => options[name] && definition[name]);
   if (twice) throw new InvalidOptionError(`Pass ${twice} to createJobs or to defineWorker, not to both`);
-  const checked = defineWorker({ queues: definition.queues.map(({ handler }) => handler), ...options });
+  const checked = resolveWorker({ queues: definition.queues.map(({ handler }) => handler), ...options });
   return { ...definition, ...Object.fromEntries(names.map((name) => [name, checked[name]])) };
 }

@@ -11,7 +11,7 @@ import type { OnError } from "../../src/define/on_error.ts";
 import { FAILURE_QUEUE, type WorkerOptions } from "../../src/define/options.ts";
 import type { HandlerParts } from "../../src/define/queue.ts";
 import { registerClasses, type StoredClass } from "../../src/define/value_classes.ts";
-import { defineWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
+import { resolveWorker, type WorkerDefinition, workerFields } from "../../src/define/worker.ts";
 import { InvalidOptionError } from "../../src/errors.ts";
 import type { PartitionOptions } from "../../src/partitions/list.ts";
 import type { AsyncContext, Platform } from "../../src/platform.ts";
@@ -182,7 +182,7 @@ export function resolveSettings(given: JobsOptions, newContext: () => AsyncConte
     ...workerOptions
   } = given;
   registerClasses(classes);
-  const source = queues === undefined ? worker : defineWorker({ queues, ...workerOptions });
+  const source = queues === undefined ? worker : resolveWorker({ queues, ...workerOptions });
   const [unhandled] = (source === undefined && given.schedules?.queues) || [];
   if (unhandled)
     throw new InvalidOptionError(`Queue ${unhandled} has a schedule, but no handler here. Add it to queues`);

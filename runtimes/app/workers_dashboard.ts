@@ -7,7 +7,7 @@ import { env } from "cloudflare:workers";
 import type { Hono } from "hono";
 import { ASSETS_FOLDER, dashboardRoutes, type FileName } from "../../src/http/dashboard/routes.ts";
 import { having, isRecord, validateValue } from "../../src/util/validate.ts";
-import { createWorkersHandler } from "../workers/http_api.ts";
+import { httpApi } from "../workers/http_api.ts";
 import { type DashboardOptions, dashboardRoute } from "./dashboard_route.ts";
 import type { RouteHandler, Tokens } from "./host.ts";
 import type { BaseJobs } from "./jobs.ts";
@@ -38,13 +38,13 @@ export function createDashboard(jobs: BaseJobs, options: WorkersDashboardOptions
 
 export function routeWithFiles(jobs: BaseJobs, files: Hono, options: DashboardOptions): RouteHandler {
   const apiOf = (host: WorkersHost, { token, readToken }: Tokens): RouteHandler => {
-    const api = createWorkersHandler({
+    const api = httpApi({
       ...host.options,
       dashboard: files,
       token: () => token,
       readToken: () => readToken,
     });
-    return (request) => api.fetch(request, host.env, ctx);
+    return (request) => api(request, host.env, ctx);
   };
   return dashboardRoute(partsOf(jobs).host, apiOf, options);
 }

@@ -5,7 +5,7 @@
  */
 import type { QueueHandler } from "../../src/define/queue.ts";
 import { encodeValue } from "../../src/define/values.ts";
-import { defineWorker, type WorkerDefinition } from "../../src/define/worker.ts";
+import { resolveWorker, type WorkerDefinition } from "../../src/define/worker.ts";
 import { DERIVED } from "../../src/workflow/keys.ts";
 import { watchChance } from "./chance.ts";
 import { type Change, ID_PREFIX, Round } from "./round.ts";
@@ -40,7 +40,7 @@ export async function interruptEverywhere(
   const given = Object(subject);
   if ((given.kind !== "eddy-worker" && given.workflow?.fn === undefined) || typeof test !== "function")
     throw new TypeError("interruptEverywhere needs a workflow or a worker's definition, and a function");
-  const worker: WorkerDefinition = "kind" in subject ? subject : defineWorker({ queues: [subject] });
+  const worker: WorkerDefinition = "kind" in subject ? subject : resolveWorker({ queues: [subject] });
   const play = async (change?: Change): Promise<Round> => {
     const round = new Round(worker, options, change);
     const stopWatching = watchChance(round.noticeChance);

@@ -4,19 +4,19 @@
  * @module
  */
 import { MemoryBroker } from "../../adapters/memory.ts";
+import { resolveWorker } from "../../src/define/worker.ts";
 import { shownHeaders } from "../../src/job/groups/headers.ts";
 import type { JobWait } from "../../src/job/waits/details.ts";
 import {
-  defineWorker,
   drain,
   type EnqueueOptions,
   type EventListener,
-  Producer,
   type QueueHandler,
   type QueueRef,
   type RawBody,
 } from "../../src/mod.ts";
 import { shownId } from "../../src/names.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
 import { BrokenRules } from "./broken_rules.ts";
 import { testPlatform } from "./platform.ts";
@@ -80,7 +80,7 @@ export async function runOnce(
     if (event.reason !== undefined) error = event.error ?? new Error(event.reason);
   };
   // A finished job has the result.
-  const worker = defineWorker({ queues: [{ ...handler, options: { ...handler.options, keepDone: {} } }] });
+  const worker = resolveWorker({ queues: [{ ...handler, options: { ...handler.options, keepDone: {} } }] });
   const rules = new BrokenRules(platform);
   await drain(rules.watching(worker), { broker, platform, on, budget: { maxJobs: 1 } });
   const job = await producer.find(queue, id);

@@ -10,17 +10,17 @@ import { JobCancelledError, UnknownJobError } from "../../src/errors.ts";
 import { ENDLESS } from "../../src/job/paused_keys/store.ts";
 import { readSaved } from "../../src/job/saved.ts";
 import { type JobWait, waitingFor } from "../../src/job/waits/details.ts";
-import {
-  type BrokerQueue,
-  type DrainDeps,
+import type {
+  BrokerQueue,
+  DrainDeps,
   drain,
-  type Enqueued,
-  type EnqueueOptions,
-  type EventListener,
-  Producer,
-  type QueueRef,
-  type WorkerDefinition,
+  Enqueued,
+  EnqueueOptions,
+  EventListener,
+  QueueRef,
+  WorkerDefinition,
 } from "../../src/mod.ts";
+import { Producer } from "../../src/producer/producer.ts";
 import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
@@ -129,17 +129,6 @@ export interface TestOptions {
   readonly now?: Date | undefined;
 }
 
-/**
- * Returns a worker for one test. Its jobs are kept in memory, and nothing is logged.
- *
- * @deprecated Use `testJobs(jobs)`.
- */
-export function testWorker(worker: WorkerDefinition, options: TestOptions = {}): TestWorker {
-  if (Object(worker).kind === "eddy-jobs")
-    throw new TypeError("testWorker needs a worker's definition. Write testJobs(jobs)");
-  return hostedTestWorker(worker, options, { drain });
-}
-
 /** Lets `interruptEverywhere` take part in a test. */
 export interface TestHost {
   readonly drain: typeof drain;
@@ -151,6 +140,7 @@ export interface TestHost {
   readonly onPorts?: (ports: Pick<DrainDeps, "broker" | "platform">) => void;
 }
 
+/** Returns a worker for one test. Its jobs are kept in memory, and nothing is logged. */
 export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions, host: TestHost): TestWorker {
   let skippedMs = 0;
   const own = testPlatform(() => skippedMs, now?.getTime());

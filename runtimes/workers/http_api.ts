@@ -1,6 +1,5 @@
 /**
- * The entry points of a Worker with the HTTP app: `fetch` serves the app, and the others are those of
- * `cron.ts`.
+ * Serves the HTTP app in a Worker, with a connection for each request.
  *
  * @module
  */
@@ -13,13 +12,12 @@ import { isToken } from "../../src/http/auth.ts";
 import { DrainLock } from "../../src/http/drain.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { Platform } from "../../src/platform.ts";
-import { type CronHandler, type CronHandlerOptions, createCronHandler } from "./compat/cron_handler.ts";
 import { definitionOf } from "./definition.ts";
 import { HealthCache } from "./health_cache.ts";
-import { Invocations, WHERE_TO_SET } from "./invocations.ts";
+import { type InvocationOptions, Invocations, WHERE_TO_SET } from "./invocations.ts";
 import type { InvocationContext } from "./types.ts";
 
-export interface WorkersHandlerOptions<Env> extends CronHandlerOptions<Env> {
+export interface HttpApiOptions<Env> extends InvocationOptions<Env> {
   /**
    * Returns the token that callers of the HTTP app must send. Without a token the app serves only `/health`.
    */
@@ -35,26 +33,10 @@ export interface WorkersHandlerOptions<Env> extends CronHandlerOptions<Env> {
   readonly http?: Pick<AppOptions, "maxBodyBytes" | "maxRequestBytes" | "maxLines">;
 }
 
-/** The default export of a Worker. */
-export interface WorkersHandler<Env> extends CronHandler<Env> {
-  fetch(request: Request, env: Env, ctx: InvocationContext): Promise<Response>;
-}
-
-/**
- * Creates the entry points of a Worker. Does no I/O.
- *
- * @example
- * ```ts
- * export default createWorkersHandler<Env>({
- *   definition: worker,
- *   broker: (env) => new RedisBroker({ url: env.REDIS_URL, token: env.REDIS_TOKEN }),
- *   token: (env) => env.EDDY_TOKEN,
- * });
- * ```
- *
- * @deprecated Use `createDashboard(jobs)` and `jobs.scheduled` of `eddy/workers`.
- */
-export function createWorkersHandler<Env>(options: WorkersHandlerOptions<Env>): WorkersHandler<Env> {
+/** Returns a Worker's `fetch` that serves the HTTP app. Does no I/O. */
+export function httpApi<Env>(
+  options: HttpApiOptions<Env>,
+): (request: Request, env: Env, ctx: InvocationContext) => Promise<Response> {
   const invocations = new Invocations(options);
   const { log } = invocations;
   // Shared by all invocations in this isolate.
@@ -93,20 +75,16 @@ export function createWorkersHandler<Env>(options: WorkersHandlerOptions<Env>): 
     }
   };
 
-  return Object.freeze<WorkersHandler<Env>>({
-    ...createCronHandler(options),
-
-    async fetch(request, env, ctx) {
-      const platform = invocations.platform(ctx, "request");
-      // A HEAD request shares the response of a GET. The runtime drops the body.
-      const response = isHealthCheck(request)
-        ? healthCache.respond(platform, () => serve(new Request(request.url), env, platform))
-        : serve(request, env, platform);
-      // If the caller hangs up, the runtime must still let running jobs be settled.
-      platform.keepAlive(response.finally(() => invocations.addSchedules(env, platform)));
-      return await response;
-    },
-  });
+  return async (request, env, ctx) => {
+    const platform = invocations.platform(ctx, "request");
+    // A HEAD request shares the response of a GET. The runtime drops the body.
+    const response = isHealthCheck(request)
+      ? healthCache.respond(platform, () => serve(new Request(request.url), env, platform))
+      : serve(request, env, platform);
+    // If the caller hangs up, the runtime must still let running jobs be settled.
+    platform.keepAlive(response.finally(() => invocations.addSchedules(env, platform)));
+    return await response;
+  };
 }
 
 function isHealthCheck(request: Request): boolean {

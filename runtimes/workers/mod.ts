@@ -14,6 +14,11 @@ export {
   createCronHandler,
   type WorkersDrainOptions,
 } from "./compat/cron_handler.ts";
+export {
+  createWorkersHandler,
+  type WorkersHandler,
+  type WorkersHandlerOptions,
+} from "./compat/workers_handler.ts";
 export { consoleLog } from "./console_log.ts";
 export {
   type ConsumerObjectClass,
@@ -24,11 +29,6 @@ export {
 } from "./consumer_object.ts";
 export type { DefinitionSource } from "./definition.ts";
 export type { GapOptions } from "./gaps.ts";
-export {
-  createWorkersHandler,
-  type WorkersHandler,
-  type WorkersHandlerOptions,
-} from "./http_api.ts";
 export type { InvocationOptions } from "./invocations.ts";
 export { type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
 export { DurableObjectBroker, type DurableObjectBrokerOptions } from "./object_broker.ts";

@@ -52,24 +52,17 @@ const FIELDS = {
 };
 const WORKER = options(FIELDS);
 
-/** Returns the names of the options of {@linkcode defineWorker}. */
+/** Returns the names of the options of {@linkcode resolveWorker}. */
 export function workerFields(): string[] {
   return [...Object.keys(FIELDS), "grace"];
 }
 
 /**
- * Defines a worker. Nothing starts, so this can stand at the top of a module.
- *
- * @example
- * ```ts
- * const emails = queue("emails", { body: v.object({ to: v.string() }) });
- * export default defineWorker({ queues: [emails.handle(async (job) => { await send(job.body.to); })] });
- * ```
+ * Checks a worker's queues and options, and fills in the defaults. Nothing starts.
  *
  * @throws {InvalidOptionError} when an option is unknown or cannot work, or a queue is given twice.
- * @deprecated Use `createJobs({ queues })` of `eddy/app`.
  */
-export function defineWorker(
+export function resolveWorker(
   definition: { readonly queues: readonly HandlerParts[] } & WorkerOptions,
 ): WorkerDefinition {
   const given = inMilliseconds(definition, { grace: "graceMs" }, "for the worker");

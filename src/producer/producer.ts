@@ -75,15 +75,7 @@ export interface ProducerDeps {
 
 const PRODUCER = options({ ...PORTS, requestTimeoutMs: v.optional(milliseconds(1), 5_000) });
 
-/**
- * Enqueues jobs.
- *
- * @example
- * ```ts
- * const producer = new Producer({ broker, platform });
- * await producer.enqueue(emails, { to: "ada@example.com" }, { delayMs: 60_000 });
- * ```
- */
+/** Enqueues, finds and manages the jobs of one broker. `createJobs` offers each of its methods. */
 export class Producer {
   readonly #broker: Broker;
   readonly #platform: Platform;
@@ -97,10 +89,7 @@ export class Producer {
   /** How many calls wait for a `maxDelay` lookup. Later calls with a key or `unique` wait behind them. */
   #callsInLine = 0;
 
-  /**
-   * @throws {InvalidOptionError} when an option is unknown, missing or cannot be used.
-   * @deprecated Use `createJobs()` of `eddy/app`, which has the same methods.
-   */
+  /** @throws {InvalidOptionError} when an option is unknown, missing or cannot be used. */
   constructor(deps: ProducerDeps) {
     const { broker, platform, requestTimeoutMs } = validate(PRODUCER, deps, "for the producer");
     this.#broker = broker;

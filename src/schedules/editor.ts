@@ -52,7 +52,7 @@ export async function setSchedule(
   }
 }
 
-/** Lists and changes the schedules of one queue. `Schedules` describes the methods. */
+/** Lists and changes the schedules of one queue. `ScheduleManager` describes the methods. */
 export class ScheduleEditor {
   readonly #store: ScheduleStore;
   readonly #inCode: ReadonlySet<string> | undefined;

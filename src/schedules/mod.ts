@@ -17,9 +17,11 @@
  *
  * @module
  */
+
+export { Schedules } from "../compat/schedules.ts";
 export type { MissedRuns, WorkerSchedules } from "../define/schedule.ts";
 export { type CronOptions, cron, every, type Schedule, type ScheduleOptions } from "./declare.ts";
 export type { ScheduleDetails } from "./details.ts";
-export { Schedules, type SchedulesDeps } from "./schedules.ts";
+export type { SchedulesDeps } from "./manager.ts";
 export type { Interval } from "./times.ts";
 export { schedules } from "./worker_schedules.ts";

@@ -13,8 +13,8 @@ import type { Declared } from "./declarations.ts";
 import { cron, every, type Schedule, toTemplate } from "./declare.ts";
 import { recordName } from "./entry.ts";
 import { Keeper, LATER } from "./keeper.ts";
+import { ScheduleManager } from "./manager.ts";
 import type { ManagingSchedules } from "./managing.ts";
-import { Schedules } from "./schedules.ts";
 
 /**
  * Gives schedules to a worker. Without arguments, the worker only carries out those that were created at run
@@ -50,12 +50,12 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
     return declared;
   };
   return Object.freeze<ManagingSchedules>({
-    manage: (ports) => new Schedules(ports),
+    manage: (ports) => new ScheduleManager(ports),
     async setFrom(ports, queue, name, { cron: expression, every: interval = "", body, start, end, ...rest }) {
       const dateOf = (time?: number): Date | undefined => (time === undefined ? time : new Date(time));
       const options = { ...rest, start: dateOf(start), end: dateOf(end) };
       const declare = expression === undefined ? every : cron;
-      await new Schedules(ports).set(declare(name, expression ?? interval, queue, body, options));
+      await new ScheduleManager(ports).set(declare(name, expression ?? interval, queue, body, options));
     },
     queues: [...byQueue.keys()],
     namesOf: (queue) => [...(byQueue.get(queue)?.keys() ?? [])],

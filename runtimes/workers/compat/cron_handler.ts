@@ -1,11 +1,11 @@
 /**
- * The entry points of a Worker without the HTTP app: `scheduled` drains the queues, and the Worker's own code
- * enqueues.
+ * The entry points of a Worker without the HTTP app, as earlier releases taught them: `scheduled` drains the
+ * queues, and the Worker's own code enqueues.
  *
  * @module
  */
 
-import { Producer } from "../../../src/producer/producer.ts";
+import { Producer } from "../../../src/compat/producer.ts";
 import { type BudgetOptions, type DrainReport, hostedDrain } from "../../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
 import { definitionOf } from "../definition.ts";
@@ -40,14 +40,6 @@ export interface CronHandler<Env> {
 
 /**
  * Creates the entry points of a Worker. Does no I/O.
- *
- * @example
- * ```ts
- * export default createCronHandler<Env>({
- *   definition: worker,
- *   broker: (env) => new RedisBroker({ url: env.REDIS_URL, token: env.REDIS_TOKEN }),
- * });
- * ```
  *
  * @deprecated Use `jobs.scheduled`.
  */

@@ -3,8 +3,8 @@ import { expect, test } from "bun:test";
 import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
+import { createWorkersHandler } from "../../../runtimes/workers/compat/workers_handler.ts";
 import type { ConsumerObjectStub } from "../../../runtimes/workers/consumer_object.ts";
-import { createWorkersHandler } from "../../../runtimes/workers/http_api.ts";
 import { Invocations } from "../../../runtimes/workers/invocations.ts";
 import { defineWorker, queue } from "../../../src/mod.ts";
 

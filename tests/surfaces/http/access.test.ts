@@ -1,6 +1,6 @@
 /** Tests the two roles: callers with the token, and callers with the read token, who see no data of jobs. */
 import { describe, expect, test } from "bun:test";
-import { createWorkersHandler } from "../../../runtimes/workers/http_api.ts";
+import { createWorkersHandler } from "../../../runtimes/workers/compat/workers_handler.ts";
 import { createApp } from "../../../src/http/mod.ts";
 import { defineWorker, drain, queue } from "../../../src/mod.ts";
 import { eddy } from "../cli/process.ts";

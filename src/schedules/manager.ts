@@ -8,7 +8,6 @@ import { type Broker, type BrokerQueue, offers } from "../broker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { Platform } from "../platform.ts";
-import { options, PORTS, validate } from "../util/validate.ts";
 import { assertSchedules, setScheduleJob } from "./as_jobs/editor.ts";
 import { toStoredJob } from "./as_jobs/worker.ts";
 import { type Schedule, toTemplate } from "./declare.ts";
@@ -24,30 +23,17 @@ export interface SchedulesDeps {
 
 type Editor = ReturnType<typeof scheduleEditor>;
 
-const DEPS = options(PORTS);
-
 /**
  * Lists and changes the schedules of all queues. All methods throw a `NotSupportedError` if the broker cannot
  * keep schedules, and a `BrokerError` if it fails.
- *
- * @example
- * ```ts
- * const schedules = new Schedules({ broker, platform });
- * await schedules.set(every("sync-42", "1h", syncs, { customer: 42 }));
- * await schedules.pause(syncs, "sync-42");
- * ```
  */
-export class Schedules {
+export class ScheduleManager {
   readonly #deps: SchedulesDeps;
   /** The open queues, by name. */
   readonly #queues = new Map<string, BrokerQueue>();
 
-  /**
-   * @throws {InvalidOptionError} when an option is unknown, missing or cannot be used.
-   * @deprecated Use `jobs.schedules`.
-   */
   constructor(deps: SchedulesDeps) {
-    this.#deps = validate(DEPS, deps, "for schedules") as SchedulesDeps;
+    this.#deps = deps;
   }
 
   /**
