@@ -4,10 +4,10 @@
  * @module
  */
 import { expect } from "bun:test";
+import { defineWorker } from "../../src/compat/define_worker.ts";
 import type { Job } from "../../src/define/job.ts";
 import type { HandlerOptions, WorkerOptions } from "../../src/define/options.ts";
 import { queue } from "../../src/define/queue.ts";
-import { defineWorker } from "../../src/define/worker.ts";
 import { type DrainDeps, type DrainReport, drain } from "../../src/worker/drain/drain.ts";
 import type { World } from "./world.ts";
 

@@ -2,9 +2,10 @@
 
 import { describe, expect, test } from "bun:test";
 import type { BrokerLimits, Delivery } from "../../../src/broker.ts";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue as define } from "../../../src/define/queue.ts";
-import { defineWorker, type WorkerQueue } from "../../../src/define/worker.ts";
+import type { WorkerQueue } from "../../../src/define/worker.ts";
 import { ClaimSize } from "../../../src/loop/claim_size.ts";
 import { type Action, decide } from "../../../src/loop/decide.ts";
 import {

@@ -1,7 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";

@@ -3,8 +3,8 @@
  */
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import type { StandardSchema } from "../../../src/mod.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { define, drained, type Handle } from "../../support/draining.ts";

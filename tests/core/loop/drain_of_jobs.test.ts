@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

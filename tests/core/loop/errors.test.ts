@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
 import { startWorker } from "../../../src/worker/worker.ts";
 import { type Asked, type Fault, type FaultyBroker, LINK_FAULT } from "../../support/faulty_broker.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { HandlerOptions } from "../../../src/define/options.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import type { FaultyBroker } from "../../support/faulty_broker.ts";
 import { heeds } from "../../support/handling.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { Job } from "../../../src/define/job.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";

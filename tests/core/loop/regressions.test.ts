@@ -1,7 +1,7 @@
 /** Faults that the simulation found, each with its own test. */
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { PermanentError } from "../../../src/errors.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { startWorker } from "../../../src/worker/worker.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
 import type { StandardSchema } from "../../../src/define/body.ts";
 import { queue } from "../../../src/define/queue.ts";
-import { defineWorker } from "../../../src/define/worker.ts";
 import { WorkerStoppedError } from "../../../src/errors.ts";
 import type { Fault } from "../../support/faulty_broker.ts";
 import { noStrayRejections, World } from "../../support/world.ts";

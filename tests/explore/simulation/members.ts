@@ -4,7 +4,8 @@
  * @module
  */
 
-import { defineWorker, type WorkerDefinition } from "../../../src/define/worker.ts";
+import { defineWorker } from "../../../src/compat/define_worker.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import { type RunningWorker, startWorker } from "../../../src/worker/worker.ts";
