@@ -4,9 +4,9 @@
  * @module
  */
 
+import { restoreBytes, saveBytes } from "../compat/job_step/steps/saved_bytes.ts";
 import { PermanentError } from "../errors.ts";
 import { builtInClassOf, isBytes, isEmptied } from "./json_losses.ts";
-import { restoreBytes, saveBytes } from "./saved_bytes.ts";
 
 type Plain =
   | string

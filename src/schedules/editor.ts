@@ -12,8 +12,8 @@ import {
   offers,
   type QueueRecord,
 } from "../broker.ts";
+import { JobScheduleEditor } from "../compat/schedules_as_jobs/editor.ts";
 import { readUpgraded } from "./adopt.ts";
-import { JobScheduleEditor } from "./as_jobs/editor.ts";
 import { detailsOf, type ScheduleDetails } from "./details.ts";
 import { deleted, type Entry, readEntry, recordName, type Template, toDueJob } from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";

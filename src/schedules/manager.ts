@@ -5,11 +5,11 @@
  */
 
 import { type Broker, type BrokerQueue, offers } from "../broker.ts";
+import { assertSchedules, setScheduleJob } from "../compat/schedules_as_jobs/editor.ts";
+import { toStoredJob } from "../compat/schedules_as_jobs/worker.ts";
 import type { QueueName } from "../define/enqueue_options.ts";
 import { defaultSettings } from "../define/queue.ts";
 import type { Platform } from "../platform.ts";
-import { assertSchedules, setScheduleJob } from "./as_jobs/editor.ts";
-import { toStoredJob } from "./as_jobs/worker.ts";
 import { type Schedule, toTemplate } from "./declare.ts";
 import type { ScheduleDetails } from "./details.ts";
 import { scheduleEditor, setSchedule } from "./editor.ts";

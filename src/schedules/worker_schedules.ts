@@ -5,10 +5,10 @@
  */
 
 import { offers, type RecordQueue } from "../broker.ts";
+import { startAsJobs } from "../compat/schedules_as_jobs/worker.ts";
 import type { ScheduleContext, WorkerSchedules } from "../define/schedule.ts";
 import { hashOf } from "../util/hash.ts";
 import { invalid } from "../util/validate.ts";
-import { startAsJobs } from "./as_jobs/worker.ts";
 import type { Declared } from "./declarations.ts";
 import { cron, every, type Schedule, toTemplate } from "./declare.ts";
 import { recordName } from "./entry.ts";

@@ -4,8 +4,9 @@
  *
  * @module
  */
-import { type Delivery, supports, type Verdict } from "../../broker.ts";
+import { supports, type Delivery, type Verdict } from "../../broker.ts";
 import { OutOfBudgetError } from "../../errors.ts";
+import { CallPromise } from "../../job/running/call_promise.ts";
 import type { Ending, Engine } from "../../job/running/engine.ts";
 import type { JobSpending } from "../../job/running/job_budget.ts";
 import type { Outcome } from "../../job/running/outcome.ts";
@@ -13,7 +14,6 @@ import type { SavedWork } from "../../job/running/saved_work.ts";
 import { hasWaited } from "../../job/saved.ts";
 import type { Log } from "../../log.ts";
 import { never } from "./steps/call.ts";
-import { StepPromise } from "./steps/step_promise.ts";
 import { Steps, type StepsDeps } from "./steps/steps.ts";
 import type { WaitCalls } from "./waits/calls.ts";
 import { Waits, type WaitsDeps } from "./waits/waits.ts";
@@ -77,7 +77,7 @@ export class JobCalls implements Engine {
 
   wait<T>(
     what: string,
-    start: (calls: WaitCalls, caller: StepPromise<unknown>) => Promise<unknown>,
+    start: (calls: WaitCalls, caller: CallPromise<unknown>) => Promise<unknown>,
   ): Promise<T> {
     return this.call((caller) =>
       // A branch that outlived the handler stays here, as it would have if it had come earlier.
@@ -87,11 +87,11 @@ export class JobCalls implements Engine {
     );
   }
 
-  call<T>(start: (caller: StepPromise<unknown>) => Promise<unknown>): Promise<T> {
+  call<T>(start: (caller: CallPromise<unknown>) => Promise<unknown>): Promise<T> {
     const job = this.#job;
     if (this.isLeftBehind()) return never();
     job.aborting.noteCall();
-    const promise = StepPromise.of(start);
+    const promise = CallPromise.of(start);
     // A call that was refused before any step began is an ordinary rejection.
     if (this.steps === undefined && job.abortReason === undefined) return promise as Promise<T>;
     const returned = (): void => this.waits?.parking.returned(promise);

@@ -5,12 +5,12 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../../broker.ts";
-import { StepPromise } from "../../compat/job_step/steps/step_promise.ts";
 import { SentJobs } from "../../compat/job_step/waits/sent_jobs.ts";
 import { TooLargeError } from "../../errors.ts";
 import type { Platform } from "../../platform.ts";
 import { jobSize } from "../enqueue/new_jobs.ts";
 import { fromSavedFollowUp, isFinal, type StepRecord, toSavedFollowUp } from "../saved.ts";
+import { CallPromise } from "./call_promise.ts";
 import type { SavedWork } from "./saved_work.ts";
 
 /** The most jobs, and bytes of their bodies, that one job may enqueue with its ack. */
@@ -26,7 +26,7 @@ type Failed = { readonly error: unknown } | undefined;
 export class Enqueuer {
   readonly placed: Placed[] = [];
   /** The calls of `job.enqueue`. Each `ended` resolves to the error, if there is one. */
-  readonly #calls: { readonly promise: StepPromise<unknown>; readonly ended: Promise<Failed> }[] = [];
+  readonly #calls: { readonly promise: CallPromise<unknown>; readonly ended: Promise<Failed> }[] = [];
   readonly #platform: Pick<Platform, "randomId">;
   readonly #ids: string[];
   usedIds = 0;
@@ -50,7 +50,7 @@ export class Enqueuer {
 
   /** Returns the promise for the caller of `job.enqueue`. Its rejection never counts as unhandled. */
   track<T>(call: Promise<T>): { readonly promise: Promise<T>; readonly ended: Promise<Failed> } {
-    const promise = StepPromise.of(() => call);
+    const promise = CallPromise.of(() => call);
     const ended = new Promise<Failed>((resolve) =>
       promise.onEnd(
         () => resolve(undefined),

@@ -44,7 +44,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "an-edit-wins",
     loses: "a schedule that is paused while a worker has it stays paused",
-    file: "src/schedules/as_jobs/worker.ts",
+    file: "src/compat/schedules_as_jobs/worker.ts",
     search: 'isKept ? "latest" : "untilStarted"',
     replace: '"latest"',
     tests: [CASES],
@@ -52,7 +52,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "a-pause-stays",
     loses: "a schedule stays paused when another worker starts while one has it",
-    file: "src/schedules/as_jobs/worker.ts",
+    file: "src/compat/schedules_as_jobs/worker.ts",
     search: "next.isPaused || next.at <= now",
     replace: "!next.isPaused && next.at <= now",
     tests: [CASES],
@@ -60,7 +60,7 @@ export const SCHEDULES: readonly Mutant[] = [
   {
     name: "a-resume-stays",
     loses: "a paused schedule that is resumed while a worker has it runs again",
-    file: "src/schedules/as_jobs/editor.ts",
+    file: "src/compat/schedules_as_jobs/editor.ts",
     search: "if (paused.length === 0) return;",
     replace: "if (paused.length >= 0) return;",
     tests: [CASES],

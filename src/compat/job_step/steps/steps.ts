@@ -6,6 +6,7 @@
 
 import { decodeResult, type Encoding, encodeResult } from "../../../define/step_result.ts";
 import { PermanentError, TooLargeError } from "../../../errors.ts";
+import type { CallPromise } from "../../../job/running/call_promise.ts";
 import type { FollowUps } from "../../../job/running/follow_ups.ts";
 import type { Outcome } from "../../../job/running/outcome.ts";
 import { isPermanent } from "../../../job/running/permanent_errors.ts";
@@ -17,7 +18,6 @@ import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
 import { restoreError, saveError } from "./saved_errors.ts";
 import { Scope } from "./scope.ts";
-import type { StepPromise } from "./step_promise.ts";
 
 /** How long a job waits for steps that its handler left behind, as in a race, in milliseconds. */
 const LEFT_BEHIND_MS = 30_000;
@@ -55,7 +55,7 @@ export class Steps {
   /** Makes the job a dead letter, even if the handler catches it. */
   #fatal: Error | undefined;
   /** The calls that have failed, other than by an interruption. */
-  readonly #rejected: { readonly promise: StepPromise<unknown>; readonly error: unknown }[] = [];
+  readonly #rejected: { readonly promise: CallPromise<unknown>; readonly error: unknown }[] = [];
   /** Fails the attempt, because the handler returned without awaiting this step. */
   #unseen: { readonly error: unknown } | undefined;
   #onClosed: (() => void) | undefined;
@@ -358,7 +358,7 @@ export class Steps {
   }
 
   /** Call in the async context of a `job.step` that has thrown. */
-  stepThrew(promise: StepPromise<unknown>, error: unknown): void {
+  stepThrew(promise: CallPromise<unknown>, error: unknown): void {
     if (this.interruption === undefined) this.#rejected.push({ promise, error });
     else if (this.#deps.platform.asyncContext === undefined) this.spoilResult();
     else this.#scope.isSpoiled = true;

@@ -8,6 +8,7 @@ import { resolveStepOptions } from "../../../define/options.ts";
 import type { InvokeOptions, StepOptions, WaitOptions } from "../../../define/wait_options.ts";
 import { describeFailure, JobTimeoutError, PermanentError, TooLargeError } from "../../../errors.ts";
 import { retryDelay } from "../../../job/running/backoff.ts";
+import type { CallPromise } from "../../../job/running/call_promise.ts";
 import { isPermanent } from "../../../job/running/permanent_errors.ts";
 import type { SavedWait } from "../../../job/saved_waits.ts";
 import { errorOfChild } from "../../../job/waits/answers.ts";
@@ -16,7 +17,6 @@ import type { Log } from "../../../log.ts";
 import type { Duration } from "../../../util/duration.ts";
 import type { StepCall, WaitEnd } from "../steps/call.ts";
 import { isCausedBy } from "../steps/causes.ts";
-import type { StepPromise } from "../steps/step_promise.ts";
 import { ambiguous, type Steps } from "../steps/steps.ts";
 import { checkName, endOf, timeoutOf } from "./arguments.ts";
 import { Children, type ChildrenDeps } from "./children.ts";
@@ -30,7 +30,7 @@ export interface CallsDeps extends ChildrenDeps {
   readonly log: Log;
 }
 
-type Caller = StepPromise<unknown>;
+type Caller = CallPromise<unknown>;
 
 /** An error of a child, or of a step that has used all of its attempts. */
 interface FinalFailure {

@@ -7,10 +7,10 @@
  * @module
  */
 import type { Signal } from "../../../broker.ts";
+import type { CallPromise } from "../../../job/running/call_promise.ts";
 import type { CancelTimer, Platform } from "../../../platform.ts";
 import { LONGEST_TIMER_MS } from "../../../util/validate.ts";
 import type { WaitEnd } from "../steps/call.ts";
-import type { StepPromise } from "../steps/step_promise.ts";
 import type { Steps } from "../steps/steps.ts";
 import type { OpenWaits } from "./open_waits.ts";
 
@@ -40,7 +40,7 @@ export interface ParkingDeps {
 }
 
 interface Parked {
-  readonly promise: StepPromise<unknown>;
+  readonly promise: CallPromise<unknown>;
   readonly resume: (end: WaitEnd | undefined) => void;
 }
 
@@ -50,7 +50,7 @@ export class Parking {
   readonly #deps: ParkingDeps;
   readonly #parked = new Map<string, Parked>();
   /** The call that returned last, unless the handler has awaited a wait since. */
-  #returned: StepPromise<unknown> | undefined;
+  #returned: CallPromise<unknown> | undefined;
   #cancelTimer: CancelTimer | undefined;
   #isClosed = false;
   /** Set once a request has kept the job from waiting: the time from which requests no longer do so. */
@@ -64,7 +64,7 @@ export class Parking {
   }
 
   /** Resolves when the wait is over, or to undefined when the run is. */
-  park(key: string, promise: StepPromise<unknown>): Promise<WaitEnd | undefined> {
+  park(key: string, promise: CallPromise<unknown>): Promise<WaitEnd | undefined> {
     if (this.#isClosed) return Promise.resolve(undefined);
     this.#deps.steps.prolongTurn();
     return new Promise((resume) => this.#parked.set(key, { promise, resume }));
@@ -77,7 +77,7 @@ export class Parking {
   };
 
   /** Call when any step or wait returns or throws. */
-  returned(promise: StepPromise<unknown>): void {
+  returned(promise: CallPromise<unknown>): void {
     this.#returned = promise;
     this.#deps.steps.prolongTurn();
   }

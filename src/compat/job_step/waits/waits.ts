@@ -8,11 +8,11 @@ import { MEMBER_HEADER, type Verdict } from "../../../broker.ts";
 import { describeThrown, JobTimeoutError, NotSupportedError, PermanentError } from "../../../errors.ts";
 import { mustSupport } from "../../../job/enqueue/new_jobs.ts";
 import { withoutTies } from "../../../job/groups/headers.ts";
+import type { CallPromise } from "../../../job/running/call_promise.ts";
 import type { Outcome } from "../../../job/running/outcome.ts";
 import { withMessages } from "../../../job/waits/answers.ts";
 import { asError } from "../../../util/async.ts";
 import { never } from "../steps/call.ts";
-import type { StepPromise } from "../steps/step_promise.ts";
 import { type CallsDeps, WaitCalls } from "./calls.ts";
 import { OpenWaits } from "./open_waits.ts";
 import { Parking } from "./parking.ts";
@@ -65,7 +65,7 @@ export class Waits {
   /** Starts a call that may wait. If the job must not go on, the handler gets no error to catch. */
   async call(
     what: string,
-    caller: StepPromise<unknown>,
+    caller: CallPromise<unknown>,
     start: (calls: WaitCalls) => Promise<unknown>,
   ): Promise<unknown> {
     const { steps } = this.#deps;

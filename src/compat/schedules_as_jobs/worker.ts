@@ -16,10 +16,10 @@ import {
   type WorkerSchedules,
 } from "../../define/schedule.ts";
 import { NotSupportedError } from "../../errors.ts";
+import { advance } from "../../schedules/advance.ts";
+import { type Template, toDueJob } from "../../schedules/entry.ts";
+import { timesOf } from "../../schedules/times.ts";
 import { ignoreRejection, withDeadline } from "../../util/async.ts";
-import { advance } from "../advance.ts";
-import { type Template, toDueJob } from "../entry.ts";
-import { timesOf } from "../times.ts";
 import { assertSchedules, replaceOld, toScheduleJob } from "./editor.ts";
 
 /**

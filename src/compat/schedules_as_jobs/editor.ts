@@ -8,9 +8,9 @@ import type { Broker, BrokerQueue, JobState, NewJob, PeekedJob } from "../../bro
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
 import { notSupported } from "../../errors.ts";
 import { supports } from "../../port/capabilities.ts";
-import { detailsOf, type ScheduleDetails } from "../details.ts";
-import { toDueJob } from "../entry.ts";
-import type { StorePlatform } from "../store.ts";
+import { detailsOf, type ScheduleDetails } from "../../schedules/details.ts";
+import { toDueJob } from "../../schedules/entry.ts";
+import type { StorePlatform } from "../../schedules/store.ts";
 
 /**
  * A worker looks at a schedule at least this often, in milliseconds. So old versions of it disappear soon.

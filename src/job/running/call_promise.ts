@@ -17,7 +17,7 @@ interface Reaction {
   readonly rejected: object;
 }
 
-export class StepPromise<T> extends Promise<T> {
+export class CallPromise<T> extends Promise<T> {
   /** False as long as nobody could have seen its error. */
   isAwaited = false;
   /** Called whenever code begins to depend on it. */
@@ -30,10 +30,10 @@ export class StepPromise<T> extends Promise<T> {
   #catches = false;
   readonly #reactions: Reaction[] = [];
   /** The promises that the handler's calls of `then` and `catch` have returned. */
-  readonly #derived: StepPromise<unknown>[] = [];
+  readonly #derived: CallPromise<unknown>[] = [];
 
   static {
-    Object.defineProperty(StepPromise.prototype, "constructor", {
+    Object.defineProperty(CallPromise.prototype, "constructor", {
       get(this: object): PromiseConstructor {
         if (#awaits in this && !this.#isOwnCall) this.#noteUse(1);
         return Promise;
@@ -42,9 +42,9 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   /** Returns the promise of a call that gets that very promise. */
-  static of(start: (promise: StepPromise<unknown>) => Promise<unknown>): StepPromise<unknown> {
+  static of(start: (promise: CallPromise<unknown>) => Promise<unknown>): CallPromise<unknown> {
     let adopt: (call: Promise<unknown>) => void = () => {};
-    const promise = new StepPromise((resolve) => {
+    const promise = new CallPromise((resolve) => {
       adopt = resolve;
     });
     try {
@@ -96,7 +96,7 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   /** True if it only feeds a `Promise.all` that needs the other promise too. No code then runs after it. */
-  isJoinedWith(other: StepPromise<unknown>): boolean {
+  isJoinedWith(other: CallPromise<unknown>): boolean {
     const [only, ...more] = this.#reactions;
     if (only === undefined || this.#awaits + this.#derived.length + more.length > 0) return false;
     return other.#reactions.some(
@@ -134,7 +134,7 @@ export class StepPromise<T> extends Promise<T> {
       this.#noteUse(-1);
       return this.#then(noting(fulfilled), noting(rejected));
     }
-    const next = new StepPromise<A | B>((resolve) => resolve(this.#then(fulfilled, rejected)));
+    const next = new CallPromise<A | B>((resolve) => resolve(this.#then(fulfilled, rejected)));
     next.onAwait = this.onAwait;
     next.#followsThen = this.#followsThen || Boolean(fulfilled);
     next.#catches = Boolean(rejected);
@@ -149,7 +149,7 @@ export class StepPromise<T> extends Promise<T> {
     const next = this.then(
       (value) => run().then(() => value),
       (error) => run().then(() => Promise.reject(error)),
-    ) as StepPromise<T>;
+    ) as CallPromise<T>;
     next.#catches = false;
     return next;
   }

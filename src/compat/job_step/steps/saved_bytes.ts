@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { fromBase64, toBase64 } from "../util/base64.ts";
-import { builtInClassOf } from "./json_losses.ts";
+
+import { builtInClassOf } from "../../../define/json_losses.ts";
+import { fromBase64, toBase64 } from "../../../util/base64.ts";
 
 /** These two are missing from some runtimes. */
 declare const Buffer: { from(buffer: ArrayBuffer): Uint8Array } | undefined;
