@@ -4,15 +4,7 @@
  *
  * @module
  */
-import {
-  type Broker,
-  defineWorker,
-  type Platform,
-  Producer,
-  queue,
-  resolveOptions,
-  startWorker,
-} from "../src/mod.ts";
+import { type Broker, createJobs, drain, type Platform, queue, resolveOptions } from "../runtimes/app/mod.ts";
 
 export interface DemoDeps {
   readonly broker: Broker;
@@ -36,7 +28,7 @@ export interface PhaseResult {
   /** The number of jobs in each claim, in order. */
   readonly sizes: readonly number[];
   /** The average time of a job as the worker measured it, in milliseconds. */
-  readonly averageMs: number | undefined;
+  readonly averageMs: number;
 }
 
 /** A check on a phase. */
@@ -83,7 +75,7 @@ export async function prefetchDemo(deps: DemoDeps): Promise<boolean> {
 }
 
 /**
- * Fills a new queue, runs one worker until the queue is empty, and clears it.
+ * Fills a new queue, drains it, and clears it.
  *
  * @throws {RangeError} when this takes longer than a minute.
  * @throws the signal's reason when it is aborted.
@@ -106,61 +98,31 @@ export async function runPhase(phase: Phase, { broker, platform, signal }: DemoD
   const opened = broker.queue(probes.name, resolveOptions(handler).settings);
   await opened.open();
   try {
+    // The broker belongs to the caller, so these jobs are not closed.
+    const jobs = createJobs({ queues: [handler], broker: () => broker });
     // Enqueue everything first, so that each claim finds as many jobs as it asks for.
-    const producer = new Producer({ broker, platform });
-    await producer.enqueueMany(
+    await jobs.enqueueMany(
       probes,
       Array.from({ length: phase.jobs }, (_, seq) => ({ body: { seq } })),
     );
-    const settled = countdown(phase.jobs, platform, signal);
-    const worker = await startWorker(defineWorker({ queues: [handler] }), {
+    let totalMs = 0;
+    // Unlike `jobs.drain`, this takes the caller's platform, whose clock may be simulated.
+    const { acked } = await drain(jobs.worker(), {
       broker,
       platform,
+      signal,
+      budget: { maxMs: PHASE_LIMIT_MS },
       on: (event) => {
-        if (event.type === "settled" && event.verdict === "ack") settled.one();
+        if (event.type === "finished") totalMs += event.ranMs;
       },
     });
-    try {
-      await Promise.race([settled.all, worker.done]);
-      return { sizes: sizesOf(leases), averageMs: worker.stats()[0]?.averageMs };
-    } finally {
-      await worker.stop("the phase is over");
-    }
+    signal?.throwIfAborted();
+    if (acked < phase.jobs)
+      throw new RangeError(`The drain has left ${phase.jobs - acked} jobs. Check the broker`);
+    return { sizes: sizesOf(leases), averageMs: totalMs / leases.length };
   } finally {
     await opened.clear?.(["ready", "delayed", "dead"]);
   }
-}
-
-/**
- * Resolves `all` after `count` calls of `one`. Rejects it after the time limit, or when the signal is
- * aborted.
- */
-function countdown(
-  count: number,
-  platform: Platform,
-  signal: AbortSignal | undefined,
-): { readonly all: Promise<void>; one(): void } {
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  const cancel = platform.setTimer(PHASE_LIMIT_MS, () => {
-    reject(new RangeError(`Jobs are left after ${PHASE_LIMIT_MS} ms. Check the broker`));
-  });
-  const onAbort = () => reject(signal?.reason);
-  signal?.addEventListener("abort", onAbort);
-  if (signal?.aborted) onAbort();
-  const over = () => {
-    cancel();
-    signal?.removeEventListener("abort", onAbort);
-  };
-  // The caller awaits `all` and handles its error.
-  promise.then(over, over);
-  let left = count;
-  return {
-    all: promise,
-    one() {
-      left -= 1;
-      if (left === 0) resolve();
-    },
-  };
 }
 
 /** Returns the number of jobs in each claim. Each claim has its own lease. */
@@ -200,17 +162,14 @@ export function checksOf(phase: Phase, { sizes }: PhaseResult): Check[] {
 
 function describe({ sizes, averageMs }: PhaseResult): string[] {
   const jobs = sizes.reduce((sum, size) => sum + size, 0);
-  const lines = [
+  const fits = Math.max(1, Math.floor(250 / averageMs));
+  return [
     `jobs            ${jobs}`,
     `claims          ${sizes.length}`,
     `jobs per claim  ${(jobs / sizes.length).toFixed(1)}`,
     `batch sizes     ${runLengths(sizes)}`,
+    `job time        ${averageMs.toFixed(1)} ms measured, so ${fits} fit into 250 ms`,
   ];
-  if (averageMs !== undefined) {
-    const fits = Math.max(1, Math.floor(250 / averageMs));
-    lines.push(`job time        ${averageMs.toFixed(1)} ms measured, so ${fits} fit into 250 ms`);
-  }
-  return lines;
 }
 
 /** Shortens runs of equal numbers: `1 1 2 16 ×3`. Pairs stay as they are. */

@@ -62,16 +62,16 @@ export function deliverWebhooks(options: WebhookOptions): Jobs {
     if (response.ok) return;
     const reason = `The receiver responded with ${response.status}`;
     if (!worthAnotherTry(response.status)) throw new PermanentError(reason);
-    const delayMs = retryAfterMs(response.headers.get("retry-after"));
-    if (delayMs === undefined) throw new Error(reason);
-    job.retry({ delayMs, reason });
+    const delay = retryAfterMs(response.headers.get("retry-after"));
+    if (delay === undefined) throw new Error(reason);
+    job.retry({ delay, reason });
   };
   return createJobs({
     queues: [
       webhooks.handle(deliver, {
         concurrency: 8,
         maxAttempts: options.maxAttempts ?? 8,
-        timeoutMs: 20_000,
+        timeout: "20s",
         ...(options.backoff === undefined ? {} : { backoff: options.backoff }),
       }),
     ],

@@ -6,8 +6,7 @@ import { join } from "node:path";
 const ROOT = join(import.meta.dir, "../..");
 const OLDER =
   /\b(defineWorker|startWorker|testWorker|createWorkersHandler|createCronHandler|new Producer|new Schedules)\b|createJobs\(\{\s*worker\b/;
-/** The second is the code of `eddy demo prefetch`, which runs on the command's own broker. */
-const EXEMPT = ["docs/deprecated.md", "examples/prefetch.ts"];
+const EXEMPT = ["docs/deprecated.md"];
 
 test("no page, template or example uses a deprecated form", () => {
   const patterns = [
