@@ -1,21 +1,14 @@
 /**
- * Gives records to the schedules that earlier releases stored as jobs.
- *
- * The jobs stay in the queue, because cancelling takes a request for each. They are due within a day, and the
- * worker that claims one acks it.
+ * Upgrades a queue whose schedules an earlier release may have stored as jobs.
  *
  * @module
  */
-import { type BrokerQueue, MAIN_RECORD, type NewJob, offers, type QueueRecord } from "../broker.ts";
-import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../define/schedule.ts";
+import { MAIN_RECORD, type QueueRecord } from "../broker.ts";
+import { adoptAll } from "../compat/schedules_as_jobs/adopt.ts";
 import { isManifest } from "../job/paused_keys/store.ts";
-import { type Entry, hasSameTimes, readEntry, recordName } from "./entry.ts";
-import { type Change, ScheduleStore, type StorePlatform } from "./store.ts";
+import type { ScheduleStore } from "./store.ts";
 
-type ScheduleJob = Pick<NewJob, "body" | "headers">;
-
-/** In the order in which a job passes through them. */
-const STATES = ["delayed", "ready", "held"] as const;
+export { adopt, adoptAll, rescueSchedules } from "../compat/schedules_as_jobs/adopt.ts";
 
 /** Returns the records with these names, and the manifest. Upgrades the queue first if it has no manifest. */
 export async function readUpgraded(
@@ -30,86 +23,4 @@ export async function readUpgraded(
     await adoptAll(store);
     await store.write([store.manifestChange(version, { history: [] })]);
   }
-}
-
-/** Call before deleting jobs. Writes only if it finds schedules, so that a full store can be cleared. */
-export async function rescueSchedules(
-  queue: BrokerQueue,
-  platform: StorePlatform,
-  states: readonly string[] = STATES,
-): Promise<void> {
-  if (!offers(queue, "records") || !offers(queue, "jobIndex")) return;
-  if (!STATES.some((state) => states.includes(state))) return;
-  const store = new ScheduleStore(queue, platform);
-  if (!isManifest((await store.named([MAIN_RECORD])).get(MAIN_RECORD))) await adoptAll(store);
-}
-
-/** Searches the whole queue for schedules, and adopts them. */
-export async function adoptAll(store: ScheduleStore): Promise<void> {
-  const { queue, send } = store;
-  if (!offers(queue, "jobIndex")) return;
-  const sizes = await send("sizes", async () => queue.sizes?.());
-  const found: (readonly ScheduleJob[])[] = [];
-  for (const state of STATES) {
-    const count = sizes?.[state] ?? 0;
-    if (count === 0) continue;
-    const options = { search: "schedule:", inFewRequests: true };
-    const search = async (): Promise<readonly ScheduleJob[]> => queue.peek?.(state, 2 * count, options) ?? [];
-    // An engine may search in parts that double in size, up to a limit.
-    found.push(await send("peek", search, Math.ceil(Math.log2(1 + count / 2_000) + count / 100_000)));
-  }
-  await adopt(store, found.flat(), true);
-}
-
-/**
- * Stores the position and the pause of each schedule among these jobs, unless that was done before.
- *
- * @param addsDeclared False if the declarations are stored already, so that a missing one has been removed.
- */
-export async function adopt(
-  store: ScheduleStore,
-  jobs: readonly ScheduleJob[],
-  addsDeclared: boolean,
-): Promise<void> {
-  const entries = newestEntries(jobs);
-  for (;;) {
-    const records = await store.named([...entries.keys()]);
-    const changes = [...entries].flatMap(([name, entry]): Change[] => {
-      const record = records.get(name);
-      if (record === undefined)
-        return addsDeclared || !entry.isDeclared ? [store.change(name, undefined, entry)] : [];
-      const known = readEntry(record);
-      return known.wasJob
-        ? []
-        : [store.change(name, record.version, { ...merge(known, entry), wasJob: true })];
-    });
-    if (await store.writeAll(changes)) return;
-  }
-}
-
-/** Returns a schedule with the pause of another copy. It goes on after the last run of either. */
-export function merge(own: Entry, other: Entry): Entry {
-  const merged = { ...own, isPaused: own.isPaused ?? other.isPaused };
-  const { at, last, isResumed, earlier } = other;
-  const isOtherRight = last === own.last ? at < own.at : (last ?? 0) > (own.last ?? 0);
-  return isOtherRight && hasSameTimes(own, other) ? { ...merged, at, last, isResumed, earlier } : merged;
-}
-
-/** Returns the newest version of each schedule, by the name of its record. */
-function newestEntries(jobs: readonly ScheduleJob[]): Map<string, Entry> {
-  const all = jobs.flatMap((job): (ScheduleJob & StoredSchedule)[] => {
-    const schedule = readSchedule(job.headers);
-    const { [SCHEDULE_HEADER]: _, ...headers } = job.headers;
-    return schedule === undefined || schedule.endsAt !== undefined
-      ? []
-      : [{ ...schedule, body: job.body, headers }];
-  });
-  all.sort((a, b) => (b.declaredAt ?? 0) - (a.declaredAt ?? 0));
-  const entries = new Map<string, Entry>();
-  for (const { declaredAt, ...schedule } of all) {
-    const entry: Entry = { ...schedule, isDeclared: declaredAt !== undefined, wasJob: true };
-    const newer = entries.get(recordName(entry));
-    entries.set(recordName(entry), newer === undefined ? entry : merge(newer, entry));
-  }
-  return entries;
 }

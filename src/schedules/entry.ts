@@ -93,3 +93,11 @@ export function hasSameTimes(a: Pattern, b: Pattern): boolean {
     a.end === b.end
   );
 }
+
+/** Returns a schedule with the pause of another copy. It goes on after the last run of either. */
+export function mergeEntries(own: Entry, other: Entry): Entry {
+  const merged = { ...own, isPaused: own.isPaused ?? other.isPaused };
+  const { at, last, isResumed, earlier } = other;
+  const isOtherRight = last === own.last ? at < own.at : (last ?? 0) > (own.last ?? 0);
+  return isOtherRight && hasSameTimes(own, other) ? { ...merged, at, last, isResumed, earlier } : merged;
+}

@@ -6,8 +6,8 @@
  */
 import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
-import { merge, readUpgraded } from "./adopt.ts";
-import { deleted, dueAtOf, type Entry, readEntry, recordName } from "./entry.ts";
+import { readUpgraded } from "./adopt.ts";
+import { deleted, dueAtOf, type Entry, mergeEntries, readEntry, recordName } from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";
 import type { Change, ScheduleStore } from "./store.ts";
 
@@ -92,7 +92,7 @@ async function arrive(store: ScheduleStore, entries: readonly Entry[]): Promise<
   const changes = entries.map((entry) => {
     const record = byName.get(recordName(entry));
     const own = record && readEntry(record);
-    const merged = own !== undefined && isPresent(own) ? merge(own, entry) : entry;
+    const merged = own !== undefined && isPresent(own) ? mergeEntries(own, entry) : entry;
     return store.change(recordName(entry), record?.version, { ...merged, moved: undefined });
   });
   return await store.writeAll([...changes, store.staleChange(main)]);

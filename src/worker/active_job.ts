@@ -6,10 +6,11 @@
 
 import type { Capability, Delivery, FollowUp, Priority, Verdict } from "../broker.ts";
 import { JobCalls } from "../compat/job_step/job_calls.ts";
+import { StepFollowUps } from "../compat/job_step/step_follow_ups.ts";
 import { never } from "../compat/job_step/steps/call.ts";
 import { reportSkipped } from "../compat/job_step/steps/skipped.ts";
 import type { Steps } from "../compat/job_step/steps/steps.ts";
-import { type BodyFault, decodeBody, type ReadBody, readBody, toBytes, toText } from "../define/body.ts";
+import { decodeBody, readBody, toBytes, toText, type BodyFault, type ReadBody } from "../define/body.ts";
 import type { AppContext } from "../define/context.ts";
 import type { EnqueueOptions, GroupOptions, JobToEnqueue, QueueRef } from "../define/enqueue_options.ts";
 import type { Job, PauseKeyOptions, RetryOptions } from "../define/job.ts";
@@ -25,7 +26,7 @@ import { shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, Engine, PendingSave, RunEngine, Work } from "../job/running/engine.ts";
-import { type Enqueuer, FollowUps } from "../job/running/follow_ups.ts";
+import type { Enqueuer } from "../job/running/follow_ups.ts";
 import { JobSpending } from "../job/running/job_budget.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
@@ -40,7 +41,7 @@ import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
-import { type Duration, inMilliseconds } from "../util/duration.ts";
+import { inMilliseconds, type Duration } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import { JobAbort } from "./job_abort.ts";
 import { watchBody } from "./watch_body.ts";
@@ -69,7 +70,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
   #work: SavedWork | undefined;
   #calls: JobCalls | undefined;
   #execution: RunEngine | undefined;
-  #followUps: FollowUps | undefined;
+  #followUps: StepFollowUps | undefined;
   #live: LiveText | undefined;
   #hasEnded = false;
   /** True if the handler has ended without steps, and the job only waits for its calls of `job.enqueue`. */
@@ -431,8 +432,9 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return planned.ids;
   }
 
-  get #allFollowUps(): FollowUps {
-    this.#followUps ??= new FollowUps(this.id, this.#context.platform, this.work);
+  /** A step may follow a call of `job.enqueue`, so the first call is already noted for steps. */
+  get #allFollowUps(): StepFollowUps {
+    this.#followUps ??= new StepFollowUps(this.id, this.#context.platform, this.work);
     return this.#followUps;
   }
 

@@ -4,13 +4,25 @@
  * @module
  */
 import type { FollowUp } from "../broker.ts";
-import type { Scope } from "../compat/job_step/steps/scope.ts";
-import type { Steps } from "../compat/job_step/steps/steps.ts";
 import { OutOfBudgetError } from "../errors.ts";
 import type { Log } from "../log.ts";
 
+/** A call of `job.step` whose function runs. */
+interface RunningStep {
+  hasSignal: boolean;
+}
+
+/** The calls of `job.step`, as far as an abort concerns them. */
+interface AbortedSteps {
+  /** The step whose function is the calling code, if that is known. */
+  readonly runningStep: RunningStep | undefined;
+  readonly openWork: number;
+  isRunning(step: RunningStep): boolean;
+  abort(reason: Error, isShared: boolean): void;
+}
+
 interface AbortedJob {
-  readonly steps: Steps | undefined;
+  readonly steps: AbortedSteps | undefined;
   readonly log: Log;
   readonly refusal: OutOfBudgetError | undefined;
 }
@@ -24,7 +36,7 @@ export class JobAbort {
   hasContinuation = false;
   readonly #job: AbortedJob;
   /** One signal for each step that has taken one. The key is undefined for code outside of steps. */
-  readonly #controllers = new Map<Scope | undefined, AbortController>();
+  readonly #controllers = new Map<RunningStep | undefined, AbortController>();
   /** Set if `job.fetch` was used. */
   #fetchController: AbortController | undefined;
   /** True if the abort has made a request, a step or a wait fail. */

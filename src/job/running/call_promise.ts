@@ -1,5 +1,5 @@
 /**
- * The promise that steps and waits return. It knows whether the handler still depends on it.
+ * The promise that `job.enqueue`, steps and waits return. It knows whether the handler still depends on it.
  *
  * That rests on two rules of the language. `await` reads a promise's `constructor`. `Promise.race`, `any` and
  * `all` do so too, and then pass the same built-in function to the `then` of each member. Once that function

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { EncodedResult } from "../../define/step_result.ts";
 import { type JobFailure, TooLargeError } from "../../errors.ts";
 import type { Chunk, JobNote, Saved, StepRecord } from "../saved.ts";
 import type { Output } from "../streams/output.ts";
@@ -24,6 +23,13 @@ const MAX_EARLIER_FAILURES = 10;
 const MAX_EARLIER_LENGTH = 200;
 
 const GO_ON = "go on in a new job: call job.enqueue, and return";
+
+/** A step's result as it is saved. */
+export interface EncodedResult {
+  readonly json: string;
+  /** True if it holds an error, a map, a set, bytes, a stream or a number that is not finite. */
+  readonly isTagged: boolean;
+}
 
 type KeyedRecord = readonly [string, StepRecord];
 

@@ -4,18 +4,18 @@
  * @module
  */
 
-import { decodeResult, type Encoding, encodeResult } from "../../../define/step_result.ts";
 import { PermanentError, TooLargeError } from "../../../errors.ts";
 import type { CallPromise } from "../../../job/running/call_promise.ts";
-import type { FollowUps } from "../../../job/running/follow_ups.ts";
 import type { Outcome } from "../../../job/running/outcome.ts";
 import { isPermanent } from "../../../job/running/permanent_errors.ts";
 import type { SavedWork } from "../../../job/running/saved_work.ts";
 import { isFinal, type StepRecord } from "../../../job/saved.ts";
 import type { Log } from "../../../log.ts";
 import type { Platform } from "../../../platform.ts";
+import type { StepFollowUps } from "../step_follow_ups.ts";
 import { never, type StepCall } from "./call.ts";
 import { siteOf } from "./failures.ts";
+import { decodeResult, type Encoding, encodeResult } from "./results.ts";
 import { restoreError, saveError } from "./saved_errors.ts";
 import { Scope } from "./scope.ts";
 
@@ -27,7 +27,7 @@ const NEEDS_REAL_ERROR =
 export interface StepsDeps {
   readonly platform: Platform;
   readonly work: SavedWork;
-  readonly followUps: FollowUps;
+  readonly followUps: StepFollowUps;
   readonly log: Log;
   /** Has the broker store the saved work now. */
   readonly store: () => void;

@@ -10,20 +10,20 @@ import { inheritedFrom } from "../../../job/enqueue/headers.ts";
 import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../../job/enqueue/new_jobs.ts";
 import { withHeader } from "../../../job/groups/headers.ts";
 import { withEntry } from "../../../job/list/entries.ts";
-import type { FollowUps } from "../../../job/running/follow_ups.ts";
 import type { JobContext } from "../../../job/running/job_context.ts";
 import type { SavedWork } from "../../../job/running/saved_work.ts";
 import type { SavedChild, SavedWait } from "../../../job/saved_waits.ts";
 import { isResult, readAnswer } from "../../../job/waits/answers.ts";
 import { hashOf } from "../../../util/hash.ts";
 import { invalid } from "../../../util/validate.ts";
+import type { StepFollowUps } from "../step_follow_ups.ts";
 import type { OpenWaits } from "./open_waits.ts";
 
 export interface ChildrenDeps {
   readonly context: JobContext;
   readonly delivery: Delivery;
   readonly work: SavedWork;
-  readonly followUps: FollowUps;
+  readonly followUps: StepFollowUps;
   readonly open: OpenWaits;
 }
 

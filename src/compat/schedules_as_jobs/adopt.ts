@@ -1,0 +1,92 @@
+/**
+ * Gives records to the schedules that earlier releases stored as jobs.
+ *
+ * The jobs stay in the queue, because cancelling takes a request for each. They are due within a day, and the
+ * worker that claims one acks it.
+ *
+ * @module
+ */
+import { type BrokerQueue, MAIN_RECORD, type NewJob, offers } from "../../broker.ts";
+import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
+import { isManifest } from "../../job/paused_keys/store.ts";
+import { type Entry, mergeEntries, readEntry, recordName } from "../../schedules/entry.ts";
+import { type Change, ScheduleStore, type StorePlatform } from "../../schedules/store.ts";
+
+type ScheduleJob = Pick<NewJob, "body" | "headers">;
+
+/** In the order in which a job passes through them. */
+const STATES = ["delayed", "ready", "held"] as const;
+
+/** Call before deleting jobs. Writes only if it finds schedules, so that a full store can be cleared. */
+export async function rescueSchedules(
+  queue: BrokerQueue,
+  platform: StorePlatform,
+  states: readonly string[] = STATES,
+): Promise<void> {
+  if (!offers(queue, "records") || !offers(queue, "jobIndex")) return;
+  if (!STATES.some((state) => states.includes(state))) return;
+  const store = new ScheduleStore(queue, platform);
+  if (!isManifest((await store.named([MAIN_RECORD])).get(MAIN_RECORD))) await adoptAll(store);
+}
+
+/** Searches the whole queue for schedules, and adopts them. */
+export async function adoptAll(store: ScheduleStore): Promise<void> {
+  const { queue, send } = store;
+  if (!offers(queue, "jobIndex")) return;
+  const sizes = await send("sizes", async () => queue.sizes?.());
+  const found: (readonly ScheduleJob[])[] = [];
+  for (const state of STATES) {
+    const count = sizes?.[state] ?? 0;
+    if (count === 0) continue;
+    const options = { search: "schedule:", inFewRequests: true };
+    const search = async (): Promise<readonly ScheduleJob[]> => queue.peek?.(state, 2 * count, options) ?? [];
+    // An engine may search in parts that double in size, up to a limit.
+    found.push(await send("peek", search, Math.ceil(Math.log2(1 + count / 2_000) + count / 100_000)));
+  }
+  await adopt(store, found.flat(), true);
+}
+
+/**
+ * Stores the position and the pause of each schedule among these jobs, unless that was done before.
+ *
+ * @param addsDeclared False if the declarations are stored already, so that a missing one has been removed.
+ */
+export async function adopt(
+  store: ScheduleStore,
+  jobs: readonly ScheduleJob[],
+  addsDeclared: boolean,
+): Promise<void> {
+  const entries = newestEntries(jobs);
+  for (;;) {
+    const records = await store.named([...entries.keys()]);
+    const changes = [...entries].flatMap(([name, entry]): Change[] => {
+      const record = records.get(name);
+      if (record === undefined)
+        return addsDeclared || !entry.isDeclared ? [store.change(name, undefined, entry)] : [];
+      const known = readEntry(record);
+      return known.wasJob
+        ? []
+        : [store.change(name, record.version, { ...mergeEntries(known, entry), wasJob: true })];
+    });
+    if (await store.writeAll(changes)) return;
+  }
+}
+
+/** Returns the newest version of each schedule, by the name of its record. */
+function newestEntries(jobs: readonly ScheduleJob[]): Map<string, Entry> {
+  const all = jobs.flatMap((job): (ScheduleJob & StoredSchedule)[] => {
+    const schedule = readSchedule(job.headers);
+    const { [SCHEDULE_HEADER]: _, ...headers } = job.headers;
+    return schedule === undefined || schedule.endsAt !== undefined
+      ? []
+      : [{ ...schedule, body: job.body, headers }];
+  });
+  all.sort((a, b) => (b.declaredAt ?? 0) - (a.declaredAt ?? 0));
+  const entries = new Map<string, Entry>();
+  for (const { declaredAt, ...schedule } of all) {
+    const entry: Entry = { ...schedule, isDeclared: declaredAt !== undefined, wasJob: true };
+    const newer = entries.get(recordName(entry));
+    entries.set(recordName(entry), newer === undefined ? entry : mergeEntries(newer, entry));
+  }
+  return entries;
+}
