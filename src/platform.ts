@@ -95,7 +95,7 @@ export interface Platform {
   readonly containRejections?:
     | ((run: () => void, report: (reason: unknown) => void) => Promise<void>)
     | undefined;
-  /** Checks the runtime and its host, for `eddy doctor`. */
+  /** @internal Checks the runtime and its host, for `eddy doctor`. */
   readonly inspect?: (() => Promise<readonly Finding[]>) | undefined;
   /** True where the clock stands still while code computes and moves only at I/O (Workers in production). */
   readonly clockStopsDuringCpu: boolean;

@@ -56,13 +56,13 @@ export interface Partition extends JobsMethods {
 
 /** The jobs of `eddy/workers`. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
 export interface BaseJobs extends JobsMethods, Runner {
-  /** @internal */
+  /** Only for Eddy's commands, which recognise the jobs by it. */
   readonly kind: "eddy-jobs";
   /** Returns the worker's definition, for example for `interruptEverywhere`. */
   worker(): WorkerDefinition;
-  /** @internal Returns the option `broker`, for Eddy's commands. */
+  /** Returns the option `broker`. Only for Eddy's commands. */
   brokerOption(): JobsOptions["broker"];
-  /** @internal Returns the option `partitions`, for Eddy's commands. */
+  /** Returns the option `partitions`. Only for Eddy's commands. */
   partitionsOption(): Partitions | undefined;
   /**
    * Returns the partition of a key, such as a customer's id. Sends no request. Other keys share that

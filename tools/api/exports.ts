@@ -10,6 +10,7 @@ import {
   API,
   type Checker,
   type Symbol as Declared,
+  type NodeHandle,
   type Project,
   SignatureKind,
   SymbolFlags,
@@ -114,6 +115,7 @@ class TypeWalker {
     const checker = this.#checker;
     for (const member of checker.getPropertiesOfType(type)) {
       if (isForeign(member) || /^(__|#|prototype$)/.test(member.name)) continue;
+      if (member.declarations.length > 0 && member.declarations.every(isInternal)) continue;
       yield* this.#walk(`${path}.${member.name}`, checker.getTypeOfSymbol(member)!, trail);
     }
     for (const { valueType } of checker.getIndexInfosOfType(type))
@@ -121,6 +123,7 @@ class TypeWalker {
     for (const kind of [SignatureKind.Call, SignatureKind.Construct]) {
       const callee = kind === SignatureKind.Call ? path : `${path}.new`;
       for (const signature of checker.getSignaturesOfType(type, kind)) {
+        if (isInternal(signature.declaration)) continue;
         for (const [index, parameter] of signature.getParameters().entries()) {
           yield* this.#walk(`${callee}(${index + 1})`, checker.getTypeOfSymbol(parameter)!, trail);
         }
@@ -142,4 +145,15 @@ class TypeWalker {
 /** True if a library or the language declares the symbol. */
 function isForeign({ declarations }: Declared): boolean {
   return declarations.length > 0 && declarations.every(({ path }) => /node_modules|^bundled:/.test(path));
+}
+
+/** True if the build leaves this declaration out of the types, because its comment has `@internal`. */
+function isInternal(declaration: NodeHandle | undefined): boolean {
+  const node = declaration?.resolve();
+  return (
+    node
+      ?.getFullText()
+      .slice(0, node.getStart() - node.pos)
+      .includes("@internal") ?? false
+  );
 }
