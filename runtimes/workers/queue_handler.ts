@@ -5,16 +5,17 @@
  */
 import { assertBrokerCan } from "../../src/define/options.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
-import { NotSupportedError } from "../../src/errors.ts";
+import { describeThrown, NotSupportedError } from "../../src/errors.ts";
+import type { LogSink } from "../../src/log.ts";
 import { invalid, validateValue, whole } from "../../src/util/validate.ts";
 import { hostedDrain } from "../../src/worker/drain/drain.ts";
 import type { EventListener } from "../../src/worker/events.ts";
+import { LONGEST_DELAY_S } from "./cloudflare_queues.ts";
 import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
 import type { InvocationOptions } from "./invocations.ts";
-import { renewDeadLetters } from "./kept_dead_letters.ts";
 import { workersPlatform } from "./platform.ts";
-import { BATCH_BROKER, batchLimits, PushedJobs } from "./pushed_jobs.ts";
+import { BATCH_BROKER, batchLimits, copyOf, PushedJobs } from "./pushed_jobs.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";
 import type { InvocationContext, MessageBatch, QueueBinding } from "./types.ts";
 
@@ -119,4 +120,27 @@ function checkedDefinition<Env>(source: DefinitionSource<Env>, env: Env): Worker
     assertBrokerCan(name, queue.options, batchLimits(queue), BATCH_BROKER);
   }
   return definition;
+}
+
+/**
+ * Keeps dead letters beyond the retention period: each is replaced by a copy, whose period begins anew. The
+ * copy is delivered after half of the period, which leaves the other half for outages.
+ */
+async function renewDeadLetters(
+  { queue, messages }: MessageBatch,
+  binding: QueueBinding,
+  retention: Retention,
+  log: LogSink,
+): Promise<void> {
+  const delaySeconds = Math.min(Math.floor(retention.ms / 2_000), LONGEST_DELAY_S);
+  for (const message of messages) {
+    try {
+      await binding.sendBatch([{ ...copyOf(message), delaySeconds }]);
+      message.ack();
+    } catch (error) {
+      log("error", `Could not renew a dead letter: ${describeThrown(error)}`, { queue, job: message.id });
+      // Cloudflare's default of three retries fits into the second half.
+      message.retry({ delaySeconds: Math.floor(delaySeconds / 4) });
+    }
+  }
 }

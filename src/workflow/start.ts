@@ -1,5 +1,15 @@
+/**
+ * Starts a workflow's function, with the run's body.
+ *
+ * @module
+ */
+import type { Delivery, RawBody } from "../broker.ts";
+import { decodeBody, type ReadBody, readBody } from "../define/body.ts";
+import type { QueueRef } from "../define/enqueue_options.ts";
+import { decodeValue, encodeExactly } from "../define/values.ts";
 import type { Workflow } from "../define/workflow.ts";
-import { bodyOf, type JobBody } from "./body.ts";
+import { isRun } from "../job/saved.ts";
+import type { ParsedBody } from "../job/saved_run.ts";
 import type { Journal } from "./journal/journal.ts";
 import type { Replay } from "./replay.ts";
 import { createRun, type RunFields, type RunHost } from "./run.ts";
@@ -26,4 +36,50 @@ export async function startFunction(
     host,
   );
   await replay.start(() => workflow.fn(run), isFirstTime);
+}
+
+type Parts = NonNullable<ParsedBody["parts"]>;
+
+interface JobBody {
+  readonly delivery: Pick<Delivery, "body" | "saved">;
+  /** Set by the worker. For a run that has begun, it may not fit the schema. */
+  readonly body?: unknown;
+}
+
+/** Returns the same body in each replay, although its schema may use the clock or randomness. */
+async function bodyOf(queue: QueueRef, job: JobBody, journal: Journal, at: number): Promise<ReadBody> {
+  const { body, parsed } = journal;
+  const raw = body === undefined ? job.delivery.body : (decodeValue(body) as RawBody);
+  if (parsed !== undefined && parsed.parts === undefined)
+    return { value: parsed.value === undefined ? decodeBody(queue.codec, raw) : decodeValue(parsed.value) };
+  const isChecked = body === undefined && job.body !== undefined && !(queue.schema && isRun(job.delivery));
+  const read: ReadBody = isChecked ? { value: job.body } : await readBody(queue, raw);
+  if (read.fault !== undefined || queue.schema === undefined) return read;
+  if (parsed?.parts !== undefined) restore(read.value, parsed.parts);
+  else journal.add({ type: "body", at, ...storedForm(read.value, raw) });
+  return read;
+}
+
+function storedForm(body: unknown, raw: RawBody): ParsedBody {
+  const value = encodeExactly(body);
+  if (value === undefined) return { parts: partsOf(body, [], new Set()) };
+  return value === raw ? {} : { value };
+}
+
+function partsOf(outer: unknown, path: readonly string[], seen: Set<unknown>): Parts {
+  if (typeof outer !== "object" || outer === null || seen.has(outer)) return [];
+  seen.add(outer);
+  return Object.entries(outer).flatMap(([name, part]): Parts => {
+    const value = encodeExactly(part);
+    return value === undefined ? partsOf(part, [...path, name], seen) : [[[...path, name], value]];
+  });
+}
+
+/** Only the schema can make instances. So it has run again, and its result gets the data of the first. */
+function restore(body: unknown, parts: Parts): void {
+  for (const [path, value] of parts) {
+    const outer = Object(path.slice(0, -1).reduce((part, name) => Object(part)[name], body));
+    const name = path.at(-1) as string;
+    if (encodeExactly(outer[name]) !== value) outer[name] = decodeValue(value);
+  }
 }

@@ -5,10 +5,21 @@
  */
 import * as v from "valibot";
 import { type Broker, type BrokerQueue, MAX_RECORDS, type RecordQueue } from "../../broker.ts";
+import { RUN_HEADER } from "../../define/checked.ts";
 import { isUsersQueue } from "../../diagnostics.ts";
 import { NotSupportedError, notSupported } from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
-import { ALL, facetsOf, LAST, placesFrom, type RunEntry, readEntry, timeOf } from "../../job/list/entries.ts";
+import {
+  ALL,
+  entryOf,
+  facetsOf,
+  firstPlace,
+  LAST,
+  placesFrom,
+  type RunEntry,
+  readEntry,
+  timeOf,
+} from "../../job/list/entries.ts";
 import {
   FAILING,
   type ListedRun,
@@ -17,11 +28,12 @@ import {
   withoutNumbers,
   withoutTurn,
 } from "../../job/list/types.ts";
+import { isRun, readSaved } from "../../job/saved.ts";
 import { STATUSES } from "../../job/status.ts";
 import { offers, supports } from "../../port/capabilities.ts";
 import { errorLine } from "../../root_cause.ts";
 import { oneOf, whole } from "../../util/validate.ts";
-import { runningRuns } from "./running.ts";
+import { runOf } from "../journal/details.ts";
 
 const TEXT_HELP = "a text of 1 to 1,000 characters";
 const TEXT = v.optional(
@@ -178,4 +190,26 @@ export async function entriesAt(queue: BrokerQueue, places: readonly string[]): 
 
 export function hasNoRuns(queue: string): NotSupportedError {
   return new NotSupportedError(`Queue ${queue} has a plain handler, and the list has only runs. Use peek`);
+}
+
+/** More jobs than the workers of one queue hold. */
+const ALL_HELD = 1_000_000;
+
+/** Returns the held runs that `find` shows as running. The index lists them so only after a second. */
+async function runningRuns({
+  queue,
+  isWorkflow,
+}: ControlTarget & { queue: RecordQueue }): Promise<RunEntry[]> {
+  const held = await queue.peek("held", ALL_HELD, { withBodies: false });
+  return held.flatMap((job) => {
+    if (!(isWorkflow || RUN_HEADER in job.headers || isRun(job))) return [];
+    const saved = readSaved(job.saved);
+    const state = runOf(job, saved)?.status ?? "running";
+    const { place, version, changedAt } = saved.listing ?? {
+      place: firstPlace(queue.name, job, job.enqueuedAt),
+      version: 0,
+      changedAt: Math.floor(job.enqueuedAt),
+    };
+    return state === "running" ? entryOf(job, { place, version, state, changedAt }) : [];
+  });
 }
