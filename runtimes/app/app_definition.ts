@@ -17,7 +17,7 @@ interface AppOptions {
 }
 
 /** Holds the app's headers in its definition, for the enqueues of a test worker. */
-export const HEADERS: unique symbol = Symbol("headers");
+export const DEFINITION_HEADERS: unique symbol = Symbol("headers");
 
 export function withApp(
   definition: WorkerDefinition,
@@ -37,7 +37,7 @@ export function withApp(
       ...(headers && { inheritsHeaders: true }),
     },
   }));
-  const own = headers && { around: headers.around(definition.around), [HEADERS]: headers };
+  const own = headers && { around: headers.around(definition.around), [DEFINITION_HEADERS]: headers };
   return { ...definition, queues, ...own };
 }
 

@@ -15,7 +15,7 @@ import {
 } from "../../src/errors.ts";
 import type { RunningWorker } from "../../src/worker/worker.ts";
 
-export interface Connection {
+export interface SharedConnection {
   readonly broker: Broker;
   /** The long-lived workers, by the names of their queues. */
   readonly workers: Map<string, Promise<RunningWorker>>;
@@ -23,7 +23,7 @@ export interface Connection {
   release(): Promise<void>;
 }
 
-interface Shared extends Pick<Connection, "workers"> {
+interface Shared extends Pick<SharedConnection, "workers"> {
   readonly opening: Promise<Broker>;
   /** The error classes of the copy of Eddy that opened the broker. */
   readonly errors: typeof ERRORS;
@@ -44,7 +44,7 @@ const copies = new Set([ERRORS]);
 const CONNECTIONS = Symbol.for("eddy.connections");
 
 /** Returns the connection with this key. Opens it if the process has none. */
-export async function sharedConnection(key: unknown, open: () => Promise<Broker>): Promise<Connection> {
+export async function sharedConnection(key: unknown, open: () => Promise<Broker>): Promise<SharedConnection> {
   const globals = globalThis as { [CONNECTIONS]?: Map<unknown, Shared> };
   globals[CONNECTIONS] ??= new Map();
   const all = globals[CONNECTIONS];

@@ -18,7 +18,7 @@ import {
 import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
 import { BackgroundDrains } from "./background_drains.ts";
-import type { Connection } from "./connections.ts";
+import type { SharedConnection } from "./connections.ts";
 import { hostVariable } from "./detect.ts";
 import { DRAIN_MS, type DrainOptions } from "./host.ts";
 
@@ -27,7 +27,7 @@ export class Session {
   producer: Producer;
   /** The long-lived worker, once it has started. */
   running: RunningWorker | undefined;
-  readonly #connection: Connection;
+  readonly #connection: SharedConnection;
   readonly #definition: () => WorkerDefinition;
   readonly #costs: BudgetOptions;
   /** By the queues that they drain. */
@@ -39,7 +39,7 @@ export class Session {
   #starting: Promise<RunningWorker> | undefined;
 
   constructor(
-    connection: Connection,
+    connection: SharedConnection,
     platform: Platform,
     definition: () => WorkerDefinition,
     costs: BudgetOptions,

@@ -8,7 +8,7 @@ import { encodeValue } from "../../src/define/values.ts";
 import { resolveWorker, type WorkerDefinition } from "../../src/define/worker.ts";
 import { DERIVED } from "../../src/workflow/keys.ts";
 import { watchChance } from "./chance.ts";
-import { type Change, ID_PREFIX, Round } from "./round.ts";
+import { ID_PREFIX, Round, type RoundChange } from "./round.ts";
 import type { TestOptions, TestWorker } from "./test_worker.ts";
 
 /** How the runs of a round have ended, as texts by what they describe. */
@@ -41,7 +41,7 @@ export async function interruptEverywhere(
   if ((given.kind !== "eddy-worker" && given.workflow?.fn === undefined) || typeof test !== "function")
     throw new TypeError("interruptEverywhere needs a workflow or a worker's definition, and a function");
   const worker: WorkerDefinition = "kind" in subject ? subject : resolveWorker({ queues: [subject] });
-  const play = async (change?: Change): Promise<Round> => {
+  const play = async (change?: RoundChange): Promise<Round> => {
     const round = new Round(worker, options, change);
     const stopWatching = watchChance(round.noticeChance);
     try {
@@ -66,7 +66,7 @@ export async function interruptEverywhere(
   });
   // A step may rightly return the time, or a random value.
   const stable = [...values].filter(([what, value]) => again.values.get(what) === value);
-  const compare = (round: string, change: Change): Promise<void> =>
+  const compare = (round: string, change: RoundChange): Promise<void> =>
     during(round, async () => {
       const outcome = outcomeOf(await play(change));
       const advice = "Pass values on by returning them from steps, and make each step safe to repeat";

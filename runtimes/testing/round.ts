@@ -28,7 +28,7 @@ interface Interruption {
 }
 
 /** How a round differs from the first. */
-export type Change = Interruption | "no replays";
+export type RoundChange = Interruption | "no replays";
 
 /** An attempt of a step or of an undo. */
 export interface SeenAttempt {
@@ -62,7 +62,7 @@ export class Round {
   /** The job whose worker has crashed, until its drain is over. Nothing of it is stored any more. */
   #crashed: Job<unknown> | undefined;
 
-  constructor(worker: WorkerDefinition, options: TestOptions, change?: Change) {
+  constructor(worker: WorkerDefinition, options: TestOptions, change?: RoundChange) {
     this.keepsAll = change === "no replays";
     this.#interruption = change === "no replays" ? undefined : change;
     const queues = worker.queues.map((one) => ({ ...one, handler: this.#watched(one.handler) }));

@@ -25,7 +25,7 @@ import type { JobDetails } from "../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../src/schedules/editor.ts";
 import { type Duration, durationMs } from "../../src/util/duration.ts";
 import type { RunDetails } from "../../src/workflow/journal/details.ts";
-import { HEADERS } from "../app/app_definition.ts";
+import { DEFINITION_HEADERS } from "../app/app_definition.ts";
 import type { AppHeaders } from "../app/app_headers.ts";
 import { withHeaders } from "../app/lazy_producer.ts";
 import { BrokenRules } from "./broken_rules.ts";
@@ -149,7 +149,7 @@ export function hostedTestWorker(worker: WorkerDefinition, { now }: TestOptions,
   const broker = new MemoryBroker({ now: platform.now, wallNow: platform.wallNow });
   host.onPorts?.({ broker, platform });
   const producer = new Producer({ broker, platform });
-  const headers: AppHeaders | undefined = Reflect.get(worker, HEADERS);
+  const headers: AppHeaders | undefined = Reflect.get(worker, DEFINITION_HEADERS);
   const withAppHeaders = <Name extends "enqueue" | "send">(name: Name): Producer[Name] =>
     ((...args: unknown[]) =>
       Reflect.apply(producer[name], producer, headers ? withHeaders(name, args, headers) : args)) as never;

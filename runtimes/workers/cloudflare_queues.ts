@@ -24,7 +24,7 @@ import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.
 import type { MessageToSend, QueueBinding } from "./types.ts";
 
 /** The name of Cloudflare Queues in messages. */
-export const BROKER = "cloudflare-queues";
+export const CLOUDFLARE_QUEUES = "cloudflare-queues";
 /** The most messages in one request, and in one delivered batch. */
 export const MAX_MESSAGES = 100;
 /** The longest delay of a message, in seconds. */
@@ -52,7 +52,7 @@ const BINDINGS = v.record(
  * ```
  */
 export class CloudflareQueues implements Broker {
-  readonly name = BROKER;
+  readonly name = CLOUDFLARE_QUEUES;
   readonly capabilities: ReadonlySet<Capability> = new Set<Capability>(["delay"]);
   readonly #bindings: Readonly<Record<string, QueueBinding>>;
   readonly #retention: Retention;
@@ -125,7 +125,7 @@ class SendingQueue implements BrokerQueue {
         await this.#send(messages);
       } catch (error) {
         const why = `Cloudflare Queues did not take the jobs: ${describeThrown(error)}`;
-        throw new BrokerError(BROKER, "enqueue", why, { cause: error });
+        throw new BrokerError(CLOUDFLARE_QUEUES, "enqueue", why, { cause: error });
       }
     }
     return jobs.map(({ id }) => ({ id, duplicate: false }));
@@ -153,7 +153,11 @@ class SendingQueue implements BrokerQueue {
 
   async claim(): Promise<never> {
     const what = "Export queue: createQueueHandler({ definition }) from the Worker that runs them";
-    throw new BrokerRefusedError(BROKER, "claim", `Cloudflare Queues delivers its jobs by itself. ${what}`);
+    throw new BrokerRefusedError(
+      CLOUDFLARE_QUEUES,
+      "claim",
+      `Cloudflare Queues delivers its jobs by itself. ${what}`,
+    );
   }
 
   settle(): Promise<never> {

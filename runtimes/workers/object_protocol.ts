@@ -27,13 +27,13 @@ export const NEWER_VERBS = {
   replacesDone: "enqueue",
 } as const;
 
-export interface Nested {
+export interface CallDepth {
   /** The call's level of nesting, if an object makes it. See object_events.ts. */
   readonly depth?: number;
 }
 
 /** One call. Everything in it can be cloned, except the functions of `watchJob`. */
-export interface ObjectCall extends Nested {
+export interface ObjectCall extends CallDepth {
   readonly queue: string;
   readonly settings: QueueSettings;
   readonly verb: ObjectVerb | keyof typeof NEWER_VERBS | "deleteScratch";
@@ -65,7 +65,7 @@ export interface QueueObjectStub {
 
 /** The same stub, as the objects of other queues use it. */
 export interface FollowUpReceiver {
-  eddyFollowUps(batch: OutboxBatch & Nested): Promise<ObjectAnswer>;
+  eddyFollowUps(batch: OutboxBatch & CallDepth): Promise<ObjectAnswer>;
 }
 
 /**
@@ -89,7 +89,7 @@ export function objectLimits(leaseMs: number): BrokerLimits {
  * Returns a thrown value as data. The message of an unexpected error is left out, because it could quote a
  * job's body.
  */
-export function failureOf(error: unknown, verb: string): ObjectFailure {
+export function toObjectFailure(error: unknown, verb: string): ObjectFailure {
   if (error instanceof BrokerError) {
     const kind = error instanceof BrokerRefusedError ? "refused" : "failed";
     return { kind, verb: error.verb, message: error.message, unchanged: error.unchanged };
@@ -100,7 +100,7 @@ export function failureOf(error: unknown, verb: string): ObjectFailure {
 }
 
 /** Returns the error that a failure stands for. */
-export function errorOf(failure: ObjectFailure): Error {
+export function fromObjectFailure(failure: ObjectFailure): Error {
   if (failure.kind === "range") return new RangeError(failure.message);
   const kind = failure.kind === "refused" ? BrokerRefusedError : BrokerError;
   return new kind(OBJECT_BROKER, failure.verb, failure.message, { unchanged: failure.unchanged === true });
@@ -117,7 +117,7 @@ export function replyTo(call: Promise<ObjectAnswer>, verb: string, ms: number): 
       (answer) => {
         clearTimeout(timer);
         if (answer.ok) resolve(answer.value);
-        else reject(errorOf(answer.error));
+        else reject(fromObjectFailure(answer.error));
       },
       (error: unknown) => {
         clearTimeout(timer);

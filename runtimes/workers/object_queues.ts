@@ -30,14 +30,14 @@ import type {
 import { PARENT_HEADER } from "../../src/broker.ts";
 import { JoiningConnection } from "./joining_connection.ts";
 import {
-  failureOf,
   NEWER_VERBS,
   OBJECT_VERBS,
   type ObjectAnswer,
   type ObjectCall,
   type ObjectVerb,
+  toObjectFailure,
 } from "./object_protocol.ts";
-import { CHANGED, type ObjectSockets } from "./object_sockets.ts";
+import { JOB_CHANGED_MESSAGE, type ObjectSockets } from "./object_sockets.ts";
 import { serveWatch, type WatchArguments } from "./object_watch.ts";
 import type { AlarmStorage } from "./types.ts";
 
@@ -80,7 +80,7 @@ export class ObjectQueues {
     this.#database = {
       ...durableObjectSqlite(storage),
       broker: OBJECT_BROKER,
-      reportChange: (queue, id) => sockets?.send(queue, id, CHANGED),
+      reportChange: (queue, id) => sockets?.send(queue, id, JOB_CHANGED_MESSAGE),
       publish: (queue, id, text) => sockets?.send(queue, id, text) === true,
       forwardToGroup: (source, message, now) => send(source, { message }, now),
       forwardToJob: (source, toJob, now) => send(source, { toJob }, now),
@@ -116,7 +116,7 @@ export class ObjectQueues {
       if (verb === "sizes") return { ok: true, value: this.#withOutbox(call.queue, value as QueueSizes) };
       return { ok: true, value: verb === "open" ? queue.memo : value };
     } catch (error) {
-      return { ok: false, error: failureOf(error, verb) };
+      return { ok: false, error: toObjectFailure(error, verb) };
     }
   }
 
@@ -132,7 +132,7 @@ export class ObjectQueues {
       this.outbox.receive(this.#statements(), batch, this.#wallNow(), this.#database);
       return { ok: true, value: undefined };
     } catch (error) {
-      return { ok: false, error: failureOf(brokerError("enqueue", this.#database, error), "enqueue") };
+      return { ok: false, error: toObjectFailure(brokerError("enqueue", this.#database, error), "enqueue") };
     }
   }
 

@@ -8,7 +8,7 @@
  */
 
 /** The message for a change of the job. Any other is a published text, which has no control characters. */
-export const CHANGED = "\n";
+export const JOB_CHANGED_MESSAGE = "\n";
 
 /** The most unused tickets. One stays unused if its Worker ends between two requests. */
 const MAX_TICKETS = 10_000;
@@ -62,7 +62,7 @@ export class ObjectSockets {
   /** Sends a message to the watches of a job. Returns false if there are none. Never throws. */
   send(queue: string, id: string, message: string): boolean {
     let isSent = false;
-    for (const socket of this.#ctx.getWebSockets?.(tagOf(id, message !== CHANGED)) ?? []) {
+    for (const socket of this.#ctx.getWebSockets?.(tagOf(id, message !== JOB_CHANGED_MESSAGE)) ?? []) {
       if (socket.readyState !== WebSocket.OPEN || socket.deserializeAttachment() !== queue) continue;
       try {
         socket.send(message);

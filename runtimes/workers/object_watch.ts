@@ -7,7 +7,7 @@
  */
 import type { BrokerQueue, JobListener, Watch } from "../../src/broker.ts";
 import { ignoreRejection } from "../../src/util/async.ts";
-import { CHANGED, type ObjectSockets } from "./object_sockets.ts";
+import { JOB_CHANGED_MESSAGE, type ObjectSockets } from "./object_sockets.ts";
 
 /** The longest life of an open call, in milliseconds. Cloudflare bills the object's time meanwhile. */
 export const WATCH_MS = 30_000;
@@ -39,7 +39,7 @@ export async function serveWatch(
   const watch = await queue.watchJob?.(id, {
     endsOnly,
     forMs: WATCH_MS,
-    onChange: () => send(CHANGED),
+    onChange: () => send(JOB_CHANGED_MESSAGE),
     onPublish,
   });
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
@@ -70,7 +70,7 @@ export function remoteWatchJob(
       };
       const onMessage = async (message: string): Promise<void> => {
         if (state !== "open") return;
-        if (message === CHANGED) onChange();
+        if (message === JOB_CHANGED_MESSAGE) onChange();
         else onPublish?.(message);
       };
       const untilClosed = (): Promise<void> => {

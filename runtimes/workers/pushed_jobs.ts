@@ -19,7 +19,7 @@ import { toJson } from "../../src/define/body.ts";
 import type { WorkerQueue } from "../../src/define/worker.ts";
 import { describeThrown, NotSupportedError } from "../../src/errors.ts";
 import type { LogLevel, LogSink } from "../../src/log.ts";
-import { BROKER, LONGEST_DELAY_S, MAX_MESSAGES } from "./cloudflare_queues.ts";
+import { CLOUDFLARE_QUEUES, LONGEST_DELAY_S, MAX_MESSAGES } from "./cloudflare_queues.ts";
 import type { Retention } from "./retention.ts";
 import type { MessageBatch, MessageToSend, QueueBinding, QueueMessage } from "./types.ts";
 
@@ -39,7 +39,7 @@ const UNFINISHED =
  * lost: `fenced`.
  */
 export const BATCH_BROKER: Pick<Broker, "name" | "capabilities"> = {
-  name: BROKER,
+  name: CLOUDFLARE_QUEUES,
   capabilities: new Set(["fenced"]),
 };
 
@@ -151,7 +151,7 @@ export class PushedJobs implements BrokerQueue {
 
   async #move(message: QueueMessage, deadLetters: QueueBinding): Promise<void> {
     try {
-      await deadLetters.sendBatch([copyOf(message)]);
+      await deadLetters.sendBatch([copyOfMessage(message)]);
       message.ack();
       if (!this.#options.areKept) this.#report(message, NOT_KEPT, "warn");
     } catch (error) {
@@ -186,7 +186,7 @@ export class PushedJobs implements BrokerQueue {
 }
 
 /** Returns a new message with the same body. */
-export function copyOf({ body }: QueueMessage): MessageToSend {
+export function copyOfMessage({ body }: QueueMessage): MessageToSend {
   const { broken } = contentOf(body, true);
   if (broken !== undefined) return { body, contentType: "v8" };
   // Cloudflare may deliver bytes as an ArrayBuffer, but takes only a view.

@@ -15,7 +15,7 @@ import { consoleLog, harmless } from "./console_log.ts";
 import { type DefinitionSource, definitionOf } from "./definition.ts";
 import type { InvocationOptions } from "./invocations.ts";
 import { workersPlatform } from "./platform.ts";
-import { BATCH_BROKER, batchLimits, copyOf, PushedJobs } from "./pushed_jobs.ts";
+import { BATCH_BROKER, batchLimits, copyOfMessage, PushedJobs } from "./pushed_jobs.ts";
 import { RETENTION_FIELDS, Retention, type RetentionOptions } from "./retention.ts";
 import type { InvocationContext, MessageBatch, QueueBinding } from "./types.ts";
 
@@ -135,7 +135,7 @@ async function renewDeadLetters(
   const delaySeconds = Math.min(Math.floor(retention.ms / 2_000), LONGEST_DELAY_S);
   for (const message of messages) {
     try {
-      await binding.sendBatch([{ ...copyOf(message), delaySeconds }]);
+      await binding.sendBatch([{ ...copyOfMessage(message), delaySeconds }]);
       message.ack();
     } catch (error) {
       log("error", `Could not renew a dead letter: ${describeThrown(error)}`, { queue, job: message.id });

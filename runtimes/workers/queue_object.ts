@@ -39,18 +39,18 @@ import { onlyBindings } from "./env_context.ts";
 import type { WorkersPlan } from "./limits.ts";
 import { ObjectAlarm } from "./object_alarm.ts";
 import { DurableObjectBroker } from "./object_broker.ts";
+import { ObjectDrains } from "./object_drains.ts";
 import { ObjectEvents, objectContext } from "./object_events.ts";
 import {
+  type CallDepth,
   type FollowUpReceiver,
   mayAddWork,
-  type Nested,
   type ObjectAnswer,
   type ObjectCall,
   type QueueObjectStub,
   replyTo,
 } from "./object_protocol.ts";
 import { ObjectQueues, OWN_LEASE } from "./object_queues.ts";
-import { ObjectRuns } from "./object_runs.ts";
 import { ObjectSockets, type SocketContext } from "./object_sockets.ts";
 import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
 import { workersPlatform } from "./platform.ts";
@@ -98,7 +98,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
     readonly #relay: OutboxRelay;
     readonly #alarm: ObjectAlarm;
     readonly #events = new ObjectEvents((at) => this.#alarm.setBy(at));
-    readonly #runs: ObjectRuns | undefined;
+    readonly #drains: ObjectDrains | undefined;
     /** Receives the failures of the object's own work, if the app has `onError`. */
     #errors: ErrorReports | undefined;
 
@@ -146,7 +146,7 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         const definition: WithListeners = options.adapt?.(given, env, ctx.id as ObjectId) ?? given;
         const { onError } = definition;
         this.#errors = onError && new ErrorReports({ onError, platform: workersPlatform({ ctx }), log });
-        this.#runs = makeRuns(
+        this.#drains = makeDrains(
           options,
           definition,
           ctx,
@@ -168,34 +168,34 @@ export function queueObject<Env>(options: QueueObjectOptions<Env> = {}): QueueOb
         return { ok: true, value: undefined };
       }
       this.#relay.eventBegan();
-      if (mayAddWork(call) && this.#runs?.beginAhead(call.queue)) this.#queues.connection.expectClaim();
+      if (mayAddWork(call) && this.#drains?.beginAhead(call.queue)) this.#queues.connection.expectClaim();
       const { awaitedEntries } = this.#queues;
       const answer = await this.#queues.answer(call);
       // Watches and texts make no job due, so they need not read what is.
-      if (call.verb !== "watchJob" && call.verb !== "publish") this.#runs?.touched();
+      if (call.verb !== "watchJob" && call.verb !== "publish") this.#drains?.touched();
       // The caller may look for a child, a parent or a group's pending job next, which another object keeps.
       if (this.#queues.awaitedEntries !== awaitedEntries) await this.#relay.flushed();
       return answer;
     }
 
     /** Takes follow-up jobs from the object of another queue. Never rejects. */
-    async eddyFollowUps(batch: OutboxBatch & Nested): Promise<ObjectAnswer> {
+    async eddyFollowUps(batch: OutboxBatch & CallDepth): Promise<ObjectAnswer> {
       this.#events.began(batch.depth);
       this.#relay.eventBegan();
       const answer = this.#queues.receive(batch);
-      this.#runs?.touched();
+      this.#drains?.touched();
       return answer;
     }
 
     /** Called by the runtime when work is due. */
     async alarm(): Promise<void> {
       this.#alarm.fired();
-      await this.#relay.duringAlarm(() => this.#events.alarm(() => this.#runs?.alarmed()));
+      await this.#relay.duringAlarm(() => this.#events.alarm(() => this.#drains?.alarmed()));
     }
   };
 }
 
-function makeRuns<Env>(
+function makeDrains<Env>(
   options: QueueObjectOptions<Env>,
   definition: WorkerDefinition,
   ctx: ObjectContext,
@@ -204,7 +204,7 @@ function makeRuns<Env>(
   events: ObjectEvents,
   stubOf: (route: FollowUpRoute) => unknown,
   report: (error: unknown) => void,
-): ObjectRuns {
+): ObjectDrains {
   const { plan, limits, budget, on } = options;
   const log = options.log ?? consoleLog;
   const platform: RenewingPlatform = {
@@ -223,12 +223,12 @@ function makeRuns<Env>(
       // The answer to an enqueue leaves before its job can block or crash the object.
       if (hasJoined) await turn();
     },
-    () => runs.touched(),
+    () => drains.touched(),
   );
   const names = definition.queues.map((one) => one.handler.queue.name);
   const once = new SchedulesOnce();
   const dueRecords = new DueRecords();
-  const runs: ObjectRuns = new ObjectRuns({
+  const drains: ObjectDrains = new ObjectDrains({
     alarm,
     wallNow: () => Date.now(),
     dueMs: (now) =>
@@ -263,7 +263,7 @@ function makeRuns<Env>(
       report(error);
     },
   });
-  return runs;
+  return drains;
 }
 
 /**

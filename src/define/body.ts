@@ -9,7 +9,7 @@
 import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
-import { copyOf } from "./handler_kinds.ts";
+import { copyOfQueue } from "./handler_kinds.ts";
 import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
 import { checkJsonBody } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
@@ -266,7 +266,7 @@ function mismatch(reason: string, issues: readonly BodyIssue[] = []): BodyFault 
  * not decide the same way twice.
  */
 export function withoutSchema<Queue extends BodyRules>(queue: Queue): Queue {
-  return copyOf<BodyRules>(queue, { schema: queue.schema && ANY_BODY }) as Queue;
+  return copyOfQueue<BodyRules>(queue, { schema: queue.schema && ANY_BODY }) as Queue;
 }
 
 const ANY_BODY: StandardSchema = {

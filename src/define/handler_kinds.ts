@@ -24,7 +24,7 @@ export function hasPlainHandler(queue: object): boolean {
 }
 
 /** Returns a copy of a queue, which has the same kind of handler. */
-export function copyOf<Queue extends object>(queue: Queue, changes: Partial<Queue>): Queue {
+export function copyOfQueue<Queue extends object>(queue: Queue, changes: Partial<Queue>): Queue {
   const copy = { ...queue, ...changes };
   const kind = kinds.get(queue);
   if (kind !== undefined) kinds.set(copy, kind);

@@ -21,7 +21,7 @@ import {
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Send } from "../util/async.ts";
-import type { Entry, SavedRun } from "./saved_run.ts";
+import type { JournalEntry, SavedRun } from "./saved_run.ts";
 
 export type Write = NonNullable<Commit<never>["writes"]>[number];
 
@@ -100,7 +100,7 @@ export function toPages(run: string, first: number, text: string): Write[] {
 /** The first pages of a journal. */
 export interface ReadPages {
   readonly count: number;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly JournalEntry[];
   /** The text of the last page, and the line that it leaves incomplete. */
   readonly last: string;
   readonly rest: string;
@@ -110,7 +110,7 @@ export interface ReadPages {
 }
 
 export interface StoredJournal {
-  readonly entries: readonly Entry[];
+  readonly entries: readonly JournalEntry[];
   readonly pages: ReadPages;
 }
 

@@ -12,7 +12,7 @@
 import type { Delivery, FollowUp, NewJob, RawBody } from "../broker.ts";
 import type { JobFailure } from "../errors.ts";
 import type { JobTraits } from "../loop/records.ts";
-import type { Entry, SavedRun } from "./saved_run.ts";
+import type { JournalEntry, SavedRun } from "./saved_run.ts";
 import type { ChildFailure, SavedChild, SavedWait, SentFollowUps, Suspension } from "./saved_waits.ts";
 
 /** A line that a handler wrote about its job. */
@@ -123,7 +123,7 @@ export function readSaved(text: string | undefined): Saved {
   const edits = lines.flatMap(({ output }) => output ?? []);
   const fields: Saved = Object.assign({}, ...lines, edits.length > 0 && { output: joinEdits(edits) });
   if (fields.journal !== undefined) {
-    const entries: Entry[] = [];
+    const entries: JournalEntry[] = [];
     for (const { at, entries: added } of lines.flatMap(({ journal }) => journal ?? []))
       entries.splice(at, Infinity, ...added);
     Object.assign(fields, { journal: { at: 0, entries } });

@@ -94,7 +94,7 @@ export interface ParsedBody {
   readonly parts?: readonly (readonly [path: readonly string[], value: string])[] | undefined;
 }
 
-export type Entry =
+export type JournalEntry =
   | CallEntry
   | ({ readonly at: number } & (
       | (Inheritance & {
@@ -161,7 +161,7 @@ export type Entry =
 /** These entries replace everything behind the first `at` entries. */
 export interface JournalEdit {
   readonly at: number;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly JournalEntry[];
 }
 
 /** A call that has not ended, or a step in its backoff. */

@@ -53,7 +53,7 @@ import {
   type RedriveOptions,
 } from "./queue_control.ts";
 import type { Redriven } from "./redrive.ts";
-import { type Failure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
+import { type EnqueueFailure, MAX_REQUEST_BYTES, type Sent, sendOnce, withRetries } from "./requests.ts";
 import { actOnAll, type BulkOptions, type ListOptions, listPage, type RunQuery } from "./run_queries.ts";
 import { SharedRequests } from "./shared_requests.ts";
 import { type JobDetails, type ResultOptions, SingleJobs } from "./single_jobs.ts";
@@ -616,7 +616,7 @@ function warnOfOwnSuccessor(queue: string, jobs: readonly NewJob[], sent: readon
 /** Returns the error for an enqueue that failed after `done` of `all` jobs, in a request of `sent` jobs. */
 function failure(
   queue: string,
-  { error, unchanged }: Failure,
+  { error, unchanged }: EnqueueFailure,
   done: number,
   sent: number,
   all: number,

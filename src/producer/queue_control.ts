@@ -19,10 +19,10 @@ export interface QueueCounts {
   readonly failed: number;
 }
 
-export type QueueState = keyof QueueCounts | "done";
+export type CountedState = keyof QueueCounts | "done";
 
 export interface ClearOptions {
-  readonly state: Exclude<QueueState, "running"> | readonly Exclude<QueueState, "running">[];
+  readonly state: Exclude<CountedState, "running"> | readonly Exclude<CountedState, "running">[];
 }
 
 export interface RedriveOptions {
@@ -32,7 +32,7 @@ export interface RedriveOptions {
   readonly limit?: number | undefined;
 }
 
-export const JOB_STATES: Readonly<Record<QueueState, JobState>> = {
+export const JOB_STATES: Readonly<Record<CountedState, JobState>> = {
   ready: "ready",
   delayed: "delayed",
   running: "held",

@@ -14,7 +14,7 @@ const TRIES = 3;
 /** The most bytes of bodies in one request, unless a single job has more. */
 export const MAX_REQUEST_BYTES = 1_000_000;
 
-export interface Destination {
+export interface EnqueueDestination {
   readonly broker: Broker;
   readonly platform: Platform;
   readonly queue: BrokerQueue;
@@ -27,7 +27,7 @@ export interface EnqueueRequest {
 }
 
 /** Why a request's jobs are not known to be in the queue. */
-export interface Failure {
+export interface EnqueueFailure {
   readonly error: Error;
   /** True if no try changed anything, so that none of the jobs is in the queue. */
   readonly unchanged: boolean;
@@ -35,11 +35,11 @@ export interface Failure {
   readonly isFinal: boolean;
 }
 
-export type Sent = readonly Enqueued[] | Failure;
+export type Sent = readonly Enqueued[] | EnqueueFailure;
 
 /** Sends a request once. Never rejects. For `isShared`, see the port's `enqueue`. */
 export async function sendOnce(
-  to: Destination,
+  to: EnqueueDestination,
   { id, jobs }: EnqueueRequest,
   isShared = false,
 ): Promise<Sent> {
@@ -64,7 +64,7 @@ export async function sendOnce(
 
 /** Returns the outcome of a request's first try, or else of its further ones. Never rejects. */
 export async function withRetries(
-  to: Destination,
+  to: EnqueueDestination,
   request: EnqueueRequest,
   first: Sent,
   isShared = false,

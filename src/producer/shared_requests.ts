@@ -10,9 +10,9 @@
  */
 import type { NumberedIds } from "../util/numbered_ids.ts";
 import {
-  type Destination,
+  type EnqueueDestination,
+  type EnqueueFailure,
   type EnqueueRequest,
-  type Failure,
   MAX_REQUEST_BYTES,
   type Sent,
   sendOnce,
@@ -29,7 +29,7 @@ interface Call extends EnqueueRequest {
 }
 
 export class SharedRequests {
-  readonly #to: Destination;
+  readonly #to: EnqueueDestination;
   readonly #ids: NumberedIds;
   #waiting: Call[] = [];
   /** For each key, its last call that has left and has no outcome yet. */
@@ -40,7 +40,7 @@ export class SharedRequests {
   /** True once a request has left. */
   hasBegun = false;
 
-  constructor(to: Destination, ids: NumberedIds) {
+  constructor(to: EnqueueDestination, ids: NumberedIds) {
     this.#to = to;
     this.#ids = ids;
   }
@@ -126,7 +126,7 @@ export class SharedRequests {
   /** Gives each call one more try on its own, in order within each key. */
   #sendEach(calls: readonly Call[]): void {
     /** Each resolves to the outage that its call has met, if any. */
-    const lastOfKey = new Map<string, Promise<Failure | undefined>>();
+    const lastOfKey = new Map<string, Promise<EnqueueFailure | undefined>>();
     for (const call of calls) {
       const earlier = Promise.all(call.keys.map((key) => lastOfKey.get(key)));
       const sending = earlier.then((outages) => this.#sendAlone(call, outages.find(Boolean)));
@@ -135,7 +135,7 @@ export class SharedRequests {
   }
 
   /** @param outage fails the call without a try, so that a key's calls do not time out one after the other. */
-  async #sendAlone(call: Call, outage: Failure | undefined): Promise<Failure | undefined> {
+  async #sendAlone(call: Call, outage: EnqueueFailure | undefined): Promise<EnqueueFailure | undefined> {
     const startedAt = this.#to.platform.now();
     let sent = outage ? { ...outage, unchanged: true } : await sendOnce(this.#to, call);
     if ("error" in sent && !sent.unchanged) sent = await withRetries(this.#to, call, sent);
@@ -144,7 +144,7 @@ export class SharedRequests {
   }
 
   /** True unless the broker has promptly rejected the request. */
-  #isOutage({ unchanged }: Failure, startedAt: number): boolean {
+  #isOutage({ unchanged }: EnqueueFailure, startedAt: number): boolean {
     return !unchanged || this.#to.platform.now() - startedAt >= this.#to.requestTimeoutMs;
   }
 

@@ -27,7 +27,7 @@ import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
 import { JournalLostError } from "../job/pages.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
-import type { Entry } from "../job/saved_run.ts";
+import type { JournalEntry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
 import { type Signalled, unknownReceiver } from "../job/waits/signal.ts";
 import { current, waitForEnd } from "../job/waits/wait_for_end.ts";
@@ -287,7 +287,7 @@ export async function wholeDetailsOf(
     details.run ?? ((isRun || RUN_HEADER in job.headers) && !hasJobSteps(job) ? unbegun(job) : undefined);
   if (run === undefined) return brief;
   const saved = readSaved(job.saved);
-  let entries: readonly Entry[];
+  let entries: readonly JournalEntry[];
   try {
     entries = await entriesOf(queue, saved);
   } catch (error) {

@@ -16,17 +16,17 @@ import { invalid, oneOf, options, validate, validateValue, whole } from "../util
 import { PAGE_CURSOR, pageOfJobs } from "./job_pages.ts";
 import {
   type ClearOptions,
+  type CountedState,
   clearQueue,
   JOB_STATES,
   pauseQueue,
-  type QueueState,
   type RedriveOptions,
 } from "./queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "./redrive.ts";
 import { detailsOf, type JobDetails } from "./single_jobs.ts";
 
 export interface PeekQuery {
-  readonly state: QueueState;
+  readonly state: CountedState;
   /** Selects the jobs with exactly this key. */
   readonly key?: string;
   /** The most jobs of a page, up to 1,000. Default 50. */

@@ -4,7 +4,7 @@
  * @module
  */
 import type { StoredSchedule } from "../define/schedule.ts";
-import type { Entry } from "./entry.ts";
+import type { ScheduleEntry } from "./entry.ts";
 import { type Times, timesOf } from "./times.ts";
 
 /** Runs that are later than this were missed, in milliseconds. Long enough for a lease to expire. */
@@ -15,7 +15,7 @@ export const LATE_MS = 60_000;
  */
 const EARLY_MS = 100;
 
-type Position = StoredSchedule & Pick<Entry, "earlier">;
+type Position = StoredSchedule & Pick<ScheduleEntry, "earlier">;
 
 export interface Advanced<T> {
   /** When the jobs to enqueue were due, in Unix milliseconds. */

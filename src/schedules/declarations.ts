@@ -6,17 +6,23 @@
 import { MAIN_RECORD, offers, type QueueRecord } from "../broker.ts";
 import { isManifest } from "../job/paused_keys/store.ts";
 import { adoptAll } from "./adopt.ts";
-import { DECLARED, isForgotten, readEntry, removed, type Template } from "./entry.ts";
+import {
+  DECLARED_SCHEDULES,
+  isForgotten,
+  readScheduleEntry,
+  removed,
+  type ScheduleTemplate,
+} from "./entry.ts";
 import { type Manifest, nextStep, type Phase, versionPrefix } from "./manifest.ts";
 import { replace } from "./replace.ts";
 import { assertRunnable } from "./runnable.ts";
-import type { Change, ScheduleStore } from "./store.ts";
+import type { ScheduleChange, ScheduleStore } from "./store.ts";
 
 /** The schedules that a worker declares for a queue. */
 export interface Declared {
   readonly digest: string;
   /** By the names of their records. */
-  readonly templates: ReadonlyMap<string, Template>;
+  readonly templates: ReadonlyMap<string, ScheduleTemplate>;
 }
 
 export interface DeclarationsOptions {
@@ -92,7 +98,7 @@ export class Declarations {
    * Each write includes the manifest, so it fails once another version has taken over. Returns the manifest,
    * or undefined after a conflict.
    */
-  async #write(changes: readonly Change[], manifest: Manifest): Promise<Manifest | undefined> {
+  async #write(changes: readonly ScheduleChange[], manifest: Manifest): Promise<Manifest | undefined> {
     const wakes = this.#options.wakes && manifest.history.length > 1;
     const main = this.#store.manifestChange(this.#seen, manifest, wakes ? 0 : undefined);
     if (!(await this.#store.write([...changes, main]))) return undefined;
@@ -103,8 +109,8 @@ export class Declarations {
   /** Compares the next page of records with the declarations, and writes the differences. */
   async #declarePage(manifest: Manifest): Promise<Manifest | undefined> {
     const { templates } = this.#declared;
-    const { after = DECLARED.after, isReturning } = manifest;
-    const page = await this.#store.read({ kind: "range", ...DECLARED, after });
+    const { after = DECLARED_SCHEDULES.after, isReturning } = manifest;
+    const page = await this.#store.read({ kind: "range", ...DECLARED_SCHEDULES, after });
     const end = page.hasMore ? page.records.at(-1)?.name : undefined;
     const records = new Map(page.records.map((record) => [record.name, record]));
     const own = [...templates.keys()].filter((name) => name > after && name <= (end ?? name));
@@ -117,14 +123,14 @@ export class Declarations {
       this.#phase = "running";
       for (const { name, value } of batch.map(({ write }) => write))
         if (value !== undefined && !templates.has(name))
-          this.#options.onRemoved(name.slice(DECLARED.after.length));
+          this.#options.onRemoved(name.slice(DECLARED_SCHEDULES.after.length));
     }
     return { ...manifest, after: end };
   }
 
-  #changeOf(name: string, record: QueueRecord | undefined, isReturning = false): Change | undefined {
+  #changeOf(name: string, record: QueueRecord | undefined, isReturning = false): ScheduleChange | undefined {
     const template = this.#declared.templates.get(name);
-    const old = record && readEntry(record);
+    const old = record && readScheduleEntry(record);
     const now = this.#store.platform.wallNow();
     if (old && !template && isForgotten(old, now)) return this.#store.change(name, record.version, undefined);
     if (template?.version === (old?.isRemoved ? undefined : old?.version)) return undefined;

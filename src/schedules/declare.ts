@@ -10,13 +10,13 @@ import { toBytes } from "../define/body.ts";
 import { LISTED_HEADER, withoutMark } from "../define/checked.ts";
 import type { QueueRef } from "../define/enqueue_options.ts";
 import type { MissedRuns, Pattern } from "../define/schedule.ts";
-import { assertQueue, checkAndEncode, JOB_OPTIONS, type Target } from "../job/enqueue/new_jobs.ts";
+import { assertQueue, checkAndEncode, type EnqueueTarget, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import { ignoreRejection } from "../util/async.ts";
 import { inMilliseconds } from "../util/duration.ts";
 import { hashOf } from "../util/hash.ts";
 import { expectedDuration, parseDuration } from "../util/parse_duration.ts";
 import { invalid, oneOf, options, validate, validateValue } from "../util/validate.ts";
-import type { Template } from "./entry.ts";
+import type { ScheduleTemplate } from "./entry.ts";
 import type { CronOptions, Schedule, ScheduleOptions } from "./options.ts";
 import { type Interval, timesOf, toInterval } from "./times.ts";
 
@@ -177,9 +177,9 @@ function isAmbiguous(expression: string): boolean {
  * @throws as {@linkcode Producer.enqueue}, if its job cannot be enqueued.
  */
 export async function toTemplate(
-  target: Target,
+  target: EnqueueTarget,
   { name, every, cron, timeZone, start, end, missed, overlap, queue, body, job }: Schedule,
-): Promise<Template> {
+): Promise<ScheduleTemplate> {
   if (cron !== undefined && isAmbiguous(cron))
     ignoreRejection((target.log ?? target.platform.log)?.("warn", AMBIGUOUS, { schedule: name, cron }));
   const [example] = (await checkAndEncode(target, queue, [{ ...job, body }])) as [NewJob];

@@ -20,7 +20,7 @@ export interface ScheduleDetails
 }
 
 /** @param inCode the names of the schedules that the worker's code declares, if it is known. */
-export function detailsOf(
+export function scheduleDetailsOf(
   schedule: StoredSchedule,
   declared: boolean,
   inCode: ReadonlySet<string> | undefined,

@@ -14,8 +14,15 @@ import {
 } from "../broker.ts";
 import { JobScheduleEditor } from "../compat/schedules_as_jobs/editor.ts";
 import { readUpgraded } from "./adopt.ts";
-import { detailsOf, type ScheduleDetails } from "./details.ts";
-import { deleted, type Entry, readEntry, recordName, type Template, toDueJob } from "./entry.ts";
+import { type ScheduleDetails, scheduleDetailsOf } from "./details.ts";
+import {
+  deleted,
+  readScheduleEntry,
+  recordName,
+  type ScheduleEntry,
+  type ScheduleTemplate,
+  toDueJob,
+} from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";
 import { ScheduleStore, type StorePlatform } from "./store.ts";
 
@@ -38,15 +45,15 @@ export function scheduleEditor(
 /** Stores a schedule that is created at run time, unless it has this version already. */
 export async function setSchedule(
   store: ScheduleStore,
-  template: Template,
-  replace: (old: Entry | undefined) => Entry,
+  template: ScheduleTemplate,
+  replace: (old: ScheduleEntry | undefined) => ScheduleEntry,
 ): Promise<void> {
   const { name, version } = template;
   assertRunnable(store.queue, template);
   const key = recordName({ name, isDeclared: false });
   for (;;) {
     const [record] = (await readUpgraded(store, [key])).records;
-    const old = record && readEntry(record);
+    const old = record && readScheduleEntry(record);
     if (old?.version === version && !old.isRemoved) return;
     if (await store.write([store.change(key, record?.version, replace(old))])) return;
   }
@@ -67,10 +74,14 @@ export class ScheduleEditor {
     if (offers(this.#store.queue, "jobIndex")) await readUpgraded(this.#store);
     const all: ScheduleDetails[] = [];
     for await (const page of this.#store.pages()) {
-      for (const entry of page.map(readEntry)) {
+      for (const entry of page.map(readScheduleEntry)) {
         if (entry.isRemoved) continue;
         all.push(
-          detailsOf(entry.moved ? { ...entry, isPaused: true } : entry, entry.isDeclared, this.#inCode),
+          scheduleDetailsOf(
+            entry.moved ? { ...entry, isPaused: true } : entry,
+            entry.isDeclared,
+            this.#inCode,
+          ),
         );
       }
     }
@@ -94,7 +105,7 @@ export class ScheduleEditor {
     const [record] = (await this.#named(name)).records;
     if (record === undefined) return undefined;
     const id = this.#store.platform.randomId();
-    await this.#store.queue.enqueue(id, [{ ...toDueJob(readEntry(record), 0), id, dedupe: false }]);
+    await this.#store.queue.enqueue(id, [{ ...toDueJob(readScheduleEntry(record), 0), id, dedupe: false }]);
     return id;
   }
 
@@ -102,13 +113,13 @@ export class ScheduleEditor {
     return this.#change(name, (entry) => deleted(entry, this.#store.platform.wallNow()));
   }
 
-  async #change(name: string, change: (entry: Entry) => Entry | undefined): Promise<boolean> {
+  async #change(name: string, change: (entry: ScheduleEntry) => ScheduleEntry | undefined): Promise<boolean> {
     const store = this.#store;
     for (;;) {
       const { main, records } = await this.#named(name);
       if (main === undefined || records.length === 0) return false;
       const changes = records.flatMap((record) => {
-        const old = readEntry(record);
+        const old = readScheduleEntry(record);
         const entry = change(old);
         const own = store.change(record.name, record.version, entry);
         const isGone = entry === undefined || entry.isRemoved;
@@ -126,6 +137,6 @@ export class ScheduleEditor {
       ? [true, false].map((isDeclared) => recordName({ name, isDeclared }))
       : [];
     const { main, records } = await readUpgraded(this.#store, names);
-    return { main, records: records.filter((record) => !readEntry(record).isRemoved) };
+    return { main, records: records.filter((record) => !readScheduleEntry(record).isRemoved) };
   }
 }

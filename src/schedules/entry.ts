@@ -9,7 +9,7 @@ import { type Pattern, SCHEDULE_HEADER, type StoredSchedule } from "../define/sc
 import { fromBase64, toBase64 } from "../util/base64.ts";
 
 /** The part of a schedule that its author chooses. */
-export interface Template
+export interface ScheduleTemplate
   extends Pattern,
     Pick<StoredSchedule, "name" | "missed" | "version" | "priority" | "key">,
     Pick<NewJob, "body" | "headers"> {
@@ -17,7 +17,9 @@ export interface Template
 }
 
 /** Times are Unix milliseconds. */
-export interface Entry extends Template, Pick<StoredSchedule, "at" | "last" | "isPaused" | "isResumed"> {
+export interface ScheduleEntry
+  extends ScheduleTemplate,
+    Pick<StoredSchedule, "at" | "last" | "isPaused" | "isResumed"> {
   /** False if it was created at run time. The two kinds may use the same name. */
   readonly isDeclared: boolean;
   /** When its times were last changed, or when it was removed. */
@@ -33,23 +35,23 @@ export interface Entry extends Template, Pick<StoredSchedule, "at" | "last" | "i
 }
 
 /** The ranges of record names. A semicolon sorts right after a colon. */
-export const DECLARED = { after: "schedule:code:", before: "schedule:code;" } as const;
+export const DECLARED_SCHEDULES = { after: "schedule:code:", before: "schedule:code;" } as const;
 export const ALL_SCHEDULES = { after: "schedule:", before: "schedule;" } as const;
 
 /** How long a schedule is remembered after it was removed from the code, in milliseconds. */
 const REMEMBERED_MS = 30 * 86_400_000;
 
-export function recordName({ name, isDeclared }: Pick<Entry, "name" | "isDeclared">): string {
+export function recordName({ name, isDeclared }: Pick<ScheduleEntry, "name" | "isDeclared">): string {
   return `schedule:${isDeclared ? "code" : "set"}:${name}`;
 }
 
-export function toValue({ body, ...head }: Entry): string {
+export function toValue({ body, ...head }: ScheduleEntry): string {
   const isText = typeof body === "string" && !body.includes("\0");
   const text = isText ? `t${body.toWellFormed()}` : `b${toBase64(toBytes(body))}`;
   return `${JSON.stringify(head)}\n${text}`;
 }
 
-export function readEntry({ value }: QueueRecord): Entry {
+export function readScheduleEntry({ value }: QueueRecord): ScheduleEntry {
   const end = value.indexOf("\n");
   const text = value.slice(end + 2);
   const body: RawBody = value[end + 1] === "t" ? text : fromBase64(text);
@@ -57,26 +59,32 @@ export function readEntry({ value }: QueueRecord): Entry {
 }
 
 /** Returns when a worker has to read the schedule next. Undefined for never. */
-export function dueAtOf({ isRemoved, isPaused, moved, at }: Entry): number | undefined {
+export function dueAtOf({ isRemoved, isPaused, moved, at }: ScheduleEntry): number | undefined {
   return isRemoved || isPaused || moved !== undefined ? undefined : at;
 }
 
-export function removed(entry: Entry, now: number): Entry {
+export function removed(entry: ScheduleEntry, now: number): ScheduleEntry {
   return { ...entry, body: "", headers: {}, isRemoved: true, changedAt: now };
 }
 
-export function isForgotten({ isRemoved, changedAt = 0 }: Entry, now: number): boolean {
+export function isForgotten({ isRemoved, changedAt = 0 }: ScheduleEntry, now: number): boolean {
   return isRemoved === true && now - changedAt > REMEMBERED_MS;
 }
 
 /** Returns what stays of a schedule that a user deletes. Its old job must not bring it back. */
-export function deleted(entry: Entry, now: number): Entry | undefined {
+export function deleted(entry: ScheduleEntry, now: number): ScheduleEntry | undefined {
   return entry.wasJob && { ...removed(entry, now), isPaused: undefined, moved: undefined };
 }
 
 /** Returns the job for one of a schedule's times. Its id keeps out a second job for that time. */
 export function toDueJob(
-  { name, priority, key, body, headers }: Pick<Template, "name" | "priority" | "key" | "body" | "headers">,
+  {
+    name,
+    priority,
+    key,
+    body,
+    headers,
+  }: Pick<ScheduleTemplate, "name" | "priority" | "key" | "body" | "headers">,
   at: number,
 ): NewJob {
   const { [SCHEDULE_HEADER]: _, ...own } = headers;
@@ -95,7 +103,7 @@ export function hasSameTimes(a: Pattern, b: Pattern): boolean {
 }
 
 /** Returns a schedule with the pause of another copy. It goes on after the last run of either. */
-export function mergeEntries(own: Entry, other: Entry): Entry {
+export function mergeEntries(own: ScheduleEntry, other: ScheduleEntry): ScheduleEntry {
   const merged = { ...own, isPaused: own.isPaused ?? other.isPaused };
   const { at, last, isResumed, earlier } = other;
   const isOtherRight = last === own.last ? at < own.at : (last ?? 0) > (own.last ?? 0);

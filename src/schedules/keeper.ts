@@ -16,7 +16,7 @@ import { ScheduleStore } from "./store.ts";
 import { type ScheduleLog, tickAll, tickUnlessPaused } from "./tick.ts";
 
 /** Sends back a schedule that is stored as a job. */
-export const LATER: Verdict = { kind: "retry", delayMs: 10_000, isFree: true };
+export const RETRY_SCHEDULE_LATER: Verdict = { kind: "retry", delayMs: 10_000, isFree: true };
 
 /** How often a worker without a free slot checks its schedules. Well below `LATE_MS`. */
 const FULL_CHECK_MS = 15_000;
@@ -112,7 +112,7 @@ export class Keeper extends RecordKeeper {
   }
 
   #sendBack(): void {
-    for (const { settle } of this.#claimedJobs.splice(0)) settle(LATER);
+    for (const { settle } of this.#claimedJobs.splice(0)) settle(RETRY_SCHEDULE_LATER);
   }
 
   readonly #log: ScheduleLog = (level, message, schedule, error) => {

@@ -7,20 +7,27 @@
 import type { Broker, BrokerQueue, QueueRecord } from "../broker.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { readUpgraded } from "./adopt.ts";
-import { deleted, dueAtOf, type Entry, mergeEntries, readEntry, recordName } from "./entry.ts";
+import {
+  deleted,
+  dueAtOf,
+  mergeEntries,
+  readScheduleEntry,
+  recordName,
+  type ScheduleEntry,
+} from "./entry.ts";
 import { assertRunnable } from "./runnable.ts";
-import type { Change, ScheduleStore } from "./store.ts";
+import type { ScheduleChange, ScheduleStore } from "./store.ts";
 
 /** True if the queue has schedules to move. */
 export async function hasSchedules(store: ScheduleStore): Promise<boolean> {
-  for await (const page of store.pages()) if (page.map(readEntry).some(isPresent)) return true;
+  for await (const page of store.pages()) if (page.map(readScheduleEntry).some(isPresent)) return true;
   return false;
 }
 
 /** Throws if the new broker cannot carry out one of the schedules. */
 export async function assertMovable(from: ScheduleStore, to: Broker, target: BrokerQueue): Promise<void> {
   for await (const page of from.pages()) {
-    for (const entry of page.map(readEntry).filter(isPresent)) {
+    for (const entry of page.map(readScheduleEntry).filter(isPresent)) {
       if (entry.key !== undefined) mustSupport(to, "keys", "key", `for schedule ${entry.name}`);
       assertRunnable(target, entry);
     }
@@ -31,8 +38,8 @@ export async function assertMovable(from: ScheduleStore, to: Broker, target: Bro
 export async function countDoubled(from: ScheduleStore, to: ScheduleStore): Promise<number> {
   let count = 0;
   for await (const page of from.pages()) {
-    const active = page.map(readEntry).filter((entry) => dueAtOf(entry) !== undefined);
-    const copies = [...(await to.named(active.map(recordName))).values()].map(readEntry);
+    const active = page.map(readScheduleEntry).filter((entry) => dueAtOf(entry) !== undefined);
+    const copies = [...(await to.named(active.map(recordName))).values()].map(readScheduleEntry);
     count += copies.filter((copy) => isPresent(copy) && copy.last !== undefined).length;
   }
   return count;
@@ -67,7 +74,7 @@ export async function isSameStore(a: ScheduleStore, b: ScheduleStore): Promise<b
   }
 }
 
-function isPresent({ isRemoved, moved }: Entry): boolean {
+function isPresent({ isRemoved, moved }: ScheduleEntry): boolean {
   return !isRemoved && moved !== "left";
 }
 
@@ -75,23 +82,25 @@ function isPresent({ isRemoved, moved }: Entry): boolean {
 async function update(
   store: ScheduleStore,
   names: readonly string[],
-  change: (entry: Entry) => Entry | undefined,
-): Promise<Entry[]> {
-  const changeOf = (record: QueueRecord): Change =>
-    store.change(record.name, record.version, change(readEntry(record)));
+  change: (entry: ScheduleEntry) => ScheduleEntry | undefined,
+): Promise<ScheduleEntry[]> {
+  const changeOf = (record: QueueRecord): ScheduleChange =>
+    store.change(record.name, record.version, change(readScheduleEntry(record)));
   for (;;) {
-    const records = [...(await store.named(names)).values()].filter((record) => isPresent(readEntry(record)));
-    if (await store.writeAll(records.map(changeOf))) return records.map(readEntry);
+    const records = [...(await store.named(names)).values()].filter((record) =>
+      isPresent(readScheduleEntry(record)),
+    );
+    if (await store.writeAll(records.map(changeOf))) return records.map(readScheduleEntry);
   }
 }
 
 /** Stores schedules at the new broker. One that it has already keeps its body. False after a conflict. */
-async function arrive(store: ScheduleStore, entries: readonly Entry[]): Promise<boolean> {
+async function arrive(store: ScheduleStore, entries: readonly ScheduleEntry[]): Promise<boolean> {
   const { main, records } = await readUpgraded(store, entries.map(recordName));
   const byName = new Map(records.map((record) => [record.name, record]));
   const changes = entries.map((entry) => {
     const record = byName.get(recordName(entry));
-    const own = record && readEntry(record);
+    const own = record && readScheduleEntry(record);
     const merged = own !== undefined && isPresent(own) ? mergeEntries(own, entry) : entry;
     return store.change(recordName(entry), record?.version, { ...merged, moved: undefined });
   });

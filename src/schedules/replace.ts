@@ -5,7 +5,7 @@
  */
 
 import { LATE_MS } from "./advance.ts";
-import { type Entry, hasSameTimes, type Template } from "./entry.ts";
+import { hasSameTimes, type ScheduleEntry, type ScheduleTemplate } from "./entry.ts";
 import { timesOf } from "./times.ts";
 
 /** A version that returns within this time makes up for the times that it missed, in milliseconds. */
@@ -17,11 +17,11 @@ const INTERRUPTION_MS = 3_600_000;
  * @param isReturning True if this version had the queue before, and another one interrupted it.
  */
 export function replace(
-  old: Entry | undefined,
-  template: Template & Pick<Entry, "isDeclared">,
+  old: ScheduleEntry | undefined,
+  template: ScheduleTemplate & Pick<ScheduleEntry, "isDeclared">,
   now: number,
   isReturning = false,
-): Entry {
+): ScheduleEntry {
   // `start: new Date()` has just passed, and is meant as the first time.
   const since = template.start !== undefined && template.start > now - LATE_MS ? template.start - 1 : now;
   if (old === undefined) return { ...template, at: timesOf(template).next(since) };

@@ -6,9 +6,9 @@
 import { type BrokerQueue, offers } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { NotSupportedError, TooLargeError } from "../errors.ts";
-import type { Template } from "./entry.ts";
+import type { ScheduleTemplate } from "./entry.ts";
 
-export function assertRunnable(queue: BrokerQueue, { name, body, skipsOverlap }: Template): void {
+export function assertRunnable(queue: BrokerQueue, { name, body, skipsOverlap }: ScheduleTemplate): void {
   if (skipsOverlap && !offers(queue, "jobIndex")) {
     throw new NotSupportedError(
       `The broker does not support overlap: "skip", which is set for schedule ${name}. ` +

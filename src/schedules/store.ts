@@ -17,14 +17,14 @@ import {
 import { markOf } from "../job/paused_keys/store.ts";
 import type { Platform } from "../platform.ts";
 import type { Send } from "../util/async.ts";
-import { ALL_SCHEDULES, dueAtOf, type Entry, toValue } from "./entry.ts";
+import { ALL_SCHEDULES, dueAtOf, type ScheduleEntry, toValue } from "./entry.ts";
 import { type Manifest, versionPrefix } from "./manifest.ts";
 
 /** The most characters of values, bodies and headers in one write. A single schedule may have more. */
 export const MAX_LENGTH = 250_000;
 
 /** A write, and the jobs that go with it. */
-export interface Change {
+export interface ScheduleChange {
   readonly write: RecordWrite;
   readonly jobs?: readonly NewJob[];
 }
@@ -66,7 +66,7 @@ export class ScheduleStore {
   }
 
   /** Returns the change that replaces a record by an entry, or deletes it. */
-  change(name: string, ifVersion: string | undefined, given: Entry | undefined): Change {
+  change(name: string, ifVersion: string | undefined, given: ScheduleEntry | undefined): ScheduleChange {
     // A schedule that is past its end is deleted.
     const entry = given?.at === Infinity ? undefined : given;
     const dueAt = entry && dueAtOf(entry);
@@ -76,18 +76,18 @@ export class ScheduleStore {
     };
   }
 
-  manifestChange(ifVersion: string | undefined, manifest: Manifest, dueInMs?: number): Change {
+  manifestChange(ifVersion: string | undefined, manifest: Manifest, dueInMs?: number): ScheduleChange {
     const version = versionPrefix(manifest) + this.platform.randomId() + markOf(ifVersion);
     return { write: { name: MAIN_RECORD, ifVersion, version, value: JSON.stringify(manifest), dueInMs } };
   }
 
   /** Returns the change that makes the next start compare its declarations with the records. */
-  staleChange({ version, value }: QueueRecord): Change {
+  staleChange({ version, value }: QueueRecord): ScheduleChange {
     return this.manifestChange(version, { ...JSON.parse(value), isStale: true });
   }
 
   /** Writes all changes or none. Returns false if someone else has changed one of the records. */
-  async write(changes: readonly Change[]): Promise<boolean> {
+  async write(changes: readonly ScheduleChange[]): Promise<boolean> {
     const writes = changes.map(({ write }) => write);
     const jobs = changes.flatMap((change) => change.jobs ?? []);
     // One request may not hold a large body twice. The ids of the jobs make it safe to send them ahead.
@@ -97,13 +97,13 @@ export class ScheduleStore {
   }
 
   /** Writes any number of changes. Returns false after the first batch that fails. */
-  async writeAll(changes: Iterable<Change>): Promise<boolean> {
+  async writeAll(changes: Iterable<ScheduleChange>): Promise<boolean> {
     for (const batch of this.batches(changes)) if (!(await this.write(batch))) return false;
     return true;
   }
 
   /** Splits changes into batches that fit into a request, with room for the manifest. */
-  *batches<T extends Change>(changes: Iterable<T>): Generator<T[]> {
+  *batches<T extends ScheduleChange>(changes: Iterable<T>): Generator<T[]> {
     let batch: T[] = [];
     let length = 0;
     let jobs = 0;

@@ -8,8 +8,8 @@ import { MAIN_RECORD, type QueueRecord, type RecordPage } from "../broker.ts";
 import { describeThrown } from "../errors.ts";
 import { isOfRuns } from "../workflow/sweep.ts";
 import { advance } from "./advance.ts";
-import { type Entry, readEntry, toDueJob } from "./entry.ts";
-import { type Change, MAX_LENGTH, type ScheduleStore } from "./store.ts";
+import { readScheduleEntry, type ScheduleEntry, toDueJob } from "./entry.ts";
+import { MAX_LENGTH, type ScheduleChange, type ScheduleStore } from "./store.ts";
 
 /** When to try a schedule again that this worker cannot read, in milliseconds. */
 const UNREADABLE_MS = 60_000;
@@ -26,9 +26,9 @@ export type ScheduleLog = (
 /** Handles the records of runs among those that are due. Returns false after a conflict. */
 type Sweep = (due: RecordPage) => Promise<boolean>;
 
-interface Tick extends Change {
+interface Tick extends ScheduleChange {
   /** Set if the run has to be skipped while the job with this id is unfinished. */
-  readonly overlap?: { readonly id: string; readonly skipped: Entry };
+  readonly overlap?: { readonly id: string; readonly skipped: ScheduleEntry };
 }
 
 /** Advances the schedules that are due. Stops early if another worker is doing the same. */
@@ -56,7 +56,7 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Ti
   const { name, version, value } = record;
   if (name === MAIN_RECORD) return store.manifestChange(version, JSON.parse(value));
   try {
-    const entry = readEntry(record);
+    const entry = readScheduleEntry(record);
     const most = Math.min(store.queue.limits.maxEnqueue, Math.ceil(MAX_LENGTH / value.length));
     const { skipsOverlap, last } = entry;
     const { runs, next } = advance(entry, store.platform.wallNow(), skipsOverlap ? Infinity : most);
@@ -75,7 +75,7 @@ function tickOf(store: ScheduleStore, record: QueueRecord, log: ScheduleLog): Ti
 
 /** Writes a batch, without the runs that would overlap. Returns false after a conflict. */
 async function writeTicks(store: ScheduleStore, ticks: readonly Tick[], log: ScheduleLog): Promise<boolean> {
-  const changes: Change[] = ticks.filter(({ overlap }) => overlap === undefined);
+  const changes: ScheduleChange[] = ticks.filter(({ overlap }) => overlap === undefined);
   for (const { overlap, ...tick } of ticks) {
     if (overlap === undefined) continue;
     const unfinished = await store

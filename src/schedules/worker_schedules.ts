@@ -12,7 +12,7 @@ import { invalid } from "../util/validate.ts";
 import type { Declared } from "./declarations.ts";
 import { cron, every, type Schedule, toTemplate } from "./declare.ts";
 import { recordName } from "./entry.ts";
-import { Keeper, LATER } from "./keeper.ts";
+import { Keeper, RETRY_SCHEDULE_LATER } from "./keeper.ts";
 import { ScheduleManager } from "./manager.ts";
 import type { ManagingSchedules } from "./managing.ts";
 
@@ -67,7 +67,7 @@ export function schedules(...all: readonly Schedule[]): WorkerSchedules {
       if (opened === undefined || !offers(opened, "records"))
         return await startAsJobs([...declared.templates.values()], queue, opened, context, requestTimeoutMs);
       await new Keeper(opened, declared, context, requestTimeoutMs, true).declare();
-      return () => LATER;
+      return () => RETRY_SCHEDULE_LATER;
     },
     async keep(queue: RecordQueue, context, requestTimeoutMs) {
       const keeper = new Keeper(queue, await declaredOf(queue.name, context), context, requestTimeoutMs);

@@ -13,7 +13,7 @@ import { shownHeaders, tiesOf } from "../job/groups/headers.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { ContextScope } from "../job/running/app_context.ts";
 import { readSaved, sendersHeaders } from "../job/saved.ts";
-import type { Entry } from "../job/saved_run.ts";
+import type { JournalEntry } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { standIn } from "../util/stand_in.ts";
@@ -28,7 +28,7 @@ import { startFunction } from "./start.ts";
 export interface SavedJournal extends Omit<RunFields, "body"> {
   /** The job's body, as Eddy stores values. */
   readonly body: string;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly JournalEntry[];
 }
 
 /** A replay refuses no option of a job, because its run has got past that. */

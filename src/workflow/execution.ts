@@ -16,7 +16,7 @@ import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { attemptOf, readSaved, runsAlone } from "../job/saved.ts";
-import type { CallOutcome, Entry, SavedRun } from "../job/saved_run.ts";
+import type { CallOutcome, JournalEntry, SavedRun } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
 import { settledWithin } from "../util/async.ts";
 import { plainError } from "../util/plain_error.ts";
@@ -29,12 +29,12 @@ import { crashed, finished, redriven, restarted } from "./ending.ts";
 import { withEarly } from "./journal/inbox.ts";
 import { type Call, isStep, Journal } from "./journal/journal.ts";
 import { controlsIn, controlValue } from "./journal/signals.ts";
-import { beginning, jobIdOf, keyOf, seedOf, UNORDERED } from "./keys.ts";
-import { summaryOf } from "./list/summary.ts";
+import { beginning, idempotencyKeyOf, jobIdOf, seedOf, UNORDERED } from "./keys.ts";
+import { runSummaryOf } from "./list/summary.ts";
 import { PAUSE_MS } from "./lookups.ts";
 import { MEMORY_POLL_MS, MemoryShare, SMALL_BYTES } from "./memory.ts";
-import { isRepeatable, type PlannedJob } from "./outbox.ts";
-import { type Command, EXPIRED, MAX_LATE_MS, plan } from "./plan.ts";
+import { isRepeatable, type OutboxJob } from "./outbox.ts";
+import { MAX_LATE_MS, type PlanCommand, plan, RUN_EXPIRED } from "./plan.ts";
 import { Replay, type ReplayHost } from "./replay.ts";
 import { endOutput, reportHalt, reporting } from "./reporting.ts";
 import type { RunHost } from "./run.ts";
@@ -92,7 +92,7 @@ export class Execution implements RunEngine {
     this.#startedAt = this.#now;
     this.#isAlone = runsAlone(job.delivery);
     this.work = new RunStore(context, job, this.#wake, (state) =>
-      summaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
+      runSummaryOf(state, this.#journal, this.#replay.blockedAt, this.work.text.fields.reason),
     );
     this.#replay = new Replay(this.#journal, this.#replayHost());
     this.#attempts = this.#newAttempts();
@@ -203,7 +203,7 @@ export class Execution implements RunEngine {
     if (isNew) text.set({ run: platform.randomId() });
     if (isNew) this.#journal.add(beginning(this.#now, seedOf(queue.name, delivery), saved.inherits));
     if (isNew && hasExpired(delivery, this.#now))
-      this.#journal.add({ type: "halt", at: this.#now, ...EXPIRED });
+      this.#journal.add({ type: "halt", at: this.#now, ...RUN_EXPIRED });
     this.#attempts = this.#newAttempts();
     this.#replay = new Replay(this.#journal, this.#replayHost());
     if (this.#interruption) this.abort(this.#interruption);
@@ -297,7 +297,7 @@ export class Execution implements RunEngine {
       keyOf: (call) => {
         if (call.count > 1 && this.#replay.unordered.delete(call.name))
           log.warn(UNORDERED, { step: call.name });
-        return keyOf(journal, call, runId);
+        return idempotencyKeyOf(journal, call, runId);
       },
       pauseKey: async (options) => {
         await this.#job.pauseKey(options);
@@ -334,7 +334,7 @@ export class Execution implements RunEngine {
     };
   }
 
-  #recorded(entry: Entry): void {
+  #recorded(entry: JournalEntry): void {
     const { text } = this.work;
     text.add(entry);
     if (entry.type === "stop" || entry.type === "end") endOutput(this.#run, entry, this.#replay.hasEnded);
@@ -419,7 +419,7 @@ export class Execution implements RunEngine {
   }
 
   /** Returns false if the command has to wait. */
-  async #perform(command: Command): Promise<boolean> {
+  async #perform(command: PlanCommand): Promise<boolean> {
     const journal = this.#journal;
     const { lookups, text } = this.work;
     const at = this.#now;
@@ -512,7 +512,7 @@ export class Execution implements RunEngine {
   async #start(call: Call): Promise<boolean> {
     const { outbox } = this.work;
     const attempts = this.#attempts;
-    if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as PlannedJob);
+    if (!isStep(call)) return this.#send(call, this.#replay.workOf(call).job as OutboxJob);
     if (this.#interruption !== undefined || outbox.needsVerdict || this.work.lookups.isBehind) return false;
     // Undos add no values, and a run that has to end must not wait.
     if (call.kind === "step" && !call.isClosed && !this.#hasMemory()) return false;
@@ -523,7 +523,7 @@ export class Execution implements RunEngine {
     return true;
   }
 
-  async #send(call: Call, planned: PlannedJob): Promise<boolean> {
+  async #send(call: Call, planned: OutboxJob): Promise<boolean> {
     const { outbox } = this.work;
     if (outbox.isFull || (!isRepeatable(planned) && this.#attempts.running.size > 0)) return false;
     const error = await outbox.check(call, planned).then(() => undefined, plainError);

@@ -7,7 +7,7 @@
 import type { Delivery } from "../broker.ts";
 import { toBytes } from "../define/body.ts";
 import { SEED_HEADER } from "../define/checked.ts";
-import type { Entry, Inheritance } from "../job/saved_run.ts";
+import type { Inheritance, JournalEntry } from "../job/saved_run.ts";
 import { hashOf } from "../util/hash.ts";
 import type { Call, Journal } from "./journal/journal.ts";
 
@@ -32,22 +32,22 @@ export function seedOf(queue: string, { id, key, enqueuedAt, headers, body }: De
 }
 
 /** Returns a journal's first entry. A worker of 0.4.0 would use other keys, so `body` makes it block the run. */
-export function beginning(at: number, seed: string, inherited?: Inheritance): Entry {
+export function beginning(at: number, seed: string, inherited?: Inheritance): JournalEntry {
   return { type: "begin", at, seed, body: "Upgrade Eddy", ...inherited };
 }
 
 /** @param runId names the journal. Runs that 0.4.0 has begun keep the keys that follow from it. */
-export function keyOf(journal: Journal, call: Call, runId: string): string {
+export function idempotencyKeyOf(journal: Journal, call: Call, runId: string): string {
   const { kind, name, count, round = 0, number, of } = call;
   if (journal.seed === undefined) return `${runId}-${round}-${number}`;
   const undone = of === undefined ? undefined : journal.calls[of];
-  if (undone !== undefined) return `${undone.id ?? keyOf(journal, undone, runId)}-undo`;
+  if (undone !== undefined) return `${undone.id ?? idempotencyKeyOf(journal, undone, runId)}-undo`;
   return derive([journal.seed, round, kind, name, count]);
 }
 
 /** Returns the id for a call's job. A child that replaces another after a `resume` gets the next one. */
 export function jobIdOf(journal: Journal, call: Call, runId: string): string {
-  let id = derive([keyOf(journal, call, runId)]);
+  let id = derive([idempotencyKeyOf(journal, call, runId)]);
   while (journal.childIds.has(id)) id = derive([id]);
   return id;
 }

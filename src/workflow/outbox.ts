@@ -22,12 +22,12 @@ const MAX_SIZE = 250_000;
 /** A save is not repeated for longer than this, in milliseconds. */
 const REPEAT_MS = 600_000;
 
-export interface PlannedJob {
+export interface OutboxJob {
   readonly queue: QueueRef;
   readonly job: NewJob;
 }
 
-export class Outbox {
+export class RunOutbox {
   /** True if it holds a job that only a verdict may carry. */
   needsVerdict = false;
   readonly #context: JobContext;
@@ -46,7 +46,7 @@ export class Outbox {
   }
 
   /** Rejects if the job cannot be enqueued. */
-  async check({ kind }: Call, { queue, job }: PlannedJob): Promise<void> {
+  async check({ kind }: Call, { queue, job }: OutboxJob): Promise<void> {
     const { queue: own, options } = this.#context;
     if (jobSize(job) > MAX_SIZE)
       throw new TooLargeError(
@@ -59,7 +59,7 @@ export class Outbox {
   }
 
   /** Returns the job's id, which is `seed` unless the function has chosen one. */
-  add({ kind }: Call, planned: PlannedJob, seed: string): string {
+  add({ kind }: Call, planned: OutboxJob, seed: string): string {
     const { queue } = planned;
     const job = withHeader(
       planned.job.dedupe ? planned.job : { ...planned.job, id: seed },
@@ -84,7 +84,7 @@ export class Outbox {
    * Cancels a child. One that may have work to undo is asked to end, and any other is deleted. Returns true
    * if its answer is worth waiting for.
    */
-  cancel(call: Call, planned?: PlannedJob): boolean {
+  cancel(call: Call, planned?: OutboxJob): boolean {
     const isPlain = this.#context.isPlainQueue(call.queue as string);
     if (isPlain && !call.hasUndo) this.tell(call, "cancel");
     else this.#ask(call, "cancel");
@@ -126,6 +126,6 @@ export class Outbox {
 }
 
 /** True if the job's id would keep out a copy of it. */
-export function isRepeatable({ queue, job }: PlannedJob): boolean {
+export function isRepeatable({ queue, job }: OutboxJob): boolean {
   return !job.dedupe || (job.unique === undefined && queue.dedupeWindowMs >= REPEAT_MS);
 }

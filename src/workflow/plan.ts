@@ -24,7 +24,7 @@ export interface FunctionState {
 }
 
 /** Everything outside the journal that a decision depends on. Times are Unix milliseconds. */
-export interface Situation {
+export interface PlanSituation {
   readonly now: number;
   readonly fn: FunctionState;
   /** The steps that have an attempt in flight. */
@@ -45,7 +45,7 @@ export interface Situation {
   readonly staysUntil?: number;
 }
 
-export type Command =
+export type PlanCommand =
   /** Records a request from outside. */
   | { readonly type: "control"; readonly control: Control }
   | { readonly type: "halt"; readonly halt: Halt }
@@ -85,7 +85,7 @@ const CANCELLED: Halt = {
   reason: "cancelled",
   error: { name: "JobCancelledError", message: "The run was cancelled" },
 };
-export const EXPIRED: Halt = {
+export const RUN_EXPIRED: Halt = {
   reason: "cancelled",
   error: { name: "JobCancelledError", message: "The run expired before it could begin" },
 };
@@ -93,18 +93,18 @@ const DEADLINE: Halt = {
   reason: "deadline",
   error: { name: "TimeoutError", message: "The run has passed its deadline" },
 };
-export const CURES =
+export const STUCK_RUN_ADVICE =
   "Put I/O and timers into run.step, or set allowReads. A limiter or lock that several runs share also causes this, and so does awaiting the loser of a race";
-export const STUCK = `The workflow awaits something that is not an open call of run. ${CURES}`;
+export const STUCK_RUN_REASON = `The workflow awaits something that is not an open call of run. ${STUCK_RUN_ADVICE}`;
 
 /** Returns a command that ends the delivery, or a wait if steps are in flight. */
-type Idle = (command: Command, until?: number) => Command[];
+type Idle = (command: PlanCommand, until?: number) => PlanCommand[];
 
 /** Returns the next commands, at least one. The first rule that applies counts. */
-export function plan(journal: Journal, situation: Situation): Command[] {
+export function plan(journal: Journal, situation: PlanSituation): PlanCommand[] {
   const { now, fn, running, signals, late = [], deadlineMs = Infinity } = situation;
   // Only a run that ends as done can do without the value of a late step.
-  const awaitsLate = ({ type }: Command): boolean =>
+  const awaitsLate = ({ type }: PlanCommand): boolean =>
     late.some(({ isClosed }) => isClosed || journal.halt || (type !== "finish" && type !== "refresh"));
   const idle: Idle = (command, until = Infinity) => [
     running.size > 0 || awaitsLate(command) ? { type: "wait", until } : command,
@@ -114,7 +114,7 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   if (restart !== undefined) return idle({ type: "restart", control: restart });
   if (journal.isFinished) return [{ type: "redrive" }];
   if (controls.length > 0) {
-    const commands = controls.map((control): Command => ({ type: "control", control }));
+    const commands = controls.map((control): PlanCommand => ({ type: "control", control }));
     const isCancel =
       journal.halt?.reason !== "cancelled" && controls.some(({ action }) => action === "cancel");
     // A run that was failing keeps its error.
@@ -162,7 +162,8 @@ export function plan(journal: Journal, situation: Situation): Command[] {
   // Waits and open children do not hold up a function that has ended, but steps and cancelled children do.
   if (fn.hasEnded && work.length + running.size + journal.stopping.size === 0)
     return idle(finish(journal, situation));
-  if (open.length === 0 && !fn.hasEnded) return idle({ type: "block", reason: STUCK, until: deadlineAt });
+  if (open.length === 0 && !fn.hasEnded)
+    return idle({ type: "block", reason: STUCK_RUN_REASON, until: deadlineAt });
   const waiting = [...open, ...work].filter((call) => !running.has(call) && !due.includes(call));
   const until = Math.min(deadlineAt, firstDue(waiting));
   return idle(due.length > 0 ? { type: "suspend", until: now } : pause(journal, situation, until), until);
@@ -179,7 +180,7 @@ function haltAfterUndo({ failedUndos: [undo] }: Journal): Halt | undefined {
 }
 
 /** An undo is closed instead if its value has stayed behind on another worker. Its step is then named. */
-function start({ calls }: Journal, fn: FunctionState, due: readonly Call[]): Command[] {
+function start({ calls }: Journal, fn: FunctionState, due: readonly Call[]): PlanCommand[] {
   return due.map((call) => ({
     type: call.of === undefined || fn.canUndo(calls[call.of] as Call) ? "start" : "close",
     call,
@@ -187,7 +188,7 @@ function start({ calls }: Journal, fn: FunctionState, due: readonly Call[]): Com
 }
 
 /** Closes these calls, and the new losers. */
-function close({ losers }: FunctionState, calls: readonly Call[]): Command[] {
+function close({ losers }: FunctionState, calls: readonly Call[]): PlanCommand[] {
   const lost = [...losers.keys()].filter(({ isClosed }) => !isClosed);
   return [...new Set([...calls, ...lost])].map((call) => ({ type: "close", call }));
 }
@@ -196,7 +197,7 @@ function answersOf(
   journal: Journal,
   signals: readonly Signal[],
   isWanted: (call: Call) => boolean,
-): Command[] {
+): PlanCommand[] {
   const answers = answeredCalls(
     journal,
     signals.filter((one) => !isMessage(one)),
@@ -207,9 +208,9 @@ function answersOf(
 /** Suspends, unless a cancelled child is silent, a sleep is short, or only this worker has an undo's value. */
 function pause(
   { open, calls, stopping: [child] }: Journal,
-  { now, staysUntil = 0 }: Situation,
+  { now, staysUntil = 0 }: PlanSituation,
   until: number,
-): Command {
+): PlanCommand {
   const probeAt = child?.dueAt ?? Infinity;
   if (probeAt <= now) return { type: "probe", call: child as Call };
   const stays = [...open].some(({ kind, of, dueAt = 0 }) =>
@@ -221,7 +222,7 @@ function pause(
 }
 
 /** A run must not end over a signal that it has not seen. Nor may `run.continue` drop the undos of a cancel. */
-function finish(journal: Journal, { now, fn, signalsAt, isGuarded, late = [] }: Situation): Command {
+function finish(journal: Journal, { now, fn, signalsAt, isGuarded, late = [] }: PlanSituation): PlanCommand {
   const continues = journal.halt === undefined && !fn.hasReturned;
   const mustLook =
     late.length > 0 || (continues ? [...journal.undoable].some(({ hasUndo }) => hasUndo) : !isGuarded);
@@ -231,7 +232,7 @@ function finish(journal: Journal, { now, fn, signalsAt, isGuarded, late = [] }: 
 }
 
 /** Returns the known outcomes: those from before a rewind, and then signals and timers in their order. */
-function planOutcomes(journal: Journal, situation: Situation): Command[] {
+function planOutcomes(journal: Journal, situation: PlanSituation): PlanCommand[] {
   const { now, fn, signalsAt, hasTakenKept } = situation;
   const open = [...journal.open];
   if (!hasTakenKept && open.some(({ kind }) => kind === "message")) return [{ type: "takeKept" }];
@@ -256,7 +257,7 @@ function planOutcomes(journal: Journal, situation: Situation): Command[] {
 }
 
 /** Closes the function's calls, waits for their ends, and then runs the undos one by one, last call first. */
-function planHalted(journal: Journal, situation: Situation, idle: Idle): Command[] {
+function planHalted(journal: Journal, situation: PlanSituation, idle: Idle): PlanCommand[] {
   const { now, fn, running } = situation;
   const open = [...journal.open];
   // A job that the function has asked for is still enqueued.

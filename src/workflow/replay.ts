@@ -24,8 +24,8 @@ import { plainError } from "../util/plain_error.ts";
 import { type PromiseUse, watchUse } from "../util/watched_promise.ts";
 import type { StepWork } from "./attempts.ts";
 import { type Call, isValueLost, type Journal, type ScriptLine } from "./journal/journal.ts";
-import type { PlannedJob } from "./outbox.ts";
-import { CURES, type FunctionState, STUCK } from "./plan.ts";
+import type { OutboxJob } from "./outbox.ts";
+import { type FunctionState, STUCK_RUN_ADVICE, STUCK_RUN_REASON } from "./plan.ts";
 
 const MAX_CALLS = 25_000;
 const MAX_BYTES = 32_000_000;
@@ -55,7 +55,7 @@ export interface ReplayHost {
 export interface CallWork {
   readonly step?: Omit<StepWork, "inContext">;
   readonly inContext?: StepWork["inContext"] | undefined;
-  readonly job?: PlannedJob;
+  readonly job?: OutboxJob;
   readonly undo?: RunStepOptions["undo"];
 }
 
@@ -74,7 +74,7 @@ interface MadeCall extends CallWork {
 }
 
 /** How the function has ended, unless it threw. */
-export type Returned = { readonly value: unknown } | { readonly next: PlannedJob };
+export type Returned = { readonly value: unknown } | { readonly next: OutboxJob };
 
 export class Replay implements FunctionState {
   blocked: string | undefined;
@@ -202,7 +202,7 @@ export class Replay implements FunctionState {
     for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
       if (this.halt !== undefined)
         this.#differs(`throws ${this.halt.error.name} (${this.halt.error.message})`);
-      else if (this.#awaitsOther) this.#blockOnce(STUCK);
+      else if (this.#awaitsOther) this.#blockOnce(STUCK_RUN_REASON);
       else if (line.type === "call") this.#differs(this.hasEnded ? "returns" : "makes no call");
       else if (this.losers.has(line.call)) this.#differs("lets that call lose a race");
       else await this.deliver(line.call, true);
@@ -475,8 +475,8 @@ export class Replay implements FunctionState {
     this.#endRead?.();
     if (this.#isInTurn) return (this.blocked ?? this.halt) === undefined;
     if (this.#host.workflow.allowsReads && (this.failedRead ?? this.halt ?? this.#journal.halt)) return false;
-    const cures = this.#host.workflow.allowsReads ? READ_FIRST : CURES;
-    const reason = `The workflow ${verb} after it has awaited something that is not a call of run. ${cures}`;
+    const advice = this.#host.workflow.allowsReads ? READ_FIRST : STUCK_RUN_ADVICE;
+    const reason = `The workflow ${verb} after it has awaited something that is not a call of run. ${advice}`;
     // Undos go on, because they need nothing more from the function.
     if (this.#journal.halt === undefined) this.#blockOnce(reason);
     this.#host.late(reason);

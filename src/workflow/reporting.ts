@@ -7,7 +7,7 @@ import { namedError } from "../define/on_error.ts";
 import type { Run } from "../define/run.ts";
 import { describeThrown } from "../errors.ts";
 import type { RunJob } from "../job/running/engine.ts";
-import type { Entry, Halt } from "../job/saved_run.ts";
+import type { Halt, JournalEntry } from "../job/saved_run.ts";
 import { storedForm } from "../job/streams/chunks.ts";
 import type { Log } from "../log.ts";
 import { invalid } from "../util/validate.ts";
@@ -62,7 +62,7 @@ export function reporting(
 /** Keeps or removes the text of an attempt. A closed step keeps its text, unless it may run again. */
 export function endOutput(
   { journal, text }: RunState,
-  entry: Entry & { call: number },
+  entry: JournalEntry & { call: number },
   hasReturned: boolean,
 ): void {
   const call = journal.calls[entry.call] as Call;

@@ -11,7 +11,7 @@ import type { Run, RunInvokeOptions, RunStepOptions, Step } from "../define/run.
 import type { WaitOptions } from "../define/wait_options.ts";
 import { resolveStep, type Workflow } from "../define/workflow.ts";
 import { InvalidOptionError } from "../errors.ts";
-import { type Target, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
+import { type EnqueueTarget, toNewJobs, withBody } from "../job/enqueue/new_jobs.ts";
 import type { Log, LogLevel } from "../log.ts";
 import { storedId } from "../names.ts";
 import { ignoreRejection } from "../util/async.ts";
@@ -19,7 +19,7 @@ import { captureContext } from "../util/capture_context.ts";
 import { type Duration, durationMs } from "../util/duration.ts";
 import { assertKnownFields, invalid } from "../util/validate.ts";
 import type { Call } from "./journal/journal.ts";
-import type { PlannedJob } from "./outbox.ts";
+import type { OutboxJob } from "./outbox.ts";
 import type { Replay } from "./replay.ts";
 
 const WAIT_FIELDS: ReadonlySet<string> = new Set<keyof WaitOptions>(["timeout"]);
@@ -47,7 +47,7 @@ export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
   context(): unknown;
   readonly queue: QueueRef;
   /** Checks and encodes new jobs. */
-  readonly target: Target;
+  readonly target: EnqueueTarget;
   /** Unix milliseconds. */
   now(): number;
 }
@@ -76,10 +76,10 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
     assertKnownFields(`wait for ${name}`, "", options, WAIT_FIELDS);
     return timeoutOf(options.timeout, purpose);
   };
-  const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): PlannedJob => {
+  const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): OutboxJob => {
     const given = [withBody(queue, body, options)];
     const [job] = toNewJobs(host.target, queue, given, (value) => encodeBody(queue.codec, value, refuse));
-    return { queue, job } as PlannedJob;
+    return { queue, job } as OutboxJob;
   };
 
   const methods = {

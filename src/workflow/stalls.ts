@@ -7,7 +7,7 @@ import type { Workflow } from "../define/workflow.ts";
 import { describeFailure } from "../errors.ts";
 import { hashOf } from "../util/hash.ts";
 import { backoffMs } from "./attempts.ts";
-import { STUCK } from "./plan.ts";
+import { STUCK_RUN_REASON } from "./plan.ts";
 import type { Replay } from "./replay.ts";
 import {
   blocked,
@@ -48,7 +48,7 @@ export function stalled(
   }
   const retryAt = journal.retries.at(-1)?.until ?? 0;
   if (failedRead || retryAt > now) return goingOn((last) => waiting(last, Math.min(until, retryAt)));
-  if (hasBrokenRule || reason === STUCK) text.set({ brokenBy: hashOfCode(workflow) });
+  if (hasBrokenRule || reason === STUCK_RUN_REASON) text.set({ brokenBy: hashOfCode(workflow) });
   return blocked(
     run,
     reason,

@@ -11,18 +11,18 @@ import { readSaved } from "../job/saved.ts";
 import type { Status } from "../job/status.ts";
 import { runOf } from "./journal/details.ts";
 import { mayLag, RUNNING_AFTER_MS, relisted } from "./list/commits.ts";
-import type { Summary } from "./list/summary.ts";
+import type { RunSummary } from "./list/summary.ts";
 import { Lookups } from "./lookups.ts";
-import { Outbox } from "./outbox.ts";
+import { RunOutbox } from "./outbox.ts";
 import { RunText } from "./text.ts";
 
-type Describe = (state: Status) => Summary;
+type Describe = (state: Status) => RunSummary;
 
 const STATE_AFTER = { ack: "done", dead: "dead", release: "ready", retry: "delayed" } as const;
 
 export class RunStore implements Work {
   readonly text: RunText;
-  readonly outbox: Outbox;
+  readonly outbox: RunOutbox;
   readonly lookups: Lookups;
   /** True if the broker reports unseen signals. Otherwise the run has to look for them. */
   readonly isGuarded: boolean;
@@ -61,7 +61,7 @@ export class RunStore implements Work {
     this.#describe = describe;
     this.#delivery = delivery;
     this.#wake = wake;
-    this.outbox = new Outbox(context, delivery);
+    this.outbox = new RunOutbox(context, delivery);
     this.text = new RunText(readSaved(delivery.saved), delivery.saved, {
       jobId: delivery.id,
       canAppend: supports(broker, "append") && supports(broker, "verdictAppend"),

@@ -17,7 +17,7 @@ import { setAlarm } from "./alarm.ts";
 import { unreadIn, withEarly } from "./journal/inbox.ts";
 import { isListening, isStep, type Journal } from "./journal/journal.ts";
 import { misaddressed, receivesWithRepeatedId, usedSignals } from "./journal/signals.ts";
-import type { Outbox } from "./outbox.ts";
+import type { RunOutbox } from "./outbox.ts";
 import type { RunText } from "./text.ts";
 
 /** The delay of a run whose waits have no end, in milliseconds. It then waits again. */
@@ -42,7 +42,7 @@ export interface RunState {
   readonly log: Log;
   readonly journal: Journal;
   readonly text: RunText;
-  readonly outbox: Outbox;
+  readonly outbox: RunOutbox;
   readonly signals: readonly Signal[];
   readonly workflow: Workflow;
   /** Unix milliseconds. */

@@ -24,7 +24,7 @@ import { shownId } from "../names.ts";
 import { ignoreRejection, type Send } from "../util/async.ts";
 import { ALARM_PREFIX, ring } from "./alarm.ts";
 import { KEPT_PREFIX, keptIn } from "./journal/kept_messages.ts";
-import { DUE } from "./list/due.ts";
+import { LIST_DUE_PREFIX } from "./list/due.ts";
 import { unlistCleared } from "./list/removal.ts";
 import { sweepList } from "./list/sweep.ts";
 
@@ -46,7 +46,7 @@ export interface SweepDeps {
 
 /** True for a due record that belongs to runs or to paused keys, and not to a schedule. */
 export function isOfRuns({ name }: QueueRecord): boolean {
-  return [OWNERS.after, DUE, KEPT_PREFIX, PAUSES, ALARM_PREFIX, TRIM_RECORD].some((prefix) =>
+  return [OWNERS.after, LIST_DUE_PREFIX, KEPT_PREFIX, PAUSES, ALARM_PREFIX, TRIM_RECORD].some((prefix) =>
     name.startsWith(prefix),
   );
 }
@@ -57,7 +57,7 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
   const alarms = records.filter(({ name }) => name.startsWith(ALARM_PREFIX));
   for (const record of alarms.slice(0, MAX_OWNERS)) if (!(await ring(queue, send, record))) return false;
   const owners = records.filter(({ name }) => name.startsWith(OWNERS.after));
-  const ofList = records.find(({ name }) => name.startsWith(DUE));
+  const ofList = records.find(({ name }) => name.startsWith(LIST_DUE_PREFIX));
   if (ofList !== undefined) await sweepList(deps, ofList);
   const kept = records.filter(({ name }) => name.startsWith(KEPT_PREFIX));
   for (const record of kept.slice(0, MAX_OWNERS)) if (!(await dropKept(deps, record))) return false;

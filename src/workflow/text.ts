@@ -19,7 +19,7 @@ import {
   type Write,
 } from "../job/pages.ts";
 import { changeSaved, type Saved } from "../job/saved.ts";
-import type { Entry } from "../job/saved_run.ts";
+import type { JournalEntry } from "../job/saved_run.ts";
 import { textOf } from "../job/streams/chunks.ts";
 import type { UnsavedText } from "../job/streams/live.ts";
 import { lengthOf } from "./journal/inbox.ts";
@@ -159,7 +159,7 @@ export class RunText {
     return this.version;
   }
 
-  add(entry: Entry): void {
+  add(entry: JournalEntry): void {
     const { canAppend, roomBytes } = this.#deps;
     const line = JSON.stringify(entry);
     const isPaged = this.#unpaged !== "" || (this.fields.pages ?? 0) > 0;

@@ -5,7 +5,7 @@
  * @module
  */
 import { AFTER_HEADER, type FollowUp, MEMBER_HEADER, type NewJob } from "../../broker.ts";
-import { Enqueuer, FollowUps, type Placed } from "../../job/running/follow_ups.ts";
+import { Enqueuer, FollowUps, type PlacedFollowUp } from "../../job/running/follow_ups.ts";
 import type { SavedWork } from "../../job/running/saved_work.ts";
 import { fromSavedFollowUp, isFinal, type StepRecord } from "../../job/saved.ts";
 import type { Platform } from "../../platform.ts";
@@ -70,7 +70,7 @@ export class StepFollowUps extends FollowUps {
   }
 
   /** Returns those of all attempts. */
-  protected override placed(): Placed[] {
+  protected override placed(): PlacedFollowUp[] {
     const records = [...this.#work.records.values()].filter(
       // A step that failed an earlier attempt counts only if it was caught, here or within its outer step.
       (one) => one.followUps && (isFinal(one) || one.order > this.#earlierSteps || this.#isFinal(one.outer)),
@@ -88,7 +88,7 @@ export class StepFollowUps extends FollowUps {
   }
 }
 
-function placedIn({ followUps = [] }: StepRecord): Placed[] {
+function placedIn({ followUps = [] }: StepRecord): PlacedFollowUp[] {
   return followUps.map(([after, saved]) => [after, fromSavedFollowUp(saved)]);
 }
 

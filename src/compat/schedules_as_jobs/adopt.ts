@@ -9,8 +9,8 @@
 import { type BrokerQueue, MAIN_RECORD, type NewJob, offers } from "../../broker.ts";
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
 import { isManifest } from "../../job/paused_keys/store.ts";
-import { type Entry, mergeEntries, readEntry, recordName } from "../../schedules/entry.ts";
-import { type Change, ScheduleStore, type StorePlatform } from "../../schedules/store.ts";
+import { mergeEntries, readScheduleEntry, recordName, type ScheduleEntry } from "../../schedules/entry.ts";
+import { type ScheduleChange, ScheduleStore, type StorePlatform } from "../../schedules/store.ts";
 
 type ScheduleJob = Pick<NewJob, "body" | "headers">;
 
@@ -59,11 +59,11 @@ export async function adopt(
   const entries = newestEntries(jobs);
   for (;;) {
     const records = await store.named([...entries.keys()]);
-    const changes = [...entries].flatMap(([name, entry]): Change[] => {
+    const changes = [...entries].flatMap(([name, entry]): ScheduleChange[] => {
       const record = records.get(name);
       if (record === undefined)
         return addsDeclared || !entry.isDeclared ? [store.change(name, undefined, entry)] : [];
-      const known = readEntry(record);
+      const known = readScheduleEntry(record);
       return known.wasJob
         ? []
         : [store.change(name, record.version, { ...mergeEntries(known, entry), wasJob: true })];
@@ -73,7 +73,7 @@ export async function adopt(
 }
 
 /** Returns the newest version of each schedule, by the name of its record. */
-function newestEntries(jobs: readonly ScheduleJob[]): Map<string, Entry> {
+function newestEntries(jobs: readonly ScheduleJob[]): Map<string, ScheduleEntry> {
   const all = jobs.flatMap((job): (ScheduleJob & StoredSchedule)[] => {
     const schedule = readSchedule(job.headers);
     const { [SCHEDULE_HEADER]: _, ...headers } = job.headers;
@@ -82,9 +82,9 @@ function newestEntries(jobs: readonly ScheduleJob[]): Map<string, Entry> {
       : [{ ...schedule, body: job.body, headers }];
   });
   all.sort((a, b) => (b.declaredAt ?? 0) - (a.declaredAt ?? 0));
-  const entries = new Map<string, Entry>();
+  const entries = new Map<string, ScheduleEntry>();
   for (const { declaredAt, ...schedule } of all) {
-    const entry: Entry = { ...schedule, isDeclared: declaredAt !== undefined, wasJob: true };
+    const entry: ScheduleEntry = { ...schedule, isDeclared: declaredAt !== undefined, wasJob: true };
     const newer = entries.get(recordName(entry));
     entries.set(recordName(entry), newer === undefined ? entry : mergeEntries(newer, entry));
   }

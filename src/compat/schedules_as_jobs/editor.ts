@@ -8,7 +8,7 @@ import type { Broker, BrokerQueue, JobState, NewJob, PeekedJob } from "../../bro
 import { readSchedule, SCHEDULE_HEADER, type StoredSchedule } from "../../define/schedule.ts";
 import { notSupported } from "../../errors.ts";
 import { supports } from "../../port/capabilities.ts";
-import { detailsOf, type ScheduleDetails } from "../../schedules/details.ts";
+import { type ScheduleDetails, scheduleDetailsOf } from "../../schedules/details.ts";
 import { toDueJob } from "../../schedules/entry.ts";
 import type { StorePlatform } from "../../schedules/store.ts";
 
@@ -85,7 +85,7 @@ export class JobScheduleEditor {
   async list(): Promise<ScheduleDetails[]> {
     const found = (await findAll(this.#queue)).filter(({ schedule }) => schedule.endsAt === undefined);
     return newest(found).map(({ schedule }) =>
-      detailsOf(schedule, schedule.declaredAt !== undefined, this.#inCode),
+      scheduleDetailsOf(schedule, schedule.declaredAt !== undefined, this.#inCode),
     );
   }
 

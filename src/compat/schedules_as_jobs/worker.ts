@@ -17,7 +17,7 @@ import {
 } from "../../define/schedule.ts";
 import { NotSupportedError } from "../../errors.ts";
 import { advance } from "../../schedules/advance.ts";
-import { type Template, toDueJob } from "../../schedules/entry.ts";
+import { type ScheduleTemplate, toDueJob } from "../../schedules/entry.ts";
 import { timesOf } from "../../schedules/times.ts";
 import { ignoreRejection, withDeadline } from "../../util/async.ts";
 import { assertSchedules, replaceOld, toScheduleJob } from "./editor.ts";
@@ -36,7 +36,7 @@ const MAX_LENGTH = 250_000;
  *
  * @param declaredAt when a worker declared it, in Unix milliseconds. Undefined if it is created at run time.
  */
-export function toStoredJob(template: Template, now: number, declaredAt?: number): NewJob {
+export function toStoredJob(template: ScheduleTemplate, now: number, declaredAt?: number): NewJob {
   const { body, headers, skipsOverlap, ...stored } = template;
   const { name, version } = stored;
   const option = skipsOverlap ? "overlap" : (stored.start ?? stored.end) !== undefined && "start or end";
@@ -53,7 +53,7 @@ export function toStoredJob(template: Template, now: number, declaredAt?: number
 
 /** Adds the schedules of a queue, and replaces their old versions. */
 export async function startAsJobs(
-  templates: readonly Template[],
+  templates: readonly ScheduleTemplate[],
   ...[queue, opened, context, requestTimeoutMs]: Parameters<WorkerSchedules["start"]>
 ): Promise<TakeSchedule> {
   const { broker, platform } = context;

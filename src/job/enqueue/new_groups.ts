@@ -20,7 +20,7 @@ import { shownId } from "../../names.ts";
 import { invalid, oneOf, options, validate } from "../../util/validate.ts";
 import { NO_MEMBERS, withHeader, writeCounts, writeMembership } from "../groups/headers.ts";
 import { changeSaved, toSavedFollowUp } from "../saved.ts";
-import { assertQueue, checkAndEncode, mustSupport, type Target } from "./new_jobs.ts";
+import { assertQueue, checkAndEncode, type EnqueueTarget, mustSupport } from "./new_jobs.ts";
 
 /** The most characters of a job that follows a group. */
 const MAX_PENDING_LENGTH = 100_000;
@@ -38,7 +38,7 @@ export interface PlannedEnqueue {
 
 /** Checks the arguments of `enqueueMany`. Throws as {@linkcode checkAndEncode} does. */
 export async function planEnqueue(
-  target: Target,
+  target: EnqueueTarget,
   queue: QueueRef,
   jobs: readonly unknown[],
   { whenDone, onDead, onCancelled }: GroupOptions,
@@ -82,7 +82,7 @@ export async function planEnqueue(
 
 /** Returns the follow-ups for a handler's `enqueueMany`, and the ids that the call returns. */
 export async function planFollowUps(
-  target: Target,
+  target: EnqueueTarget,
   queue: QueueRef,
   jobs: readonly unknown[],
   group: GroupOptions,
@@ -97,7 +97,7 @@ export async function planFollowUps(
 }
 
 function assertCanGroup(
-  { broker }: Target,
+  { broker }: EnqueueTarget,
   queue: string,
   members: readonly NewJob[],
   pending: PendingJob,

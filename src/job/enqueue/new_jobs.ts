@@ -130,7 +130,7 @@ export function hasExpired({ headers, enqueuedAt }: Delivery, now: number): bool
 }
 
 /** The broker that the jobs are for, and the source of their ids. */
-export interface Target {
+export interface EnqueueTarget {
   readonly broker: Pick<Broker, "name" | "capabilities">;
   readonly platform: Pick<Platform, "randomId" | "wallNow" | "log">;
   /** True if the caller looks up the job that each one replaces, as `maxDelay` needs. */
@@ -157,7 +157,7 @@ export class EncodedBody {
 }
 
 /** Returns the function that encodes bodies for a queue. */
-export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => RawBody {
+export function encoderFor(target: EnqueueTarget, queue: QueueRef): (body: unknown) => RawBody {
   const warn = (text: string): void => {
     if (!warned.has(queue))
       ignoreRejection((target.log ?? target.platform.log)?.("warn", text, { queue: queue.name }));
@@ -178,7 +178,7 @@ export function encoderFor(target: Target, queue: QueueRef): (body: unknown) => 
  * @throws {NotSupportedError} when the broker cannot do what an option asks for.
  */
 export function toNewJobs(
-  { broker, platform, findsJobs, inherited }: Target,
+  { broker, platform, findsJobs, inherited }: EnqueueTarget,
   queue: Pick<QueueRef, "name" | "schema">,
   jobs: readonly unknown[],
   encode: (body: unknown, purpose: string) => RawBody,
@@ -278,7 +278,7 @@ export function toNewJobs(
  * the worker will see them: a Date, for example, is a text by then.
  */
 export async function checkAndEncode(
-  target: Target,
+  target: EnqueueTarget,
   queue: QueueRef,
   jobs: readonly unknown[],
 ): Promise<NewJob[]> {
@@ -294,7 +294,7 @@ export async function checkAndEncode(
  * @throws {InvalidOptionError} also when the queue's schema is asynchronous.
  */
 export function checkAndEncodeSync<Input>(
-  target: Target,
+  target: EnqueueTarget,
   queue: QueueRef<Input>,
   body: Input,
   options: EnqueueOptions,
@@ -324,7 +324,12 @@ export function withBody<Input>(
 }
 
 /** @throws {NotSupportedError} when the broker would ignore the option: a delayed job would run at once. */
-export function mustSupport(to: Target["broker"], needed: Capability, option: string, purpose: string): void {
+export function mustSupport(
+  to: EnqueueTarget["broker"],
+  needed: Capability,
+  option: string,
+  purpose: string,
+): void {
   if (!supports(to, needed))
     throw notSupported(to, `${option}, which is set ${purpose}`, "Leave it out, or use another broker");
 }

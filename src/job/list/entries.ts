@@ -5,7 +5,7 @@
  * - Its entry, `list:all:PLACE`, holds the fields that the list shows.
  * - A facet is one value to filter by: a state, key or tag, or work that was not undone. The run has an empty record for each of its
  *   facets, `list:FACET:PLACE`. These records are its pointers.
- * - The pointers in `ENDS` list the runs that are done or cancelled, oldest first.
+ * - The pointers in `RUN_ENDS_PREFIX` list the runs that are done or cancelled, oldest first.
  *
  * A reader scans a range of pointers, and then reads their entries. It ignores pointers that do not match.
  *
@@ -31,10 +31,10 @@ export type IndexedJob = Pick<Delivery, "id" | "key" | "headers">;
 
 type Facets = Pick<RunFilter, "state" | "tag" | "key"> & { readonly notUndone?: unknown };
 
-export const ALL = "list:all:";
-export const ENDS = "list:ends:";
+export const ALL_RUNS_PREFIX = "list:all:";
+export const RUN_ENDS_PREFIX = "list:ends:";
 /** Sorts after every place. */
-export const LAST = "~";
+export const AFTER_ALL_PLACES = "~";
 const TIME_DIGITS = 9;
 const LATEST = 36 ** TIME_DIGITS - 1;
 const MAX_AT_ONCE = 36 ** 3 - 1;
@@ -72,7 +72,7 @@ export function entryOf(job: IndexedJob, listing: Listing): RunEntry {
   return { ...listing, id: shownId(job.id), key: job.key && shownId(job.key), tags: tagsOf(job), isChild };
 }
 
-export function readEntry({ value }: QueueRecord): RunEntry {
+export function readRunEntry({ value }: QueueRecord): RunEntry {
   return JSON.parse(value);
 }
 
@@ -91,9 +91,10 @@ export function recordsOf(entry: RunEntry): QueueRecord[] {
   const { place, version, tags, changedAt, expiresAt } = entry;
   const facets = new Set([...facetsOf(entry), ...tags.flatMap((tag) => facetsOf({ tag }))]);
   const pointers = [...facets].map((facet) => facet + place);
-  if (expiresAt !== undefined) pointers.push(ENDS + digits(changedAt, TIME_DIGITS) + reversed(place));
+  if (expiresAt !== undefined)
+    pointers.push(RUN_ENDS_PREFIX + digits(changedAt, TIME_DIGITS) + reversed(place));
   return [
-    { name: ALL + place, version: String(version), value: JSON.stringify(entry) },
+    { name: ALL_RUNS_PREFIX + place, version: String(version), value: JSON.stringify(entry) },
     ...pointers.map((name) => ({ name, version: "1", value: "" })),
   ];
 }
@@ -104,7 +105,7 @@ function reversed(place: string): string {
 }
 
 /** Returns the names of an entry's records, and of the pointers that it would have in these states. */
-export function namesOf(entry: RunEntry, states: readonly Status[] = []): string[] {
+export function recordNamesOf(entry: RunEntry, states: readonly Status[] = []): string[] {
   const others = states.map((state) => facetsOf({ state }) + entry.place);
   // 0.4.0 had a facet for the step.
   if (entry.step !== undefined) others.push(`list:step-${hashOf(entry.step)}:${entry.place}`);
@@ -112,7 +113,7 @@ export function namesOf(entry: RunEntry, states: readonly Status[] = []): string
 }
 
 export function placeOfEnd(name: string): string {
-  return reversed(name.slice(ENDS.length + TIME_DIGITS));
+  return reversed(name.slice(RUN_ENDS_PREFIX.length + TIME_DIGITS));
 }
 
 let last = { at: 0, count: 0 };

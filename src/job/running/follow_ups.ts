@@ -15,13 +15,13 @@ const MAX_FOLLOW_UPS = 1_000;
 const MAX_FOLLOW_UP_BYTES = 250_000;
 
 /** A follow-up, and the `order` of the last step that had returned when it was enqueued. */
-export type Placed = readonly [after: number, followUp: FollowUp];
+export type PlacedFollowUp = readonly [after: number, followUp: FollowUp];
 
 type Failed = { readonly error: unknown } | undefined;
 
 /** The follow-ups of the handler itself, or of one step's function. */
 export class Enqueuer {
-  readonly placed: Placed[] = [];
+  readonly placed: PlacedFollowUp[] = [];
   /** The calls of `job.enqueue`. Each `ended` resolves to the error, if there is one. */
   readonly #calls: { readonly promise: CallPromise<unknown>; readonly ended: Promise<Failed> }[] = [];
   readonly #platform: Pick<Platform, "randomId">;
@@ -133,7 +133,7 @@ export class FollowUps {
       .map(([, followUp]) => followUp);
   }
 
-  protected placed(): readonly Placed[] {
+  protected placed(): readonly PlacedFollowUp[] {
     return this.ofHandler.placed;
   }
 }

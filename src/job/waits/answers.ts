@@ -32,7 +32,7 @@ const MESSAGES = {
   timeout: "it did not end within the timeout",
 } as const;
 
-export interface Answer {
+export interface WaitAnswer {
   readonly value?: unknown;
   readonly failure?: ChildFailure | undefined;
 }
@@ -89,7 +89,7 @@ export function isResult(text: string): boolean {
   return text.startsWith(RESULT) || text === TOO_LARGE;
 }
 
-export function readAnswer(text: string): Answer {
+export function readAnswer(text: string): WaitAnswer {
   if (text === GONE) return { failure: { reason: "cancelled" } };
   if (text.startsWith(FAILURE)) return { failure: JSON.parse(text.slice(1)) };
   const { result, resultLost } =

@@ -6,7 +6,7 @@
 import type { BrokerQueue, QueueSizes } from "../../broker.ts";
 import { type Finding, ok, skipped, warning } from "../../diagnostics.ts";
 import { QueueAbsentError } from "../../errors.ts";
-import { failureOf } from "./failure.ts";
+import { failedFinding } from "./failure.ts";
 
 const CHECK = "backlog";
 
@@ -31,7 +31,7 @@ export async function checkBacklog(
     return judge(queue.name, sizes, isUnhandled, wallNow, overview?.jobOverdueMs);
   } catch (error) {
     if (error instanceof QueueAbsentError) return ok(CHECK, `Queue ${queue.name} is not created yet`);
-    return failureOf(CHECK, error);
+    return failedFinding(CHECK, error);
   }
 }
 

@@ -31,7 +31,7 @@ import { ACK, drain, ids, idsOf, job, LONG_MS, put, settle } from "./cases/steps
 import { reasonOf } from "./failure.ts";
 import { type Scratch, WAIT_MS } from "./scratch.ts";
 
-export interface Check {
+export interface DoctorCheck {
   /** The feature in words, such as "delay jobs". A broker has it if it has `needs` and `method`. */
   readonly ability?: string;
   readonly needs?: readonly Capability[];
@@ -48,7 +48,7 @@ export interface Check {
 }
 
 /** The checks by name, in their order. The others run only if the first one gets replies. */
-export const CHECKS: Readonly<Record<string, Check>> = {
+export const DOCTOR_CHECKS: Readonly<Record<string, DoctorCheck>> = {
   "round-trip": {
     run: roundTrip,
     fault: "Jobs did not come back unchanged",
@@ -139,7 +139,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 };
 
 /** Runs conformance cases in turn. Each but the last must leave no job to claim. */
-function cases(...all: SharedCase[]): Pick<Check, "needs" | "run"> {
+function cases(...all: SharedCase[]): Pick<DoctorCheck, "needs" | "run"> {
   return {
     needs: all.flatMap(({ needs }) => needs),
     async run(scratch) {

@@ -15,10 +15,10 @@ import {
 } from "../../diagnostics.ts";
 import type { Platform } from "../../platform.ts";
 import { checkBacklog } from "./backlog.ts";
-import { CHECKS } from "./checks.ts";
-import { failureOf, reasonOf } from "./failure.ts";
-import { cleanUp, runCheck, STOPPED } from "./run_check.ts";
-import { SETTINGS } from "./scratch.ts";
+import { DOCTOR_CHECKS } from "./checks.ts";
+import { failedFinding, reasonOf } from "./failure.ts";
+import { cleanUp, DOCTOR_STOPPED, runCheck } from "./run_check.ts";
+import { SCRATCH_SETTINGS } from "./scratch.ts";
 
 export interface DoctorOptions {
   readonly broker: Broker;
@@ -44,7 +44,7 @@ export interface DoctorReport {
 }
 
 /** A cursor counts these checks, and then the queues whose backlogs are checked. */
-export const CHECK_NAMES: readonly string[] = Object.keys(CHECKS);
+export const CHECK_NAMES: readonly string[] = Object.keys(DOCTOR_CHECKS);
 
 /** No run takes this long, in milliseconds. So an older scratch queue belongs to a run that was killed. */
 const LEFT_BEHIND_MS = 600_000;
@@ -61,7 +61,7 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
   const { broker, platform, declared, cursor = 0, maxMs = Infinity, signal, onProgress } = options;
   const lastRequest = broker.requests + platform.limits.requests - SPARE_REQUESTS;
   const endsAt = platform.now() + maxMs;
-  const diagnostics = broker.diagnostics?.(SETTINGS.requestTimeoutMs);
+  const diagnostics = broker.diagnostics?.(SCRATCH_SETTINGS.requestTimeoutMs);
   const findings: Finding[] = [];
   const cleanUps: Finding[] = [];
   const report = (cursor?: number): DoctorReport => ({ broker: broker.name, findings, cursor });
@@ -72,7 +72,7 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
       findings.push(...((await diagnostics?.inspect?.()) ?? []));
     } catch (error) {
       const rest = [...CHECK_NAMES, "backlog"].map((check) => skipped(check, "Needs a connection"));
-      findings.push(failureOf("connection", error), ...rest);
+      findings.push(failedFinding("connection", error), ...rest);
       return report();
     }
     listed = await listQueues(options);
@@ -82,8 +82,8 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
 
   let at = cursor;
   let obstacle: string | undefined;
-  for (const [name, check] of Object.entries(CHECKS).slice(cursor)) {
-    if (signal?.aborted) obstacle = STOPPED;
+  for (const [name, check] of Object.entries(DOCTOR_CHECKS).slice(cursor)) {
+    if (signal?.aborted) obstacle = DOCTOR_STOPPED;
     if (obstacle !== undefined || diagnostics === undefined) {
       findings.push(skipped(name, obstacle ?? `The ${broker.name} broker cannot delete a scratch queue`));
     } else {
@@ -106,7 +106,7 @@ export async function doctor(options: DoctorOptions): Promise<DoctorReport> {
   for (const name of queues.slice(at - CHECK_NAMES.length)) {
     if (signal?.aborted) break;
     if (at > cursor && broker.requests + BACKLOG_REQUESTS > lastRequest) return report(at);
-    const queue = broker.queue(name, { ...SETTINGS, create: false });
+    const queue = broker.queue(name, { ...SCRATCH_SETTINGS, create: false });
     const isUnhandled = declared.length > 0 && !declared.includes(name);
     findings.push(await checkBacklog(queue, isUnhandled, platform.wallNow()));
     at += 1;
@@ -149,7 +149,7 @@ async function listQueues({ broker, platform }: DoctorOptions): Promise<Listed> 
   if (broker.queues === undefined) return unlisted(`The ${broker.name} broker cannot list queues`);
   if (Number.isFinite(platform.limits.requests)) return unlisted("Listing them may take too many requests");
   try {
-    return { findings: [], queues: await broker.queues(SETTINGS.requestTimeoutMs) };
+    return { findings: [], queues: await broker.queues(SCRATCH_SETTINGS.requestTimeoutMs) };
   } catch (error) {
     return unlisted(reasonOf(error));
   }

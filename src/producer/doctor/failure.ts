@@ -8,7 +8,7 @@ export function reasonOf(error: unknown): string {
 }
 
 /** Returns the finding for a check that threw. A refusal names its fix itself. */
-export function failureOf(check: string, error: unknown): Finding {
+export function failedFinding(check: string, error: unknown): Finding {
   if (isEddyError(error) && error.code !== "broker-failed") return failed(check, error.message);
   return failed(
     check,

@@ -15,9 +15,9 @@ import {
 import { isEddyError } from "../../errors.ts";
 import { offers, supports } from "../../port/capabilities.ts";
 import { ConformanceFailure } from "./cases/assert.ts";
-import type { Check } from "./checks.ts";
-import { failureOf, reasonOf } from "./failure.ts";
-import { newScratch, type Scratch, SETTINGS, type Surroundings } from "./scratch.ts";
+import type { DoctorCheck } from "./checks.ts";
+import { failedFinding, reasonOf } from "./failure.ts";
+import { newScratch, SCRATCH_SETTINGS, type Scratch, type Surroundings } from "./scratch.ts";
 
 /** The lengths of leases and delays, in milliseconds. If the broker is too slow for one, the next is tried. */
 const SHORT_MS = [500, 2_000, 8_000];
@@ -26,7 +26,7 @@ const CACHE_FIX = "Connect to the broker's primary, with no cache or read replic
 const CONTRACT_FIX =
   "Connect to the broker without a proxy, and update Eddy. If that does not help, report it as a bug in Eddy";
 
-export const STOPPED = "The doctor was stopped";
+export const DOCTOR_STOPPED = "The doctor was stopped";
 
 export interface Checked {
   readonly finding: Finding;
@@ -37,7 +37,7 @@ export interface Checked {
 /** @param cleanUps receives the finding about each scratch queue. */
 export async function runCheck(
   name: string,
-  check: Check,
+  check: DoctorCheck,
   surroundings: Surroundings,
   cleanUps: Finding[],
 ): Promise<Checked> {
@@ -48,7 +48,7 @@ export async function runCheck(
   if (why !== undefined) return skip(why);
   for (const shortMs of SHORT_MS) {
     const scratch = newScratch(surroundings, shortMs);
-    const hasMethod = method === undefined || offers(broker.queue(scratch.name, SETTINGS), method);
+    const hasMethod = method === undefined || offers(broker.queue(scratch.name, SCRATCH_SETTINGS), method);
     if (!hasMethod || !needs.every((need) => supports(broker, need)))
       return skip(`The ${broker.name} broker cannot ${ability}`);
     try {
@@ -66,13 +66,18 @@ export async function runCheck(
   return skip("The broker replied too slowly for this check to prove anything");
 }
 
-function findingOf(error: unknown, name: string, check: Check, { signal, diagnostics }: Scratch): Finding {
-  if (signal?.aborted) return skipped(name, STOPPED);
+function findingOf(
+  error: unknown,
+  name: string,
+  check: DoctorCheck,
+  { signal, diagnostics }: Scratch,
+): Finding {
+  if (signal?.aborted) return skipped(name, DOCTOR_STOPPED);
   if (error instanceof ConformanceFailure) {
     const fix = check.findsCaches ? (diagnostics.fixes?.cache ?? CACHE_FIX) : CONTRACT_FIX;
     return failed(name, `${check.fault} (${error.message})`, fix);
   }
-  if (!check.isOptional) return failureOf(name, error);
+  if (!check.isOptional) return failedFinding(name, error);
   const code = isEddyError(error) && error.code;
   if (code === "not-supported") return skipped(name, reasonOf(error));
   if (code === "broker-refused" || diagnostics.isOverLimit?.(error))

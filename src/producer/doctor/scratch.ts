@@ -11,7 +11,7 @@ import { that } from "./cases/assert.ts";
 import type { Handles, SharedContext } from "./cases/shared.ts";
 import { LONG_MS, leaseId } from "./cases/steps.ts";
 
-export const SETTINGS: QueueSettings = {
+export const SCRATCH_SETTINGS: QueueSettings = {
   leaseMs: LONG_MS,
   requestTimeoutMs: 10_000,
   dedupeWindowMs: LONG_MS,
@@ -64,7 +64,10 @@ export function newScratch(surroundings: Surroundings, shortMs: number): Scratch
     }
   };
   const open = async (settings?: Partial<QueueSettings>): Promise<Handles> => {
-    const queue = observed(broker.queue(name, { ...SETTINGS, leaseMs: LEASE_MS, ...settings }), beforeCall);
+    const queue = observed(
+      broker.queue(name, { ...SCRATCH_SETTINGS, leaseMs: LEASE_MS, ...settings }),
+      beforeCall,
+    );
     await queue.open();
     return { queue, other: queue };
   };

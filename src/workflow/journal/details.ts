@@ -9,7 +9,7 @@ import { decodeValue } from "../../define/values.ts";
 import type { PlainError } from "../../errors.ts";
 import { readJournal } from "../../job/pages.ts";
 import type { Saved } from "../../job/saved.ts";
-import type { CallKind, Entry } from "../../job/saved_run.ts";
+import type { CallKind, JournalEntry } from "../../job/saved_run.ts";
 import { type Status, statusOf } from "../../job/status.ts";
 import { errorOfChild } from "../../job/waits/answers.ts";
 import { shownId } from "../../names.ts";
@@ -117,15 +117,15 @@ export function runOf({ state }: Pick<PeekedJob, "state">, saved: Saved): RunDet
 }
 
 /** Returns all entries of a run. A large journal takes a request for each 3 MB. */
-export async function entriesOf(queue: BrokerQueue, saved: Saved): Promise<readonly Entry[]> {
+export async function entriesOf(queue: BrokerQueue, saved: Saved): Promise<readonly JournalEntry[]> {
   return (await readJournal(saved, (query) => queue.readRecords?.(query) as Promise<RecordPage>)).entries;
 }
 
 /** Returns the calls that count, with all attempts, log lines and events that a run's entries have. */
-export function timelineOf(entries: readonly Entry[], { calls }: Journal): Timeline {
+export function timelineOf(entries: readonly JournalEntry[], { calls }: Journal): Timeline {
   const attempts: AttemptDetails[][] = [];
   const events: RunEvent[] = [];
-  let lines: (Entry & { readonly type: "log" })[] = [];
+  let lines: (JournalEntry & { readonly type: "log" })[] = [];
   for (const entry of entries) {
     const { at } = entry;
     const own = "call" in entry ? attempts[entry.call] : undefined;

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NotUndone } from "../../define/failed_job.ts";
-import type { CallEntry, CallOutcome, Entry, Halt, ParsedBody } from "../../job/saved_run.ts";
+import type { CallEntry, CallOutcome, Halt, JournalEntry, ParsedBody } from "../../job/saved_run.ts";
 
 /** A call with all that the journal says about it. */
 export interface Call extends CallEntry {
@@ -50,7 +50,7 @@ export const MAX_NAMED = 100;
 
 export class Journal {
   /** The entries that count. A `rewind` removes some. */
-  entries: Entry[] = [];
+  entries: JournalEntry[] = [];
   calls: Call[] = [];
   /** The lines that a replay must repeat. */
   script: ScriptLine[] = [];
@@ -67,7 +67,7 @@ export class Journal {
   /** The undos that have used up their attempts, and the closed children whose undos have. */
   failedUndos: Call[] = [];
   /** The failures of the code outside steps since the last line of the script. */
-  retries: (Entry & { readonly type: "retry" })[] = [];
+  retries: (JournalEntry & { readonly type: "retry" })[] = [];
   changes = new Set<string>();
   halt: Halt | undefined;
   hasReturned = false;
@@ -95,14 +95,14 @@ export class Journal {
   #counts = new Map<string, number>();
   #waits = 0;
   /** Receives each new entry, to store it. */
-  onAdd: (entry: Entry) => void;
+  onAdd: (entry: JournalEntry) => void;
 
-  constructor(entries: Iterable<Entry>, onAdd: (entry: Entry) => void = () => {}) {
+  constructor(entries: Iterable<JournalEntry>, onAdd: (entry: JournalEntry) => void = () => {}) {
     for (const entry of entries) this.#apply(entry);
     this.onAdd = onAdd;
   }
 
-  add(entry: Entry): void {
+  add(entry: JournalEntry): void {
     this.#apply(entry);
     this.onAdd(entry);
   }
@@ -234,7 +234,7 @@ export class Journal {
     return this.script.slice(last + 1).flatMap(({ call }) => (hasFailed(call) ? call : []));
   }
 
-  #apply(given: Entry): void {
+  #apply(given: JournalEntry): void {
     // `dropValue` must not change the caller's entry.
     const entry = given.type === "end" && given.value !== undefined ? { ...given } : given;
     if (entry.type === "rewind") return this.#rewind(entry.from, entry.at);
@@ -401,7 +401,7 @@ export class Journal {
   }
 
   /** Returns the entries without the last failures, and without the run's end. */
-  #reopened(at: number): Entry[] {
+  #reopened(at: number): JournalEntry[] {
     if (this.failedUndos.length > 0) return this.#withoutFailedUndos();
     const givenUp = this.#givenUp(undefined);
     const failed = new Set(this.#lastFailures().map(({ number }) => number));
@@ -412,7 +412,7 @@ export class Journal {
       if (entry.type === "end" && hasFailed({ outcome: entry }) && !givenUp.has(entry.call))
         failed.add(entry.call);
     let number = -1;
-    return this.#cutAt(place, undefined).flatMap((entry): Entry[] => {
+    return this.#cutAt(place, undefined).flatMap((entry): JournalEntry[] => {
       if (entry.type === "call" && failed.has(++number) && entry.until !== undefined)
         return [{ ...entry, at, until: entry.until + at - entry.at }];
       if (!("call" in entry && failed.has(entry.call))) return [entry];
@@ -421,7 +421,7 @@ export class Journal {
     });
   }
 
-  #withoutFailedUndos(): Entry[] {
+  #withoutFailedUndos(): JournalEntry[] {
     const failed = new Map(this.failedUndos.map(({ number, kind }) => [number, kind]));
     return this.entries.filter((entry) => {
       const kind = "call" in entry && failed.get(entry.call);
@@ -430,8 +430,8 @@ export class Journal {
   }
 
   /** Returns the entries before this call. Earlier calls that had not succeeded begin again. */
-  #before(from: number): Entry[] {
-    const place = this.entries.filter(({ type }) => type === "call")[from] as Entry;
+  #before(from: number): JournalEntry[] {
+    const place = this.entries.filter(({ type }) => type === "call")[from] as JournalEntry;
     const cut = this.#cutAt(this.entries.indexOf(place), this.calls[from]);
     const ended = new Set(
       cut.flatMap((entry) => (entry.type === "end" || entry.type === "close" ? entry.call : [])),
@@ -440,13 +440,13 @@ export class Journal {
   }
 
   /** Returns the entries before a place. Calls before `from` keep later values, so they do not run again. */
-  #cutAt(place: number, from: Call | undefined): Entry[] {
+  #cutAt(place: number, from: Call | undefined): JournalEntry[] {
     const [calls, line, givenUp] = [
       from?.number ?? this.calls.length,
       this.#lineOf(from),
       this.#givenUp(from),
     ];
-    const later = this.entries.slice(place).flatMap((entry): Entry[] => {
+    const later = this.entries.slice(place).flatMap((entry): JournalEntry[] => {
       if (entry.type === "call") return calls === this.calls.length ? [entry] : [];
       if (!("call" in entry) || entry.call >= calls) return [];
       if (givenUp.has(entry.call)) return [asLostAt(entry, line)];
@@ -469,7 +469,7 @@ export function isValueLost(outcome: CallOutcome | undefined): boolean {
 }
 
 /** Returns the entry of a call as if the function had given it up by this line of the script. */
-function asLostAt(entry: Entry, line: number): Entry {
+function asLostAt(entry: JournalEntry, line: number): JournalEntry {
   if (entry.type === "end") return { ...entry, isHeld: true };
   return entry.type === "close" && (entry.lostAt ?? 0) > line ? { ...entry, lostAt: line } : entry;
 }

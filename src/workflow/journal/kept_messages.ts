@@ -16,13 +16,13 @@ export interface KeptMessage {
   readonly until: number;
 }
 
-export interface Kept {
+export interface KeptMessages {
   /** The stored id of the run. */
   readonly id: string;
   readonly messages: readonly KeptMessage[];
 }
 
-export function keptIn({ value }: QueueRecord): Kept {
+export function keptIn({ value }: QueueRecord): KeptMessages {
   return JSON.parse(value);
 }
 
@@ -49,7 +49,7 @@ export async function takeKept(
 ): Promise<{ readonly signals: Signal[]; readonly write?: Write }> {
   const { name, version, messages } = await readKept(read, id, enqueuedAt);
   const signals = messages.map(({ signal }) => signal);
-  const value = JSON.stringify({ id, messages: [] } satisfies Kept);
+  const value = JSON.stringify({ id, messages: [] } satisfies KeptMessages);
   return version === undefined
     ? { signals }
     : { signals, write: { name, version: "taken", value, dueInMs: 0 } };
@@ -66,6 +66,6 @@ export async function changeKept(
   const messages = change(old.messages);
   if (messages.length === old.messages.length) return true;
   const dueInMs = Math.max(now, ...messages.map(({ until }) => until)) - now;
-  const value = JSON.stringify({ id, messages } satisfies Kept);
+  const value = JSON.stringify({ id, messages } satisfies KeptMessages);
   return queue.writeRecords([{ name, ifVersion, version, value, dueInMs }], []);
 }

@@ -17,7 +17,7 @@ import {
 import { readSaved } from "../../job/saved.ts";
 import { cancelJob, pauseRun, restartRun, resumeRun } from "../control.ts";
 import { mayLag } from "./commits.ts";
-import { type Found, findRuns, matches, type PageRequest } from "./list.ts";
+import { type FoundRuns, findRuns, matches, type PageRequest } from "./list.ts";
 import { placeOf, unlist } from "./outside_changes.ts";
 import { REQUESTS_PER_RUN } from "./removal.ts";
 
@@ -49,14 +49,14 @@ export async function actOnRuns(
     refuse("set until to now or earlier. Repeating the call with that time then restarts no run twice");
   const affordable = Math.floor((targets[0]?.platform.limits.requests ?? Infinity) / REQUESTS_PER_RUN);
   const limit = Math.max(1, Math.min(page.limit, affordable));
-  const isWanted = ({ state }: Found["entry"]): boolean => states.includes(state);
+  const isWanted = ({ state }: FoundRuns["entry"]): boolean => states.includes(state);
   const { found, cursor } = await findRuns(targets, filter, { ...page, limit }, isWanted);
   const refused: BulkRefusal[] = [];
   for (let from = 0; from < found.length; from += AT_ONCE) {
     const some = found.slice(from, from + AT_ONCE);
     const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run)));
     for (const [index, outcome] of outcomes.entries()) {
-      const { target, entry } = some[index] as Found;
+      const { target, entry } = some[index] as FoundRuns;
       if (outcome.status === "rejected")
         refused.push({
           queue: target.queue.name,
@@ -68,7 +68,11 @@ export async function actOnRuns(
   return { changed: found.length - refused.length, refused, ...(cursor && { cursor }) };
 }
 
-async function act(action: BulkAction, filter: RunFilter, { target: given, entry }: Found): Promise<void> {
+async function act(
+  action: BulkAction,
+  filter: RunFilter,
+  { target: given, entry }: FoundRuns,
+): Promise<void> {
   const { id, key, tags, place, version } = entry;
   const refusal = (why: string): Error => new RunRefusedError(id, action, why);
   const assertMeant = (job: PeekedJob): void => {
@@ -95,7 +99,7 @@ async function act(action: BulkAction, filter: RunFilter, { target: given, entry
 }
 
 /** Returns why a run was refused. Rethrows any other error, such as a failure of the broker. */
-async function reasonOf(error: unknown, { target, entry }: Found): Promise<string> {
+async function reasonOf(error: unknown, { target, entry }: FoundRuns): Promise<string> {
   if (error instanceof RunRefusedError || error instanceof TooLargeError)
     return error.message.slice(error.message.indexOf(`${entry.id}: `) + entry.id.length + 2);
   if (!(error instanceof UnknownJobError)) throw error;

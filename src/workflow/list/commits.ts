@@ -6,7 +6,7 @@
  */
 import { type Delivery, PARENT_HEADER, supports, type Verdict } from "../../broker.ts";
 import { LISTED_HEADER, TAGS_HEADER } from "../../define/checked.ts";
-import { entryOf, firstPlace, namesOf, placeAt, recordsOf } from "../../job/list/entries.ts";
+import { entryOf, firstPlace, placeAt, recordNamesOf, recordsOf } from "../../job/list/entries.ts";
 import { ACTS_ON, hasEnded } from "../../job/list/types.ts";
 import type { Write } from "../../job/pages.ts";
 import type { JobContext } from "../../job/running/job_context.ts";
@@ -16,7 +16,7 @@ import type { Status } from "../../job/status.ts";
 import { causeIn } from "../../root_cause.ts";
 import { ignoreRejection } from "../../util/async.ts";
 import { dailyCheck, MINUTE_MS, sweepAt } from "./due.ts";
-import type { Summary } from "./summary.ts";
+import type { RunSummary } from "./summary.ts";
 
 /** The states that producers and controls list a run under. */
 const SET_BY_OTHERS = ["ready", "delayed", "paused"] as const;
@@ -29,7 +29,7 @@ export function mayLag(listed: Status = "ready"): boolean {
   return listed !== "running" && ACTS_ON.pause.includes(listed);
 }
 
-export interface Change extends Summary {
+export interface ListChange extends RunSummary {
   /** Set after a restart. The run then moves to this time. */
   readonly restartedAt?: number | undefined;
   /** True after a request from outside, whose sender may have changed the entry. */
@@ -48,7 +48,7 @@ export function relisted(
   context: JobContext,
   delivery: Delivery,
   old: Listing | undefined,
-  { error: text, restartedAt, wasControlled, ...summary }: Change,
+  { error: text, restartedAt, wasControlled, ...summary }: ListChange,
 ): { readonly listing: Listing; readonly writes: Write[] } | undefined {
   const now = Math.floor(context.platform.wallNow());
   const before = old ?? unlisted(context, delivery);
@@ -64,8 +64,8 @@ export function relisted(
   const expiresAt = keep && now + keep.forMs;
   const listing = { place, version: before.version + 1, ...summary, changedAt: now, error, expiresAt };
   const [from, to] = [entryOf(delivery, before), recordsOf(entryOf(delivery, listing))];
-  const stored = namesOf(from);
-  const had = isKnown && !hasEnded(state) ? stored : namesOf(from, SET_BY_OTHERS);
+  const stored = recordNamesOf(from);
+  const had = isKnown && !hasEnded(state) ? stored : recordNamesOf(from, SET_BY_OTHERS);
   const writes: Write[] = [
     ...to.filter(({ name, value }) => !isKnown || value !== "" || !stored.includes(name)),
     ...had.filter((name) => !to.some((record) => record.name === name)).map(deletion),
@@ -101,11 +101,11 @@ export function withListing(context: JobContext, delivery: Delivery, verdict: Ve
     if (TAGS_HEADER in delivery.headers) ignoreRejection(log?.("warn", message, { queue: queue.name }));
     return {
       ...verdict,
-      writes: namesOf(entryOf(delivery, unlisted(context, delivery)), SET_BY_OTHERS).map(deletion),
+      writes: recordNamesOf(entryOf(delivery, unlisted(context, delivery)), SET_BY_OTHERS).map(deletion),
     };
   }
   const saved = readSaved(verdict.saved ?? delivery.saved);
-  const change: Change =
+  const change: ListChange =
     verdict.kind === "dead" ? { state: "failed", error: verdict.error } : { state: "done" };
   const { listing, writes } = relisted(context, delivery, saved.listing, change) ?? {};
   return { ...verdict, writes, saved: JSON.stringify(changeSaved(saved, { listing })) };

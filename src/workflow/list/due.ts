@@ -6,12 +6,12 @@
  */
 import type { QueueRecord, RecordWrite } from "../../broker.ts";
 
-export const DUE = "list:due:";
+export const LIST_DUE_PREFIX = "list:due:";
 export const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
 /** Asks to look up the jobs of the entries between two places. */
-export interface Check {
+export interface ListCheck {
   readonly after?: string;
   readonly before?: string;
   /** Default: all. `done` includes the cancelled runs. */
@@ -27,21 +27,26 @@ export interface Check {
   readonly hasFound?: boolean;
 }
 
-export const UNSURE: Check = { kind: "unfinished", onlyUnsure: true };
+export const UNSURE_RUNS_CHECK: ListCheck = { kind: "unfinished", onlyUnsure: true };
 
 /** Returns the record for a sweep of the oldest runs, at the end of the period that includes `at`. */
 export function sweepAt(at: number, now: number, periodMs = HOUR_MS): Omit<RecordWrite, "ifVersion"> {
   const dueAt = (Math.floor(at / periodMs) + 1) * periodMs;
-  return { name: DUE + dueAt, version: "1", value: "", dueInMs: Math.max(0, Math.ceil(dueAt - now)) };
+  return {
+    name: LIST_DUE_PREFIX + dueAt,
+    version: "1",
+    value: "",
+    dueInMs: Math.max(0, Math.ceil(dueAt - now)),
+  };
 }
 
-/** Returns the record for an `UNSURE` check at the end of the day that includes `at`. */
+/** Returns the record for an `UNSURE_RUNS_CHECK` at the end of the day that includes `at`. */
 export function dailyCheck(at: number, now: number): Omit<RecordWrite, "ifVersion"> {
   const write = sweepAt(at, now, 24 * HOUR_MS);
-  return { ...write, name: `${write.name}c`, value: JSON.stringify(UNSURE) };
+  return { ...write, name: `${write.name}c`, value: JSON.stringify(UNSURE_RUNS_CHECK) };
 }
 
 /** Returns 0 for a record that is not named after its time. */
-export function dueAtOf({ name }: QueueRecord): number {
-  return Number(/^\d+/.exec(name.slice(DUE.length))?.[0] ?? 0);
+export function dueAtInName({ name }: QueueRecord): number {
+  return Number(/^\d+/.exec(name.slice(LIST_DUE_PREFIX.length))?.[0] ?? 0);
 }

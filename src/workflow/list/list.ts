@@ -10,14 +10,14 @@ import { isUsersQueue } from "../../diagnostics.ts";
 import { NotSupportedError, notSupported } from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
 import {
-  ALL,
+  AFTER_ALL_PLACES,
+  ALL_RUNS_PREFIX,
   entryOf,
   facetsOf,
   firstPlace,
-  LAST,
   placesFrom,
   type RunEntry,
-  readEntry,
+  readRunEntry,
   timeOf,
 } from "../../job/list/entries.ts";
 import {
@@ -59,7 +59,7 @@ export interface PageRequest {
   readonly cursor?: string | undefined;
 }
 
-export interface Found {
+export interface FoundRuns {
   readonly target: ControlTarget;
   readonly entry: RunEntry;
 }
@@ -87,7 +87,7 @@ export async function listRuns(
   return { runs: found.map(shown), ...(cursor && { cursor }) };
 }
 
-function shown({ target, entry }: Found): ListedRun {
+function shown({ target, entry }: FoundRuns): ListedRun {
   const { place, version: _version, expiresAt: _expiresAt, isChild: _isChild, ...run } = entry;
   return { queue: target.queue.name, ...run, enqueuedAt: timeOf(place) };
 }
@@ -97,7 +97,7 @@ export async function findRuns(
   filter: RunFilter,
   { limit, cursor }: PageRequest,
   isWanted: (entry: RunEntry) => boolean = () => true,
-): Promise<{ readonly found: readonly Found[]; readonly cursor: string | undefined }> {
+): Promise<{ readonly found: readonly FoundRuns[]; readonly cursor: string | undefined }> {
   const [first] = all;
   if (first !== undefined) assertHasWorkflows(first.broker);
   const targets = all
@@ -110,12 +110,12 @@ export async function findRuns(
   );
   const { since, until } = filter;
   const start = until === undefined ? "" : placesFrom(until - 1);
-  const before = since ? placesFrom(since - 1) : LAST;
+  const before = since ? placesFrom(since - 1) : AFTER_ALL_PLACES;
   const now = first?.platform.wallNow() ?? 0;
   // Most of an invocation's requests are left to the caller.
   let requests = (first?.platform.limits.requests ?? Infinity) / 4;
   let after: string | undefined = cursor !== undefined && cursor > start ? cursor : start;
-  const found: Found[] = [];
+  const found: FoundRuns[] = [];
   const running = filter.state === "running" ? await Promise.all(targets.map(runningRuns)) : [];
   for (let size = limit; after !== undefined && found.length < limit && requests > 0; size = MAX_RECORDS) {
     const range: Range = { after, before, limit: size };
@@ -128,7 +128,7 @@ export async function findRuns(
         const entries = [...held, ...(scans[n] as Scan).entries].filter((one) => matches(one, wanted, now));
         return [...new Map(entries.map((entry) => [entry.place, { target, entry }])).values()];
       })
-      .filter(({ entry }) => entry.place <= (reach ?? LAST) && isWanted(entry))
+      .filter(({ entry }) => entry.place <= (reach ?? AFTER_ALL_PLACES) && isWanted(entry))
       .sort((a, b) => (a.entry.place < b.entry.place ? -1 : 1));
     found.push(...next.splice(0, limit - found.length));
     after = next.length > 0 ? found.at(-1)?.entry.place : reach;
@@ -168,7 +168,7 @@ export async function scan(queue: RecordQueue, facets: readonly string[], range:
   const { after, before, limit } = range;
   if (after >= before) return { entries: [], reach: undefined };
   const pages = await Promise.all(
-    (facets.length > 0 ? facets : [ALL]).map(async (facet) => {
+    (facets.length > 0 ? facets : [ALL_RUNS_PREFIX]).map(async (facet) => {
       const query = { kind: "range", after: facet + after, before: facet + before, limit } as const;
       const { records, hasMore } = await queue.readRecords(query);
       const places = records.map(({ name }) => name.slice(facet.length));
@@ -176,16 +176,19 @@ export async function scan(queue: RecordQueue, facets: readonly string[], range:
     }),
   );
   const { records, places, reach } = pages.reduce((best, page) =>
-    (page.reach ?? LAST) > (best.reach ?? LAST) ? page : best,
+    (page.reach ?? AFTER_ALL_PLACES) > (best.reach ?? AFTER_ALL_PLACES) ? page : best,
   );
-  if (facets.length === 0 || places.length === 0) return { entries: records.map(readEntry), reach };
+  if (facets.length === 0 || places.length === 0) return { entries: records.map(readRunEntry), reach };
   return { entries: await entriesAt(queue, places), reach };
 }
 
 /** Returns the entries that exist, in any order. */
 export async function entriesAt(queue: BrokerQueue, places: readonly string[]): Promise<RunEntry[]> {
-  const page = await queue.readRecords?.({ kind: "named", names: places.map((place) => ALL + place) });
-  return page?.records.map(readEntry) ?? [];
+  const page = await queue.readRecords?.({
+    kind: "named",
+    names: places.map((place) => ALL_RUNS_PREFIX + place),
+  });
+  return page?.records.map(readRunEntry) ?? [];
 }
 
 export function hasNoRuns(queue: string): NotSupportedError {

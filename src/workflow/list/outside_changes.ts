@@ -8,12 +8,12 @@ import { type BrokerQueue, type Delivery, MAX_RECORDS, type RecordWrite } from "
 import { LISTED_HEADER } from "../../define/checked.ts";
 import { BrokerError } from "../../errors.ts";
 import {
-  ALL,
+  ALL_RUNS_PREFIX,
   entryOf,
   firstPlace,
   type IndexedJob,
-  namesOf,
   type RunEntry,
+  recordNamesOf,
   recordsOf,
 } from "../../job/list/entries.ts";
 import { readSaved } from "../../job/saved.ts";
@@ -108,9 +108,9 @@ export async function unlist(
   others: readonly string[] = [],
   send = directly,
 ): Promise<boolean> {
-  const names = [...new Set([...others, ...entries.flatMap((entry) => namesOf(entry, STATUSES))])];
+  const names = [...new Set([...others, ...entries.flatMap((entry) => recordNamesOf(entry, STATUSES))])];
   const page = await send("readRecords", async () => queue.readRecords?.({ kind: "named", names }));
-  const versions = new Map(entries.map(({ place, version }) => [ALL + place, String(version)]));
+  const versions = new Map(entries.map(({ place, version }) => [ALL_RUNS_PREFIX + place, String(version)]));
   // Entries come last, so that they still lead to their pointers if an engine stops halfway.
   const writes = (page?.records ?? [])
     .toSorted((a, b) => Number(versions.has(a.name)) - Number(versions.has(b.name)))

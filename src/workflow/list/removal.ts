@@ -8,12 +8,12 @@ import { type ClearedState, offers, type PeekedJob, supports } from "../../broke
 import { defaultSettings, queue as defineQueue } from "../../define/queue.ts";
 import { BrokerError } from "../../errors.ts";
 import type { ControlTarget } from "../../job/control_target.ts";
-import { entryOf, LAST, namesOf } from "../../job/list/entries.ts";
+import { AFTER_ALL_PLACES, entryOf, recordNamesOf } from "../../job/list/entries.ts";
 import { deletePages, FIRST_SWEEP_MS, lateWritesMs, pagesOfRun } from "../../job/pages.ts";
 import { readSaved } from "../../job/saved.ts";
 import { STATUSES } from "../../job/status.ts";
 import { waitingFor } from "../../job/waits/details.ts";
-import { type Check, DUE, UNSURE } from "./due.ts";
+import { LIST_DUE_PREFIX, type ListCheck, UNSURE_RUNS_CHECK } from "./due.ts";
 import { entriesAt, scan } from "./list.ts";
 import { directly, placeOf, unlist } from "./outside_changes.ts";
 import { sweepList } from "./sweep.ts";
@@ -31,7 +31,7 @@ async function whileUnlisting(
   const place = offers(queue, "records") ? placeOf(queue.name, job) : undefined;
   if (place === undefined) return remove();
   const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
-  const strays = namesOf(entryOf(job, listing), STATUSES);
+  const strays = recordNamesOf(entryOf(job, listing), STATUSES);
   const check = { after: place.slice(0, -1), before: `${place}0`, strays };
   const name = await addCheck(target, check, FIRST_SWEEP_MS);
   if (!(await remove())) return false;
@@ -40,7 +40,7 @@ async function whileUnlisting(
   for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
     const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
     await opened.open();
-    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [UNSURE]);
+    await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [UNSURE_RUNS_CHECK]);
   }
   return true;
 }
@@ -57,10 +57,10 @@ export function unlistCleared(target: ControlTarget, states: readonly ClearedSta
 const CLEARED = { ready: "unfinished", delayed: "unfinished", dead: "failed", done: "done" } as const;
 
 /** Removes the runs that these checks find gone. */
-export async function unlistGone(target: ControlTarget, checks: readonly Check[]): Promise<void> {
+export async function unlistGone(target: ControlTarget, checks: readonly ListCheck[]): Promise<void> {
   const { queue } = target;
   if (target.isWorkflow === false || !supports(target.broker, "commit") || !offers(queue, "records")) return;
-  if ((await scan(queue, [], { after: "", before: LAST, limit: 1 })).entries.length === 0) return;
+  if ((await scan(queue, [], { after: "", before: AFTER_ALL_PLACES, limit: 1 })).entries.length === 0) return;
   const names: string[] = [];
   for (const check of checks) names.push(await addCheck(target, check, 0));
   try {
@@ -75,8 +75,12 @@ export async function unlistGone(target: ControlTarget, checks: readonly Check[]
   }
 }
 
-async function addCheck({ queue, platform }: ControlTarget, check: Check, dueInMs: number): Promise<string> {
-  const name = `${DUE}-${platform.randomId()}`;
+async function addCheck(
+  { queue, platform }: ControlTarget,
+  check: ListCheck,
+  dueInMs: number,
+): Promise<string> {
+  const name = `${LIST_DUE_PREFIX}-${platform.randomId()}`;
   const value = JSON.stringify(check);
   await queue.writeRecords?.([{ name, ifVersion: undefined, version: "1", value, dueInMs }], []);
   return name;

@@ -4,10 +4,10 @@ import { rootCause } from "../../root_cause.ts";
 import type { Call, Journal } from "../journal/journal.ts";
 import { undoError } from "../plan.ts";
 
-export type Summary = Pick<Listing, "state" | "step" | "error" | "failingSince" | "notUndone">;
+export type RunSummary = Pick<Listing, "state" | "step" | "error" | "failingSince" | "notUndone">;
 
 /** Returns what the list says about a run. The last two arguments say where and why it is blocked. */
-export function summaryOf(state: Status, journal: Journal, blockedAt?: Call, reason?: string): Summary {
+export function runSummaryOf(state: Status, journal: Journal, blockedAt?: Call, reason?: string): RunSummary {
   const { halt, failedUndos, open, isPaused, calls, retries } = journal;
   if (state === "running" && isPaused && halt === undefined) return { state: "paused" };
   if (state === "blocked") return { state, step: blockedAt?.label, error: reason };

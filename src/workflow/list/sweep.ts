@@ -1,15 +1,21 @@
 /**
  * Deletes the entries of runs that no longer exist. Each sweep starts from a due record. An empty record asks
- * to sweep the oldest done or cancelled runs. Any other record holds a {@linkcode Check}.
+ * to sweep the oldest done or cancelled runs. Any other record holds a {@linkcode ListCheck}.
  *
  * @module
  */
 import type { JobState, QueueRecord, RecordQueue, RecordWrite } from "../../broker.ts";
-import { ENDS, LAST, placeOfEnd, type RunEntry, recordsOf } from "../../job/list/entries.ts";
+import {
+  AFTER_ALL_PLACES,
+  placeOfEnd,
+  RUN_ENDS_PREFIX,
+  type RunEntry,
+  recordsOf,
+} from "../../job/list/entries.ts";
 import { hasEnded } from "../../job/list/types.ts";
 import { storedId } from "../../names.ts";
 import type { Send } from "../../util/async.ts";
-import { type Check, dailyCheck, dueAtOf, sweepAt } from "./due.ts";
+import { dailyCheck, dueAtInName, type ListCheck, sweepAt } from "./due.ts";
 import { entriesAt, scan } from "./list.ts";
 import { placeOf, RUNS_PER_WRITE, unlist } from "./outside_changes.ts";
 
@@ -35,7 +41,12 @@ export function sweepList(deps: ListSweep, record: QueueRecord): Promise<void> {
 /** Removes the runs that have expired. If there are none, looks whether the queue has dropped its oldest. */
 async function sweepOldest(deps: ListSweep, record: QueueRecord): Promise<void> {
   const { queue, send, now } = deps;
-  const query = { kind: "range", after: ENDS, before: ENDS + LAST, limit: RUNS_PER_WRITE } as const;
+  const query = {
+    kind: "range",
+    after: RUN_ENDS_PREFIX,
+    before: RUN_ENDS_PREFIX + AFTER_ALL_PLACES,
+    limit: RUNS_PER_WRITE,
+  } as const;
   const pointers = (await send("readRecords", () => queue.readRecords(query))).records.map(
     ({ name }) => name,
   );
@@ -55,13 +66,13 @@ async function sweepOldest(deps: ListSweep, record: QueueRecord): Promise<void> 
       (entry, kept) => entry.changedAt > kept.changedAt + ORDER_SLACK_MS,
     ));
   if (gone.length + strays.length > 0) return void (await unlist(queue, gone, strays, send));
-  return replace(deps, record, undefined, sweepAt(Math.max(Math.min(...expiries), dueAtOf(record)), now));
+  return replace(deps, record, undefined, sweepAt(Math.max(Math.min(...expiries), dueAtInName(record)), now));
 }
 
 async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const { queue, send, now } = deps;
-  const check: Check = JSON.parse(record.value);
-  const { after = "", before = LAST, kind, onlyUnsure } = check;
+  const check: ListCheck = JSON.parse(record.value);
+  const { after = "", before = AFTER_ALL_PLACES, kind, onlyUnsure } = check;
   const page = await send("readRecords", () => scan(queue, [], { after, before, limit: 200 }));
   const entries = page.entries.filter(
     (entry) =>
@@ -77,7 +88,7 @@ async function checkJobs(deps: ListSweep, record: QueueRecord): Promise<void> {
   const reach = count < entries.length ? entries[count - 1]?.place : page.reach;
   const hasFound = check.hasFound || gone.length < count;
   if (reach !== undefined) return replace(deps, record, { ...check, after: reach, hasFound });
-  const tomorrow = onlyUnsure && hasFound ? dailyCheck(Math.max(now, dueAtOf(record)), now) : undefined;
+  const tomorrow = onlyUnsure && hasFound ? dailyCheck(Math.max(now, dueAtInName(record)), now) : undefined;
   return replace(deps, record, undefined, tomorrow);
 }
 
@@ -124,7 +135,7 @@ async function lookUp(
 async function replace(
   { queue, send }: ListSweep,
   { name, version }: QueueRecord,
-  check: Check | undefined,
+  check: ListCheck | undefined,
   next?: Omit<RecordWrite, "ifVersion">,
 ): Promise<void> {
   const known =

@@ -1,26 +1,26 @@
 /** `plan` as a pure function, from a journal and a situation to commands. */
 import { expect, test } from "bun:test";
-import type { CallEntry, Entry } from "../../../src/job/saved_run.ts";
+import type { CallEntry, JournalEntry } from "../../../src/job/saved_run.ts";
 import { Journal } from "../../../src/workflow/journal/journal.ts";
 import { controlValue } from "../../../src/workflow/journal/signals.ts";
-import { type FunctionState, plan, type Situation } from "../../../src/workflow/plan.ts";
+import { type FunctionState, type PlanSituation, plan } from "../../../src/workflow/plan.ts";
 
 const at = 0;
-const call = (kind: CallEntry["kind"], name: string, more: Partial<CallEntry> = {}): Entry => ({
+const call = (kind: CallEntry["kind"], name: string, more: Partial<CallEntry> = {}): JournalEntry => ({
   type: "call",
   at,
   kind,
   name,
   ...more,
 });
-const start = (call: number): Entry => ({ type: "start", at, call });
-const end = (call: number): Entry => ({ type: "end", at, call });
-const HALT: Entry = { type: "halt", at, reason: "failed", error: { name: "Error", message: "no" } };
+const start = (call: number): JournalEntry => ({ type: "start", at, call });
+const end = (call: number): JournalEntry => ({ type: "end", at, call });
+const HALT: JournalEntry = { type: "halt", at, reason: "failed", error: { name: "Error", message: "no" } };
 
-type Given = Partial<Omit<Situation, "fn" | "running"> & FunctionState> & { readonly running?: number[] };
+type Given = Partial<Omit<PlanSituation, "fn" | "running"> & FunctionState> & { readonly running?: number[] };
 
 /** Returns the commands at the time 100, as texts. */
-function commands(entries: Entry[], { running = [], ...given }: Given = {}): string[] {
+function commands(entries: JournalEntry[], { running = [], ...given }: Given = {}): string[] {
   const journal = new Journal([{ type: "begin", at }, ...entries]);
   const before = JSON.stringify(journal.calls);
   const planned = plan(journal, {
@@ -50,7 +50,7 @@ function commands(entries: Entry[], { running = [], ...given }: Given = {}): str
 }
 
 test("steps start together, and one in its backoff waits", () => {
-  const failed: Entry = { type: "stop", at, call: 2, error: "no", until: 500 };
+  const failed: JournalEntry = { type: "stop", at, call: 2, error: "no", until: 500 };
   const entries = [call("step", "a"), call("step", "a"), call("step", "b"), start(2), failed];
   expect(commands(entries)).toEqual(["start a", "start a #2"]);
   expect(commands(entries, { running: [0, 1] })).toEqual(["wait 500"]);
@@ -79,7 +79,7 @@ test("a function that has returned waits for its steps, but not for its sleeps",
 
 test("a blocked or paused run starts no step, and can be cancelled", () => {
   const entries = [call("step", "a")];
-  const paused: Entry[] = [...entries, { type: "control", at, id: "~1", action: "pause" }];
+  const paused: JournalEntry[] = [...entries, { type: "control", at, id: "~1", action: "pause" }];
   const signals = [["~2", controlValue({ action: "cancel" })] as const];
   expect(commands(entries, { blocked: "changed" })).toEqual(["block Infinity"]);
   expect(commands(paused)).toEqual(["suspend Infinity"]);
@@ -89,7 +89,7 @@ test("a blocked or paused run starts no step, and can be cancelled", () => {
 test("a halted run closes its calls, and then undoes its steps, the last to end first", () => {
   const steps = ["a", "b"].map((name) => call("step", name, { hasUndo: true }));
   const entries = [...steps, call("signal", "go"), end(1), end(0), HALT];
-  const next = (...more: Entry[]) => entries.push(...more) && commands(entries);
+  const next = (...more: JournalEntry[]) => entries.push(...more) && commands(entries);
   expect(next()).toEqual(["close go"]);
   expect(next({ type: "close", at, call: 2 })).toEqual(["undo a"]);
   expect(commands(entries, { blocked: "changed" })).toEqual(["block Infinity"]);

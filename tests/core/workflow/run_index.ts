@@ -5,8 +5,8 @@
  */
 import { deepStrictEqual } from "node:assert";
 import type { Broker, BrokerQueue, QueueRecord } from "../../../src/broker.ts";
-import { ALL, readEntry, recordsOf } from "../../../src/job/list/entries.ts";
-import { DUE } from "../../../src/workflow/list/due.ts";
+import { ALL_RUNS_PREFIX, readRunEntry, recordsOf } from "../../../src/job/list/entries.ts";
+import { LIST_DUE_PREFIX } from "../../../src/workflow/list/due.ts";
 
 const STATES = ["ready", "delayed", "held", "dead", "done"] as const;
 
@@ -35,8 +35,8 @@ export async function indexOf(broker: Broker, name: string): Promise<QueueRecord
 /** Throws unless each job has one entry, and each entry has exactly its pointers. */
 export async function assertIndexFits(broker: Broker, name: string): Promise<void> {
   const queue = await open(broker, name);
-  const records = (await indexOf(broker, name)).filter((record) => !record.name.startsWith(DUE));
-  const entries = records.filter((record) => record.name.startsWith(ALL)).map(readEntry);
+  const records = (await indexOf(broker, name)).filter((record) => !record.name.startsWith(LIST_DUE_PREFIX));
+  const entries = records.filter((record) => record.name.startsWith(ALL_RUNS_PREFIX)).map(readRunEntry);
   const namesOf = (all: readonly QueueRecord[]) => all.map((record) => record.name).sort();
   deepStrictEqual(namesOf(records), namesOf(entries.flatMap(recordsOf)));
   const jobs = (await Promise.all(STATES.map((state) => queue.peek(state, 1_000)))).flat();

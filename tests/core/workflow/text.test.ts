@@ -2,13 +2,13 @@
 import { expect, test } from "bun:test";
 import { readJournal } from "../../../src/job/pages.ts";
 import { readSaved } from "../../../src/job/saved.ts";
-import type { Entry } from "../../../src/job/saved_run.ts";
+import type { JournalEntry } from "../../../src/job/saved_run.ts";
 import { RunText } from "../../../src/workflow/text.ts";
 
 /** A store that saves one entry in each delivery. */
 function store() {
   const records = new Map<string, string>();
-  const added: Entry[] = [];
+  const added: JournalEntry[] = [];
   let saved: string | undefined;
   const add = (canAppend: boolean, length: number) => {
     const text = new RunText(readSaved(saved), saved, {
@@ -21,7 +21,7 @@ function store() {
     });
     text.set({ run: "r" });
     added.push({ type: "change", at: added.length, name: "n".repeat(length) });
-    text.add(added.at(-1) as Entry);
+    text.add(added.at(-1) as JournalEntry);
     const change = text.changes();
     saved = (change.isAppended ? saved : "") + change.saved;
     for (const { name, value = "" } of change.writes ?? []) records.set(name, value);

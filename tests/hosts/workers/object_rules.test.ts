@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { gapAfter, goesOn, growingGaps } from "../../../runtimes/workers/gaps.ts";
 import { ObjectAlarm } from "../../../runtimes/workers/object_alarm.ts";
-import { ObjectRuns } from "../../../runtimes/workers/object_runs.ts";
+import { ObjectDrains } from "../../../runtimes/workers/object_drains.ts";
 import type { AlarmStorage } from "../../../runtimes/workers/types.ts";
 import type { DrainReport } from "../../../src/mod.ts";
 
@@ -47,7 +47,7 @@ interface World {
   report: () => Promise<DrainReport>;
 }
 
-function worldOf(): { runs: ObjectRuns; world: World; sets: (number | null)[] } {
+function worldOf(): { runs: ObjectDrains; world: World; sets: (number | null)[] } {
   const { alarm, sets } = alarmOf();
   const world: World = {
     now: 1_000_000,
@@ -59,7 +59,7 @@ function worldOf(): { runs: ObjectRuns; world: World; sets: (number | null)[] } 
       return REPORT;
     },
   };
-  const runs = new ObjectRuns({
+  const runs = new ObjectDrains({
     alarm,
     wallNow: () => world.now,
     dueMs: () => world.due,

@@ -8,7 +8,7 @@
  */
 import { UNFINISHED } from "../../../../adapters/kit/groups.ts";
 import type { BrokerQueue } from "../../../../src/broker.ts";
-import { LAST } from "../../../../src/job/list/entries.ts";
+import { AFTER_ALL_PLACES } from "../../../../src/job/list/entries.ts";
 import { OWNERS } from "../../../../src/job/pages.ts";
 import {
   type Broker,
@@ -19,7 +19,7 @@ import {
   queue,
   type Step,
 } from "../../../../src/mod.ts";
-import { DUE } from "../../../../src/workflow/list/due.ts";
+import { LIST_DUE_PREFIX } from "../../../../src/workflow/list/due.ts";
 import { directly } from "../../../../src/workflow/list/outside_changes.ts";
 import { sweepList } from "../../../../src/workflow/list/sweep.ts";
 import { LEASE_MS } from "../settings.ts";
@@ -116,7 +116,13 @@ export function callsOf(producer: Producer, broker: Broker) {
       // Does now what workers would do for the list in the next hours.
       const sweep = { queue: opened as Required<BrokerQueue>, send: directly, now: Date.now() };
       const due = async () =>
-        (await opened.readRecords!({ kind: "range", after: DUE, before: DUE + LAST })).records;
+        (
+          await opened.readRecords!({
+            kind: "range",
+            after: LIST_DUE_PREFIX,
+            before: LIST_DUE_PREFIX + AFTER_ALL_PLACES,
+          })
+        ).records;
       for (let round = 0; round < 3; round += 1) for (const one of await due()) await sweepList(sweep, one);
       const records: { name: string; run?: string; job?: string }[] = [];
       for (let hasMore = true; hasMore; ) {

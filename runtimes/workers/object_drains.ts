@@ -1,14 +1,14 @@
 /**
  * Decides when the object of a queue drains it, and when the runtime has to wake the object.
  *
- * An enqueue or the alarm starts a run, which drains the queues that are due. Only one run is in flight at a
- * time. The alarm is always set:
- * - a little ahead during a run, so that the runtime wakes an object that was ended in the middle. A run that
- *   a call began then continues in the alarm's event. A short one has ended before, which saves a write.
- * - to the next due time after a run, if there is one.
+ * An enqueue or the alarm starts a round, which drains the queues that are due. Only one round is in flight
+ * at a time. The alarm is always set:
+ * - a little ahead during a round, so that the runtime wakes an object that was ended in the middle. A round
+ *   that a call began then continues in the alarm's event. A short one has ended before, which saves a write.
+ * - to the next due time after a round, if there is one.
  *
- * Each change of the alarm is a billed write. So short runs that follow each other share one alarm, which is
- * further ahead and only moves to an earlier time. If such a run lasts, it calls for the alarm at once.
+ * Each change of the alarm is a billed write. So short rounds that follow each other share one alarm, which
+ * is further ahead and only moves to an earlier time. If such a round lasts, it calls for the alarm at once.
  *
  * @module
  */
@@ -16,7 +16,7 @@ import type { DrainReport } from "../../src/worker/drain/drain.ts";
 import { goesOn } from "./gaps.ts";
 import { BACKSTOP_MS, type ObjectAlarm } from "./object_alarm.ts";
 
-export interface ObjectRunsOptions {
+export interface ObjectDrainsOptions {
   readonly alarm: ObjectAlarm;
   /** Unix milliseconds. */
   readonly wallNow: () => number;
@@ -30,35 +30,35 @@ export interface ObjectRunsOptions {
 
 /** The first and the longest pause after a drain that failed, in milliseconds. */
 const RETRY_MS = { first: 1_000, most: 60_000 } as const;
-/** The pause after a run that found no job although one was due, in milliseconds. */
+/** The pause after a round that found no job although one was due, in milliseconds. */
 const NOTHING_FOUND_MS = 1_000;
-/** How far ahead a shared alarm is set, and how soon a run must follow to share it, in milliseconds. */
+/** How far ahead a shared alarm is set, and how soon a round must follow to share it, in milliseconds. */
 const SHARED_ALARM_MS = 10_000;
 
-export class ObjectRuns {
-  readonly #options: ObjectRunsOptions;
+export class ObjectDrains {
+  readonly #options: ObjectDrainsOptions;
   #running: Promise<void> | undefined;
   #failures = 0;
-  /** When a call last began a run that was short, in Unix milliseconds. So a crash loop never shares. */
-  #shortRunAt = Number.NEGATIVE_INFINITY;
+  /** When a call last began a round that was short, in Unix milliseconds. So a crash loop never shares. */
+  #shortRoundAt = Number.NEGATIVE_INFINITY;
   #isSharing = false;
   /** The queues of the last drain, if it found jobs. */
   #busyQueues: readonly string[] = [];
 
-  constructor(options: ObjectRunsOptions) {
+  constructor(options: ObjectDrainsOptions) {
     this.#options = options;
   }
 
   /**
-   * Call when a job may have become due. Starts a run now, or sets the alarm for it. Does not wait, and never
-   * throws.
+   * Call when a job may have become due. Starts a round now, or sets the alarm for it. Does not wait, and
+   * never throws.
    */
   touched(): void {
     if (this.#running !== undefined) return;
     const { alarm, wallNow, dueMs, failed } = this.#options;
     // A second reading of the clock could move the alarm by a millisecond, which is a billed write.
     const now = wallNow();
-    // After a failure, no run starts before the pause is over.
+    // After a failure, no round starts before the pause is over.
     let soonest = this.#retryMs();
     try {
       soonest = Math.max(soonest, Math.min(...dueMs(now).values()));
@@ -72,12 +72,12 @@ export class ObjectRuns {
   }
 
   /**
-   * Call before a job of this queue is made ready. If short runs of it follow each other, starts the next one
-   * now and returns true. Its first claim can then share the call's transaction.
+   * Call before a job of this queue is made ready. If short rounds of it follow each other, starts the next
+   * one now and returns true. Its first claim can then share the call's transaction.
    */
   beginAhead(queue: string): boolean {
     const now = this.#options.wallNow();
-    const isBusy = now - this.#shortRunAt < SHARED_ALARM_MS && this.#busyQueues.includes(queue);
+    const isBusy = now - this.#shortRoundAt < SHARED_ALARM_MS && this.#busyQueues.includes(queue);
     if (this.#running !== undefined || this.#failures > 0 || !isBusy) return false;
     this.#beginForCall(now, queue);
     return true;
@@ -85,8 +85,8 @@ export class ObjectRuns {
 
   #beginForCall(now: number, expected?: string): void {
     const { alarm, wallNow } = this.#options;
-    this.#isSharing = now - this.#shortRunAt < SHARED_ALARM_MS;
-    this.#shortRunAt = now;
+    this.#isSharing = now - this.#shortRoundAt < SHARED_ALARM_MS;
+    this.#shortRoundAt = now;
     if (!this.#isSharing) return void this.#begin();
     const timer = setTimeout(() => alarm.setBy(wallNow()), BACKSTOP_MS);
     void this.#begin(expected).finally(() => clearTimeout(timer));
@@ -100,7 +100,7 @@ export class ObjectRuns {
     this.#options.alarm.fired();
     this.#isSharing = false;
     if (this.#running !== undefined) {
-      this.#shortRunAt = Number.NEGATIVE_INFINITY;
+      this.#shortRoundAt = Number.NEGATIVE_INFINITY;
       this.#setBackstop();
     }
     return this.#begin();
@@ -113,13 +113,13 @@ export class ObjectRuns {
   }
 
   #begin(expected?: string): Promise<void> {
-    this.#running ??= this.#run(expected).finally(() => {
+    this.#running ??= this.#round(expected).finally(() => {
       this.#running = undefined;
     });
     return this.#running;
   }
 
-  async #run(expected: string | undefined): Promise<void> {
+  async #round(expected: string | undefined): Promise<void> {
     const { alarm, wallNow, failed } = this.#options;
     let at: number | undefined;
     try {
