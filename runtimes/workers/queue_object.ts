@@ -21,7 +21,7 @@ import { DurableObject } from "cloudflare:workers";
 import type { FollowUpRoute, OutboxBatch } from "../../adapters/sqlite/outbox.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { isScratchName } from "../../src/diagnostics.ts";
-import { describeThrown, InvalidOptionError } from "../../src/errors.ts";
+import { describeThrown } from "../../src/errors.ts";
 import type { LogSink } from "../../src/log.ts";
 import type { RenewingPlatform } from "../../src/loop/budget/renewed_limits.ts";
 import type { PlatformLimits } from "../../src/platform.ts";
@@ -52,10 +52,11 @@ import {
 } from "./object_protocol.ts";
 import { ObjectQueues, OWN_LEASE } from "./object_queues.ts";
 import { ObjectSockets, type SocketContext } from "./object_sockets.ts";
+import { findObject } from "./other_objects.ts";
 import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
 import { workersPlatform } from "./platform.ts";
 import { SchedulesOnce } from "./schedules_once.ts";
-import type { ObjectContext, ObjectId, ObjectInstance, ObjectNamespace } from "./types.ts";
+import type { ObjectContext, ObjectId, ObjectInstance } from "./types.ts";
 
 export interface QueueObjectOptions<Env> {
   /** The worker whose handlers run in the object. By default the object only keeps jobs. */
@@ -264,26 +265,4 @@ function makeDrains<Env>(
     },
   });
   return drains;
-}
-
-/**
- * Returns the stub of another queue's object. Its namespace is the one in which the source's name leads to
- * this object. That also shows that objects are named after their queues.
- *
- * @throws {InvalidOptionError} if there is no such namespace. A guess could give jobs to the wrong tenant.
- */
-function findObject(ctx: ObjectContext, env: unknown, { source, target }: Route): unknown {
-  const namespace = [...Object.values(env ?? {}), ...Object.values(ctx.exports ?? {})]
-    .filter(isNamespace)
-    .find((one) => String(one.idFromName(source)) === String(ctx.id));
-  if (namespace !== undefined) return namespace.get(namespace.idFromName(target));
-  throw new InvalidOptionError(
-    `Cannot find the Durable Object of queue ${target}: this object is not named after its queue ${source}, or the Worker has no binding for its class. Pass objectOf to queueObject`,
-  );
-}
-
-function isNamespace(binding: unknown): binding is ObjectNamespace {
-  const { idFromName, fetch } = (binding ?? {}) as Record<string, unknown>;
-  // A service binding seems to have every method, and calling one sends a request.
-  return typeof idFromName === "function" && fetch === undefined;
 }
