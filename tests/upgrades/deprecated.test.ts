@@ -97,6 +97,25 @@ describe.each([
   });
 });
 
+test("a subclass of Producer sees each enqueue, and `with` returns a Producer", async () => {
+  const seen: string[] = [];
+  class Watching extends Producer {
+    override enqueueMany: Producer["enqueueMany"] = (to, jobs) => {
+      seen.push(to.name);
+      return super.enqueueMany(to, jobs);
+    };
+  }
+  const memory = new MemoryBroker({ now: () => 0 });
+  const broker = Object.assign(memory, { within: (): Broker => memory });
+  const producer = new Watching({ broker, platform: bunPlatform() });
+  await producer.enqueue(work, "first");
+  const inTransaction = producer.with({});
+  await inTransaction.enqueue(work, "second");
+  expect(inTransaction).toBeInstanceOf(Producer);
+  expect(seen).toEqual(["work"]);
+  expect(await producer.counts(work)).toMatchObject({ ready: 2 });
+});
+
 test("serveHttp works without await", async () => {
   const server = serveHttp({ host: "127.0.0.1", port: 0 }, () => new Response("here"));
   expect(await (await fetch(server.url)).text()).toBe("here");
