@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { type Broker, createJobs, drain, type Platform, queue, resolveOptions } from "../runtimes/app/mod.ts";
+// In your app, all of these come from `eddy/app`. The command line does without its cron library.
+import { createJobs } from "../runtimes/app/process_jobs.ts";
+import { type Broker, drain, type Platform, queue, resolveOptions } from "../src/mod.ts";
 
 export interface DemoDeps {
   readonly broker: Broker;

@@ -4,14 +4,6 @@
  *
  * @module
  */
-import { NotSupportedError } from "../../src/errors.ts";
-import { newAsyncContext } from "../async_context.ts";
-import type { Jobs } from "./app_jobs.ts";
-import { dashboardRoute } from "./dashboard_route.ts";
-import type { ObjectClass } from "./host.ts";
-import { jobsOn } from "./jobs.ts";
-import type { JobsOptions } from "./options.ts";
-import { processHost } from "./process_host.ts";
 
 export * from "../../src/mod.ts";
 export { cron, every, schedules } from "../../src/schedules/mod.ts";
@@ -22,33 +14,4 @@ export type { DrainOptions, RouteHandler, StartOptions } from "./host.ts";
 export type { Partition } from "./jobs.ts";
 export type { ProducerMethods } from "./lazy_producer.ts";
 export type { JobsOptions } from "./options.ts";
-
-/**
- * Creates your app's jobs. It connects when it is first used, so it can stand at the top of a module.
- *
- * @example
- * ```ts
- * import { createJobs, queue } from "eddy/app";
- *
- * const jobs = createJobs();
- * await jobs.enqueue(queue("emails"), { to: "ada@example.com" });
- * ```
- *
- * @throws {InvalidOptionError} when an option is unknown or cannot be used.
- */
-export function createJobs(options: JobsOptions = {}): Jobs {
-  const { jobs, host, seam, waking } = jobsOn(processHost, options, newAsyncContext);
-  return {
-    ...jobs,
-    dashboard(given = {}) {
-      const route = waking.route(dashboardRoute(host, (own, tokens) => own.api(tokens), given));
-      return (request) =>
-        seam.host ? Promise.reject(new NotSupportedError("testJobs has no dashboard")) : route(request);
-    },
-    QueueObject: class {
-      constructor() {
-        throw new NotSupportedError("QueueObject runs only on Cloudflare Workers");
-      }
-    } as unknown as ObjectClass,
-  };
-}
+export { createJobs } from "./process_jobs.ts";

@@ -1,0 +1,43 @@
+/**
+ * Creates an app's jobs on Node, Bun and Deno.
+ *
+ * @module
+ */
+import { NotSupportedError } from "../../src/errors.ts";
+import { newAsyncContext } from "../async_context.ts";
+import type { Jobs } from "./app_jobs.ts";
+import { dashboardRoute } from "./dashboard_route.ts";
+import type { ObjectClass } from "./host.ts";
+import { jobsOn } from "./jobs.ts";
+import type { JobsOptions } from "./options.ts";
+import { processHost } from "./process_host.ts";
+
+/**
+ * Creates your app's jobs. It connects when it is first used, so it can stand at the top of a module.
+ *
+ * @example
+ * ```ts
+ * import { createJobs, queue } from "eddy/app";
+ *
+ * const jobs = createJobs();
+ * await jobs.enqueue(queue("emails"), { to: "ada@example.com" });
+ * ```
+ *
+ * @throws {InvalidOptionError} when an option is unknown or cannot be used.
+ */
+export function createJobs(options: JobsOptions = {}): Jobs {
+  const { jobs, host, seam, waking } = jobsOn(processHost, options, newAsyncContext);
+  return {
+    ...jobs,
+    dashboard(given = {}) {
+      const route = waking.route(dashboardRoute(host, (own, tokens) => own.api(tokens), given));
+      return (request) =>
+        seam.host ? Promise.reject(new NotSupportedError("testJobs has no dashboard")) : route(request);
+    },
+    QueueObject: class {
+      constructor() {
+        throw new NotSupportedError("QueueObject runs only on Cloudflare Workers");
+      }
+    } as unknown as ObjectClass,
+  };
+}
