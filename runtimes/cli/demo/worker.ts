@@ -4,7 +4,8 @@
  * @module
  */
 import process from "node:process";
-import { defineWorker, queue } from "../../../src/mod.ts";
+import { resolveWorker } from "../../../src/define/worker.ts";
+import { queue } from "../../../src/mod.ts";
 
 const photos = queue("photos");
 const emails = queue<{ to: string }>("emails");
@@ -15,7 +16,7 @@ function work(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-export default defineWorker({
+export default resolveWorker({
   queues: [
     photos.handle(
       async (job) => {
