@@ -13,6 +13,7 @@ import type { ControlTarget } from "../job/control_target.ts";
 import { current } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Producer } from "../producer/producer.ts";
+import { asJson, shownJob, withoutData } from "../producer/shown_job.ts";
 import { RESTART } from "../producer/single_jobs.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
@@ -41,7 +42,6 @@ import {
   unknownJob,
   withTextDurations,
 } from "./request.ts";
-import { asJson, shownJob, withoutData } from "./shown_job.ts";
 
 export const SHOW = options({ bodies: BODIES, calls: BODIES });
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */

@@ -6,10 +6,10 @@
 
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
+import { type CheckReport, checkQueues, type Finding } from "../../../src/workflow/check_queues.ts";
 import { CHECKING } from "../../app/previews.ts";
 import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
-import { type CheckReport, checkQueues, type Finding } from "../check/report.ts";
 import { MAX_LISTED, queuesOfApi, queuesOfBroker, type StoredQueue } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";

@@ -10,7 +10,6 @@ import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import { cancelOrRefuse } from "../../../src/http/jobs.ts";
 import { shown, shownWithBody } from "../../../src/http/queues.ts";
-import { asJson, shownJob } from "../../../src/http/shown_job.ts";
 import { assertTakesMessages } from "../../../src/http/signals.ts";
 import type { ControlTarget } from "../../../src/job/control_target.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../../src/job/groups/lookup.ts";
@@ -23,6 +22,7 @@ import { troubledRuns } from "../../../src/producer/problems.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { clearQueue, pauseQueue } from "../../../src/producer/queue_control.ts";
 import { redriveByIds, redriveOldest } from "../../../src/producer/redrive.ts";
+import { asJson, shownJob } from "../../../src/producer/shown_job.ts";
 import { SingleJobs } from "../../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../../src/schedules/editor.ts";
 import {

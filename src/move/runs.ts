@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../../../src/broker.ts";
-import type { WorkerDefinition } from "../../../src/define/worker.ts";
-import { notSupported } from "../../../src/errors.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
+import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../broker.ts";
+import type { WorkerDefinition } from "../define/worker.ts";
+import { notSupported } from "../errors.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
 import {
   deletePages,
   FIRST_SWEEP_MS,
@@ -17,14 +17,14 @@ import {
   pageName,
   pagesOf,
   pagesOfRun,
-} from "../../../src/job/pages.ts";
-import { isRun, readSaved } from "../../../src/job/saved.ts";
-import { shownId } from "../../../src/names.ts";
-import type { Platform } from "../../../src/platform.ts";
-import { supports } from "../../../src/port/capabilities.ts";
-import { ScheduleStore } from "../../../src/schedules/store.ts";
-import { entriesOf } from "../../../src/workflow/journal/details.ts";
-import { Journal } from "../../../src/workflow/journal/journal.ts";
+} from "../job/pages.ts";
+import { isRun, readSaved } from "../job/saved.ts";
+import { shownId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { supports } from "../port/capabilities.ts";
+import { ScheduleStore } from "../schedules/store.ts";
+import { entriesOf } from "../workflow/journal/details.ts";
+import { Journal } from "../workflow/journal/journal.ts";
 
 type SavedJob = Pick<MovedJob, "id" | "saved">;
 

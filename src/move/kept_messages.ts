@@ -4,6 +4,8 @@
  *
  * @module
  */
+
+import { CommandError } from "../../runtimes/cli/flags.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -11,19 +13,13 @@ import {
   offers,
   type QueueRecord,
   supports,
-} from "../../../src/broker.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
-import { shownId } from "../../../src/names.ts";
-import type { Platform } from "../../../src/platform.ts";
-import { ScheduleStore } from "../../../src/schedules/store.ts";
-import { lengthOf, MAX_INBOX_LENGTH } from "../../../src/workflow/journal/inbox.ts";
-import {
-  changeKept,
-  KEPT_PREFIX,
-  type KeptMessage,
-  keptIn,
-} from "../../../src/workflow/journal/kept_messages.ts";
-import { CommandError } from "../flags.ts";
+} from "../broker.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
+import { shownId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { ScheduleStore } from "../schedules/store.ts";
+import { lengthOf, MAX_INBOX_LENGTH } from "../workflow/journal/inbox.ts";
+import { changeKept, KEPT_PREFIX, type KeptMessage, keptIn } from "../workflow/journal/kept_messages.ts";
 import { sameBroker } from "./same_broker.ts";
 
 type Sides = MovingQueue & { readonly from: Broker; readonly to: Broker };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BrokerQueue, QueueRecord } from "../../../src/broker.ts";
+import type { BrokerQueue, QueueRecord } from "../broker.ts";
 
 /** A queue with records, and with all methods for managing jobs. */
 export type FullQueue = Required<BrokerQueue>;

@@ -10,6 +10,8 @@
  *
  * @module
  */
+
+import { WorkerBroker } from "../../runtimes/cli/move/worker_broker.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -19,17 +21,16 @@ import {
   type MovedJob,
   offers,
   supports,
-} from "../../../src/broker.ts";
-import { NotSupportedError } from "../../../src/errors.ts";
-import { mustSupport } from "../../../src/job/enqueue/new_jobs.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
-import { shownId } from "../../../src/names.ts";
-import type { Platform } from "../../../src/platform.ts";
-import { sleep } from "../../../src/util/async.ts";
+} from "../broker.ts";
+import { NotSupportedError } from "../errors.ts";
+import { mustSupport } from "../job/enqueue/new_jobs.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
+import { shownId } from "../names.ts";
+import type { Platform } from "../platform.ts";
+import { sleep } from "../util/async.ts";
 import { type Link, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
 import { hasOutgoing } from "./outboxes.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
-import { WorkerBroker } from "./worker_broker.ts";
 
 /** The length of the pause that ends by itself, in milliseconds. It is renewed after a third. */
 const PAUSE_MS = 60_000;

@@ -1,4 +1,10 @@
-import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
+import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
+import type { Context } from "../../runtimes/cli/command.ts";
+import { CommandError } from "../../runtimes/cli/flags.ts";
+import { WorkerBroker } from "../../runtimes/cli/move/worker_broker.ts";
+import { counted } from "../../runtimes/cli/printable.ts";
+import { progressBar, steadyProgress } from "../../runtimes/cli/progress.ts";
+import { offered } from "../../runtimes/cli/queues.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -6,34 +12,22 @@ import {
   type MovedBatch,
   type MovedJob,
   offers,
-} from "../../../src/broker.ts";
-import { byteLength } from "../../../src/define/body.ts";
-import { isSchedule } from "../../../src/define/schedule.ts";
-import { mustSupport } from "../../../src/job/enqueue/new_jobs.ts";
-import type { GroupMove } from "../../../src/job/groups/moving.ts";
-import { hasWaited, readSaved } from "../../../src/job/saved.ts";
-import { shownId } from "../../../src/names.ts";
-import { adopt, rescueSchedules } from "../../../src/schedules/adopt.ts";
-import {
-  assertMovable,
-  countDoubled,
-  hasSchedules,
-  isSameStore,
-  moveSchedules,
-} from "../../../src/schedules/move.ts";
-import { ScheduleStore } from "../../../src/schedules/store.ts";
-import type { Context } from "../command.ts";
-import { CommandError } from "../flags.ts";
-import { counted } from "../printable.ts";
-import { progressBar, steadyProgress } from "../progress.ts";
-import { offered } from "../queues.ts";
+} from "../broker.ts";
+import { byteLength } from "../define/body.ts";
+import { isSchedule } from "../define/schedule.ts";
+import { mustSupport } from "../job/enqueue/new_jobs.ts";
+import type { GroupMove } from "../job/groups/moving.ts";
+import { hasWaited, readSaved } from "../job/saved.ts";
+import { shownId } from "../names.ts";
+import { adopt, rescueSchedules } from "../schedules/adopt.ts";
+import { assertMovable, countDoubled, hasSchedules, isSameStore, moveSchedules } from "../schedules/move.ts";
+import { ScheduleStore } from "../schedules/store.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
 import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
 import { sameBroker } from "./same_broker.ts";
-import { WorkerBroker } from "./worker_broker.ts";
 
 /** The most jobs that travel together. */
 const BATCH_SIZE = 1_000;

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../../../src/broker.ts";
-import { hasWaited, readSaved } from "../../../src/job/saved.ts";
-import { parentOf } from "../../../src/job/waits/answers.ts";
+import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
+import { hasWaited, readSaved } from "../job/saved.ts";
+import { parentOf } from "../job/waits/answers.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
 import { childrenOfRun } from "./runs.ts";
 

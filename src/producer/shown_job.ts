@@ -7,7 +7,7 @@ import type { PeekedJob } from "../broker.ts";
 import { shownValue } from "../define/values.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { readSaved } from "../job/saved.ts";
-import { detailsOf, type JobDetails, wholeDetailsOf } from "../producer/single_jobs.ts";
+import { detailsOf, type JobDetails, wholeDetailsOf } from "./single_jobs.ts";
 
 /** The values of a run's calls may have this many characters of JSON together. So may its messages. */
 const MAX_VALUES_LENGTH = 100_000;

@@ -3,13 +3,14 @@
  *
  * @module
  */
-import type { JobState } from "../../../src/broker.ts";
-import type { WorkerDefinition, WorkerQueue } from "../../../src/define/worker.ts";
-import { JournalLostError } from "../../../src/job/pages.ts";
-import type { Platform } from "../../../src/platform.ts";
-import { type Misfit, misfitOf } from "../../../src/workflow/check.ts";
-import { Journal } from "../../../src/workflow/journal/journal.ts";
-import type { ListedRun, StoredQueue } from "./stored_runs.ts";
+
+import type { ListedRun, StoredQueue } from "../../runtimes/cli/check/stored_runs.ts";
+import type { JobState } from "../broker.ts";
+import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
+import { JournalLostError } from "../job/pages.ts";
+import type { Platform } from "../platform.ts";
+import { type Misfit, misfitOf } from "./check.ts";
+import { Journal } from "./journal/journal.ts";
 
 /** Listed twice, because a run may move to a state whose list was just read. */
 const UNFINISHED: readonly JobState[] = ["held", "delayed", "ready", "held", "delayed", "ready"];

@@ -3,17 +3,11 @@
  *
  * @module
  */
-import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../../../src/broker.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
-import { isBlocker, wake } from "../../../src/job/paused_keys/blockers.ts";
-import {
-  type Blocker,
-  PAUSES,
-  type PauseStore,
-  readPauses,
-  writePauses,
-} from "../../../src/job/paused_keys/store.ts";
-import type { Platform } from "../../../src/platform.ts";
+import { type BrokerQueue, type MovedJob, offers, type RecordQueue } from "../broker.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
+import { isBlocker, wake } from "../job/paused_keys/blockers.ts";
+import { type Blocker, PAUSES, type PauseStore, readPauses, writePauses } from "../job/paused_keys/store.ts";
+import type { Platform } from "../platform.ts";
 
 type Ends = ReadonlyMap<string, number>;
 

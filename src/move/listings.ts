@@ -3,15 +3,15 @@
  *
  * @module
  */
-import { type Broker, type MovedJob, supports } from "../../../src/broker.ts";
-import type { MovingQueue } from "../../../src/job/groups/moving.ts";
-import { entryOf, type RunEntry, recordsOf, timeOf } from "../../../src/job/list/entries.ts";
-import { hasEnded } from "../../../src/job/list/types.ts";
-import { readSaved } from "../../../src/job/saved.ts";
-import type { Platform } from "../../../src/platform.ts";
-import { entriesAt } from "../../../src/workflow/list/list.ts";
-import { placeOf, RUNS_PER_WRITE, unlist } from "../../../src/workflow/list/outside_changes.ts";
-import { unlistGone } from "../../../src/workflow/list/removal.ts";
+import { type Broker, type MovedJob, supports } from "../broker.ts";
+import type { MovingQueue } from "../job/groups/moving.ts";
+import { entryOf, type RunEntry, recordsOf, timeOf } from "../job/list/entries.ts";
+import { hasEnded } from "../job/list/types.ts";
+import { readSaved } from "../job/saved.ts";
+import type { Platform } from "../platform.ts";
+import { entriesAt } from "../workflow/list/list.ts";
+import { placeOf, RUNS_PER_WRITE, unlist } from "../workflow/list/outside_changes.ts";
+import { unlistGone } from "../workflow/list/removal.ts";
 
 /**
  * Lists a batch's runs at the new broker, calls `arrive`, and unlists them at the old one. May be repeated

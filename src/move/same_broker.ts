@@ -1,4 +1,4 @@
-import { UsageError } from "../flags.ts";
+import { UsageError } from "../../runtimes/cli/flags.ts";
 
 export function sameBroker(): UsageError {
   return new UsageError("--from and --to are the same broker");
