@@ -37,11 +37,6 @@ export function shortened(text: string): string {
   return text.length > 100 ? `${text.slice(0, 100).toWellFormed()}…` : text;
 }
 
-/** Returns a number with its noun: `1 job`, `2 jobs`. */
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}
-
 /** The latest time that a Date can hold, in Unix milliseconds. */
 const FARTHEST_MS = 8.64e15;
 

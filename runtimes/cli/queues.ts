@@ -3,12 +3,14 @@
  *
  * @module
  */
+
 import { existsSync } from "node:fs";
 import { type Broker, type BrokerQueue, isQueueName } from "../../src/broker.ts";
 import { defaultSettings, type QueueDefinition, queue } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { PARTITION_QUEUE } from "../../src/diagnostics.ts";
-import { BrokerRefusedError, NotSupportedError, notSupported, QueueAbsentError } from "../../src/errors.ts";
+import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../src/errors.ts";
+import { offered } from "../../src/job/offered.ts";
 import { didYouMean } from "../../src/util/validate.ts";
 import {
   type BrokerSpec,
@@ -208,21 +210,6 @@ export function assertThere(spec: BrokerSpec): void {
       `${describeBroker(spec)} does not exist. Enqueue a job first, or pass another file with --broker`,
     );
   }
-}
-
-/**
- * Returns an optional method of a broker or of its queue.
- *
- * @throws {NotSupportedError} when the broker does not have it.
- */
-export function offered<Args extends unknown[], Result>(
-  broker: Broker,
-  owner: Broker | BrokerQueue,
-  capability: string,
-  method: ((...args: Args) => Promise<Result>) | undefined,
-): (...args: Args) => Promise<Result> {
-  if (method !== undefined) return method.bind(owner);
-  throw notSupported(broker, capability, "");
 }
 
 /** Returns the worker's queues, and then the broker's others. */

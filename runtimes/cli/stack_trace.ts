@@ -4,7 +4,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { counted } from "./printable.ts";
+import { counted } from "../../src/util/counted.ts";
 
 /** Eddy's own code. A worker on another machine has it in its own package. */
 const OWN_CODE = [fileURLToPath(new URL("../../src/", import.meta.url)), "/node_modules/eddy/"];

@@ -8,19 +8,18 @@ import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../broker.ts";
-import { RunRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { current } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import type { Producer } from "../producer/producer.ts";
-import { asJson, shownJob, withoutData } from "../producer/shown_job.ts";
-import { RESTART } from "../producer/single_jobs.ts";
+import { cancelOrRefuse } from "../producer/refusals.ts";
+import { asJson, shownJob, shownWithBody } from "../producer/shown_job.ts";
+import { type JobDetails, RESTART } from "../producer/single_jobs.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
 import { journalOf } from "../workflow/check.ts";
 import {
   type ChangedJob,
-  cancelJob,
   deleteJob,
   pauseRun,
   refuseLost,
@@ -29,7 +28,7 @@ import {
   runJobNow,
 } from "../workflow/control.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
-import { BODIES, shownWithBody, supported } from "./queues.ts";
+import { BODIES, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
@@ -131,13 +130,6 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   return routes;
 }
 
-/** Like `cancelJob`, but throws for a failed run. Its state alone would read as "a dead letter was deleted". */
-export async function cancelOrRefuse(target: ControlTarget, id: string): Promise<ChangedJob> {
-  const changed = await cancelJob(target, id);
-  if (changed.run !== "failed") return changed;
-  throw new RunRefusedError(id, "cancel", "it has failed already. Use delete to discard it");
-}
-
 function mustChange(changed: ChangedJob): ChangedJob {
   const { was, run } = changed;
   if (was === undefined) throw unknownJob();
@@ -157,4 +149,24 @@ export function idOf(c: Context): string {
   const id = idFromSegment(c.req.param("id") ?? "");
   if (isJobId(storedId(id))) return id;
   throw unknownJob();
+}
+
+/** Returns a job without its result, what its handler saved, and the fields of errors. Names remain. */
+function withoutData({ result: _result, progress: _progress, notes: _notes, ...job }: JobDetails) {
+  const { run, failure, signals } = job;
+  const calls = run?.calls?.map(({ value: _, error, ...call }) => ({
+    ...call,
+    error: error && { name: error.name, message: error.message },
+  }));
+  return {
+    ...job,
+    steps: onlyNames(job.steps),
+    signals: signals && onlyNames(signals),
+    failure: failure && { ...failure, error: undefined },
+    run: run && { ...run, calls, log: undefined, inbox: run.inbox?.map((one) => ({ ...one, value: null })) },
+  };
+}
+
+function onlyNames(values: object): Record<string, null> {
+  return Object.fromEntries(Object.keys(values).map((name) => [name, null]));
 }

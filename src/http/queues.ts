@@ -6,25 +6,21 @@
 
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import type { BrokerQueue, JobState, PeekedJob, QueueSizes, RawBody } from "../broker.ts";
-import { toText } from "../define/body.ts";
+import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
 import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
 import { LIMITS } from "../define/options.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { ID, mustSupport } from "../job/enqueue/new_jobs.ts";
-import { shownHeaders } from "../job/groups/headers.ts";
 import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
-import { readSaved, sendersHeaders } from "../job/saved.ts";
-import { type JobWait, waitingFor } from "../job/waits/details.ts";
 import type { Platform } from "../platform.ts";
-import { PAGE_CURSOR, pageOfJobs } from "../producer/job_pages.ts";
-import { peekJobs, withShownIds } from "../producer/peek.ts";
+import { PAGE_CURSOR } from "../producer/job_pages.ts";
+import { peekJobs } from "../producer/peek.ts";
 import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
 import { clearQueue, countJobs, pauseQueue } from "../producer/queue_control.ts";
 import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
+import { listedJob, listedPage } from "../producer/shown_job.ts";
 import { firstLines } from "../root_cause.ts";
-import { toBase64 } from "../util/base64.ts";
 import { searchFor } from "../util/search.ts";
 import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import type { QueueStats } from "../worker/events.ts";
@@ -36,7 +32,6 @@ import {
 } from "../worker/history/activity.ts";
 import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
 import type { RunningWorker } from "../worker/worker.ts";
-import { type RunDetails, runOf } from "../workflow/journal/details.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -210,18 +205,15 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     if ((key ?? cursor) !== undefined) {
       if (search !== "" || newest === "true")
         throw new Refusal(400, "invalid-option", "Use key and cursor, or search and newest");
-      const page = await pageOfJobs(target, state, { key, cursor, limit, withBodies });
-      const jobs = page.jobs.map((job) =>
-        shown(withShownIds({ ...job, headers: shownHeaders(sendersHeaders(job)) }), withBodies),
-      );
-      return c.json({ queue: queue.name, state, ...page, jobs });
+      const page = await listedPage(target, state, { key, cursor, limit, withBodies });
+      return c.json({ queue: queue.name, state, ...page });
     }
     const peek = supported(queue, "peek", queue.peek);
     const found = await peekJobs(peek, state, limit, { withBodies, search, newestFirst: newest === "true" });
     // Otherwise a reader could guess the hidden lines of an error, letter by letter.
     const isHit = searchFor(accessOf(c) === "read" ? search : "");
     const jobs = found.filter((job) => isHit({ ...job, error: job.error && firstLines(job.error) }));
-    return c.json({ queue: queue.name, state, jobs: jobs.map((job) => shown(job, withBodies)) });
+    return c.json({ queue: queue.name, state, jobs: jobs.map((job) => listedJob(job, withBodies)) });
   });
   refuseOtherMethods(routes, peekPath, READ);
 
@@ -336,46 +328,4 @@ export function supported<Args extends unknown[], Result>(
 ): (...args: Args) => Promise<Result> {
   if (method !== undefined) return method.bind(queue);
   throw new NotSupportedError(`This broker does not support ${name}`);
-}
-
-/** A job can wait for a thousand children. A list shows this many of its waits. */
-const LISTED_WAITS = 10;
-
-export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" | "signals"> {
-  /** The first of the job's `waitCount` waits. */
-  readonly waitingFor?: readonly JobWait[];
-  readonly waitCount?: number;
-  /** Set for a run that has begun. */
-  readonly run?: RunDetails;
-}
-
-/**
- * Returns a job as lists show it, with its body only if that was asked for. Its result and what its handler
- * saved may be long, so only the lookup of a single job returns them.
- */
-export function shown(peeked: PeekedJob, withBody: boolean): Record<string, unknown> {
-  const { result: _result, saved: _saved, signals: _signals, ...job } = peeked;
-  const waits = waitingFor(peeked);
-  const listed: ListedJob = waits
-    ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
-    : job;
-  const run = runOf(job, readSaved(peeked.saved));
-  return shownWithBody({ ...listed, ...(run && { run }), body: job.body }, withBody);
-}
-
-/** Returns a job's fields, with its body only if that was asked for. */
-export function shownWithBody(
-  { body, ...rest }: { readonly body: RawBody },
-  withBody: boolean,
-): Record<string, unknown> {
-  return withBody ? { ...rest, ...bodyFields(body) } : rest;
-}
-
-/** Returns a body as text if it is text, else as base64, so that its exact bytes can be restored. */
-function bodyFields(body: RawBody): Record<string, string> {
-  try {
-    return { body: toText(body) };
-  } catch {
-    return { bodyBase64: toBase64(body as Uint8Array) };
-  }
 }

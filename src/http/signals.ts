@@ -3,22 +3,17 @@
  *
  * @module
  */
+
 import type { Context } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { MOST_SIGNALS_LENGTH } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
-import {
-  InvalidOptionError,
-  isEddyError,
-  RunRefusedError,
-  TooLargeError,
-  UnknownJobError,
-} from "../errors.ts";
-import type { ControlTarget } from "../job/control_target.ts";
+import { InvalidOptionError, isEddyError, TooLargeError, UnknownJobError } from "../errors.ts";
 import { JOB_DURATIONS, JOB_OPTIONS } from "../job/enqueue/new_jobs.ts";
 import { MAX_SIGNAL_LENGTH } from "../job/waits/signal.ts";
 import { isJobId, storedId } from "../names.ts";
+import { assertTakesMessages } from "../producer/refusals.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { flag, options } from "../util/validate.ts";
 import { signalJob } from "../workflow/control.ts";
@@ -97,12 +92,6 @@ export function signalRoutes({
       });
   });
   return routes;
-}
-
-/** @throws {RunRefusedError} if the queue is known to have a plain handler. */
-export function assertTakesMessages({ isWorkflow }: ControlTarget, id: string): void {
-  if (isWorkflow === false)
-    throw new RunRefusedError(id, "send to", "its queue has a plain handler. Send a signal");
 }
 
 /** Returns undefined for an empty body. */

@@ -11,7 +11,6 @@
  * @module
  */
 
-import { WorkerBroker } from "../../runtimes/cli/move/worker_broker.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -60,7 +59,14 @@ export class FamilyMove {
   readonly #stopped = new Set<FullQueue>();
   #renewAt = -Infinity;
 
-  constructor(from: Broker, to: Broker, queues: readonly MovingQueue[], platform: Platform) {
+  /** @param hasOutboxes true if the old queues reach each other through outboxes. */
+  constructor(
+    from: Broker,
+    to: Broker,
+    queues: readonly MovingQueue[],
+    platform: Platform,
+    hasOutboxes = false,
+  ) {
     const sideOf = (broker: Broker, all: BrokerQueue[]): Side => {
       const isAble = supports(from, "signals") && supports(broker, "signals");
       return new Map(
@@ -73,7 +79,7 @@ export class FamilyMove {
       from,
       queues.filter(({ source }) => source.moveOut).map(({ source }) => source),
     );
-    this.#senders = from instanceof WorkerBroker ? [...this.#sources.values()] : [];
+    this.#senders = hasOutboxes ? [...this.#sources.values()] : [];
     this.#targets = sideOf(
       to,
       queues.map(({ target }) => target),
@@ -114,7 +120,7 @@ export class FamilyMove {
     this.#renewAt = this.#platform.now() + PAUSE_MS / 3;
     // Such a broker's workers have to be stopped anyway, and its plain queues may be unable to store a pause.
     for (const source of this.#sources.values())
-      if (offers(source, "jobIndex")) await beginPause(source, this.#platform.wallNow(), PAUSE_MS);
+      if (offers(source, "jobIndex")) await beginPause(source, this.#platform, PAUSE_MS);
   }
 
   /** @throws {NotSupportedError} if these jobs have relatives that cannot move with them. */
@@ -138,7 +144,7 @@ export class FamilyMove {
     await this.#stop(this.#sources, links);
     await this.#stop(this.#targets, links);
     const down = await linksDown(source, jobs);
-    await storeLinks(target, [...down, ...up.filter(({ parent }) => isAlive(parent))]);
+    await storeLinks(target, this.#platform, [...down, ...up.filter(({ parent }) => isAlive(parent))]);
   }
 
   /** Ends the pauses. Returns false instead if a member is still at the old broker. */
@@ -183,7 +189,7 @@ export class FamilyMove {
   async #stop(side: Side, links: readonly Link[]): Promise<void> {
     for (const queue of links.flatMap(queuesOf).flatMap((name) => side.get(name) ?? [])) {
       if (this.#stopped.has(queue)) continue;
-      await beginPause(queue, this.#platform.wallNow());
+      await beginPause(queue, this.#platform);
       this.#stopped.add(queue);
     }
   }

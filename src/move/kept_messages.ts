@@ -5,7 +5,6 @@
  * @module
  */
 
-import { CommandError } from "../../runtimes/cli/flags.ts";
 import {
   type Broker,
   type BrokerQueue,
@@ -14,13 +13,14 @@ import {
   type QueueRecord,
   supports,
 } from "../broker.ts";
+import { InboxFullError, NotSupportedError } from "../errors.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { ScheduleStore } from "../schedules/store.ts";
 import { lengthOf, MAX_INBOX_LENGTH } from "../workflow/journal/inbox.ts";
 import { changeKept, KEPT_PREFIX, type KeptMessage, keptIn } from "../workflow/journal/kept_messages.ts";
-import { sameBroker } from "./same_broker.ts";
+import { SameBrokerError } from "./same_broker.ts";
 
 type Sides = MovingQueue & { readonly from: Broker; readonly to: Broker };
 
@@ -66,11 +66,13 @@ async function copy(
   const { id } = keptIn(record);
   const what = `Cannot move the messages that are kept for run ${shownId(id)} of queue ${target.name}`;
   if (!supports(to, "commit"))
-    throw new CommandError(`${what}: the ${to.name} broker does not support workflows. Use another broker`);
+    throw new NotSupportedError(
+      `${what}: the ${to.name} broker does not support workflows. Use another broker`,
+    );
   const queue = target as Required<BrokerQueue>;
   const [own] = (await queue.readRecords({ kind: "named", names: [record.name] })).records;
-  if (own?.version === record.version) throw sameBroker();
-  const full = new CommandError(`${what}: its inbox at the new broker is full. Wait until it has room`);
+  if (own?.version === record.version) throw new SameBrokerError();
+  const full = new InboxFullError(`${what}: its inbox at the new broker is full. Wait until it has room`);
   const change = async (changed: Parameters<typeof changeKept>[3]): Promise<void> => {
     for (let isWritten = false; !isWritten; ) {
       const write = { now: Math.floor(platform.wallNow()), version: platform.randomId() };

@@ -1,12 +1,14 @@
 /**
- * Links between parents and their children. `move` keeps them in records at the new broker until both ends
+ * Links between parents and their children. A move keeps them in records at the new broker until both ends
  * have arrived.
  *
  * @module
  */
+
 import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
 import { hasWaited, readSaved } from "../job/saved.ts";
 import { parentOf } from "../job/waits/answers.ts";
+import { type Platform } from "../platform.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
 import { childrenOfRun } from "./runs.ts";
 
@@ -43,10 +45,14 @@ export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): P
   return [...jobs.flatMap((job) => linksUp(queue.name, job)), ...(await linksDown(queue, jobs))];
 }
 
-export async function storeLinks(queue: FullQueue, links: readonly Link[]): Promise<void> {
+export async function storeLinks(
+  queue: FullQueue,
+  platform: Platform,
+  links: readonly Link[],
+): Promise<void> {
   for (let at = 0; at < links.length; at += LINKS_PER_RECORD) {
     const value = JSON.stringify(links.slice(at, at + LINKS_PER_RECORD));
-    await addRecord(queue, NAMES.after + crypto.randomUUID(), value);
+    await addRecord(queue, platform, NAMES.after + platform.randomId(), value);
   }
 }
 

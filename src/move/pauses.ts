@@ -1,10 +1,12 @@
 /**
- * Pauses that `move` sets. A record of the queue marks each one, so that a later run of the command can tell
+ * Pauses that a move sets. A record of the queue marks each one, so that a later move can tell
  * it from a user's pause.
  *
  * @module
  */
+
 import type { BrokerQueue, QueueRecord } from "../broker.ts";
+import { type Platform } from "../platform.ts";
 
 /** A queue with records, and with all methods for managing jobs. */
 export type FullQueue = Required<BrokerQueue>;
@@ -13,8 +15,13 @@ export type FullQueue = Required<BrokerQueue>;
 const MARKER = "move-pause";
 
 /** Writes a record, unless it exists. */
-export async function addRecord(queue: FullQueue, name: string, value: string): Promise<void> {
-  await queue.writeRecords([{ name, ifVersion: undefined, version: crypto.randomUUID(), value }], []);
+export async function addRecord(
+  queue: FullQueue,
+  platform: Platform,
+  name: string,
+  value: string,
+): Promise<void> {
+  await queue.writeRecords([{ name, ifVersion: undefined, version: platform.randomId(), value }], []);
 }
 
 export async function deleteRecord(queue: FullQueue, { name, version }: QueueRecord): Promise<void> {
@@ -28,14 +35,15 @@ export async function pauseLeftMs(queue: FullQueue): Promise<number> {
 }
 
 /** Pauses a queue until `endPause`, or for at most `forMs`. */
-export async function beginPause(queue: FullQueue, wallNow: number, forMs?: number): Promise<void> {
+export async function beginPause(queue: FullQueue, platform: Platform, forMs?: number): Promise<void> {
+  const wallNow = platform.wallNow();
   const leftMs = await pauseLeftMs(queue);
   if (leftMs === Infinity) return;
-  await addRecord(queue, MARKER, String(leftMs && wallNow + leftMs));
+  await addRecord(queue, platform, MARKER, String(leftMs && wallNow + leftMs));
   await queue.pause(forMs);
 }
 
-/** Ends the pause of this run or an earlier one. A pause that the queue had before goes on. */
+/** Ends the pause of this move or an earlier one. A pause that the queue had before goes on. */
 export async function endPause(queue: FullQueue, wallNow: number): Promise<void> {
   const [marker] = (await queue.readRecords({ kind: "named", names: [MARKER] })).records;
   if (marker === undefined) return;

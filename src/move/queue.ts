@@ -1,10 +1,9 @@
-import { wrapQueue } from "../../adapters/kit/wrap_queue.ts";
-import type { Context } from "../../runtimes/cli/command.ts";
-import { CommandError } from "../../runtimes/cli/flags.ts";
-import { WorkerBroker } from "../../runtimes/cli/move/worker_broker.ts";
-import { counted } from "../../runtimes/cli/printable.ts";
-import { progressBar, steadyProgress } from "../../runtimes/cli/progress.ts";
-import { offered } from "../../runtimes/cli/queues.ts";
+/**
+ * Moves the jobs of one queue, batch by batch, with all that belongs to them.
+ *
+ * @module
+ */
+
 import {
   type Broker,
   type BrokerQueue,
@@ -15,24 +14,34 @@ import {
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import { isSchedule } from "../define/schedule.ts";
+import { TooLargeError } from "../errors.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import type { GroupMove } from "../job/groups/moving.ts";
+import { offered } from "../job/offered.ts";
 import { hasWaited, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
+import { type Platform } from "../platform.ts";
 import { adopt, rescueSchedules } from "../schedules/adopt.ts";
 import { assertMovable, countDoubled, hasSchedules, isSameStore, moveSchedules } from "../schedules/move.ts";
 import { ScheduleStore } from "../schedules/store.ts";
+import { counted } from "../util/counted.ts";
 import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
 import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
 import { assertTakesRuns, compact, withPages } from "./runs.ts";
-import { sameBroker } from "./same_broker.ts";
+import { SameBrokerError } from "./same_broker.ts";
 
-/** The most jobs that travel together. */
-const BATCH_SIZE = 1_000;
-/** The same through a Worker, which has 10 ms of CPU time for a request on the free plan. */
-const WORKER_BATCH_SIZE = 100;
+/** The caller of a move. */
+export interface MoveHost {
+  readonly platform: Platform;
+  /** The most jobs that travel together. */
+  readonly batchSize: number;
+  /** Shows a sentence to the user. */
+  warn(text: string): void;
+  /** Called for each pass over a queue. Returns the function that shows its progress. */
+  startProgress(): (done: number, total: number) => void;
+}
 
 export interface Move {
   readonly from: Broker;
@@ -43,7 +52,7 @@ export interface Move {
   readonly families: FamilyMove;
 }
 
-export interface Result {
+export interface MoveResult {
   readonly queue: string;
   readonly moved: number;
   /** How many were dropped, because the new broker has jobs with their ids. */
@@ -57,32 +66,31 @@ export interface Result {
 }
 
 /** Moves all jobs of a queue that no worker holds. */
-export async function moveQueue(context: Context, move: Move): Promise<Result> {
-  const { io, platform } = context;
+export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult> {
+  const { platform, batchSize } = host;
   const { from, to, source, target, groups, families } = move;
   const moveOut = offered(from, source, "moving jobs to another broker", source.moveOut);
   const moveIn = offered(to, target, "taking in jobs of another broker", target.moveIn);
   // Schedules go first, so that they add no more jobs at the old broker.
   await rescueSchedules(source, platform);
-  let schedules = await moveOwnSchedules(context, move);
+  let schedules = await moveOwnSchedules(host, move);
   const pauses = await copyPauses(move, platform);
   const { ready = 0, delayed = 0, dead = 0 } = (await source.sizes?.()) ?? {};
-  const showProgress = steadyProgress(io, platform);
+  const showProgress = host.startProgress();
   let taken = 0;
   let grouped = 0;
   let moved = 0;
   let messages = 0;
-  const size = from instanceof WorkerBroker || to instanceof WorkerBroker ? WORKER_BATCH_SIZE : BATCH_SIZE;
   // The pages of one batch may take longer than the pause lasts.
   const paged = { target, source: keepingPaused(source, families) };
   await families.keepPaused();
   if (pauses.size > 0) await wakeBlockers(paged.source, platform);
-  for (let batch = await moveOut(size); batch; batch = await moveOut(size, batch.id)) {
+  for (let batch = await moveOut(batchSize); batch; batch = await moveOut(batchSize, batch.id)) {
     const jobs = batch.jobs.filter((job) => !isSchedule(job) || !offers(source, "records"));
     if (jobs.length < batch.jobs.length) {
       // A batch that an earlier release left in flight hides its schedules from a search.
       await adopt(new ScheduleStore(source, platform), batch.jobs, true);
-      schedules += await moveOwnSchedules(context, move);
+      schedules += await moveOwnSchedules(host, move);
     }
     const fault = await faultOf({ ...batch, jobs }, move);
     if (fault !== undefined) {
@@ -102,19 +110,19 @@ export async function moveQueue(context: Context, move: Move): Promise<Result> {
       moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
       const count = counted(batch.jobs.length, "job");
-      io.err(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
+      host.warn(`${count} of ${source.name} will not run until they have arrived. Run this command again`);
       throw error;
     }
     await families.keepPaused();
     taken += jobs.length;
     grouped += batch.jobs.filter(({ saved }) => readSaved(saved).group !== undefined).length;
-    showProgress(() => progressBar(taken, Math.max(taken, ready + delayed + dead)));
+    showProgress(taken, Math.max(taken, ready + delayed + dead));
   }
   const hasNoJob = async (id: string): Promise<boolean> =>
     ((await source.find?.(id))?.state ?? "done") === "done";
   messages += await moveKept(move, platform, hasNoJob);
   if (grouped > 0) {
-    io.err(
+    host.warn(
       `${counted(grouped, "job")} of ${source.name} belong to groups of an earlier release. If others of a group ran at the old broker, its last job will not come`,
     );
   }
@@ -145,12 +153,15 @@ async function withoutReplaced(target: BrokerQueue, jobs: readonly MovedJob[]): 
   return kept;
 }
 
+/** Returns a queue that renews the pauses before each of its calls. */
 function keepingPaused(source: BrokerQueue, families: FamilyMove): BrokerQueue {
-  return wrapQueue(
-    source,
-    () => ({}),
-    (_, call) => families.keepPaused().then(call),
-  );
+  return new Proxy(source, {
+    get(queue, name) {
+      const member: unknown = Reflect.get(queue, name);
+      if (typeof member !== "function") return member;
+      return (...args: unknown[]) => families.keepPaused().then(() => member.apply(queue, args));
+    },
+  });
 }
 
 /** Returns why a batch cannot be moved, if anything prevents that. */
@@ -159,7 +170,7 @@ async function faultOf(
   { to, source, target, families }: Move,
 ): Promise<Error | undefined> {
   // A broker can have several addresses.
-  if ((await target.moveOut?.(0))?.id === id) return sameBroker();
+  if ((await target.moveOut?.(0))?.id === id) return new SameBrokerError();
   try {
     assertTakesRuns(to, source.name, jobs);
     for (const job of jobs.map(compact))
@@ -178,31 +189,32 @@ function assertFits({ body, ...job }: MovedJob, to: Broker, { limits }: BrokerQu
   if (steps !== undefined || group !== undefined) mustSupport(to, "save", "a saved step or a group", purpose);
   if (job.unique !== undefined) mustSupport(to, "unique", "unique", purpose);
   if (byteLength(body) > limits.maxBodyBytes) {
-    throw new CommandError(
+    throw new TooLargeError(
       `The ${to.name} broker takes bodies of up to ${limits.maxBodyBytes} bytes, but the one ${purpose} has ${byteLength(body)}`,
     );
   }
   const { id, key = "", headers, saved = "" } = job;
   const bytes = byteLength(body) + byteLength(id + key + JSON.stringify(headers) + saved);
   if (bytes <= (limits.maxJobBytes ?? Infinity)) return;
-  throw new CommandError(
+  throw new TooLargeError(
     `The ${to.name} broker takes ${limits.maxJobBytes} bytes of body and saved work, but there are ${bytes} ${purpose}. Let that job finish, or cancel it`,
   );
 }
 
 /** Returns how many schedules were moved. */
-async function moveOwnSchedules({ io, platform }: Context, { to, source, target }: Move): Promise<number> {
+async function moveOwnSchedules(host: MoveHost, { to, source, target }: Move): Promise<number> {
+  const { platform } = host;
   const [own, other] = [new ScheduleStore(source, platform), new ScheduleStore(target, platform)];
   if (!offers(source, "records") || !(await hasSchedules(own))) return 0;
   if (!offers(target, "records")) {
-    io.err(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
+    host.warn(`The schedules of ${source.name} stay at the old broker, because ${to.name} cannot keep them`);
     return 0;
   }
   await assertMovable(own, to, target);
-  if (await isSameStore(other, own)) throw sameBroker();
+  if (await isSameStore(other, own)) throw new SameBrokerError();
   const doubled = await countDoubled(own, other);
   if (doubled > 0) {
-    io.err(
+    host.warn(
       `${counted(doubled, "schedule")} of ${source.name} already ran at the new broker. ` +
         "Times that were due while both brokers had workers got a job at each",
     );

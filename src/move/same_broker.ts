@@ -1,5 +1,4 @@
-import { UsageError } from "../../runtimes/cli/flags.ts";
-
-export function sameBroker(): UsageError {
-  return new UsageError("--from and --to are the same broker");
+/** Both sides of a move are one broker, perhaps under two addresses. */
+export class SameBrokerError extends Error {
+  override name = "SameBrokerError";
 }

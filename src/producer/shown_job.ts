@@ -1,12 +1,21 @@
 /**
- * Turns one job into JSON, for the API and for commands.
+ * Turns jobs into JSON, for the API and for commands.
  *
  * @module
  */
+
 import type { PeekedJob } from "../broker.ts";
+import { type RawBody } from "../broker.ts";
+import { toText } from "../define/body.ts";
 import { shownValue } from "../define/values.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { readSaved } from "../job/saved.ts";
+import { shownHeaders } from "../job/groups/headers.ts";
+import { readSaved, sendersHeaders } from "../job/saved.ts";
+import { type JobWait, waitingFor } from "../job/waits/details.ts";
+import { toBase64 } from "../util/base64.ts";
+import { type RunDetails, runOf } from "../workflow/journal/details.ts";
+import { pageOfJobs } from "./job_pages.ts";
+import { withShownIds } from "./peek.ts";
 import { detailsOf, type JobDetails, wholeDetailsOf } from "./single_jobs.ts";
 
 /** The values of a run's calls may have this many characters of JSON together. So may its messages. */
@@ -59,22 +68,55 @@ export function asJson(value: unknown = null): unknown {
   }
 }
 
-/** Returns a job without its result, what its handler saved, and the fields of errors. Names remain. */
-export function withoutData({ result: _result, progress: _progress, notes: _notes, ...job }: JobDetails) {
-  const { run, failure, signals } = job;
-  const calls = run?.calls?.map(({ value: _, error, ...call }) => ({
-    ...call,
-    error: error && { name: error.name, message: error.message },
-  }));
-  return {
-    ...job,
-    steps: onlyNames(job.steps),
-    signals: signals && onlyNames(signals),
-    failure: failure && { ...failure, error: undefined },
-    run: run && { ...run, calls, log: undefined, inbox: run.inbox?.map((one) => ({ ...one, value: null })) },
-  };
+/** A job can wait for a thousand children. A list shows this many of its waits. */
+const LISTED_WAITS = 10;
+
+export interface ListedJob extends Omit<PeekedJob, "body" | "result" | "saved" | "signals"> {
+  /** The first of the job's `waitCount` waits. */
+  readonly waitingFor?: readonly JobWait[];
+  readonly waitCount?: number;
+  /** Set for a run that has begun. */
+  readonly run?: RunDetails;
 }
 
-function onlyNames(values: object): Record<string, null> {
-  return Object.fromEntries(Object.keys(values).map((name) => [name, null]));
+/**
+ * Returns a job as lists show it, with its body only if that was asked for. Its result and what its handler
+ * saved may be long, so only the lookup of a single job returns them.
+ */
+export function listedJob(peeked: PeekedJob, withBody: boolean): Record<string, unknown> {
+  const { result: _result, saved: _saved, signals: _signals, ...job } = peeked;
+  const waits = waitingFor(peeked);
+  const listed: ListedJob = waits
+    ? { ...job, waitingFor: waits.slice(0, LISTED_WAITS), waitCount: waits.length }
+    : job;
+  const run = runOf(job, readSaved(peeked.saved));
+  return shownWithBody({ ...listed, ...(run && { run }), body: job.body }, withBody);
+}
+
+/** Returns a page of the jobs in one state, as lists show them. */
+export async function listedPage(
+  ...[target, state, query]: Parameters<typeof pageOfJobs>
+): Promise<{ readonly jobs: readonly object[]; readonly cursor?: string }> {
+  const page = await pageOfJobs(target, state, query);
+  const jobs = page.jobs.map((job) =>
+    listedJob(withShownIds({ ...job, headers: shownHeaders(sendersHeaders(job)) }), query.withBodies),
+  );
+  return { ...page, jobs };
+}
+
+/** Returns a job's fields, with its body only if that was asked for. */
+export function shownWithBody(
+  { body, ...rest }: { readonly body: RawBody },
+  withBody: boolean,
+): Record<string, unknown> {
+  return withBody ? { ...rest, ...bodyFields(body) } : rest;
+}
+
+/** Returns a body as text if it is text, else as base64, so that its exact bytes can be restored. */
+function bodyFields(body: RawBody): Record<string, string> {
+  try {
+    return { body: toText(body) };
+  } catch {
+    return { bodyBase64: toBase64(body as Uint8Array) };
+  }
 }

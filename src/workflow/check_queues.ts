@@ -4,12 +4,16 @@
  * @module
  */
 
-import type { ListedRun, StoredQueue } from "../../runtimes/cli/check/stored_runs.ts";
 import type { JobState } from "../broker.ts";
+import { type Broker, type BrokerQueue, supports } from "../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
+import { notSupported } from "../errors.ts";
+import { offered } from "../job/offered.ts";
 import { JournalLostError } from "../job/pages.ts";
+import { hasJobSteps, isRun } from "../job/saved.ts";
+import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
-import { type Misfit, misfitOf } from "./check.ts";
+import { journalOf, type Misfit, misfitOf, type SavedJournal } from "./check.ts";
 import { Journal } from "./journal/journal.ts";
 
 /** Listed twice, because a run may move to a state whose list was just read. */
@@ -25,8 +29,24 @@ const OLD_STEPS: Misfit = {
     "The job has begun with job.step, so a workflow cannot finish it. Keep its handler, and give the workflow a new queue",
 };
 
+export interface StoredRun {
+  readonly id: string;
+  /** Returns `"job.step"` for a job that has begun with that, and undefined if it has saved no work or is gone. */
+  read(): Promise<SavedJournal | "job.step" | undefined>;
+}
+
+export interface StoredQueue {
+  readonly name: string;
+  /**
+   * Returns the runs of a state, and the number of jobs that the list had no room for.
+   *
+   * @param withSteps true to also return the jobs that may have begun with `job.step`.
+   */
+  list(state: JobState, withSteps: boolean): Promise<{ runs: StoredRun[]; unlisted: number }>;
+}
+
 /** The runs of one queue that have the same reason. */
-export interface Finding extends Misfit {
+export interface Misfits extends Misfit {
   readonly queue: string;
   readonly ids: string[];
 }
@@ -34,9 +54,9 @@ export interface Finding extends Misfit {
 export interface CheckReport {
   /** The number of unfinished runs that were replayed. */
   checked: number;
-  readonly problems: Finding[];
+  readonly problems: Misfits[];
   /** Failed runs that can be resumed now, and would be blocked with this code. */
-  readonly notes: Finding[];
+  readonly notes: Misfits[];
   /** The numbers of unfinished jobs that could not be listed. */
   readonly unchecked: { readonly queue: string; readonly jobs: number }[];
 }
@@ -50,7 +70,7 @@ export async function checkQueues(
   for (const stored of queues) {
     const queue = stored.name;
     const own = worker.queues.find(({ handler }) => handler.queue.name === queue);
-    const unfinished = new Map<string, ListedRun>();
+    const unfinished = new Map<string, StoredRun>();
     const unlisted = new Map<JobState, number>();
     for (const state of UNFINISHED) {
       const list = await stored.list(state, own?.handler.workflow !== undefined);
@@ -61,8 +81,8 @@ export async function checkQueues(
     if (jobs > 0) report.unchecked.push({ queue, jobs });
 
     /** Adds the findings, and returns how many runs were replayed. */
-    const check = async (runs: readonly ListedRun[], findings: Finding[]): Promise<number> => {
-      const byReason = new Map<string, Finding>();
+    const check = async (runs: readonly StoredRun[], findings: Misfits[]): Promise<number> => {
+      const byReason = new Map<string, Misfits>();
       let count = 0;
       for (let first = 0; first < runs.length; first += AT_ONCE) {
         const some = runs.slice(first, first + AT_ONCE);
@@ -71,7 +91,7 @@ export async function checkQueues(
           if (verdict !== undefined) count += 1;
           if (verdict === undefined || verdict === FITS) continue;
           const finding = byReason.get(verdict.reason) ?? { queue, ...verdict, ids: [] };
-          if (finding.ids.push((some[index] as ListedRun).id) === 1) findings.push(finding);
+          if (finding.ids.push((some[index] as StoredRun).id) === 1) findings.push(finding);
           byReason.set(verdict.reason, finding);
         }
       }
@@ -85,7 +105,7 @@ export async function checkQueues(
 
 /** Returns undefined for a job with nothing to replay, and for a failed run that cannot be resumed anyway. */
 async function judge(
-  run: ListedRun,
+  run: StoredRun,
   own: WorkerQueue | undefined,
   platform: Platform,
 ): Promise<Misfit | typeof FITS | undefined> {
@@ -103,4 +123,27 @@ async function judge(
     if (error instanceof JournalLostError) return { effect: "blocked", reason: error.message };
     throw error;
   }
+}
+
+/** Returns the runs of one state at a broker. See {@linkcode StoredQueue.list}. */
+export async function storedRuns(
+  broker: Broker,
+  queue: BrokerQueue,
+  state: JobState,
+  withSteps: boolean,
+): Promise<StoredRun[]> {
+  if (!supports(broker, "commit")) throw notSupported(broker, "workflows", "");
+  const peek = offered(broker, queue, "peek", queue.peek);
+  const find = offered(broker, queue, "looking up single jobs", queue.find);
+  const jobs = await peek(state, 1_000_000_000, { withBodies: false });
+  const begun = jobs.filter((job) => isRun(job) || (withSteps && hasJobSteps(job)));
+  return begun.map(
+    ({ id }): StoredRun => ({
+      id: shownId(id),
+      async read() {
+        const job = await find(id, state === "dead" ? [state] : ["held", "ready", "delayed"]);
+        return job && ((await journalOf(queue, job)) ?? (hasJobSteps(job) ? "job.step" : undefined));
+      },
+    }),
+  );
 }

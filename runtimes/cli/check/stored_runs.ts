@@ -3,36 +3,20 @@
  *
  * @module
  */
-import { type Broker, type BrokerQueue, type JobState, supports } from "../../../src/broker.ts";
+
+import { type Broker, type BrokerQueue } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
-import { notSupported, QueueAbsentError } from "../../../src/errors.ts";
-import { hasJobSteps, isRun } from "../../../src/job/saved.ts";
-import { shownId } from "../../../src/names.ts";
+import { QueueAbsentError } from "../../../src/errors.ts";
 import { idToSegment } from "../../../src/util/id_paths.ts";
-import { journalOf, type SavedJournal } from "../../../src/workflow/check.ts";
+import { type SavedJournal } from "../../../src/workflow/check.ts";
+import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/workflow/check_queues.ts";
 import type { Io } from "../io.ts";
-import { allQueues, offered, openQueue } from "../queues.ts";
+import { allQueues, openQueue } from "../queues.ts";
 import { type Api, ApiError, request } from "../store/api.ts";
 import { apiStore, queueReports } from "../store/api_store.ts";
 
 /** The most jobs that the HTTP API lists. */
 export const MAX_LISTED = 1_000;
-
-export interface ListedRun {
-  readonly id: string;
-  /** Returns `"job.step"` for a job that has begun with that, and undefined if it has saved no work or is gone. */
-  read(): Promise<SavedJournal | "job.step" | undefined>;
-}
-
-export interface StoredQueue {
-  readonly name: string;
-  /**
-   * Returns the runs of a state, and the number of jobs that the list had no room for.
-   *
-   * @param withSteps true to also return the jobs that may have begun with `job.step`.
-   */
-  list(state: JobState, withSteps: boolean): Promise<{ runs: ListedRun[]; unlisted: number }>;
-}
 
 /** Returns the worker's queues and the broker's others. One that does not exist is empty. */
 export async function queuesOfBroker(
@@ -50,22 +34,7 @@ export async function queuesOfBroker(
           throw error;
         });
         const queue = await opening;
-        if (queue === undefined) return { runs: [], unlisted: 0 };
-        if (!supports(broker, "commit")) throw notSupported(broker, "workflows", "");
-        const peek = offered(broker, queue, "peek", queue.peek);
-        const find = offered(broker, queue, "looking up single jobs", queue.find);
-        const jobs = await peek(state, 1_000_000_000, { withBodies: false });
-        const begun = jobs.filter((job) => isRun(job) || (withSteps && hasJobSteps(job)));
-        const runs = begun.map(
-          ({ id }): ListedRun => ({
-            id: shownId(id),
-            async read() {
-              const job = await find(id, state === "dead" ? [state] : ["held", "ready", "delayed"]);
-              return job && ((await journalOf(queue, job)) ?? (hasJobSteps(job) ? "job.step" : undefined));
-            },
-          }),
-        );
-        return { runs, unlisted: 0 };
+        return { runs: queue ? await storedRuns(broker, queue, state, withSteps) : [], unlisted: 0 };
       },
     };
   });
@@ -83,9 +52,9 @@ export async function queuesOfApi(api: Api): Promise<StoredQueue[]> {
         const hasWork = Object.keys(steps).length > 0 || (waitingFor ?? children) !== undefined;
         return hasWork ? "job.step" : undefined;
       };
-      const runs = jobs.flatMap((job): ListedRun[] => {
+      const runs = jobs.flatMap((job): StoredRun[] => {
         const { id } = job;
-        const read: ListedRun["read"] = async () =>
+        const read: StoredRun["read"] = async () =>
           ("run" in job ? await journalAt(api, name, id) : undefined) ??
           (withSteps ? hasStepsOf(id) : undefined);
         return "run" in job || withSteps ? [{ id, read }] : [];

@@ -6,11 +6,16 @@
 
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
-import { type CheckReport, checkQueues, type Finding } from "../../../src/workflow/check_queues.ts";
+import {
+  type CheckReport,
+  checkQueues,
+  type Misfits,
+  type StoredQueue,
+} from "../../../src/workflow/check_queues.ts";
 import { CHECKING } from "../../app/previews.ts";
 import { announceBroker } from "../broker_notice.ts";
 import { provideCloudflareModule } from "../check/cloudflare_modules.ts";
-import { MAX_LISTED, queuesOfApi, queuesOfBroker, type StoredQueue } from "../check/stored_runs.ts";
+import { MAX_LISTED, queuesOfApi, queuesOfBroker } from "../check/stored_runs.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED, JSON_FLAG, URL_FLAG } from "../command.ts";
 import { CommandError, UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
@@ -88,7 +93,7 @@ function chosen(
 
 function linesOf({ checked, problems, notes, unchecked }: CheckReport): string[] {
   const runs = (count: number, kind = ""): string => `${count} ${kind}${count === 1 ? "run" : "runs"}`;
-  const section = (title: string, { reason, ids }: Finding): string[] => {
+  const section = (title: string, { reason, ids }: Misfits): string[] => {
     const more = ids.length > MAX_IDS ? ` and ${ids.length - MAX_IDS} more` : "";
     return [title, `  ${reason}`, `  ${ids.slice(0, MAX_IDS).join(", ")}${more}`, ""];
   };

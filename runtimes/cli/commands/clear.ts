@@ -1,5 +1,5 @@
+import { counted } from "../../../src/util/counted.ts";
 import { UsageError } from "../flags.ts";
-import { counted } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 import { shownState, storedState } from "../states.ts";
 

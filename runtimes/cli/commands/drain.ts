@@ -6,6 +6,7 @@
 import type { Broker } from "../../../src/broker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { BrokerRefusedError } from "../../../src/errors.ts";
+import { counted } from "../../../src/util/counted.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import type { DrainReport } from "../../../src/worker/drain/report.ts";
 import type { EventListener } from "../../../src/worker/events.ts";
@@ -29,7 +30,6 @@ import { printingLog } from "../log.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
 import { PartitionNeeded } from "../partitions/choice.ts";
 import { type Drained, drainOpened, drainRemote } from "../partitions/drain.ts";
-import { counted } from "../printable.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { checkSources, defineQueue, openQueue, withBroker } from "../queues.ts";
 import { type Api, chosenApi, request } from "../store/api.ts";

@@ -16,6 +16,7 @@ import { ingestLines, lineId } from "../../../src/producer/ndjson.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { sendSkippingInvalid } from "../../../src/producer/skip_invalid.ts";
 import { SPLIT_VALUE } from "../../../src/producer/split_values.ts";
+import { counted } from "../../../src/util/counted.ts";
 import type { BrokerSpec } from "../../broker_spec.ts";
 import { announceBroker } from "../broker_notice.ts";
 import {
@@ -31,7 +32,7 @@ import {
 import { checkFlag, millisecondsAlias, UsageError } from "../flags.ts";
 import { InputError } from "../io.ts";
 import { type JsonInput, openJsonInput } from "../json_input.ts";
-import { counted, printable } from "../printable.ts";
+import { printable } from "../printable.ts";
 import { bar, steadyProgress } from "../progress.ts";
 import { defineQueue, knownWorker, openQueue, withBroker } from "../queues.ts";
 import { StoppedError, unlessStopped } from "../stop_signal.ts";

@@ -8,13 +8,12 @@ import { isDeepStrictEqual } from "node:util";
 import { type Broker, type BrokerQueue, supports } from "../../../src/broker.ts";
 import { type QueueDefinition, queue as queueNamed } from "../../../src/define/queue.ts";
 import { BrokerRefusedError, NotSupportedError, QueueAbsentError } from "../../../src/errors.ts";
-import { GroupMove, type MovingQueue } from "../../../src/job/groups/moving.ts";
-import { FamilyMove } from "../../../src/move/families.ts";
-import { type Move, moveQueue, type Result } from "../../../src/move/queue.ts";
+import { type MovingQueue } from "../../../src/job/groups/moving.ts";
+import { moveQueues, type ReportingHost } from "../../../src/move/all_queues.ts";
+import { type Move, type MoveResult } from "../../../src/move/queue.ts";
 import { assertRunsCanMove } from "../../../src/move/runs.ts";
-import { sameBroker } from "../../../src/move/same_broker.ts";
-import { isSameStore } from "../../../src/schedules/move.ts";
-import { ScheduleStore } from "../../../src/schedules/store.ts";
+import { SameBrokerError } from "../../../src/move/same_broker.ts";
+import { counted } from "../../../src/util/counted.ts";
 import { BROKER_FLAG, type Context, defineCommand, FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { withoutWorker } from "../load_worker.ts";
@@ -23,7 +22,8 @@ import { assertSamePartition, retireOldStore } from "../move/partitions.ts";
 import { atSide, workerAt } from "../move/sides.ts";
 import { WorkerBroker } from "../move/worker_broker.ts";
 import { PARTITION_FLAGS } from "../partitions/choice.ts";
-import { counted, printable } from "../printable.ts";
+import { printable } from "../printable.ts";
+import { progressBar, steadyProgress } from "../progress.ts";
 import { QUEUE_FLAGS } from "../queue_command.ts";
 import {
   allQueues,
@@ -38,6 +38,11 @@ import {
 /** The exit code if workers still hold jobs. */
 const WORK_LEFT = 3;
 const PEEK_TIMEOUT_MS = 20_000;
+/** The most jobs that travel together. */
+const BATCH_SIZE = 1_000;
+/** The same through a Worker, which has 10 ms of CPU time for a request on the free plan. */
+const WORKER_BATCH_SIZE = 100;
+const SAME_BROKER = "--from and --to are the same broker";
 
 const { worker, json, "any-queue": anyQueue } = QUEUE_FLAGS;
 
@@ -96,7 +101,7 @@ TO_EDDY_TOKEN.`,
         }
       }
       return await atSide("to", withoutWorker(context), flags.to, async (to, toSpec) => {
-        if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw sameBroker();
+        if (toSpec !== undefined && isDeepStrictEqual(fromSpec, toSpec)) throw new UsageError(SAME_BROKER);
         await assertSamePartition(from, to);
         for (const { queue } of sources) await assertRunsCanMove(from, to, queue, definition);
         const pairs: MovingQueue[] = [];
@@ -107,38 +112,19 @@ TO_EDDY_TOKEN.`,
             target: to instanceof WorkerBroker ? intoObject(target) : target,
           });
         }
-        if (isFromWorker && to instanceof WorkerBroker) await assertOtherObjects(context, pairs);
-        const groups = new GroupMove(pairs);
-        const families = new FamilyMove(from, to, pairs, context.platform);
-        const openAll = async (): Promise<BrokerQueue[]> =>
-          named.length > 0 ? await visibleQueues(from, sources) : pairs.map(({ source }) => source);
-        const report = (result: Result): void => {
-          if (!flags.json) io.out(printable(readable(result)));
-        };
-        if (named.length > 0) await groups.assertWhole(openAll);
-        let results: Result[];
-        let areFamiliesWhole = false;
-        try {
-          if (await families.begin(openAll)) {
-            await groups.copy();
-            const moves = pairs.map((pair) => ({ from, to, groups, families, ...pair }));
-            results = await moveAll(context, moves, families, report);
-            areFamiliesWhole = await families.finish();
-          } else {
-            results = await Promise.all(pairs.map(nothingMoved));
-            results.forEach(report);
-          }
-        } finally {
-          if (!areFamiliesWhole) await giveUp(context, families);
-        }
-        if (flags.json) io.out(JSON.stringify(results));
-        else if (results.length === 0) io.out("There are no queues");
-        const waiting = areFamiliesWhole ? await groups.finish() : 0;
-        if (waiting > 0)
-          io.err(
-            `${counted(waiting, "group")} cannot complete until the old queues are empty. Run this command again`,
-          );
-        if (!areFamiliesWhole || waiting > 0 || results.some(({ held }) => held > 0)) return WORK_LEFT;
+        const isToWorker = to instanceof WorkerBroker;
+        const isDone = await moveQueues(hostOf(context, flags.json, isFromWorker || isToWorker), {
+          from,
+          to,
+          pairs,
+          openAll: named.length > 0 ? () => visibleQueues(from, sources) : undefined,
+          hasOutboxes: isFromWorker,
+          // A Worker may have several addresses, and two Workers may share their objects.
+          mayBeSame: isFromWorker && isToWorker,
+        }).catch((error) => {
+          throw error instanceof SameBrokerError ? new UsageError(SAME_BROKER) : error;
+        });
+        if (!isDone) return WORK_LEFT;
         if (named.length === 0) await retireOldStore(from, to);
         return 0;
       });
@@ -149,13 +135,6 @@ TO_EDDY_TOKEN.`,
 interface Source {
   readonly definition: QueueDefinition;
   readonly queue: BrokerQueue;
-}
-
-/** Addresses do not show this. A Worker may have several, and two Workers may share their objects. */
-async function assertOtherObjects({ platform }: Context, pairs: readonly MovingQueue[]): Promise<void> {
-  for (const { source, target } of pairs)
-    if (await isSameStore(new ScheduleStore(target, platform), new ScheduleStore(source, platform)))
-      throw sameBroker();
 }
 
 /** A store with `atomic` lists jobs in one request, with all their saved work. That may be many megabytes. */
@@ -173,46 +152,27 @@ async function visibleQueues(broker: Broker, named: readonly Source[]): Promise<
   }
 }
 
-/** Moves the jobs of all queues. Passes over them again until no member of a family was left behind. */
-async function moveAll(
-  context: Context,
-  moves: readonly Move[],
-  families: FamilyMove,
-  report: (result: Result) => void,
-): Promise<Result[]> {
-  const results: Result[] = [];
-  for (let before = -1; before < families.batches; ) {
-    before = families.batches;
-    for (const [n, move] of moves.entries()) {
-      const result = await moveQueue(context, move);
-      const { moved = 0, duplicates = 0 } = results[n] ?? {};
-      if (results[n] === undefined || result.moved + result.duplicates > 0) report(result);
-      results[n] = {
-        ...results[n],
-        ...result,
-        moved: moved + result.moved,
-        duplicates: duplicates + result.duplicates,
-      };
-    }
-  }
-  return results;
+/** Returns the host that prints a move's progress and results. */
+function hostOf({ io, platform }: Context, asJson: boolean, isThroughWorker: boolean): ReportingHost {
+  return {
+    platform,
+    batchSize: isThroughWorker ? WORKER_BATCH_SIZE : BATCH_SIZE,
+    warn: (text) => io.err(text),
+    startProgress() {
+      const show = steadyProgress(io, platform);
+      return (done, total) => show(() => progressBar(done, total));
+    },
+    onPass(result) {
+      if (!asJson) io.out(printable(readable(result)));
+    },
+    onResults(results) {
+      if (asJson) io.out(JSON.stringify(results));
+      else if (results.length === 0) io.out("There are no queues");
+    },
+  };
 }
 
-async function nothingMoved({ source }: MovingQueue): Promise<Result> {
-  return { queue: source.name, moved: 0, duplicates: 0, held: (await source.sizes?.())?.held ?? 0 };
-}
-
-/** Resumes the queues that can go on after an unfinished move, and names the others. */
-async function giveUp({ io }: Context, families: FamilyMove): Promise<void> {
-  // If the old broker has failed, these pauses end by themselves.
-  await families.giveUp().catch(() => {});
-  if (families.paused.length === 0) return;
-  io.err(
-    `Paused until all parents and children have moved: ${families.paused.join(", ")}. Run this command again`,
-  );
-}
-
-function readable({ queue, moved, duplicates, held, schedules, messages }: Result): string {
+function readable({ queue, moved, duplicates, held, schedules, messages }: MoveResult): string {
   const also = schedules === undefined ? "" : ` and ${counted(schedules, "schedule")}`;
   return [
     `Moved ${counted(moved, "job")}${also} of ${queue}`,

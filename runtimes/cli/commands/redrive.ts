@@ -4,9 +4,10 @@
  * @module
  */
 import { MAX_REDRIVEN, type RefusedRun } from "../../../src/producer/redrive.ts";
+import { counted } from "../../../src/util/counted.ts";
 import { FAILED_HELP } from "../command.ts";
 import { UsageError } from "../flags.ts";
-import { counted, printable } from "../printable.ts";
+import { printable } from "../printable.ts";
 import { defineQueueCommand } from "../queue_command.ts";
 
 export default defineQueueCommand({

@@ -10,8 +10,9 @@ import {
   type BulkRefusal,
   type RunFilter,
 } from "../../../src/job/list/types.ts";
+import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
-import { counted, printable, printableJson } from "../printable.ts";
+import { printable, printableJson } from "../printable.ts";
 import { progressBar } from "../progress.ts";
 import { pagesOf, type RunsContext } from "./list.ts";
 

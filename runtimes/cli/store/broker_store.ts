@@ -8,11 +8,9 @@ import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import type { QueueDefinition } from "../../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
-import { cancelOrRefuse } from "../../../src/http/jobs.ts";
-import { shown, shownWithBody } from "../../../src/http/queues.ts";
-import { assertTakesMessages } from "../../../src/http/signals.ts";
 import type { ControlTarget } from "../../../src/job/control_target.ts";
 import { allGroups, cancelGroup, findGroup, groupDetailsOf } from "../../../src/job/groups/lookup.ts";
+import { offered } from "../../../src/job/offered.ts";
 import { pausedKeys, pauseKey, resumeKey } from "../../../src/job/paused_keys/changes.ts";
 import { current } from "../../../src/job/waits/wait_for_end.ts";
 import { storedId } from "../../../src/names.ts";
@@ -22,7 +20,8 @@ import { troubledRuns } from "../../../src/producer/problems.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { clearQueue, pauseQueue } from "../../../src/producer/queue_control.ts";
 import { redriveByIds, redriveOldest } from "../../../src/producer/redrive.ts";
-import { asJson, shownJob } from "../../../src/producer/shown_job.ts";
+import { assertTakesMessages, cancelOrRefuse } from "../../../src/producer/refusals.ts";
+import { asJson, listedJob, shownJob, shownWithBody } from "../../../src/producer/shown_job.ts";
 import { SingleJobs } from "../../../src/producer/single_jobs.ts";
 import { scheduleEditor } from "../../../src/schedules/editor.ts";
 import {
@@ -37,7 +36,7 @@ import { actOnRuns } from "../../../src/workflow/list/bulk_actions.ts";
 import { listRuns } from "../../../src/workflow/list/list.ts";
 import type { BrokerSpec } from "../../broker_spec.ts";
 import type { Context } from "../command.ts";
-import { allQueues, assertThere, defineQueue, offered, openQueue, refuseAbsent } from "../queues.ts";
+import { allQueues, assertThere, defineQueue, openQueue, refuseAbsent } from "../queues.ts";
 import type { CountedQueue, ListEntry, ManagedQueue, QueueSchedules, ShownJob, Store } from "./store.ts";
 
 interface AtBroker {
@@ -149,7 +148,7 @@ export function managedQueue(
     sizes: queue.sizes?.bind(queue),
     async peek(state, limit, options) {
       const jobs = await peekJobs(able("peek", queue.peek), state, limit, options);
-      return jobs.map((job) => shown(job, options.withBodies === true) as ListEntry);
+      return jobs.map((job) => listedJob(job, options.withBodies === true) as ListEntry);
     },
     async job(id, withBody) {
       const found = await current((states) =>

@@ -6,12 +6,13 @@
  */
 
 import type { ClearedState, JobState, PeekOptions, QueueSizes } from "../../../src/broker.ts";
-import type { ListedJob, QueueReport } from "../../../src/http/queues.ts";
+import type { QueueReport } from "../../../src/http/queues.ts";
 import type { GroupDetails } from "../../../src/job/groups/lookup.ts";
 import type { BulkAction, BulkPage, RunFilter, RunPage } from "../../../src/job/list/types.ts";
 import type { PausedKey } from "../../../src/job/paused_keys/changes.ts";
 import type { Signalled } from "../../../src/job/waits/signal.ts";
 import type { Redriven } from "../../../src/producer/redrive.ts";
+import type { ListedJob } from "../../../src/producer/shown_job.ts";
 import type { JobDetails } from "../../../src/producer/single_jobs.ts";
 import type { ScheduleDetails } from "../../../src/schedules/details.ts";
 import type { SavedJournal } from "../../../src/workflow/check.ts";

@@ -3,10 +3,12 @@
  *
  * @module
  */
+
+import { counted } from "../../../src/util/counted.ts";
 import { notesOf, troublesOf } from "../commands/stats.ts";
 import { shownDuration } from "../duration.ts";
 import type { Io } from "../io.ts";
-import { counted, printable } from "../printable.ts";
+import { printable } from "../printable.ts";
 import { hasNewDead, type TopQueue } from "./recent.ts";
 
 /** The state of all queues at a time. */

@@ -9,6 +9,7 @@ import type { QueueDefinition } from "../../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import type { QueueReport } from "../../../src/http/queues.ts";
+import { offered } from "../../../src/job/offered.ts";
 import type { Platform } from "../../../src/platform.ts";
 import { troubledRuns } from "../../../src/producer/problems.ts";
 import {
@@ -18,7 +19,7 @@ import {
   suspicionsOf,
 } from "../../../src/worker/history/activity.ts";
 import type { Io } from "../io.ts";
-import { allQueues, offered, openQueue } from "../queues.ts";
+import { allQueues, openQueue } from "../queues.ts";
 
 /** Returns the present state of all queues that are shown. */
 export type Read = () => Promise<readonly QueueReport[]>;

@@ -7,7 +7,6 @@ import { NatsBroker } from "../../../adapters/nats/mod.ts";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
-import type { Context } from "../../../runtimes/cli/command.ts";
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { GroupMove } from "../../../src/job/groups/moving.ts";
 import { readSaved } from "../../../src/job/saved.ts";
@@ -262,9 +261,9 @@ function moveFor(requests: number, { from, to }: Pick<World, "from" | "to">) {
       (_, call) => (requests-- > 0 ? call() : Promise.reject(new Error("killed"))),
     ),
   ) as [BrokerQueue, BrokerQueue];
-  const context = { io: { err: () => {} }, platform } as unknown as Context;
+  const host = { platform, batchSize: 1_000, warn: () => {}, startProgress: () => () => {} };
   const [groups, families] = [new GroupMove([]), new FamilyMove(from.broker, to.broker, [], platform)];
-  return moveQueue(context, { from: from.broker, to: to.broker, source, target, groups, families });
+  return moveQueue(host, { from: from.broker, to: to.broker, source, target, groups, families });
 }
 
 test("messages and streams arrive if the command ends at any request, and a new worker runs meanwhile", async () => {
