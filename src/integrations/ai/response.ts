@@ -3,15 +3,16 @@
  *
  * @module
  */
+
 import * as v from "valibot";
-import type { BaseJobs } from "../../../runtimes/app/jobs.ts";
-import { notConfigured } from "../../../runtimes/app/routes.ts";
 import { readBody } from "../../define/body.ts";
 import type { QueueRef } from "../../define/enqueue_options.ts";
 import { InvalidOptionError, isEddyError } from "../../errors.ts";
 import { Refusal, readLimited } from "../../http/request.ts";
+import { type StreamTokenOptions } from "../../job/streams/token.ts";
 import { MAX_SIGNAL_LENGTH } from "../../job/waits/signal.ts";
 import { isJobId, storedId } from "../../names.ts";
+import { type Producer } from "../../producer/producer.ts";
 import type { SendOptions } from "../../workflow/sending.ts";
 import type { Post, Sent, UserMessage } from "./protocol.ts";
 
@@ -52,6 +53,12 @@ const POST: v.GenericSchema<unknown, Post> = v.variant("name", [
   v.strictObject({ name: v.literal("stop"), value: v.object({ id: ID }) }),
 ]);
 
+/** The methods that a chat needs. The result of `createJobs` has them, and so has each of its partitions. */
+interface ChatJobs extends Pick<Producer, "send"> {
+  streamToken(queue: { readonly name: string }, id: string, options?: StreamTokenOptions): Promise<string>;
+  readonly stream: (request: Request) => Promise<Response>;
+}
+
 interface Starting<Input> {
   readonly start: NonNullable<SendOptions<Input>["start"]>;
 }
@@ -71,7 +78,7 @@ interface Permissions {
  * `{}`.
  */
 export async function chatResponse<Input>(
-  jobs: Pick<BaseJobs, "send" | "stream" | "streamToken">,
+  jobs: ChatJobs,
   chats: QueueRef<Input>,
   id: string,
   request: Request,
@@ -143,6 +150,13 @@ async function assertKeepsHistory<Input>(chats: QueueRef<Input>, body: Input): P
   throw new InvalidOptionError(
     `The schema of queue ${chats.name} must accept the body of start, and keep a field history as it is. Use a loose object`,
   );
+}
+
+/** Logs a missing or wrong setting, and returns it with status 503. Throws any other error again. */
+function notConfigured(error: unknown): Response {
+  if (!isEddyError(error) || error.code !== "invalid-option") throw error;
+  console.error(JSON.stringify({ level: "error", message: error.message }));
+  return refusal(503, "not-configured", error.message, { "Cache-Control": "no-store" });
 }
 
 function refusal(status: number, code: string, error: string, headers: HeadersInit = {}): Response {
