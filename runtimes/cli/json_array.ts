@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { jsonMistake } from "../../src/define/json_mistakes.ts";
+import { jsonMistake } from "../../src/internal.ts";
 import { InputError } from "./io.ts";
 
 /**

@@ -4,7 +4,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { openBrackets } from "../../src/define/json_mistakes.ts";
+import { openBrackets } from "../../src/internal.ts";
 import { InputError } from "./io.ts";
 import { elementsOf } from "./json_array.ts";
 

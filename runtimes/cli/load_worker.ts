@@ -7,8 +7,8 @@
 import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { describeThrown } from "../../src/errors.ts";
+import type { WorkerDefinition } from "../../src/mod.ts";
 import { asError } from "../../src/util/async.ts";
 import type { Jobs } from "../app/app_jobs.ts";
 import type { JobsOptions } from "../app/options.ts";

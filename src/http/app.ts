@@ -9,11 +9,9 @@ import type { MiddlewareHandler } from "hono";
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { type Broker, supports } from "../broker.ts";
-import type { WorkerDefinition } from "../define/worker.ts";
-import type { StreamSigner } from "../job/streams/token.ts";
-import type { LogSink } from "../log.ts";
+import { Producer } from "../internal.ts";
+import type { LogSink, RunningWorker, StreamSigner, WorkerDefinition } from "../mod.ts";
 import type { Platform } from "../platform.ts";
-import { Producer } from "../producer/producer.ts";
 import {
   callable,
   DEFINITION,
@@ -25,7 +23,6 @@ import {
   validate,
   whole,
 } from "../util/validate.ts";
-import type { RunningWorker } from "../worker/worker.ts";
 import { accessOf, guard, tokenGuard } from "./auth.ts";
 import { batchRoute } from "./batch.ts";
 import { doctorRoute } from "./doctor.ts";

@@ -6,7 +6,7 @@
 
 import type { Context, MiddlewareHandler } from "hono";
 import * as v from "valibot";
-import { firstLines } from "../root_cause.ts";
+import { firstLines } from "../internal.ts";
 import { invalid, validateValue } from "../util/validate.ts";
 import { READ, Refusal } from "./request.ts";
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { toText } from "../define/body.ts";
+
 import { InvalidOptionError } from "../errors.ts";
+import { toText } from "../internal.ts";
 
 /**
  * Returns the headers with `eddy-id` and `eddy-key` as text. Each may also come percent-encoded, with

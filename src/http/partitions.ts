@@ -5,9 +5,7 @@
  * @module
  */
 import { isEddyError } from "../errors.ts";
-import { partitionOfToken } from "../job/streams/token.ts";
-import type { Admit } from "../partitions/admission.ts";
-import type { PartitionList } from "../partitions/list.ts";
+import { type Admit, type PartitionList, partitionOfToken } from "../internal.ts";
 import { queryOf } from "../util/query.ts";
 import { partitionOf } from "./streams.ts";
 

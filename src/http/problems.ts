@@ -5,8 +5,7 @@
  */
 import { Hono } from "hono/tiny";
 import { supports } from "../broker.ts";
-import { type Problems, problemsOf, whyNoWrites } from "../producer/problems.ts";
-import { readQueue } from "../worker/history/activity.ts";
+import { type Problems, problemsOf, readQueue, whyNoWrites } from "../internal.ts";
 import type { QueueRouteOptions } from "./queues.ts";
 import { assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
 

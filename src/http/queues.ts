@@ -7,31 +7,43 @@
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import type { BrokerQueue, JobState, QueueSizes } from "../broker.ts";
-import { LIMIT_DURATIONS } from "../define/handler_durations.ts";
-import { LIMITS } from "../define/options.ts";
 import { BrokerError, NotSupportedError } from "../errors.ts";
-import type { ControlTarget } from "../job/control_target.ts";
-import { ID, mustSupport } from "../job/enqueue/new_jobs.ts";
-import { FOR_MS, pausedKeys, pauseKey, resumeKey } from "../job/paused_keys/changes.ts";
-import type { Platform } from "../platform.ts";
-import { PAGE_CURSOR } from "../producer/job_pages.ts";
-import { peekJobs } from "../producer/peek.ts";
-import { TROUBLES, type TroubledRuns, troubledRuns } from "../producer/problems.ts";
-import { clearQueue, countJobs, pauseQueue } from "../producer/queue_control.ts";
-import { MAX_REDRIVEN, type Redriven, redriveByIds, redriveOldest } from "../producer/redrive.ts";
-import { listedJob, listedPage } from "../producer/shown_job.ts";
-import { firstLines } from "../root_cause.ts";
-import { searchFor } from "../util/search.ts";
-import { oneOf, options, whole, wholeText } from "../util/validate.ts";
-import type { QueueStats } from "../worker/events.ts";
 import {
   activityOf,
+  type ControlTarget,
+  clearQueue,
+  countJobs,
+  FOR_MS,
+  firstLines,
+  ID,
+  LIMIT_DURATIONS,
+  LIMITS,
+  listedJob,
+  listedPage,
+  MAX_MINUTES,
+  MAX_REDRIVEN,
+  mustSupport,
+  PAGE_CURSOR,
+  pausedKeys,
+  pauseKey,
+  pauseQueue,
+  peekJobs,
   type QueueActivity,
   type QueueReading,
+  type Redriven,
+  redriveByIds,
+  redriveOldest,
+  resumeKey,
+  type StoredHistory,
   suspicionsOf,
-} from "../worker/history/activity.ts";
-import { MAX_MINUTES, type StoredHistory } from "../worker/history/entries.ts";
-import type { RunningWorker } from "../worker/worker.ts";
+  TROUBLES,
+  type TroubledRuns,
+  troubledRuns,
+} from "../internal.ts";
+import type { QueueStats, RunningWorker } from "../mod.ts";
+import type { Platform } from "../platform.ts";
+import { searchFor } from "../util/search.ts";
+import { oneOf, options, whole, wholeText } from "../util/validate.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";

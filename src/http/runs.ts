@@ -5,11 +5,9 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { ACTS_ON, type BulkAction, type RunFilter } from "../job/list/types.ts";
-import { actOnPage, BULK_CURSOR } from "../producer/bulk.ts";
+import { ACTS_ON, actOnPage, actOnRuns, BULK_CURSOR, CURSOR, FILTER, listRuns } from "../internal.ts";
+import type { BulkAction, RunFilter } from "../mod.ts";
 import { oneOf, options, wholeText } from "../util/validate.ts";
-import { actOnRuns } from "../workflow/list/bulk_actions.ts";
-import { CURSOR, FILTER, listRuns } from "../workflow/list/list.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,

@@ -4,8 +4,7 @@
  * @module
  */
 
-import type { PeekedJob } from "../broker.ts";
-import { type RawBody } from "../broker.ts";
+import { type PeekedJob, type RawBody } from "../broker.ts";
 import { toText } from "../define/body.ts";
 import { shownValue } from "../define/values.ts";
 import type { ControlTarget } from "../job/control_target.ts";

@@ -4,8 +4,7 @@
  * @module
  */
 
-import type { JobState } from "../broker.ts";
-import { type Broker, type BrokerQueue, supports } from "../broker.ts";
+import { type Broker, type BrokerQueue, type JobState, supports } from "../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
 import { notSupported } from "../errors.ts";
 import { offered } from "../job/offered.ts";

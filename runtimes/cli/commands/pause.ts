@@ -1,4 +1,4 @@
-import { ID } from "../../../src/job/enqueue/new_jobs.ts";
+import { ID } from "../../../src/internal.ts";
 import { exactDuration } from "../duration.ts";
 import { checkFlag, UsageError } from "../flags.ts";
 import { ONE_ID } from "../one_job.ts";

@@ -3,10 +3,9 @@
  *
  * @module
  */
-import type { WorkerDefinition } from "../../../src/define/worker.ts";
-import { definitionIn } from "../../../src/partitions/definition.ts";
-import { type Drain, drainPartitions, joined } from "../../../src/partitions/drains.ts";
-import type { DrainDeps, DrainReport } from "../../../src/worker/drain/drain.ts";
+
+import { type Drain, definitionIn, drainPartitions, joinedReports } from "../../../src/internal.ts";
+import type { DrainDeps, DrainReport, WorkerDefinition } from "../../../src/mod.ts";
 import type { Context } from "../command.ts";
 import type { EventLog } from "../event_log.ts";
 import { checkSources } from "../queues.ts";
@@ -66,11 +65,14 @@ export async function drainRemote(
       ),
     ),
   );
-  return drained(joined(reports), names.length, names.length - reports.length);
+  return drained(joinedReports(reports), names.length, names.length - reports.length);
 }
 
 function drained(report: DrainReport, partitions: number, failures: number): Drained {
   if (failures === 0) return { report };
   // Nobody knows what is left in a partition that has failed.
-  return { report: failures < partitions ? joined([report], report.stopped) : undefined, hasFailed: true };
+  return {
+    report: failures < partitions ? joinedReports([report], report.stopped) : undefined,
+    hasFailed: true,
+  };
 }

@@ -3,13 +3,8 @@
  *
  * @module
  */
-import {
-  ACTS_ON,
-  type BulkAction,
-  type BulkPage,
-  type BulkRefusal,
-  type RunFilter,
-} from "../../../src/job/list/types.ts";
+import { ACTS_ON } from "../../../src/internal.ts";
+import type { BulkAction, BulkPage, BulkRefusal, RunFilter } from "../../../src/mod.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
 import { printable, printableJson } from "../printable.ts";

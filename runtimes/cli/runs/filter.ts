@@ -4,10 +4,9 @@
  * @module
  */
 
-import type { RunFilter } from "../../../src/job/list/types.ts";
-import { STATUSES, type Status } from "../../../src/job/status.ts";
+import { FILTER, STATUSES } from "../../../src/internal.ts";
+import type { RunFilter, Status } from "../../../src/mod.ts";
 import { parseDuration } from "../../../src/util/parse_duration.ts";
-import { FILTER } from "../../../src/workflow/list/list.ts";
 import { checkFlag, type Flags, type FlagValues, UsageError } from "../flags.ts";
 import { shortened } from "../printable.ts";
 

@@ -3,13 +3,8 @@
  *
  * @module
  */
-import {
-  FAILING,
-  groupFailures,
-  type ListedRun,
-  type RunFilter,
-  type RunPage,
-} from "../../../src/job/list/types.ts";
+import { FAILING, groupFailures } from "../../../src/internal.ts";
+import type { ListedRun, RunFilter, RunPage } from "../../../src/mod.ts";
 import type { Io } from "../io.ts";
 import { printable, printableJson, shellWord, shortened, shownMoment } from "../printable.ts";
 import type { RunStore } from "../store/store.ts";

@@ -11,9 +11,9 @@ import {
   type ToolResultPart,
   type UIMessageChunk,
 } from "ai";
-import type { Step } from "../../define/run.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
-import { MAX_OUTPUT, storedForm } from "../../job/streams/chunks.ts";
+import { MAX_OUTPUT, storedForm } from "../../internal.ts";
+import type { Step } from "../../mod.ts";
 import type { SdkOptions } from "./options.ts";
 
 export interface ToolCall {

@@ -23,6 +23,7 @@ import {
   trace,
 } from "@opentelemetry/api";
 import { isHeaderName, isHeaderValue } from "../../broker.ts";
+import { type StepWrapper, wrapSteps } from "../../internal.ts";
 import {
   type Around,
   type Enqueued,
@@ -33,7 +34,6 @@ import {
   type QueueRef,
   type RawBody,
 } from "../../mod.ts";
-import { type StepWrapper, wrapSteps } from "../../workflow/step_wrappers.ts";
 
 export { measureWorker } from "./metrics.ts";
 

@@ -6,8 +6,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { JobState } from "../../../../broker.ts";
+import type { ListedJob } from "../../../../internal.ts";
 import { statusOf } from "../../../../job/status.ts";
-import type { ListedJob } from "../../../../producer/shown_job.ts";
 import { causeIn } from "../../../../root_cause.ts";
 import { useCanChange } from "../access.ts";
 import { redrive, removeSome } from "../actions.tsx";

@@ -6,13 +6,8 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { describeNotUndone } from "../../../../define/failed_job.ts";
-import {
-  type FAILING,
-  groupFailures,
-  hasEnded,
-  type ListedRun,
-  type RunFilter,
-} from "../../../../job/list/types.ts";
+import { type FAILING, groupFailures, hasEnded } from "../../../../job/list/types.ts";
+import type { ListedRun, RunFilter } from "../../../../mod.ts";
 import { useCanChange } from "../access.ts";
 import { usePolled } from "../api.ts";
 import { clock, count, duration, firstLine, fromNow, isoTime, visible, withoutName } from "../format.ts";

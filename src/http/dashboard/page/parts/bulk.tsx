@@ -5,7 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ACTS_ON, type BulkPage, type RunFilter } from "../../../../job/list/types.ts";
+import { ACTS_ON } from "../../../../job/list/types.ts";
+import type { BulkPage, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";
