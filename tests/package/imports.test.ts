@@ -1,0 +1,221 @@
+// needs: nothing
+/** Checks which parts of the repository may import which. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import {
+  circlesIn,
+  namesFrom,
+  namesOfDoor,
+  ROOMS,
+  ROOT,
+  reachedFrom,
+  room,
+  type Source,
+  sources,
+  target,
+  wrongImports,
+} from "../support/imports.ts";
+
+const CLIENTS: Record<string, readonly RegExp[]> = {
+  nats: [/^nats\.ws$/],
+  rabbitmq: [/^@cloudamqp\/amqp-client$/],
+  redis: [/^@upstash\/redis/],
+  // The SQLite modules of the runtimes.
+  sqlite: [/^bun:sqlite$/, /^node:(sqlite|fs|path)$/],
+};
+
+describe("imports", () => {
+  test("are found", () => {
+    for (const one of ["src", "adapters", "runtimes"]) {
+      expect(sources.filter((source) => room(source.path) === one).length).toBeGreaterThan(3);
+    }
+    expect(sources.flatMap((source) => source.imports).length).toBeGreaterThan(200);
+  });
+
+  test("of src are src itself, hono, valibot and devalue", () => {
+    const allowed = ({ path }: Source, to: string) =>
+      room(to) === "src" ||
+      /^(hono|valibot|devalue)(\/|$)/.test(to) ||
+      (to === "croner" && path === "src/schedules/times.ts");
+    expect(wrongImports(allowed, "src")).toEqual([]);
+  });
+
+  test("of src are never runtimes or adapters, also in its clients and integrations", () => {
+    const all = sources.map(({ path }) => path).filter((path) => path.startsWith("src/"));
+    expect(reachedFrom(all).filter((path) => !path.startsWith("src/"))).toEqual([]);
+  });
+
+  test("of the cron library are only reached through eddy/schedules", () => {
+    const entries = ["src/mod.ts", "src/http/mod.ts", "runtimes/workers/mod.ts", "runtimes/cli/main.ts"];
+    expect(reachedFrom(entries)).not.toContain("src/schedules/times.ts");
+    expect(reachedFrom(["src/schedules/mod.ts"])).toContain("src/schedules/times.ts");
+  });
+
+  test("of an adapter are src, its own folder, shared files of the adapters, and its own client", () => {
+    const allowed = (source: Source, to: string) => {
+      const own = source.path.split("/")[1] as string;
+      if (room(to) === "src") return true;
+      // The rest of the Redis adapter also runs on Workers.
+      if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
+        return source.path.startsWith("adapters/redis/tcp/");
+      return (
+        to.startsWith("adapters/kit/") ||
+        to.startsWith(`adapters/${own.replace(/\.ts$/, "")}/`) ||
+        (CLIENTS[own] ?? []).some((one) => one.test(to))
+      );
+    };
+    expect(wrongImports(allowed, "adapters")).toEqual([]);
+  });
+
+  test("of the conformance cases are src and each other, and no test runner", () => {
+    expect(wrongImports((_, to) => ["src", "conformance"].includes(room(to)), "conformance")).toEqual([]);
+  });
+
+  test("of library code are never the command line or the tools", () => {
+    const isLauncher = ({ path }: Source) => /^runtimes\/\w+\/main\.ts$/.test(path);
+    const allowed = (source: Source, to: string) =>
+      isLauncher(source) || !["cli", "tools"].includes(room(to));
+    expect(
+      ["runtimes", "dashboard", "clients", "ai", "telemetry"].flatMap((one) => wrongImports(allowed, one)),
+    ).toEqual([]);
+  });
+
+  test("of the AI SDK are in eddy/ai only, and its client has no code of the server", () => {
+    const others = ROOMS.filter((one) => one !== "ai" && one !== "tests");
+    expect(others.flatMap((one) => wrongImports((_, to) => room(to) !== "ai", one))).toEqual([]);
+    const client = /^ai$|\/(ai\/(client|transcript|protocol)|clients\/stream|streams\/parts)\.ts$/;
+    expect(wrongImports(({ path }, to) => !client.test(path) || client.test(to), "ai")).toEqual([]);
+  });
+
+  test("of the workflows' engine are only where a queue is set up", () => {
+    // The worker also keeps the list and the journals tidy, which needs no engine.
+    const engine = /^src\/workflow\/(?!list\/|journal\/|sweep\.ts)/;
+    expect(
+      wrongImports(({ path }, to) => !(path.startsWith("src/worker/") && engine.test(to)), "src"),
+    ).toEqual(["src/worker/queue_setup.ts imports src/workflow/execution.ts"]);
+  });
+
+  test("of tests are in tests only", () => {
+    const wrong = ["src", "adapters", "conformance", "runtimes", "cli", "examples"].flatMap((one) =>
+      wrongImports((_, to) => !to.startsWith("tests/"), one),
+    );
+    expect(wrong).toEqual([]);
+  });
+
+  test("have no cycles, not even for types", () => {
+    const imports = new Map(
+      sources
+        .filter(({ path }) => room(path) !== "tests")
+        .map((source) => [source.path, source.imports.map((one) => target(source, one))]),
+    );
+    expect(circlesIn(imports)).toEqual([]);
+  });
+
+  test("between the folders of src go one way, also for types", () => {
+    // The files directly in src count as one folder. Only the two doors import from everywhere.
+    const doors = ["src/mod.ts", "src/internal.ts"];
+    const folderOf = (path: string): string => dirname(path).split("/").slice(0, 2).join("/");
+    const imports = new Map<string, string[]>();
+    for (const source of sources.filter(({ path }) => room(path) === "src" && !doors.includes(path))) {
+      const own = folderOf(source.path);
+      const folders = source.imports.map((one) => folderOf(target(source, one)));
+      imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
+    }
+    expect(imports.get("src/worker")).toContain("src/job");
+    expect(circlesIn(imports)).toEqual([]);
+  });
+
+  test("of packages match the dependencies", () => {
+    const manifest = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+    const declared = new Set([
+      ...Object.keys(manifest.dependencies),
+      ...Object.keys(manifest.devDependencies),
+      ...Object.keys(
+        JSON.parse(readFileSync(join(ROOT, "tests/support/tools/package.json"), "utf8")).devDependencies,
+      ),
+    ]);
+    const used = new Set<string>();
+    for (const source of sources) {
+      for (const one of source.imports) {
+        if (
+          one.startsWith(".") ||
+          /^(bun|node|cloudflare):/.test(one) ||
+          one === "bun" ||
+          /^eddy(\/|$)/.test(one)
+        )
+          continue;
+        used.add(
+          one
+            .split("/")
+            .slice(0, one.startsWith("@") ? 2 : 1)
+            .join("/"),
+        );
+      }
+    }
+    expect([...used].filter((one) => !declared.has(one))).toEqual([]);
+    expect(Object.keys(manifest.dependencies).filter((one: string) => !used.has(one))).toEqual([]);
+  });
+});
+
+describe("doors", () => {
+  const CORE_DOOR = "src/internal.ts";
+  const HTTP_DOOR = "src/http/internal.ts";
+  const OUTER = ["runtimes/cli/", "src/http/", "src/integrations/"];
+  /** The public modules, the two contracts and the plain utilities. */
+  const OPEN =
+    /\/mod\.ts$|^src\/http\/clients\/(client|stream)\.ts$|^src\/(broker|platform|errors)\.ts$|^src\/util\//;
+  const IN_BROWSER =
+    /^src\/http\/(dashboard\/page|clients)\/|^src\/integrations\/ai\/(client|transcript|protocol)\.ts$/;
+  /** The core's files that run in browsers too. A door would bring the server's code along. */
+  const FOR_BROWSERS = [
+    "src/define/failed_job.ts",
+    "src/define/json.ts",
+    "src/define/json_losses.ts",
+    "src/job/list/types.ts",
+    "src/job/status.ts",
+    "src/job/streams/parts.ts",
+    "src/root_cause.ts",
+    "src/worker/drain/past_drains.ts",
+    "src/worker/history/entries.ts",
+  ];
+  const partOf = (path: string): string | undefined => OUTER.find((folder) => path.startsWith(folder));
+  const outer = sources.filter(({ path }) => partOf(path) !== undefined);
+  const links = (from: readonly Source[], isWrong: (path: string, to: string) => boolean): string[] =>
+    from.flatMap((source) =>
+      source.imports
+        .map((one) => target(source, one))
+        .filter((to) => isWrong(source.path, to))
+        .map((to) => `${source.path} imports ${to}`),
+    );
+
+  test("are the only way from commands, routes and integrations to private files", () => {
+    const isWrong = (path: string, to: string): boolean =>
+      to.startsWith("src/") &&
+      partOf(to) !== partOf(path) &&
+      !OPEN.test(to) &&
+      ![CORE_DOOR, HTTP_DOOR].includes(to) &&
+      !(IN_BROWSER.test(path) && FOR_BROWSERS.includes(to));
+    // A public module is a door itself.
+    expect(links(outer, isWrong)).toEqual(["src/http/mod.ts imports src/producer/ndjson.ts"]);
+  });
+
+  test("are used by nothing else", () => {
+    const others = sources.filter(({ path }) => room(path) !== "tests" && partOf(path) === undefined);
+    expect(links(others, (_, to) => [CORE_DOOR, HTTP_DOOR].includes(to))).toEqual([]);
+  });
+
+  test.each([CORE_DOOR, HTTP_DOOR])("have only names that are used: %s", (door) => {
+    const used = new Set(outer.flatMap((source) => namesFrom(source, door)));
+    expect(used.size).toBeGreaterThan(0);
+    expect(namesOfDoor(door).filter((name) => !used.has(name))).toEqual([]);
+  });
+
+  test("bring no code of the server into browsers", () => {
+    const entries = outer.map(({ path }) => path).filter((path) => IN_BROWSER.test(path));
+    const loaded = reachedFrom(entries, "loads");
+    expect(loaded.filter((path) => !IN_BROWSER.test(path) && !path.startsWith("src/util/"))).toEqual(
+      FOR_BROWSERS,
+    );
+  });
+});
