@@ -10,6 +10,7 @@
 // Producers, workers and drains
 
 export { defaultSettings } from "./define/queue.ts";
+export { defineWorker } from "./define/worker.ts";
 export { Producer } from "./producer/producer.ts";
 export { hostedDrain } from "./worker/drain/drain.ts";
 export { BUDGET_LIMITS } from "./worker/drain/options.ts";

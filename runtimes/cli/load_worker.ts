@@ -5,8 +5,9 @@
  */
 
 import { existsSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { basename, dirname, join, relative, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { stripVTControlCharacters } from "node:util";
 import { describeThrown } from "../../src/errors.ts";
 import type { WorkerDefinition } from "../../src/mod.ts";
 import { asError } from "../../src/util/async.ts";
@@ -16,7 +17,6 @@ import type { Partitions } from "../app/partition_options.ts";
 import { inCheckout } from "./checkout.ts";
 import type { Context } from "./command.ts";
 import { CommandError, UsageError } from "./flags.ts";
-import { importFault, loaderText, placeBefore } from "./load_faults.ts";
 import { printable } from "./printable.ts";
 import { StoppedError } from "./stop_signal.ts";
 
@@ -198,4 +198,48 @@ function positionOf(thrown: unknown): string {
     return thrown instanceof SyntaxError ? placeBefore(thrown.stack) : "";
   }
   return ` at ${position.file}:${position.line}:${Number(position.column)}`;
+}
+
+/**
+ * Returns what is wrong with an import that other runtimes accept, and what to do. Undefined if the error has
+ * another reason. Never throws, whatever was thrown.
+ */
+function importFault(thrown: unknown): string | undefined {
+  try {
+    const { code, message } = thrown as { code?: unknown; message?: unknown };
+    if (code !== "ERR_MODULE_NOT_FOUND" && code !== "ERR_UNSUPPORTED_DIR_IMPORT") return undefined;
+    return missingExtension(stripVTControlCharacters(String(message)));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Deno does not find `mail.ts` for an import of `./mail` or `./mail.js`. */
+function missingExtension(message: string): string | undefined {
+  const [, wanted] = /["']((?:file:\/\/)?\/[^"']+)["']/.exec(message) ?? [];
+  if (wanted === undefined) return undefined;
+  const path = wanted.startsWith("file:") ? fileURLToPath(wanted) : wanted;
+  const found = [`${path}.ts`, path.replace(/\.js$/, ".ts"), join(path, "index.ts")].find(
+    (file) => file !== path && existsSync(file),
+  );
+  if (found === undefined) return undefined;
+  const [, importer = ""] = /(?: imported from | at file:\/\/)(\/.+?)(?::\d+:\d+)?$/.exec(message) ?? [];
+  const where = importer === "" ? "" : ` in ${basename(importer)}`;
+  const file = relative(dirname(path), found);
+  return `an import${where} names "${basename(path)}", but the file is "${file}". Write that name in the import`;
+}
+
+/** Returns the place that Node puts before the stack of a syntax error: ` at /app/worker.ts:12`. */
+function placeBefore(stack: string | undefined): string {
+  const [, place] = /^(\/.+:\d+)\n/.exec(String(stack)) ?? [];
+  return place === undefined ? "" : ` at ${place}`;
+}
+
+/** Returns the text of an error from a loader in one line: without colours and quoted code. */
+function loaderText({ message }: Error): string {
+  const lines = stripVTControlCharacters(message).split("\n");
+  return lines
+    .filter((line) => !/^\s*\d*\s*\|/.test(line))
+    .map((line) => line.trim())
+    .join(" ");
 }

@@ -28,7 +28,6 @@ import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { sleep } from "../util/async.ts";
 import { type Link, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
-import { hasOutgoing } from "./outboxes.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
 
 /** The length of the pause that ends by itself, in milliseconds. It is renewed after a third. */
@@ -239,4 +238,19 @@ async function lookUp(side: Side, jobs: readonly JobRef[]): Promise<(job: JobRef
   };
   await Promise.all(Array.from({ length: CONCURRENCY }, findSome));
   return (job) => found.has(keyOf(job));
+}
+
+/**
+ * True if the outbox of one of these paused queues has entries: children, answers or follow-ups that would
+ * miss a job that has moved meanwhile. They count as held, but are not listed.
+ */
+async function hasOutgoing(queues: readonly FullQueue[]): Promise<boolean> {
+  // An entry may cause another one, in a queue that was checked already.
+  for (const queue of [...queues, ...queues]) {
+    const { held } = await queue.sizes();
+    if (held === 0) continue;
+    const running = await queue.peek("held", held, { withBodies: false });
+    if (held > running.length + ((await queue.moveOut(0))?.jobs.length ?? 0)) return true;
+  }
+  return false;
 }
