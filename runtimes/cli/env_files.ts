@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 import { type Flags, type FlagValues, UsageError } from "./flags.ts";
 import type { Io } from "./io.ts";
-import { codeOf } from "./output.ts";
+import { systemCodeOf } from "./output.ts";
 import type { Shell } from "./shell.ts";
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -48,7 +48,7 @@ export async function loadEnvFiles(
   const defaults = hasNoDefaults || hasRuntimeFlag ? [] : (shell.preloadedEnvFiles ?? DEFAULT_FILES);
   const paths = named.length > 0 ? named : defaults.filter((path) => permits("read", path));
   const written = await readAll(paths, (path, error) => {
-    const code = codeOf(error);
+    const code = systemCodeOf(error);
     if ((error as Error).name === "NotCapable") throw error;
     if (named.length > 0) throw new UsageError(`Invalid --env-file: cannot read ${path} (${code})`);
     // Python projects often have a folder of this name.

@@ -6,7 +6,7 @@
 import { fstatSync } from "node:fs";
 import process from "node:process";
 import { styleText } from "node:util";
-import { codeOf, Output } from "./output.ts";
+import { OutputWriter, systemCodeOf } from "./output.ts";
 
 /** How a text can stand out on a terminal. */
 export type Style = "bold" | "green" | "red";
@@ -46,8 +46,8 @@ export class InputError extends Error {
 /** Returns the streams of this process. */
 export function processIo(stdin: Io["stdin"]): Io {
   const terminal = process.stderr.isTTY === true;
-  const out = new Output(process.stdout);
-  const err = new Output(process.stderr);
+  const out = new OutputWriter(process.stdout);
+  const err = new OutputWriter(process.stderr);
   let shown = "";
   const wipe = () => {
     if (shown !== "") err.write("\r\x1b[K");
@@ -106,7 +106,7 @@ async function* readOf(stdin: Io["stdin"]): AsyncGenerator<Uint8Array> {
   try {
     yield* stdin();
   } catch (error) {
-    throw new InputError(`Could not read standard input: ${codeOf(error)}. Pass a file or a pipe`, {
+    throw new InputError(`Could not read standard input: ${systemCodeOf(error)}. Pass a file or a pipe`, {
       cause: error,
     });
   }

@@ -6,7 +6,7 @@
 import { Socket } from "node:net";
 
 /** Writes texts to a stream and remembers what could not be written. */
-export class Output {
+export class OutputWriter {
   readonly #stream: NodeJS.WriteStream;
   #trouble: string | undefined;
   /** True if the stream has failed or closed. It would never confirm its end. */
@@ -58,12 +58,12 @@ export class Output {
 
   /** Keeps the first error. Later ones follow from it. */
   #note(error: unknown): void {
-    this.#trouble ??= codeOf(error);
+    this.#trouble ??= systemCodeOf(error);
   }
 }
 
 /** Returns the system's code of an error: `"ENOSPC"`. */
-export function codeOf(error: unknown): string {
+export function systemCodeOf(error: unknown): string {
   const { code } = (error ?? {}) as { readonly code?: unknown };
   return typeof code === "string" ? code : "an error without a code";
 }

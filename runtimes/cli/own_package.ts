@@ -14,23 +14,25 @@ import { promisify } from "node:util";
 import { CommandError } from "./flags.ts";
 
 /** The folder of Eddy's package.json and templates. Built modules are one level deeper, in `dist`. */
-export const EDDY: string = fileURLToPath(
+export const PACKAGE_ROOT: string = fileURLToPath(
   new URL(import.meta.url.endsWith(".ts") ? "../../" : "../../../", import.meta.url),
 );
 
 /** Writes the packed file into a folder, and returns its name. */
 export async function packInto(folder: string): Promise<string> {
   // Some versions of npm run `prepare` despite --ignore-scripts, so a copy without scripts is packed.
-  const { scripts: _, ...manifest } = JSON.parse(await readFile(join(EDDY, "package.json"), "utf8"));
+  const { scripts: _, ...manifest } = JSON.parse(await readFile(join(PACKAGE_ROOT, "package.json"), "utf8"));
   const file = `eddy-${manifest.version}.tgz`;
   const copy = await mkdtemp(join(tmpdir(), "eddy-pack-"));
   try {
     const filter = (path: string): boolean =>
-      !manifest.files.some((name: string) => name.startsWith("!") && join(EDDY, name.slice(1)) === path);
+      !manifest.files.some(
+        (name: string) => name.startsWith("!") && join(PACKAGE_ROOT, name.slice(1)) === path,
+      );
     // Like npm, skip what is missing. Tools that prune `node_modules` delete such files.
     for (const name of [...manifest.files, "LICENSE", "README.md"])
-      if (existsSync(join(EDDY, name)))
-        await cp(join(EDDY, name), join(copy, name), { recursive: true, filter });
+      if (existsSync(join(PACKAGE_ROOT, name)))
+        await cp(join(PACKAGE_ROOT, name), join(copy, name), { recursive: true, filter });
     await writeFile(join(copy, "package.json"), JSON.stringify(manifest, null, 2));
     await pack(copy);
     await cp(join(copy, file), join(folder, file));

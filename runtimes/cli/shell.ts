@@ -9,7 +9,7 @@ import type { Platform } from "../../src/platform.ts";
 import type { Address, FetchHandler, HttpServer } from "../address.ts";
 
 /** How users start a command. */
-export interface Start {
+export interface Invocations {
   /** The text before the name of any command: `"npx eddy"`. */
   readonly any: string;
   /**
@@ -23,7 +23,7 @@ export interface Shell {
   /** The program, and its first arguments, that run Eddy's commands in another process. */
   readonly program: readonly [string, ...string[]];
   /** How users start commands in the current folder. */
-  readonly start: Start;
+  readonly start: Invocations;
   /**
    * Returns a hint how to grant a permission that the runtime refused.
    *

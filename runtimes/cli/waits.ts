@@ -20,7 +20,10 @@ export function shownJobRef({ queue, id }: NonNullable<JobDetails["parent"]>): s
 }
 
 /** Returns when a job goes on by itself. The `dueAt` of a waiting job may be only its next routine check. */
-export function dueAtOf({ waitingFor, dueAt }: Pick<JobDetails, "waitingFor" | "dueAt">): number | undefined {
+export function continuesAt({
+  waitingFor,
+  dueAt,
+}: Pick<JobDetails, "waitingFor" | "dueAt">): number | undefined {
   if (waitingFor === undefined) return dueAt;
   const ends = waitingFor.flatMap(({ until }) => until ?? []);
   return ends.length === 0 ? undefined : Math.min(...ends);

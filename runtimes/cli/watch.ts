@@ -10,7 +10,7 @@ import process from "node:process";
 import { type FSWatcher, watch } from "chokidar";
 import type { LogSink } from "../../src/mod.ts";
 import { type Context, MISUSED } from "./command.ts";
-import { codeOf } from "./output.ts";
+import { systemCodeOf } from "./output.ts";
 
 /** Other files are left out, because a handler that writes one would restart its own worker. */
 const SOURCE = /\.[cm]?[jt]sx?$|(^|[\\/])(package|[jt]sconfig.*|deno)\.jsonc?$/;
@@ -37,7 +37,7 @@ export async function runWatching(context: Context, file: string | undefined, lo
     changed.resolve();
   };
   const watcher = watchSources([".", dirname(file ?? ".")], context.envFiles?.paths ?? []);
-  watcher.on("error", (error) => log("warn", "A file cannot be watched", { error: codeOf(error) }));
+  watcher.on("error", (error) => log("warn", "A file cannot be watched", { error: systemCodeOf(error) }));
   watcher.on("all", (event, path) => {
     if (event === "addDir" || event === "unlinkDir" || isStopping) return;
     cancelRestart();

@@ -41,7 +41,7 @@ import { problemRoute } from "./problems.ts";
 import { ProcessRegistry } from "./process_registry.ts";
 import { queueRoutes } from "./queues.ts";
 import { QueueRegistry } from "./registry.ts";
-import { answerErrors, assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
+import { answerErrors, assertNoParameters, READ_METHODS, refuseOtherMethods } from "./request.ts";
 import { runRoutes } from "./runs.ts";
 import { scheduleRoutes } from "./schedules.ts";
 import { signalRoutes } from "./signals.ts";
@@ -199,7 +199,7 @@ function assemble(
     const status = await health();
     return c.json({ status }, status === "ok" ? 200 : 503);
   });
-  refuseOtherMethods(app, "/health", READ);
+  refuseOtherMethods(app, "/health", READ_METHODS);
 
   let secret = token;
   const signer = (): StreamSigner => {
@@ -216,7 +216,7 @@ function assemble(
     assertNoParameters(c);
     return c.json({ access: accessOf(c) });
   });
-  refuseOtherMethods(app, "/v1/access", READ);
+  refuseOtherMethods(app, "/v1/access", READ_METHODS);
   if (noteChanges !== undefined) app.use("/v1/queues/:queue/*", noteChanges);
   app.route("/v1", enqueueRoutes({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
   app.route("/v1", batchRoute({ registry, producer, maxBodyBytes, maxRequestBytes, maxLines }));
@@ -244,7 +244,7 @@ function assemble(
       },
     ),
   );
-  refuseOtherMethods(app, "/metrics", READ);
+  refuseOtherMethods(app, "/metrics", READ_METHODS);
   if (checked.dashboard !== undefined) app.route("/", checked.dashboard);
   return app;
 }

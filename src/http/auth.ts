@@ -8,7 +8,7 @@ import type { Context, MiddlewareHandler } from "hono";
 import * as v from "valibot";
 import { firstLines } from "../internal.ts";
 import { invalid, validateValue } from "../util/validate.ts";
-import { READ, Refusal } from "./request.ts";
+import { READ_METHODS, Refusal } from "./request.ts";
 
 /** The rights of a caller: everything, or only to read, without the data of jobs. */
 export type Access = "full" | "read";
@@ -89,7 +89,7 @@ export function tokenGuard({ token, readToken }: GuardOptions): MiddlewareHandle
         throw new Refusal(401, "unauthorized", message);
       }
       c.set(ACCESS, "read" satisfies Access);
-      if (!READ.some((method) => method === c.req.method)) throw readOnly("can change nothing");
+      if (!READ_METHODS.some((method) => method === c.req.method)) throw readOnly("can change nothing");
     }
     await next();
     if (accessOf(c) !== "read" || !c.res.headers.get("content-type")?.startsWith("application/json")) return;

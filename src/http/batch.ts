@@ -24,7 +24,7 @@ import { options } from "../util/validate.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   Refusal,
   refuseOption,
@@ -44,7 +44,7 @@ const JOB = options({
   bodyBase64: v.optional(v.pipe(v.string("base64"), v.base64("base64"))),
   ...JOB_OPTIONS,
 });
-export const BATCH = options({
+export const BATCH_OPTIONS = options({
   requestId: v.optional(REQUEST_ID),
   jobs: v.array(withDurations(JOB, JOB_DURATIONS), "a list of jobs"),
 });
@@ -64,7 +64,7 @@ export function batchRoute({
   routes.post("/queues/:queue/batch", async (c) => {
     assertNoParameters(c, "The jobs and their options are JSON in the request's body");
     const queue = registry.define(c.req.param("queue"));
-    const { requestId, jobs } = await jsonOptionsOf(c.req.raw, BATCH, maxRequestBytes);
+    const { requestId, jobs } = await jsonOptionsOf(c.req.raw, BATCH_OPTIONS, maxRequestBytes);
     if (jobs.length > maxLines) {
       throw new Refusal(
         413,
@@ -75,7 +75,7 @@ export function batchRoute({
     try {
       const raw = jobs.map(({ body, bodyBase64, ...job }, index) => ({
         ...job,
-        body: bodyBase64 === undefined ? encoded(queue, index, body) : fromBase64(bodyBase64),
+        body: bodyBase64 === undefined ? storedBodyOf(queue, index, body) : fromBase64(bodyBase64),
       }));
       const large = raw.findIndex(({ body }) => byteLength(body) > maxBodyBytes);
       if (large >= 0) {
@@ -89,12 +89,12 @@ export function batchRoute({
       return refuseOption(error);
     }
   });
-  refuseOtherMethods(routes, "/queues/:queue/batch", CHANGE);
+  refuseOtherMethods(routes, "/queues/:queue/batch", CHANGE_METHODS);
   return routes;
 }
 
 /** Returns a body as the queue stores it. */
-export function encoded({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
+export function storedBodyOf({ name, codec }: QueueDefinition, index: number, body: unknown): RawBody {
   try {
     if (isValueTooDeep(body)) throw new TypeError(TOO_DEEP);
     return encodeBody(codec, body);

@@ -9,9 +9,9 @@ import { checkHost, doctor } from "../internal.ts";
 import type { Platform } from "../platform.ts";
 import { options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, refuseOtherMethods } from "./request.ts";
+import { assertNoParameters, CHANGE_METHODS, jsonOptionsOf, refuseOtherMethods } from "./request.ts";
 
-export const DOCTOR = options({ cursor: v.optional(whole(0)) });
+export const DOCTOR_OPTIONS = options({ cursor: v.optional(whole(0)) });
 
 /** No check begins after this time, in milliseconds. The command waits two minutes for a response. */
 const MAX_RESPONSE_MS = 30_000;
@@ -21,13 +21,13 @@ export function doctorRoute({ broker, names }: QueueRegistry, platform: Platform
   const routes = new Hono();
   routes.post("/doctor", async (c) => {
     assertNoParameters(c, "The option cursor is JSON in the request's body");
-    const { cursor } = await jsonOptionsOf(c.req.raw, DOCTOR);
+    const { cursor } = await jsonOptionsOf(c.req.raw, DOCTOR_OPTIONS);
     const maxMs = c.req.header("eddy-progress") === "true" ? 0 : MAX_RESPONSE_MS;
     const { signal } = c.req.raw;
     const ofHost = cursor === undefined ? await checkHost(platform) : [];
     const report = await doctor({ broker, platform, declared: names, cursor, maxMs, signal });
     return c.json({ ...report, findings: [...ofHost, ...report.findings] });
   });
-  refuseOtherMethods(routes, "/doctor", CHANGE);
+  refuseOtherMethods(routes, "/doctor", CHANGE_METHODS);
   return routes;
 }

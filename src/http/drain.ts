@@ -16,7 +16,7 @@ import type { PastDrains } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   Refusal,
   refuseOtherMethods,
@@ -36,7 +36,7 @@ export interface DrainRouteOptions {
   readonly drains: PastDrains | undefined;
 }
 
-export const DRAIN = options({
+export const DRAIN_OPTIONS = options({
   ...BUDGET_LIMITS,
   queues: v.optional(
     v.pipe(
@@ -69,7 +69,7 @@ export function drainRoute({
     if (definition === undefined) {
       throw new NotSupportedError("This app cannot drain. Create it with a worker's definition");
     }
-    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, withDurations(DRAIN, DURATIONS));
+    const { queues, ...budget } = await jsonOptionsOf(c.req.raw, withDurations(DRAIN_OPTIONS, DURATIONS));
     for (const name of queues ?? []) registry.define(name);
     const release = lock.take(platform.now(), (budget.maxMs ?? platform.limits.wallMs) + LOCK_MARGIN_MS);
     if (release === undefined) {
@@ -99,7 +99,7 @@ export function drainRoute({
       release();
     }
   });
-  refuseOtherMethods(routes, "/drain", CHANGE);
+  refuseOtherMethods(routes, "/drain", CHANGE_METHODS);
   return routes;
 }
 

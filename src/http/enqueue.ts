@@ -14,7 +14,7 @@ import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
   brokerRefusal,
-  CHANGE,
+  CHANGE_METHODS,
   chunksOf,
   JOB_OPTIONS_HELP,
   jobOptionsOf,
@@ -46,7 +46,7 @@ export function enqueueRoutes(options: EnqueueRouteOptions): Hono {
     }
     return await (isNdjson(c) ? enqueueMany : enqueueOne)(c, queue, options).catch(refuseOption);
   });
-  refuseOtherMethods(routes, "/queues/:queue/jobs", CHANGE);
+  refuseOtherMethods(routes, "/queues/:queue/jobs", CHANGE_METHODS);
   return routes;
 }
 

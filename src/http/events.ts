@@ -11,7 +11,7 @@ import type { Platform } from "../platform.ts";
 import { options } from "../util/validate.ts";
 import { type Access, accessOf, forReaders } from "./auth.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
+import { parametersOf, READ_METHODS, refuseOtherMethods } from "./request.ts";
 
 /** Servers and proxies cut connections that are silent. Most wait for a minute. */
 const KEEP_ALIVE_MS = 15_000;
@@ -46,7 +46,7 @@ const TYPES: Readonly<Record<EddyEvent["type"], true>> = {
 const TYPE_NAMES = Object.keys(TYPES);
 const TYPES_HELP = `types with commas between them, of ${TYPE_NAMES.join(", ")}`;
 const ANY_TYPE = `(${TYPE_NAMES.join("|")})`;
-export const FILTERS = options({
+export const EVENTS_PARAMETERS = options({
   queue: v.optional(v.string("a queue's name")),
   types: v.optional(
     v.pipe(v.string(TYPES_HELP), v.regex(new RegExp(`^${ANY_TYPE}(,${ANY_TYPE})*$`), TYPES_HELP)),
@@ -56,7 +56,7 @@ export const FILTERS = options({
 /** Responds with the wanted events. Returns undefined if the worker has stopped. */
 export type EventResponder = (
   request: Request,
-  filters: v.InferOutput<typeof FILTERS>,
+  filters: v.InferOutput<typeof EVENTS_PARAMETERS>,
   access: Access,
 ) => Response | undefined;
 
@@ -64,13 +64,13 @@ export type EventResponder = (
 export function eventRoute(registry: QueueRegistry, respond: EventResponder | undefined): Hono {
   const routes = new Hono();
   routes.get("/events", (c) => {
-    const filters = parametersOf(c, FILTERS);
+    const filters = parametersOf(c, EVENTS_PARAMETERS);
     if (filters.queue !== undefined) registry.define(filters.queue);
     const response = respond?.(c.req.raw, filters, accessOf(c));
     if (response !== undefined) return response;
     throw new NotSupportedError("No worker runs beside this app, so there are no events");
   });
-  refuseOtherMethods(routes, "/events", READ);
+  refuseOtherMethods(routes, "/events", READ_METHODS);
   return routes;
 }
 

@@ -10,9 +10,16 @@ import { isJobId } from "../broker.ts";
 import { cancelGroup, findGroup, GROUP_ID, GROUPS_PER_PAGE, listGroups } from "../internal.ts";
 import { options, wholeText } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, parametersOf, READ, Refusal, refuseOtherMethods } from "./request.ts";
+import {
+  assertNoParameters,
+  CHANGE_METHODS,
+  parametersOf,
+  READ_METHODS,
+  Refusal,
+  refuseOtherMethods,
+} from "./request.ts";
 
-export const LIST_GROUPS = options({
+export const GROUPS_PARAMETERS = options({
   after: v.optional(GROUP_ID),
   limit: v.optional(wholeText(1, GROUPS_PER_PAGE.most), String(GROUPS_PER_PAGE.usual)),
 });
@@ -23,11 +30,11 @@ export function groupRoutes(registry: QueueRegistry): Hono {
   const path = "/queues/:queue/groups";
 
   routes.get(path, async (c) => {
-    const page = parametersOf(c, LIST_GROUPS);
+    const page = parametersOf(c, GROUPS_PARAMETERS);
     const queue = await registry.open(c.req.param("queue"));
     return c.json({ queue: queue.name, groups: await listGroups(queue, page) });
   });
-  refuseOtherMethods(routes, path, READ);
+  refuseOtherMethods(routes, path, READ_METHODS);
 
   routes.get(`${path}/:group`, async (c) => {
     assertNoParameters(c);
@@ -35,7 +42,7 @@ export function groupRoutes(registry: QueueRegistry): Hono {
     if (group === undefined) throw unknownGroup();
     return c.json(group);
   });
-  refuseOtherMethods(routes, `${path}/:group`, READ);
+  refuseOtherMethods(routes, `${path}/:group`, READ_METHODS);
 
   routes.post(`${path}/:group/cancel`, async (c) => {
     assertNoParameters(c);
@@ -44,7 +51,7 @@ export function groupRoutes(registry: QueueRegistry): Hono {
     if (!(await cancelGroup(queue, id))) throw unknownGroup();
     return c.json({ queue: queue.name, id });
   });
-  refuseOtherMethods(routes, `${path}/:group/cancel`, CHANGE);
+  refuseOtherMethods(routes, `${path}/:group/cancel`, CHANGE_METHODS);
   return routes;
 }
 

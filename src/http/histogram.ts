@@ -5,7 +5,7 @@
  */
 
 /** The bounds for times, in seconds. Jobs may take milliseconds, or wait for an hour. */
-export const SECONDS: readonly number[] = [
+export const SECONDS_BOUNDS: readonly number[] = [
   0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 900, 3600,
 ];
 

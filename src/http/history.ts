@@ -8,7 +8,7 @@ import type { Broker, QueueSizes } from "../broker.ts";
 import { MAX_DRAINS, MAX_MINUTES, type PastDrain, MINUTE_MS as STEP_MS } from "../internal.ts";
 import type { EddyEvent, QueueStats, RunningWorker } from "../mod.ts";
 import type { Platform } from "../platform.ts";
-import { Histogram, SECONDS } from "./histogram.ts";
+import { Histogram, SECONDS_BOUNDS } from "./histogram.ts";
 
 export type { PastDrain };
 
@@ -213,8 +213,8 @@ function addTo<T>(list: T[], entry: T, most: number): void {
 }
 
 function newRecord(stats: QueueStats): QueueRecord {
-  const wait = new Histogram(SECONDS);
-  const run = new Histogram(SECONDS);
+  const wait = new Histogram(SECONDS_BOUNDS);
+  const run = new Histogram(SECONDS_BOUNDS);
   return {
     queue: stats.queue,
     wait,

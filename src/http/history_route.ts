@@ -11,11 +11,11 @@ import type { Platform } from "../platform.ts";
 import { options, wholeText } from "../util/validate.ts";
 import type { WorkerHistory } from "./history.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { parametersOf, READ, refuseOtherMethods } from "./request.ts";
+import { parametersOf, READ_METHODS, refuseOtherMethods } from "./request.ts";
 import { readWithinLimit } from "./request_limit.ts";
 import type { ReportHistory } from "./stored_history.ts";
 
-export const HISTORY = options({
+export const HISTORY_PARAMETERS = options({
   queue: v.optional(v.string("a queue's name")),
   minutes: v.optional(wholeText(1, MAX_MINUTES), "60"),
   cursor: v.optional(wholeText(0), "0"),
@@ -37,7 +37,7 @@ export function historyRoute({ registry, platform, history, reportHistory }: His
   ];
   const routes = new Hono();
   routes.get("/history", async (c) => {
-    const { queue, minutes, cursor } = parametersOf(c, HISTORY);
+    const { queue, minutes, cursor } = parametersOf(c, HISTORY_PARAMETERS);
     const asked = queue === undefined ? registry.names.slice(cursor) : [queue];
     const names = asked.filter((name) => registry.hasHistory(name));
     try {
@@ -50,6 +50,6 @@ export function historyRoute({ registry, platform, history, reportHistory }: His
       return c.json(reportHistory(new Map(), minutes, queue));
     }
   });
-  refuseOtherMethods(routes, "/history", READ);
+  refuseOtherMethods(routes, "/history", READ_METHODS);
   return routes;
 }

@@ -30,24 +30,24 @@ import { type JobDetails, storedId } from "../mod.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { options, wholeText } from "../util/validate.ts";
 import { accessOf, assertFullAccess } from "./auth.ts";
-import { BODIES, supported } from "./queues.ts";
+import { BOOLEAN_PARAMETER, supported } from "./queues.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   parametersOf,
-  READ,
+  READ_METHODS,
   Refusal,
   refuseOtherMethods,
   unknownJob,
   withTextDurations,
 } from "./request.ts";
 
-export const SHOW = options({ bodies: BODIES, calls: BODIES });
+export const JOB_PARAMETERS = options({ bodies: BOOLEAN_PARAMETER, calls: BOOLEAN_PARAMETER });
 /** Servers and proxies cut connections that are silent for longer, and a Worker has 50 requests. */
 const MAX_WAIT_MS = 30_000;
-export const RESULT = options({
+export const RESULT_PARAMETERS = options({
   timeoutMs: v.optional(wholeText(1, MAX_WAIT_MS, "whole milliseconds"), String(MAX_WAIT_MS)),
 });
 
@@ -63,18 +63,18 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
   const targetOf = (c: Context): Promise<ControlTarget> => registry.target(c.req.param("queue") ?? "");
 
   routes.get(path, async (c) => {
-    const { bodies, calls } = parametersOf(c, SHOW);
+    const { bodies, calls } = parametersOf(c, JOB_PARAMETERS);
     const withBody = bodies === "true";
     if (withBody) assertFullAccess(c);
     const target = await targetOf(c);
     const job = await shownJob(target, await find(target, c), calls === "true");
     return c.json(shownWithBody(accessOf(c) === "full" ? job : withoutData(job), withBody));
   });
-  refuseOtherMethods(routes, path, READ);
+  refuseOtherMethods(routes, path, READ_METHODS);
 
   routes.get(`${path}/result`, async (c) => {
     assertFullAccess(c);
-    const { timeoutMs } = parametersOf(c, withTextDurations(RESULT, { timeout: "timeoutMs" }));
+    const { timeoutMs } = parametersOf(c, withTextDurations(RESULT_PARAMETERS, { timeout: "timeoutMs" }));
     // Otherwise a misspelt id would wait for the whole time.
     const target = await targetOf(c);
     await find(target, c);
@@ -86,7 +86,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
     });
     return c.json({ queue, id, result: asJson(result) });
   });
-  refuseOtherMethods(routes, `${path}/result`, READ);
+  refuseOtherMethods(routes, `${path}/result`, READ_METHODS);
 
   routes.get(`${path}/journal`, async (c) => {
     assertFullAccess(c);
@@ -100,7 +100,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
       "The job has no journal: it is a plain job, or a run that has not begun",
     );
   });
-  refuseOtherMethods(routes, `${path}/journal`, READ);
+  refuseOtherMethods(routes, `${path}/journal`, READ_METHODS);
 
   /** Adds a route that changes one job. `needs` is the method that the broker must have. */
   const change = (
@@ -116,7 +116,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
       supported<never, unknown>(queue, needs === "signal" ? "workflows" : needs, queue[needs]);
       return c.json({ queue: queue.name, id, ...(await act(target, id, c)) });
     });
-    refuseOtherMethods(routes, `${path}/${verb}`, CHANGE);
+    refuseOtherMethods(routes, `${path}/${verb}`, CHANGE_METHODS);
   };
   change("cancel", "cancel", async (target, id) => mustChange(await cancelOrRefuse(target, id)));
   change("run-now", "runNow", async (target, id) => mustChange(await runJobNow(target, id)));

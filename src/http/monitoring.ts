@@ -29,11 +29,11 @@ export interface MetricsOptions {
   readonly ownMetrics: (() => readonly string[]) | undefined;
 }
 
-export const SHARD = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/;
+export const SHARD_PATTERN = /^([1-9]\d{0,5})\/([1-9]\d{0,5})$/;
 
 /** Returns a function that selects the queues of a shard by index. `2/5` has every fifth, from the second. */
 function selectShard(shard: string): (index: number) => boolean {
-  const [number = 0, count = 0] = SHARD.exec(shard)?.slice(1).map(Number) ?? [];
+  const [number = 0, count = 0] = SHARD_PATTERN.exec(shard)?.slice(1).map(Number) ?? [];
   if (number >= 1 && number <= count) return (index) => index % count === number - 1;
   throw new Refusal(400, "invalid-option", "Invalid shard: expected its number and the total, such as 2/5");
 }

@@ -11,7 +11,7 @@ import { BrokerError } from "../errors.ts";
 import { fromBase64, toBase64 } from "../util/base64.ts";
 import { options } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
+import { assertNoParameters, CHANGE_METHODS, jsonOptionsOf, Refusal, refuseOtherMethods } from "./request.ts";
 import { partitionOf } from "./streams.ts";
 
 /** The methods of a queue that a move needs. */
@@ -32,7 +32,7 @@ export const MOVE_VERBS = [
   "moveIn",
 ] as const;
 
-export const MOVE = options({
+export const MOVE_OPTIONS = options({
   call: v.optional(
     options({
       queue: v.string("a text"),
@@ -66,7 +66,7 @@ export function moveRoute(registry: QueueRegistry, maxRequestBytes: number): Hon
   const routes = new Hono();
   routes.post("/move", async (c) => {
     assertNoParameters(c);
-    const { call } = await jsonOptionsOf(c.req.raw, MOVE, maxRequestBytes);
+    const { call } = await jsonOptionsOf(c.req.raw, MOVE_OPTIONS, maxRequestBytes);
     if (call === undefined) {
       const { broker, names } = registry;
       return c.json({
@@ -92,6 +92,6 @@ export function moveRoute(registry: QueueRegistry, maxRequestBytes: number): Hon
       throw new Refusal(400, "invalid-option", message);
     }
   });
-  refuseOtherMethods(routes, "/move", CHANGE);
+  refuseOtherMethods(routes, "/move", CHANGE_METHODS);
   return routes;
 }

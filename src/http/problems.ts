@@ -7,7 +7,7 @@ import { Hono } from "hono/tiny";
 import { supports } from "../broker.ts";
 import { type Problems, problemsOf, readQueue, whyNoWrites } from "../internal.ts";
 import type { QueueRouteOptions } from "./queues.ts";
-import { assertNoParameters, READ, refuseOtherMethods } from "./request.ts";
+import { assertNoParameters, READ_METHODS, refuseOtherMethods } from "./request.ts";
 
 /** Work that has waited for this long may wait because the store refuses writes. In milliseconds. */
 const SUSPICIOUS_MS = 10_000;
@@ -37,6 +37,6 @@ export function problemRoute({ registry, platform, worker }: QueueRouteOptions):
       storeError,
     } satisfies QueueProblems);
   });
-  refuseOtherMethods(routes, "/queues/:queue/problems", READ);
+  refuseOtherMethods(routes, "/queues/:queue/problems", READ_METHODS);
   return routes;
 }

@@ -50,10 +50,10 @@ import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
   brokerRefusal,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   parametersOf,
-  READ,
+  READ_METHODS,
   Refusal,
   refuseOtherMethods,
   withDurations,
@@ -61,22 +61,22 @@ import {
 import { readWithinLimit } from "./request_limit.ts";
 import type { ReportHistory } from "./stored_history.ts";
 
-export const LIST = options({
+export const QUEUES_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),
   minutes: v.optional(wholeText(1, MAX_MINUTES)),
   runs: v.optional(oneOf(["true", "false"]), "true"),
 });
-/** The parameter that adds bodies to the response. */
-export const BODIES = v.optional(oneOf(["true", "false"]), "false");
-export const PEEK = options({
+/** A parameter that is false unless it is given, such as `bodies`. */
+export const BOOLEAN_PARAMETER = v.optional(oneOf(["true", "false"]), "false");
+export const PEEK_PARAMETERS = options({
   limit: v.optional(wholeText(1, 1_000), "20"),
-  bodies: BODIES,
+  bodies: BOOLEAN_PARAMETER,
   search: v.optional(v.string(), ""),
   newest: v.optional(oneOf(["true", "false"]), "false"),
   key: v.optional(ID),
   cursor: PAGE_CURSOR,
 });
-export const REDRIVE = options({
+export const REDRIVE_OPTIONS = options({
   ids: v.optional(
     v.pipe(
       v.array(v.string("a job's id"), "a list of 1 to 1,000 ids"),
@@ -86,14 +86,14 @@ export const REDRIVE = options({
   ),
   limit: v.optional(whole(1)),
 });
-export const CLEAR = options({
+export const CLEAR_OPTIONS = options({
   states: v.pipe(
     v.array(oneOf(["ready", "delayed", "dead", "done"]), 'a list of "ready", "delayed", "dead" and "done"'),
     v.minLength(1, 'at least one of "ready", "delayed", "dead" and "done"'),
   ),
 });
-export const PAUSE = options({ forMs: FOR_MS, key: v.optional(ID) });
-export const RESUME = options({ key: v.optional(ID) });
+export const PAUSE_OPTIONS = options({ forMs: FOR_MS, key: v.optional(ID) });
+export const RESUME_OPTIONS = options({ key: v.optional(ID) });
 const IN_BODY = "Options are JSON in the request's body";
 
 export interface QueueRouteOptions {
@@ -188,7 +188,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   const routes = new Hono();
 
   routes.get("/queues", async (c) => {
-    const { cursor, minutes, runs } = parametersOf(c, LIST);
+    const { cursor, minutes, runs } = parametersOf(c, QUEUES_PARAMETERS);
     const { queues, stored, omitted } = await reportQueues(
       routeOptions,
       (index) => index >= cursor,
@@ -197,19 +197,19 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const history = minutes && reportHistory(stored, minutes);
     return c.json({ queues, history, ...(omitted > 0 && { cursor: cursor + queues.length }) });
   });
-  refuseOtherMethods(routes, "/queues", READ);
+  refuseOtherMethods(routes, "/queues", READ_METHODS);
 
   routes.get("/queues/:queue/counts", async (c) => {
     assertNoParameters(c);
     const target = await registry.target(c.req.param("queue"));
     return c.json({ queue: target.queue.name, counts: await countJobs(target) });
   });
-  refuseOtherMethods(routes, "/queues/:queue/counts", READ);
+  refuseOtherMethods(routes, "/queues/:queue/counts", READ_METHODS);
 
   const peekPath = "/queues/:queue/:state{ready|delayed|held|dead|done}";
   routes.get(peekPath, async (c) => {
     const state = c.req.param("state") as JobState;
-    const { limit, bodies, search, newest, key, cursor } = parametersOf(c, PEEK);
+    const { limit, bodies, search, newest, key, cursor } = parametersOf(c, PEEK_PARAMETERS);
     const target = await registry.target(c.req.param("queue") ?? "");
     const { queue } = target;
     const withBodies = bodies === "true";
@@ -227,13 +227,13 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     const jobs = found.filter((job) => isHit({ ...job, error: job.error && firstLines(job.error) }));
     return c.json({ queue: queue.name, state, jobs: jobs.map((job) => listedJob(job, withBodies)) });
   });
-  refuseOtherMethods(routes, peekPath, READ);
+  refuseOtherMethods(routes, peekPath, READ_METHODS);
 
   routes.post("/queues/:queue/redrive", async (c) => {
     assertNoParameters(c, IN_BODY);
     const target = await registry.target(c.req.param("queue"));
     const { queue } = target;
-    const { ids, limit } = await jsonOptionsOf(c.req.raw, REDRIVE);
+    const { ids, limit } = await jsonOptionsOf(c.req.raw, REDRIVE_OPTIONS);
     if (ids === undefined) {
       return c.json({ queue: queue.name, ...(await redriveOldest(target, limit ?? MAX_REDRIVEN)) });
     }
@@ -247,7 +247,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     assertNoParameters(c, IN_BODY);
     const target = await registry.target(c.req.param("queue"));
     const { queue } = target;
-    const { states } = await jsonOptionsOf(c.req.raw, CLEAR);
+    const { states } = await jsonOptionsOf(c.req.raw, CLEAR_OPTIONS);
     return c.json({ queue: queue.name, cleared: await clearQueue(target, states) });
   });
 
@@ -255,7 +255,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
     assertNoParameters(c, IN_BODY);
     const target = await registry.target(c.req.param("queue"));
     const { queue } = target;
-    const { forMs, key } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE, { for: "forMs" }));
+    const { forMs, key } = await jsonOptionsOf(c.req.raw, withDurations(PAUSE_OPTIONS, { for: "forMs" }));
     if (key !== undefined) {
       await pauseKey({ broker: registry.broker, queue, platform }, key, { forMs });
       return c.json({ queue: queue.name, paused: true, forMs, key });
@@ -267,7 +267,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   routes.post("/queues/:queue/resume", async (c) => {
     assertNoParameters(c, IN_BODY);
     const queue = await registry.open(c.req.param("queue"));
-    const { key } = await jsonOptionsOf(c.req.raw, RESUME);
+    const { key } = await jsonOptionsOf(c.req.raw, RESUME_OPTIONS);
     if (key === undefined) await supported(queue, "resume", queue.resume)();
     else await resumeKey({ broker: registry.broker, queue, platform }, key);
     return c.json({ queue: queue.name, paused: false, key });
@@ -281,7 +281,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
       keys: await pausedKeys({ broker: registry.broker, queue, platform }),
     });
   });
-  refuseOtherMethods(routes, "/queues/:queue/paused-keys", READ);
+  refuseOtherMethods(routes, "/queues/:queue/paused-keys", READ_METHODS);
 
   routes.post("/queues/:queue/limits", async (c) => {
     assertNoParameters(c, IN_BODY);
@@ -297,7 +297,7 @@ export function queueRoutes(routeOptions: QueueRouteOptions, reportHistory: Repo
   });
 
   for (const verb of ["redrive", "clear", "pause", "resume", "limits"]) {
-    refuseOtherMethods(routes, `/queues/:queue/${verb}`, CHANGE);
+    refuseOtherMethods(routes, `/queues/:queue/${verb}`, CHANGE_METHODS);
   }
   return routes;
 }

@@ -330,9 +330,9 @@ export function refuseOtherMethods(routes: Hono, path: string, allowed: readonly
 }
 
 /** The methods of a path that only returns something. HEAD is GET without a body. */
-export const READ = ["GET", "HEAD"] as const;
+export const READ_METHODS = ["GET", "HEAD"] as const;
 /** The method of a path that changes something. */
-export const CHANGE = ["POST"] as const;
+export const CHANGE_METHODS = ["POST"] as const;
 
 /**
  * Returns the headers with `eddy-id` and `eddy-key` as text. Each may also come percent-encoded, with

@@ -11,16 +11,16 @@ import { oneOf, options, wholeText } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   parametersOf,
-  READ,
+  READ_METHODS,
   refuseOption,
   refuseOtherMethods,
 } from "./request.ts";
 
 const TIME = v.optional(wholeText(0, undefined, "Unix milliseconds"));
-export const LIST_RUNS = options({
+export const RUNS_PARAMETERS = options({
   ...FILTER,
   notUndone: v.optional(oneOf(["true"])),
   since: TIME,
@@ -28,27 +28,27 @@ export const LIST_RUNS = options({
   limit: v.optional(wholeText(1, 1_000), "50"),
   cursor: CURSOR,
 });
-export const ACT_ON_RUNS = options({ ...FILTER, cursor: BULK_CURSOR });
+export const RUN_ACTION_OPTIONS = options({ ...FILTER, cursor: BULK_CURSOR });
 
 export function runRoutes(registry: QueueRegistry): Hono {
   const routes = new Hono();
   routes.get("/runs", async (c) => {
-    const { limit, cursor, notUndone, ...others } = parametersOf(c, LIST_RUNS);
+    const { limit, cursor, notUndone, ...others } = parametersOf(c, RUNS_PARAMETERS);
     const filter: RunFilter = { ...others, notUndone: notUndone && true };
     return c.json(await listRuns(await registry.workflows(filter.queue), filter, { limit, cursor }));
   });
-  refuseOtherMethods(routes, "/runs", READ);
+  refuseOtherMethods(routes, "/runs", READ_METHODS);
 
   for (const action of Object.keys(ACTS_ON) as BulkAction[]) {
     routes.post(`/runs/${action}`, async (c) => {
       assertNoParameters(c, "The filter is JSON in the request's body");
-      const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, ACT_ON_RUNS);
+      const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, RUN_ACTION_OPTIONS);
       const targets = await registry.workflows(filter.queue);
       // The dashboard confirms an action by the runs that it lists. So plain jobs need their queue's name.
       const act = filter.queue === undefined ? actOnRuns : actOnPage;
       return c.json(await act(targets, action, filter, { limit: 50, cursor }, true).catch(refuseOption));
     });
-    refuseOtherMethods(routes, `/runs/${action}`, CHANGE);
+    refuseOtherMethods(routes, `/runs/${action}`, CHANGE_METHODS);
   }
   return routes;
 }

@@ -12,9 +12,9 @@ import { oneOf, options, whole } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
-  READ,
+  READ_METHODS,
   Refusal,
   refuseOption,
   refuseOtherMethods,
@@ -23,7 +23,7 @@ import {
 const { priority, key, headers, expiresMs } = JOB_OPTIONS;
 const TEXT = v.optional(v.string("a text"));
 const TIME = v.optional(whole(0, 8.64e15, "Unix milliseconds"));
-export const SET_SCHEDULE = options({
+export const SCHEDULE_OPTIONS = options({
   cron: TEXT,
   timeZone: TEXT,
   every: TEXT,
@@ -56,13 +56,13 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
     const queue = c.req.param("queue");
     return c.json({ queue, schedules: await (await open(queue)).list() });
   });
-  refuseOtherMethods(routes, path, READ);
+  refuseOtherMethods(routes, path, READ_METHODS);
 
   routes.post(`${path}/:name/set`, async (c) => {
     assertNoParameters(c);
     const { queue, name } = c.req.param();
     const definition = registry.define(queue);
-    const json = await jsonOptionsOf(c.req.raw, SET_SCHEDULE);
+    const json = await jsonOptionsOf(c.req.raw, SCHEDULE_OPTIONS);
     if ((json.cron === undefined) === (json.every === undefined))
       throw new Refusal(400, "invalid-option", "A schedule needs either cron or every");
     await managing(registry.schedules)
@@ -70,7 +70,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
       .catch(refuseOption);
     return c.json({ queue, schedule: name });
   });
-  refuseOtherMethods(routes, `${path}/:name/set`, CHANGE);
+  refuseOtherMethods(routes, `${path}/:name/set`, CHANGE_METHODS);
 
   for (const action of ["pause", "resume", "trigger", "remove"] as const) {
     routes.post(`${path}/:name/${action}`, async (c) => {
@@ -83,7 +83,7 @@ export function scheduleRoutes({ registry, broker, platform }: ScheduleRouteOpti
         throw new Refusal(404, "unknown-schedule", "The queue has no schedule with this name");
       return c.json({ queue, schedule: name, ...(typeof done === "string" ? { id: done } : {}) });
     });
-    refuseOtherMethods(routes, `${path}/:name/${action}`, CHANGE);
+    refuseOtherMethods(routes, `${path}/:name/${action}`, CHANGE_METHODS);
   }
   return routes;
 }

@@ -20,13 +20,13 @@ import {
 import { storedId } from "../mod.ts";
 import { idFromSegment } from "../util/id_paths.ts";
 import { flag, options } from "../util/validate.ts";
-import { encoded } from "./batch.ts";
+import { storedBodyOf } from "./batch.ts";
 import type { EnqueueRouteOptions } from "./enqueue.ts";
 import { idOf } from "./jobs.ts";
 import { supported } from "./queues.ts";
 import {
   assertNoParameters,
-  CHANGE,
+  CHANGE_METHODS,
   jsonOptionsOf,
   Refusal,
   readLimited,
@@ -39,7 +39,7 @@ import {
 const MAX_BYTES = 6 * MAX_SIGNAL_LENGTH;
 
 const { id: MESSAGE_ID, unique: _, maxDelayMs: _maxDelayMs, ...START } = JOB_OPTIONS;
-export const MESSAGE = withDurations(
+export const MESSAGE_OPTIONS = withDurations(
   options({
     value: v.optional(v.unknown()),
     id: MESSAGE_ID,
@@ -71,7 +71,7 @@ export function signalRoutes({
       }
       return c.json({ queue, id, [kind]: name, outcome: await send(c, queue, id, name) });
     });
-    refuseOtherMethods(routes, path, CHANGE);
+    refuseOtherMethods(routes, path, CHANGE_METHODS);
   };
   route("signal", async (c, queue, id, name) => {
     const value = await readValue(c.req.raw);
@@ -80,9 +80,13 @@ export function signalRoutes({
     return signalJob(target, id, name, value).catch(refuse);
   });
   route("message", async (c, queue, id, name) => {
-    const { value, keepMs, ...given } = await jsonOptionsOf(c.req.raw, MESSAGE, MAX_BYTES + maxBodyBytes);
+    const { value, keepMs, ...given } = await jsonOptionsOf(
+      c.req.raw,
+      MESSAGE_OPTIONS,
+      MAX_BYTES + maxBodyBytes,
+    );
     assertTakesMessages(await registry.target(queue), id);
-    if (given.start && byteLength(encoded(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
+    if (given.start && byteLength(storedBodyOf(registry.define(queue), 0, given.start.body)) > maxBodyBytes)
       throw new TooLargeError(`The body is larger than ${maxBodyBytes} bytes`);
     return producer
       .send(await registry.find(queue), id, name, value, { ...given, keep: keepMs })

@@ -9,12 +9,18 @@ import { type StreamOptions, type StreamSigner, streamResponse, streamToken } fr
 import { options, whole } from "../util/validate.ts";
 import { idOf } from "./jobs.ts";
 import type { QueueRegistry } from "./registry.ts";
-import { assertNoParameters, CHANGE, jsonOptionsOf, parametersOf, refuseOtherMethods } from "./request.ts";
+import {
+  assertNoParameters,
+  CHANGE_METHODS,
+  jsonOptionsOf,
+  parametersOf,
+  refuseOtherMethods,
+} from "./request.ts";
 
 /** The partition that `partitions.ts` has sent a request to. A caller could forge a header. */
 export const partitionOf: WeakMap<Request, string> = new WeakMap();
 
-export const STREAM = options({ token: v.string("a stream token") });
+export const STREAM_PARAMETERS = options({ token: v.string("a stream token") });
 export const STREAM_TOKEN = options({ expiresInMs: v.optional(whole(1, undefined, "whole milliseconds")) });
 
 /** Returns the route for browsers. */
@@ -24,7 +30,7 @@ export function streamRoute(ports: Omit<StreamOptions, "secret">, signer: () => 
     streamResponse({ ...signer(), ...ports, partition: partitionOf.get(request) }, request);
   routes.get("/stream", (c) => {
     // A request without any parameter lacks its token, and gets 401.
-    if (c.req.url.includes("?")) parametersOf(c, STREAM);
+    if (c.req.url.includes("?")) parametersOf(c, STREAM_PARAMETERS);
     return respond(c.req.raw);
   });
   routes.all("/stream", (c) => respond(c.req.raw));
@@ -44,6 +50,6 @@ export function streamTokenRoute(registry: QueueRegistry, signer: () => StreamSi
     const token = await streamToken({ ...signer(), partition }, queue, id, { expiresIn: expiresInMs });
     return c.json({ queue: queue.name, id, token });
   });
-  refuseOtherMethods(routes, path, CHANGE);
+  refuseOtherMethods(routes, path, CHANGE_METHODS);
   return routes;
 }

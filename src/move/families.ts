@@ -27,7 +27,7 @@ import type { MovingQueue } from "../job/groups/moving.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { sleep } from "../util/async.ts";
-import { type Link, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
+import { type FamilyLink, linksDown, linksOf, linksUp, storedLinks, storeLinks } from "./links.ts";
 import { beginPause, deleteRecord, endPause, type FullQueue, pauseLeftMs } from "./pauses.ts";
 
 /** The length of the pause that ends by itself, in milliseconds. It is renewed after a third. */
@@ -93,7 +93,7 @@ export class FamilyMove {
   async begin(openAll: () => Promise<readonly BrokerQueue[]>): Promise<boolean> {
     if (this.#sources.size === 0) return true;
     await this.keepPaused();
-    const found: Link[][] = [];
+    const found: FamilyLink[][] = [];
     for (const target of this.#targets.values())
       for await (const [links] of storedLinks(target)) found.push(links);
     // A member deep in a long queue is not found here, but a relative that would run soon elsewhere is.
@@ -171,7 +171,7 @@ export class FamilyMove {
       if ((await pauseLeftMs(source)) < Infinity) await endPause(source, this.#platform.wallNow());
   }
 
-  #assertMovable(links: readonly Link[]): void {
+  #assertMovable(links: readonly FamilyLink[]): void {
     for (const link of links) {
       const parent = `job ${shownId(link.parent.id)} of queue ${link.parent.queue}`;
       mustSupport(this.#to, "signals", "a child job", `for ${parent}`);
@@ -185,7 +185,7 @@ export class FamilyMove {
     }
   }
 
-  async #stop(side: Side, links: readonly Link[]): Promise<void> {
+  async #stop(side: Side, links: readonly FamilyLink[]): Promise<void> {
     for (const queue of links.flatMap(queuesOf).flatMap((name) => side.get(name) ?? [])) {
       if (this.#stopped.has(queue)) continue;
       await beginPause(queue, this.#platform);
@@ -204,7 +204,7 @@ export class FamilyMove {
   }
 
   /** Does what a cancel could not do across brokers. Returns false if a job has not arrived yet. */
-  async #reunite(links: readonly Link[]): Promise<boolean> {
+  async #reunite(links: readonly FamilyLink[]): Promise<boolean> {
     const members = links.flatMap(({ parent, child }) => [parent, child]);
     const hasArrived = await lookUp(this.#targets, members);
     const missing = members.filter((member) => !hasArrived(member));
@@ -220,11 +220,11 @@ export class FamilyMove {
   }
 }
 
-function queuesOf({ parent, child }: Link): string[] {
+function queuesOf({ parent, child }: FamilyLink): string[] {
   return [parent.queue, child.queue];
 }
 
-async function peekLinks(queue: BrokerQueue, state: JobState, limit: number): Promise<Link[]> {
+async function peekLinks(queue: BrokerQueue, state: JobState, limit: number): Promise<FamilyLink[]> {
   return linksOf(queue, (await queue.peek?.(state, limit, { withBodies: false })) ?? []);
 }
 

@@ -12,7 +12,7 @@ import { type Platform } from "../platform.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
 import { childrenOfRun } from "./runs.ts";
 
-export interface Link {
+export interface FamilyLink {
   readonly parent: JobRef;
   readonly child: JobRef;
 }
@@ -23,14 +23,14 @@ const NAMES = { after: "move-links:", before: "move-links;" } as const;
 const LINKS_PER_RECORD = 250;
 
 /** Returns the link to a job's parent, if it has one. That parent may have ended. */
-export function linksUp(queue: string, job: LinkedJob): Link[] {
+export function linksUp(queue: string, job: LinkedJob): FamilyLink[] {
   const parent = parentOf(job);
   return parent === undefined ? [] : [{ parent, child: { queue, id: job.id } }];
 }
 
 /** Returns the links to a job's children. A peeked job has no `wait`, but has saved them too. */
-export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
-  const links: Link[] = [];
+export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
+  const links: FamilyLink[] = [];
   for (const job of jobs) {
     const waits = hasWaited(job) ? Object.values(readSaved(job.saved).waits ?? {}) : [];
     const children =
@@ -41,14 +41,14 @@ export async function linksDown(queue: BrokerQueue, jobs: readonly LinkedJob[]):
   return links;
 }
 
-export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<Link[]> {
+export async function linksOf(queue: BrokerQueue, jobs: readonly LinkedJob[]): Promise<FamilyLink[]> {
   return [...jobs.flatMap((job) => linksUp(queue.name, job)), ...(await linksDown(queue, jobs))];
 }
 
 export async function storeLinks(
   queue: FullQueue,
   platform: Platform,
-  links: readonly Link[],
+  links: readonly FamilyLink[],
 ): Promise<void> {
   for (let at = 0; at < links.length; at += LINKS_PER_RECORD) {
     const value = JSON.stringify(links.slice(at, at + LINKS_PER_RECORD));
@@ -56,7 +56,7 @@ export async function storeLinks(
   }
 }
 
-export async function* storedLinks(queue: FullQueue): AsyncGenerator<[Link[], QueueRecord]> {
+export async function* storedLinks(queue: FullQueue): AsyncGenerator<[FamilyLink[], QueueRecord]> {
   for (let after: string = NAMES.after, hasMore = true; hasMore; ) {
     const page = await queue.readRecords({ kind: "range", ...NAMES, after });
     for (const record of page.records) {

@@ -29,7 +29,7 @@ import type { FamilyMove } from "./families.ts";
 import { moveKept } from "./kept_messages.ts";
 import { withListings } from "./listings.ts";
 import { copyPauses, dropPauses, unblocked, wakeBlockers } from "./paused_keys.ts";
-import { assertTakesRuns, compact, withPages } from "./runs.ts";
+import { assertTakesRuns, withJoinedSave, withPages } from "./runs.ts";
 import { SameBrokerError } from "./same_broker.ts";
 
 /** The caller of a move. */
@@ -105,7 +105,7 @@ export async function moveQueue(host: MoveHost, move: Move): Promise<MoveResult>
       messages += await moveKept(move, platform, (id) => ids.has(id));
       const arrive = async (): Promise<number> => {
         const current = await withoutReplaced(target, await unblocked(source, platform, jobs));
-        return moveIn({ id: batch.id, jobs: current.map(compact) });
+        return moveIn({ id: batch.id, jobs: current.map(withJoinedSave) });
       };
       moved += await withPages(paged, platform, jobs, () => withListings(move, platform, jobs, arrive));
     } catch (error) {
@@ -173,7 +173,7 @@ async function faultOf(
   if ((await target.moveOut?.(0))?.id === id) return new SameBrokerError();
   try {
     assertTakesRuns(to, source.name, jobs);
-    for (const job of jobs.map(compact))
+    for (const job of jobs.map(withJoinedSave))
       assertFits(job, to, target, `for job ${shownId(job.id)} of queue ${source.name}`);
     await families.assertWhole(source, jobs);
     return undefined;

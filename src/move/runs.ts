@@ -77,7 +77,7 @@ export async function childrenOfRun(queue: BrokerQueue, job: SavedJob): Promise<
 }
 
 /** Joins the lines of a run's saved text, which may be too long for a broker that cannot append. */
-export function compact(job: MovedJob): MovedJob {
+export function withJoinedSave(job: MovedJob): MovedJob {
   return isRun(job) ? { ...job, saved: JSON.stringify(readSaved(job.saved)) } : job;
 }
 

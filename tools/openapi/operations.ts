@@ -10,21 +10,28 @@
 import * as v from "valibot";
 import { QUEUE_NAME } from "../../src/broker.ts";
 import { LIMITS } from "../../src/define/options.ts";
-import { BATCH } from "../../src/http/batch.ts";
-import { DOCTOR } from "../../src/http/doctor.ts";
-import { DRAIN } from "../../src/http/drain.ts";
-import { FILTERS } from "../../src/http/events.ts";
-import { LIST_GROUPS } from "../../src/http/groups.ts";
-import { HISTORY } from "../../src/http/history_route.ts";
-import { RESULT, SHOW } from "../../src/http/jobs.ts";
-import { SHARD } from "../../src/http/monitoring.ts";
-import { MOVE } from "../../src/http/move.ts";
-import { CLEAR, LIST, PAUSE, PEEK, REDRIVE, RESUME } from "../../src/http/queues.ts";
+import { BATCH_OPTIONS } from "../../src/http/batch.ts";
+import { DOCTOR_OPTIONS } from "../../src/http/doctor.ts";
+import { DRAIN_OPTIONS } from "../../src/http/drain.ts";
+import { EVENTS_PARAMETERS } from "../../src/http/events.ts";
+import { GROUPS_PARAMETERS } from "../../src/http/groups.ts";
+import { HISTORY_PARAMETERS } from "../../src/http/history_route.ts";
+import { JOB_PARAMETERS, RESULT_PARAMETERS } from "../../src/http/jobs.ts";
+import { SHARD_PATTERN } from "../../src/http/monitoring.ts";
+import { MOVE_OPTIONS } from "../../src/http/move.ts";
+import {
+  CLEAR_OPTIONS,
+  PAUSE_OPTIONS,
+  PEEK_PARAMETERS,
+  QUEUES_PARAMETERS,
+  REDRIVE_OPTIONS,
+  RESUME_OPTIONS,
+} from "../../src/http/queues.ts";
 import { JOB_HEADERS } from "../../src/http/request.ts";
-import { ACT_ON_RUNS, LIST_RUNS } from "../../src/http/runs.ts";
-import { SET_SCHEDULE } from "../../src/http/schedules.ts";
-import { MESSAGE } from "../../src/http/signals.ts";
-import { STREAM, STREAM_TOKEN } from "../../src/http/streams.ts";
+import { RUN_ACTION_OPTIONS, RUNS_PARAMETERS } from "../../src/http/runs.ts";
+import { SCHEDULE_OPTIONS } from "../../src/http/schedules.ts";
+import { MESSAGE_OPTIONS } from "../../src/http/signals.ts";
+import { STREAM_PARAMETERS, STREAM_TOKEN } from "../../src/http/streams.ts";
 import { ID } from "../../src/job/enqueue/new_jobs.ts";
 import { GROUP_ID } from "../../src/job/groups/lookup.ts";
 import { ACTS_ON } from "../../src/job/list/types.ts";
@@ -33,7 +40,7 @@ import type { ErrorCode } from "./errors.ts";
 import * as response from "./responses.ts";
 
 /** Other parameters are ignored, because scrapers may add their own. */
-const METRICS = v.object({ shard: v.optional(v.pipe(v.string(), v.regex(SHARD))) });
+const METRICS = v.object({ shard: v.optional(v.pipe(v.string(), v.regex(SHARD_PATTERN))) });
 
 /** One operation. Its name in the table is its method and its path. */
 export interface Operation {
@@ -117,7 +124,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Streams the events of the worker that serves this API",
     description:
       "`event` is the type, and `data` is JSON without bodies and results. `types` is a comma-separated list. A slow reader loses events, and then gets the event `missed` with their number.",
-    parameters: FILTERS,
+    parameters: EVENTS_PARAMETERS,
     responses: { 200: "text/event-stream" },
     errors: ["unknown-queue", "not-supported"],
   },
@@ -127,7 +134,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Returns job counts and times per minute, and the latest drains",
     description:
       "Each column has one entry per minute, oldest first. `running`, `held`, the sizes and `requests` come from the worker that serves this API. `drains` has the last 20 drains.",
-    parameters: HISTORY,
+    parameters: HISTORY_PARAMETERS,
     responses: { 200: response.HISTORY },
     errors: ["unknown-queue"],
   },
@@ -137,7 +144,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Returns the sizes and counters of all queues",
     description:
       "Up to 100 queues that the worker does not declare come last, except on Cloudflare Workers. They can be read and changed, but take no new jobs.",
-    parameters: LIST,
+    parameters: QUEUES_PARAMETERS,
     responses: { 200: response.QUEUES },
   },
   "POST /v1/queues/{queue}/jobs": {
@@ -160,7 +167,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Enqueues several jobs atomically, each with its own options",
     description: "Repeating a request with the same `requestId` adds nothing, and returns the same response.",
-    options: BATCH,
+    options: BATCH_OPTIONS,
     responses: { 200: response.ENQUEUED_BATCH },
     errors: ["invalid-body", "not-supported"],
   },
@@ -170,7 +177,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Returns a job's state and details",
     description:
       "For a run with a large journal, pass `calls=true` to get its calls. Read a run's `run.status`, because a cancelled run has the state `done`. The values of its calls are shown up to 100,000 characters in all.",
-    parameters: SHOW,
+    parameters: JOB_PARAMETERS,
     responses: { 200: response.COMPONENTS.Job },
     errors: ["not-supported"],
   },
@@ -180,7 +187,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Waits until the job is done, and returns its result",
     description:
       "The result is shown as JSON: a `Date` or `BigInt` becomes a text, a `Map` or `Set` a list, and bytes their size. `timeout` takes a duration such as `10s`.",
-    parameters: RESULT,
+    parameters: RESULT_PARAMETERS,
     responses: { 200: response.RESULT_OF_JOB },
     errors: ["cut-off", "job-cancelled", "job-failed", "not-supported", "result-lost", "result-timeout"],
   },
@@ -228,7 +235,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Lists the runs of all workflows, newest first",
     description: "A short page need not be the last. Ask for the next one while the response has a `cursor`.",
-    parameters: LIST_RUNS,
+    parameters: RUNS_PARAMETERS,
     responses: { 200: response.RUNS },
     errors: ["not-supported", "unknown-queue"],
   },
@@ -240,7 +247,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
         tag: "Jobs",
         summary: `Applies \`${action}\` to one page of matching runs`,
         description: `It skips runs that are not ${states.join(" or ")}. Repeat it while it returns a \`cursor\`.`,
-        options: ACT_ON_RUNS,
+        options: RUN_ACTION_OPTIONS,
         responses: { 200: response.CHANGED_RUNS },
         errors: ["not-supported", "unknown-queue"],
       },
@@ -276,7 +283,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Adds a message to a run's inbox, for `run.receive`",
     description:
       "`value` is any JSON of up to 64,000 characters, by default `true`. The run receives only one message with this name and `id`. If the run may not exist yet, pass `start` to enqueue it, or `keepMs` to keep the message for that long. `keep` takes a duration such as `1 day`. The inbox is full at 200,000 unread characters.",
-    options: MESSAGE,
+    options: MESSAGE_OPTIONS,
     responses: { 200: response.SENT },
     errors: ["not-supported", "run-refused", "invalid-body", "inbox-full"],
   },
@@ -294,7 +301,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Jobs",
     summary: "Streams one job's text, progress and result",
     description: "Needs only the stream token, and allows any origin. The header `Last-Event-ID` resumes it.",
-    parameters: STREAM,
+    parameters: STREAM_PARAMETERS,
     responses: { 200: "text/event-stream", 204: "" },
     errors: ["not-supported"],
   },
@@ -302,7 +309,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "listGroups",
     tag: "Jobs",
     summary: "Returns the groups whose `whenDone` job is pending, ordered by id",
-    parameters: LIST_GROUPS,
+    parameters: GROUPS_PARAMETERS,
     responses: { 200: response.GROUPS },
     errors: ["not-supported"],
   },
@@ -340,7 +347,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Returns the jobs that are `ready`, `delayed`, `held` (running), `dead` or `done`",
     description:
       "`search` looks in ids, keys and errors, and ignores case. `newest` puts the newest dead letters first. Instead of these two, you can pass `key` for the jobs of exactly that key, and `cursor` for pages. Send an empty `cursor` first, and then the one from each response.",
-    parameters: PEEK,
+    parameters: PEEK_PARAMETERS,
     responses: { 200: response.JOBS },
     errors: ["too-large", "not-supported"],
   },
@@ -350,7 +357,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Makes dead letters ready again",
     description:
       "Use `ids` or `limit`, not both. Without them, all dead letters are made ready. Each id takes one request to the broker, or two for a run. If a Worker runs out of requests, the status is 503: send the `remaining` ids again.",
-    options: REDRIVE,
+    options: REDRIVE_OPTIONS,
     responses: { 200: response.REDRIVEN },
     errors: ["no-dead-letter", "not-supported", "run-refused"],
   },
@@ -358,7 +365,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "clearQueue",
     tag: "Queues",
     summary: "Deletes all jobs in the given states",
-    options: CLEAR,
+    options: CLEAR_OPTIONS,
     responses: { 200: response.CLEARED },
     errors: ["not-supported"],
   },
@@ -367,7 +374,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     tag: "Queues",
     summary: "Pauses the queue, or one `key`, until you resume it or `forMs` have passed",
     description: "`for` takes a duration such as `10m`.",
-    options: PAUSE,
+    options: PAUSE_OPTIONS,
     responses: { 200: response.PAUSED },
     errors: ["not-supported", "too-large"],
   },
@@ -375,7 +382,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "resumeQueue",
     tag: "Queues",
     summary: "Ends the pause of the queue, or of one `key`",
-    options: RESUME,
+    options: RESUME_OPTIONS,
     responses: { 200: response.PAUSED },
     errors: ["not-supported"],
   },
@@ -406,7 +413,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     id: "setSchedule",
     tag: "Schedules",
     summary: "Creates or changes a schedule, with either `cron` or `every`",
-    options: SET_SCHEDULE,
+    options: SCHEDULE_OPTIONS,
     responses: { 200: response.CHANGED_SCHEDULE },
     errors: ["not-supported"],
   },
@@ -444,7 +451,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Tries the broker's features in temporary queues, and says how to fix each problem",
     description:
       "A response ends early when the host's requests or 30 seconds are used up, and then has a `cursor`. With the header `eddy-progress: true`, it ends after each check that sends jobs.",
-    options: DOCTOR,
+    options: DOCTOR_OPTIONS,
     responses: { 200: response.DOCTOR_REPORT },
     errors: [],
   },
@@ -454,7 +461,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Internal: `eddy move` uses this to reach the app's broker. Do not call it yourself",
     description:
       "`call` names a broker method to run. Without `call`, the response describes the broker. Arguments and results may change with each release.",
-    options: MOVE,
+    options: MOVE_OPTIONS,
     responses: { 200: response.MOVE_REPLY },
     errors: ["unknown-queue"],
   },
@@ -464,7 +471,7 @@ export const OPERATIONS: Readonly<Record<string, Operation>> = {
     summary: "Runs jobs until none is left or a limit is reached, and returns a report",
     description:
       "It can wait for jobs that are due soon, until `maxWaitMs` after its start. With 0 it never waits. If `stopped` is `limits`, call it again later. `maxTime` and `maxWait` take durations such as `10s`.",
-    options: DRAIN,
+    options: DRAIN_OPTIONS,
     responses: { 200: response.COMPONENTS.DrainReport },
     errors: ["unknown-queue", "draining", "not-supported"],
   },

@@ -26,7 +26,7 @@ import { loadWorker } from "../load_worker.ts";
 import { printingLog } from "../log.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
 import { PartitionNeeded } from "../partitions/choice.ts";
-import { type Drained, drainOpened, drainRemote } from "../partitions/drain.ts";
+import { type DrainOutcome, drainOpened, drainRemote } from "../partitions/drain.ts";
 import { progressBar, steadyProgress } from "../progress.ts";
 import { checkSources, defineQueue, openQueue, withBroker } from "../queues.ts";
 import { type Api, chosenApi, request } from "../store/api.ts";
@@ -87,7 +87,7 @@ and a report is printed to standard output. Log lines go to standard error. SIGT
       maxJobs: flags["max-jobs"],
     };
     const queues = flags.queue.length === 0 ? undefined : flags.queue;
-    const finish = ({ report, hasFailed }: Drained) => {
+    const finish = ({ report, hasFailed }: DrainOutcome) => {
       if (report === undefined) return FAILED;
       io.out(flags.json ? JSON.stringify(report) : readable(report));
       return hasFailed ? FAILED : exitCode(report);

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { defineCommand } from "../command.ts";
 import { UsageError } from "../flags.ts";
 import { type Runtime, usableRuntime } from "../installed_runtimes.ts";
-import { EDDY, packInto } from "../own_package.ts";
+import { PACKAGE_ROOT, packInto } from "../own_package.ts";
 import { printable } from "../printable.ts";
 
 /** The command that installs each template's packages and runs its first job. */
@@ -71,7 +71,7 @@ export default defineCommand({
     const former = existsSync(manifest) ? JSON.parse(await readFile(manifest, "utf8")) : undefined;
     // Comes first, because it can fail. The folder is then as before, so the same command works later.
     const file = await packInto(folder);
-    await cp(join(EDDY, "templates", template), folder, { recursive: true });
+    await cp(join(PACKAGE_ROOT, "templates", template), folder, { recursive: true });
     if (former !== undefined) await mergeInto(manifest, former);
     await writeFile(join(folder, ".gitignore"), GITIGNORE);
     if (template.startsWith("workers")) {

@@ -16,7 +16,7 @@ import { printable, printableJson, shortened, shownMoment } from "../printable.t
 import { defineQueueCommand } from "../queue_command.ts";
 import { foldedStack } from "../stack_trace.ts";
 import { shownAttempts, shownReason } from "../states.ts";
-import { dueAtOf, shownJobRef, shownWaits } from "../waits.ts";
+import { continuesAt, shownJobRef, shownWaits } from "../waits.ts";
 
 export default defineQueueCommand({
   ...ONE_ID,
@@ -104,7 +104,7 @@ export function rowsOf(
     ["headers", ...Object.keys(headers)],
     ["enqueued", ...when(job.enqueuedAt)],
     ["expires", ...when(expiresMs === undefined ? undefined : job.enqueuedAt + Number(expiresMs))],
-    ["due", ...when(run?.status === "paused" ? undefined : dueAtOf(job))],
+    ["due", ...when(run?.status === "paused" ? undefined : continuesAt(job))],
     ["died", ...when(job.diedAt)],
     [run ? "ended" : "done", ...when(job.doneAt)],
     ["progress", ...json(progress)],

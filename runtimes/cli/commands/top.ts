@@ -13,7 +13,7 @@ import { assertThere, defineQueue, knownWorker, withBroker } from "../queues.ts"
 import { chosenApi } from "../store/api.ts";
 import { queueReports } from "../store/api_store.ts";
 import { picture, type View } from "../top/picture.ts";
-import { type Read, readBroker } from "../top/readings.ts";
+import { type ReadQueues, readBroker } from "../top/readings.ts";
 import { RecentReadings } from "../top/recent.ts";
 import { isTerminal, Screen } from "../top/screen.ts";
 
@@ -58,7 +58,7 @@ If the output is no terminal, it prints a table each time, or with --json a line
 });
 
 interface Watched {
-  readonly read: Read;
+  readonly read: ReadQueues;
   /** The name of what is read. */
   readonly source: string;
   readonly everyMs: number;

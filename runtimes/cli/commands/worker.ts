@@ -27,7 +27,12 @@ import { UsageError } from "../flags.ts";
 import { loadWorker } from "../load_worker.ts";
 import { printingLog } from "../log.ts";
 import { chosenPartitions, withPartitions } from "../partitions/brokers.ts";
-import { type AppOf, type Served, type Started, startInPartitions } from "../partitions/worker.ts";
+import {
+  type AppOf,
+  type ServedBroker,
+  type StartedWorkers,
+  startInPartitions,
+} from "../partitions/worker.ts";
 import { checkSources, withBroker } from "../queues.ts";
 import { logStrayFaults } from "../stray_faults.ts";
 
@@ -187,7 +192,7 @@ interface Work {
 }
 
 /** Starts the worker, or those of all partitions. */
-type Begin = (events: EventLog, stopping: AbortSignal, appOf: AppOf | undefined) => Promise<Started>;
+type Begin = (events: EventLog, stopping: AbortSignal, appOf: AppOf | undefined) => Promise<StartedWorkers>;
 
 async function work(task: Work, begin: Begin): Promise<number> {
   const { context, log, http } = task;
@@ -286,7 +291,7 @@ const STARTING = { error: "The worker is starting. Try again in a moment", code:
 
 async function appOf(
   { platform }: Context,
-  { broker, definition, log }: Served,
+  { broker, definition, log }: ServedBroker,
   http: HttpChoice,
   worker: RunningWorker | undefined,
   stopping: AbortSignal,

@@ -12,7 +12,7 @@ import { checkSources } from "../queues.ts";
 import type { OpenPartitions } from "./brokers.ts";
 import { reportIn } from "./run.ts";
 
-export interface Drained {
+export interface DrainOutcome {
   /** Undefined if every partition has failed. */
   readonly report: DrainReport | undefined;
   readonly hasFailed?: boolean;
@@ -25,7 +25,7 @@ export async function drainOpened(
   definition: WorkerDefinition,
   deps: Omit<DrainDeps, "broker">,
   events: EventLog,
-): Promise<Drained> {
+): Promise<DrainOutcome> {
   const failed = new Set<string>();
   const fail = (name: string, error: unknown): number => {
     // The budget is too small, which is no fault of this partition.
@@ -55,7 +55,7 @@ export async function drainRemote(
   context: Context,
   names: readonly string[],
   drain: (context: Context) => Promise<DrainReport>,
-): Promise<Drained> {
+): Promise<DrainOutcome> {
   const reports: DrainReport[] = [];
   await Promise.all(
     names.map((name) =>
@@ -68,7 +68,7 @@ export async function drainRemote(
   return drained(joinedReports(reports), names.length, names.length - reports.length);
 }
 
-function drained(report: DrainReport, partitions: number, failures: number): Drained {
+function drained(report: DrainReport, partitions: number, failures: number): DrainOutcome {
   if (failures === 0) return { report };
   // Nobody knows what is left in a partition that has failed.
   return {

@@ -15,13 +15,13 @@ import { checkSources } from "../queues.ts";
 import type { OpenPartitions } from "./brokers.ts";
 
 /** A broker with the worker's definition and log for it. */
-export interface Served extends Pick<WorkersDeps, "definition" | "log"> {
+export interface ServedBroker extends Pick<WorkersDeps, "definition" | "log"> {
   readonly broker: Broker;
 }
 
-export type AppOf = (served: Served, worker: RunningWorker | undefined) => Promise<FetchHandler>;
+export type AppOf = (served: ServedBroker, worker: RunningWorker | undefined) => Promise<FetchHandler>;
 
-export interface Started {
+export interface StartedWorkers {
   readonly running: RunningWorker | undefined;
   /** Creates the HTTP app. Undefined without HTTP. */
   readonly app?: (() => Promise<FetchHandler>) | undefined;
@@ -33,8 +33,8 @@ export async function startInPartitions(
   deps: Omit<WorkersDeps, "admit">,
   events: EventLog,
   appOf: AppOf | undefined,
-): Promise<Started> {
-  const served = new Map<string, Served>();
+): Promise<StartedWorkers> {
+  const served = new Map<string, ServedBroker>();
   // No job starts unless all brokers can be used. The API also serves partitions that other processes run.
   for (const name of appOf ? list.names : names) {
     const { broker, spec } = await open(name);
@@ -50,7 +50,7 @@ export async function startInPartitions(
   const running = await startWorkers(
     names,
     async (name) => {
-      const { broker, definition, log } = served.get(name) as Served;
+      const { broker, definition, log } = served.get(name) as ServedBroker;
       const on = events.in(name).listener;
       const worker = await startWorker(definition, { broker, platform: deps.platform, log, on });
       log("info", "Ready", { broker: describeBroker((await open(name)).spec) });
@@ -63,7 +63,7 @@ export async function startInPartitions(
   if (appOf === undefined) return { running };
   const answer = async (name: string, request: Request): Promise<Response> => {
     // Until its worker starts, a partition has an app without one.
-    const app = apps.get(name) ?? appOf(served.get(name) as Served, workers.get(name));
+    const app = apps.get(name) ?? appOf(served.get(name) as ServedBroker, workers.get(name));
     apps.set(name, app);
     return await (await app)(request);
   };

@@ -9,9 +9,9 @@ import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
 import { printable, printableJson } from "../printable.ts";
 import { progressBar } from "../progress.ts";
-import { pagesOf, type RunsContext } from "./list.ts";
+import { type RunsContext, runPages } from "./list.ts";
 
-export interface Counted {
+export interface CountedRuns {
   readonly count: number;
   /** The queues of the counted runs. */
   readonly queues: ReadonlySet<string>;
@@ -23,10 +23,10 @@ export async function countRuns(
   { store, io }: RunsContext,
   action: BulkAction,
   filter: RunFilter,
-): Promise<Counted> {
+): Promise<CountedRuns> {
   let [count, newest] = [0, 0];
   const queues = new Set<string>();
-  for await (const { runs } of pagesOf(store, filter)) {
+  for await (const { runs } of runPages(store, filter)) {
     for (const { queue, state, enqueuedAt } of runs) {
       if (!ACTS_ON[action].includes(state)) continue;
       count += 1;
@@ -58,7 +58,7 @@ const DONE: Readonly<Record<BulkAction, string>> = {
 export async function act(
   { store, io, json }: RunsContext,
   action: BulkAction,
-  { count, queues, filter }: Counted,
+  { count, queues, filter }: CountedRuns,
 ): Promise<number> {
   if (!json) io.out(`${counted(count, "run")} to ${action}`);
   let changed = 0;

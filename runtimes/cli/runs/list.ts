@@ -7,21 +7,21 @@ import { FAILING, groupFailures } from "../../../src/internal.ts";
 import type { ListedRun, RunFilter, RunPage } from "../../../src/mod.ts";
 import type { Io } from "../io.ts";
 import { printable, printableJson, shellWord, shortened, shownMoment } from "../printable.ts";
-import type { RunStore } from "../store/store.ts";
+import type { ManagedRuns } from "../store/store.ts";
 import { table } from "../table.ts";
 
 /** The most runs that the HTTP API returns at once. */
 const PAGE_LIMIT = 1_000;
 
 export interface RunsContext {
-  readonly store: RunStore;
+  readonly store: ManagedRuns;
   readonly io: Io;
   readonly json: boolean;
 }
 
 /** Yields pages until they have `limit` runs, or no cursor is left. A page may be short or empty. */
-export async function* pagesOf(
-  store: RunStore,
+export async function* runPages(
+  store: ManagedRuns,
   filter: RunFilter,
   limit = Number.POSITIVE_INFINITY,
   start?: string,
@@ -43,7 +43,7 @@ export async function printRuns(
 ): Promise<void> {
   const runs: ListedRun[] = [];
   let cursor: string | undefined;
-  for await (const page of pagesOf(store, filter, limit, start)) {
+  for await (const page of runPages(store, filter, limit, start)) {
     runs.push(...page.runs);
     cursor = page.cursor;
   }
@@ -60,7 +60,7 @@ export async function printRuns(
 export async function printFailures({ store, io, json }: RunsContext, filter: RunFilter): Promise<void> {
   const runs: ListedRun[] = [];
   for (const state of filter.state ? [filter.state] : FAILING)
-    for await (const page of pagesOf(store, { ...filter, state })) runs.push(...page.runs);
+    for await (const page of runPages(store, { ...filter, state })) runs.push(...page.runs);
   const groups = groupFailures(runs);
   if (json) return io.out(printableJson(groups));
   // The error is not shortened, so that it can be passed to --error.

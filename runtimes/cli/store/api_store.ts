@@ -11,7 +11,7 @@ import { idToSegment } from "../../../src/util/id_paths.ts";
 import { didYouMean } from "../../../src/util/validate.ts";
 import { CommandError } from "../flags.ts";
 import { type Api, ApiError, request } from "./api.ts";
-import type { ManagedQueue, QueueSchedules, RunStore, ShownJob, Store } from "./store.ts";
+import type { ManagedQueue, ManagedRuns, QueueSchedules, ShownJob, Store } from "./store.ts";
 
 /** The longest time that a page of the list of queues may take, in milliseconds. */
 const LIST_TIMEOUT_MS = 10_000;
@@ -41,7 +41,7 @@ export function apiStore(api: Api, named: readonly string[]): Store {
   };
 }
 
-async function apiRuns(api: Api, named: readonly string[]): Promise<RunStore> {
+async function apiRuns(api: Api, named: readonly string[]): Promise<ManagedRuns> {
   // The API filters by one queue only. Several are checked and picked here.
   if (named.length > 1) await queueReports(api, named);
   return {

@@ -27,13 +27,13 @@ import type {
 export interface Store {
   sizes(): Promise<readonly CountedQueue[]>;
   schedules(): Promise<readonly QueueSchedules[]>;
-  runs(): Promise<RunStore>;
+  runs(): Promise<ManagedRuns>;
   /** @param create true to create a missing file or queue. */
   open(name: string, create: boolean): Promise<ManagedQueue>;
 }
 
 /** The runs in the store's queues. */
-export interface RunStore {
+export interface ManagedRuns {
   list(filter: RunFilter, page: { limit: number; cursor?: string | undefined }): Promise<RunPage>;
   /** Acts on one page of the runs that match. */
   act(

@@ -24,12 +24,12 @@ export interface View {
 }
 
 /** The room for a picture, in characters and lines. */
-export interface Room {
+export interface ScreenSize {
   readonly columns: number;
   readonly rows: number;
 }
 
-const UNLIMITED: Room = { columns: Number.POSITIVE_INFINITY, rows: Number.POSITIVE_INFINITY };
+const UNLIMITED: ScreenSize = { columns: Number.POSITIVE_INFINITY, rows: Number.POSITIVE_INFINITY };
 
 interface Column {
   readonly head: string;

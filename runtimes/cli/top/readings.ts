@@ -21,7 +21,7 @@ import type { Io } from "../io.ts";
 import { allQueues, openQueue } from "../queues.ts";
 
 /** Returns the present state of all queues that are shown. */
-export type Read = () => Promise<readonly QueueReport[]>;
+export type ReadQueues = () => Promise<readonly QueueReport[]>;
 
 /**
  * How often the broker's queues are listed, in milliseconds. Some brokers search all of their keys for that.
@@ -38,7 +38,7 @@ export interface AtBroker {
 }
 
 /** Returns a function that asks the broker. */
-export function readBroker({ broker, worker, named, io, platform }: AtBroker): Read {
+export function readBroker({ broker, worker, named, io, platform }: AtBroker): ReadQueues {
   const opened = new Map<string, BrokerQueue>();
   let queues = named;
   let listedAt: number | undefined;

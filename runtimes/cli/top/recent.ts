@@ -16,7 +16,7 @@ const COMPARED_MS = 10_000;
 /** From this age on, a waiting job brings its queue to the top, in milliseconds. */
 const LATE_MS = 10_000;
 
-export const STATES = ["ready", "delayed", "held", "dead"] as const;
+export const COUNTED_STATES = ["ready", "delayed", "held", "dead"] as const;
 
 /** One queue, as `top` shows it. */
 export interface TopQueue {
@@ -26,16 +26,16 @@ export interface TopQueue {
   /** The age of the ready job that runs next, in milliseconds. */
   readonly oldestMs?: number;
   /** The change of each size in jobs per second. Left out in the first reading. */
-  readonly perSecond?: Readonly<Record<(typeof STATES)[number], number>>;
+  readonly perSecond?: Readonly<Record<(typeof COUNTED_STATES)[number], number>>;
   /** The work of the worker that was asked. */
-  readonly worker?: Work;
+  readonly worker?: RecentWork;
   /** The work of all workers, from the history in the store. */
   readonly activity?: QueueActivity;
   readonly runs?: QueueReport["runs"];
 }
 
 /** A worker's work of late. A field is left out if there was nothing to measure. */
-export interface Work {
+export interface RecentWork {
   readonly running: number;
   readonly donePerSecond?: number;
   /** Failed attempts, also those that are retried. */
@@ -93,7 +93,8 @@ function compared(
   wallNow: number,
 ): TopQueue {
   const earlier = seconds > 0 ? before : undefined;
-  const change = (state: (typeof STATES)[number]) => (sizes![state] - earlier!.sizes![state]) / seconds;
+  const change = (state: (typeof COUNTED_STATES)[number]) =>
+    (sizes![state] - earlier!.sizes![state]) / seconds;
   const isComparable = sizes !== null && earlier !== undefined && earlier.sizes !== null;
   return {
     queue,
@@ -116,7 +117,7 @@ function compared(
   };
 }
 
-function workOf(stats: QueueStats, before: QueueStats | undefined, seconds: number): Work {
+function workOf(stats: QueueStats, before: QueueStats | undefined, seconds: number): RecentWork {
   const { running, averageMs } = stats;
   const now = { running, ...(averageMs === undefined ? {} : { jobMs: averageMs }) };
   if (before === undefined) return now;

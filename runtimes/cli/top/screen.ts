@@ -5,7 +5,7 @@
  */
 import { writeSync } from "node:fs";
 import process from "node:process";
-import type { Room } from "./picture.ts";
+import type { ScreenSize } from "./picture.ts";
 
 /** Switches to the terminal's second screen, as editors do, and hides the cursor. */
 const ENTER = "\x1b[?1049h\x1b[?25l";
@@ -24,7 +24,7 @@ export function isTerminal(): boolean {
 
 /** Fills the terminal until it is closed. */
 export class Screen {
-  #draw: (room: Room) => readonly string[] = () => [];
+  #draw: (room: ScreenSize) => readonly string[] = () => [];
   #lines: readonly string[] = [];
   readonly #hasKeys = process.stdin.isTTY === true;
   readonly #onKey: (keys: Uint8Array) => void;
@@ -50,7 +50,7 @@ export class Screen {
   }
 
   /** Replaces the picture. It is drawn again when the terminal's size changes. */
-  show(draw: (room: Room) => readonly string[]): void {
+  show(draw: (room: ScreenSize) => readonly string[]): void {
     this.#draw = draw;
     this.#print();
   }

@@ -6,10 +6,10 @@
 import type { FinishReason, LanguageModelUsage, ModelMessage, ToolSet } from "ai";
 import { StepError } from "../../errors.ts";
 import type { Step } from "../../mod.ts";
-import { notify, type Part, type RecordedStep, type Recording, replay, report } from "./callbacks.ts";
+import { type ModelPart, notify, type RecordedStep, type Recording, replay, report } from "./callbacks.ts";
 import { withoutOpenCalls } from "./history.ts";
-import { ModelCall, type Reply } from "./model_call.ts";
-import { type AnswerOptions, resolveOptions, type SdkOptions, type Settings } from "./options.ts";
+import { ModelCall, type ModelReply } from "./model_call.ts";
+import { type AnswerOptions, type AnswerSettings, resolveAnswerOptions, type SdkOptions } from "./options.ts";
 import { type AnyRun, ToolRound, type Waiting } from "./tool_round.ts";
 
 /** `"max-steps"` means that the model still called tools in its last allowed call. */
@@ -40,7 +40,7 @@ export async function answer<Tools extends ToolSet>(
   const turn: ModelMessage[] = [];
   const prompt = (losses: number) => (losses === 0 ? [...messages, ...turn] : undefined);
   try {
-    return await new Answer(run, resolveOptions(options), { turn, prompt }).finish();
+    return await new Answer(run, resolveAnswerOptions(options), { turn, prompt }).finish();
   } finally {
     messages.push(...withoutOpenCalls(turn));
   }
@@ -51,11 +51,11 @@ export class Answer {
   usage: LanguageModelUsage | undefined;
   finishReason: FinishReason | undefined;
   readonly #run: AnyRun;
-  readonly #settings: Settings;
+  readonly #settings: AnswerSettings;
   readonly #conversation: Conversation;
   readonly #steps: RecordedStep[] = [];
 
-  constructor(run: AnyRun, settings: Settings, conversation: Conversation) {
+  constructor(run: AnyRun, settings: AnswerSettings, conversation: Conversation) {
     this.#run = run;
     this.#settings = settings;
     this.#conversation = conversation;
@@ -98,7 +98,7 @@ export class Answer {
   }
 
   /** Returns undefined after a stop. */
-  async #callModel(stepNumber: number): Promise<Reply | undefined> {
+  async #callModel(stepNumber: number): Promise<ModelReply | undefined> {
     const [run, { sdk, step }, { turn, prompt }] = [this.#run, this.#settings, this.#conversation];
     const model = new ModelCall(run, { prompt, answered: turn, earlier: this.#steps, stepNumber });
     for (let maxAttempts = step.maxAttempts; ; ) {
@@ -142,7 +142,7 @@ export class Answer {
       stoppedBy,
       totalUsage: this.usage,
     };
-    return this.#callBack((sdk) => report(sdk, this.#steps, isNew, finish as Part | undefined));
+    return this.#callBack((sdk) => report(sdk, this.#steps, isNew, finish as ModelPart | undefined));
   }
 
   /** A step, so that a crash repeats the callbacks instead of losing them. */
@@ -173,7 +173,9 @@ function recordedStep(recording: Recording, { parts, outputs }: ToolRound): Reco
       (one) => one.type === "tool-call" && one.toolCallId === part.toolCallId,
     );
     const own: object = part;
-    return (part.type === "tool-approval-response" ? { ...own, toolCall } : { ...toolCall, ...own }) as Part;
+    return (
+      part.type === "tool-approval-response" ? { ...own, toolCall } : { ...toolCall, ...own }
+    ) as ModelPart;
   });
   return { ...recording, added, outputs };
 }

@@ -7,17 +7,17 @@ import { DefaultGeneratedFile, type LanguageModel, streamText, type TextStreamPa
 import type { SdkOptions } from "./options.ts";
 import type { ToolOutput } from "./tool_call.ts";
 
-export type Part = TextStreamPart<ToolSet>;
+export type ModelPart = TextStreamPart<ToolSet>;
 
 /** The stream of one model call, as JSON. */
 export interface Recording {
   readonly model: { readonly provider: string; readonly modelId: string };
-  readonly parts: Part[];
+  readonly parts: ModelPart[];
 }
 
 /** A model call, and what its tool calls have added. */
 export interface RecordedStep extends Recording {
-  readonly added: Part[];
+  readonly added: ModelPart[];
   readonly outputs: ReadonlyMap<string, ToolOutput>;
 }
 
@@ -41,7 +41,7 @@ export function needsRecording(sdk: SdkOptions): boolean {
 }
 
 /** Adds a part to a recording. It joins deltas, and leaves out the request and what no event is made of. */
-export function record(parts: Part[], part: Part): void {
+export function record(parts: ModelPart[], part: ModelPart): void {
   if (/^(start|finish|raw|ping|tool-input-.*)$/.test(part.type)) return;
   const last = parts.at(-1);
   if ("text" in part && last?.type === part.type && last.id === part.id) {
@@ -58,7 +58,7 @@ function plain(_: string, value: unknown): unknown {
   return value instanceof DefaultGeneratedFile ? { data: value.base64, mediaType: value.mediaType } : value;
 }
 
-function revived(part: Part): Part {
+function revived(part: ModelPart): ModelPart {
   if ("file" in part) return { ...part, file: new DefaultGeneratedFile(part.file as never) };
   if (part.type !== "finish-step") return part;
   return { ...part, response: { ...part.response, timestamp: new Date(part.response.timestamp) } };
@@ -73,7 +73,7 @@ export async function replay(
   { output, runtimeContext, toolsContext }: SdkOptions,
   steps: readonly RecordedStep[],
   callbacks: Callbacks = {},
-  finish: Part[] = [],
+  finish: ModelPart[] = [],
 ): Promise<Awaited<ReturnType<typeof streamText>["steps"]>> {
   if (steps.length === 0) return [];
   const stream = new ReadableStream({ start: (controller) => controller.close() });
@@ -114,7 +114,7 @@ export async function report(
   sdk: SdkOptions,
   steps: readonly RecordedStep[],
   isNew: boolean,
-  finish: Part | undefined,
+  finish: ModelPart | undefined,
 ): Promise<void> {
   const { onChunk, onStepFinish, onStepEnd = onStepFinish, onFinish, onEnd = onFinish } = sdk;
   const unseen = isNew ? (steps.at(-1)?.added ?? []) : [];

@@ -8,14 +8,14 @@ import { StepError } from "../../errors.ts";
 import type { Run } from "../../mod.ts";
 import { invalid, validateValue, whole } from "../../util/validate.ts";
 import { Answer } from "./answer.ts";
-import { lengthOf, shrunk, type Turn, trimmed, withoutOpenCalls } from "./history.ts";
+import { type HistoryTurn, lengthOfTurns, shrunk, trimmed, withoutOpenCalls } from "./history.ts";
 import {
   type AnswerOptions,
+  type AnswerSettings,
   checkSdkOptions,
-  PURPOSE,
-  resolveOptions,
+  OPTIONS_PURPOSE,
+  resolveAnswerOptions,
   type SdkOptions,
-  type Settings,
 } from "./options.ts";
 import type { Change, ChatChunk, Sent, UserMessage } from "./protocol.ts";
 import type { Waiting } from "./tool_round.ts";
@@ -37,7 +37,7 @@ export type ChatOptions<Tools extends ToolSet = ToolSet> = AnswerOptions<Tools> 
     | undefined;
 };
 
-interface ChatSettings extends Settings, Pick<ChatOptions, "prepareAnswer"> {
+interface ChatSettings extends AnswerSettings, Pick<ChatOptions, "prepareAnswer"> {
   readonly maxHistory: number;
 }
 
@@ -77,13 +77,13 @@ export function chat<Tools extends ToolSet, Body = unknown>(
 
 function checked<Tools extends ToolSet>(given: ChatOptions<Tools>): ChatSettings {
   const { maxHistory = 200_000, prepareAnswer, ...options } = given as unknown as ChatOptions;
-  validateValue("maxHistory", whole(0, MAX_HISTORY), maxHistory, PURPOSE);
+  validateValue("maxHistory", whole(0, MAX_HISTORY), maxHistory, OPTIONS_PURPOSE);
   if (prepareAnswer !== undefined && typeof prepareAnswer !== "function")
-    throw invalid("prepareAnswer", prepareAnswer, PURPOSE, "expected a function");
-  return { ...resolveOptions(options), maxHistory, prepareAnswer };
+    throw invalid("prepareAnswer", prepareAnswer, OPTIONS_PURPOSE, "expected a function");
+  return { ...resolveAnswerOptions(options), maxHistory, prepareAnswer };
 }
 
-function turnOf(stored: StoredTurn): Turn {
+function turnOf(stored: StoredTurn): HistoryTurn {
   return { id: stored[0]?.id, messages: withoutOpenCalls(stored.map(({ id: _, ...one }) => one)) };
 }
 
@@ -91,17 +91,17 @@ class Chat implements Waiting {
   readonly #run: Run;
   readonly #settings: ChatSettings;
   readonly #waiting: Sent[] = [];
-  #turns: Turn[];
+  #turns: HistoryTurn[];
   #received = 0;
 
-  constructor(run: Run, settings: ChatSettings, turns: Turn[]) {
+  constructor(run: Run, settings: ChatSettings, turns: HistoryTurn[]) {
     this.#run = run;
     this.#settings = settings;
     this.#turns = turns;
   }
 
   /** Answers until the journal should begin anew, and returns the history. */
-  async fillJournal(): Promise<Turn[]> {
+  async fillJournal(): Promise<HistoryTurn[]> {
     const run = this.#run;
     let added = 0;
     while (this.#waiting.length > 0 || (this.#received < JOURNAL.messages && added < JOURNAL.length)) {
@@ -117,7 +117,7 @@ class Chat implements Waiting {
       run.write({ type: "user", cut, message } satisfies ChatChunk);
       if (message) added += await this.#answer(message, sent.body ?? {});
       const { maxHistory } = this.#settings;
-      if (lengthOf(this.#turns) > maxHistory)
+      if (lengthOfTurns(this.#turns) > maxHistory)
         this.#forget(
           "The history is full, so the model forgets its oldest turns",
           trimmed(this.#turns, maxHistory),
@@ -158,7 +158,7 @@ class Chat implements Waiting {
       return { ...file, data: url, ...options };
     });
     const turn: ModelMessage[] = [{ role: "user", content }];
-    const after = (losses: number): Turn[] | undefined =>
+    const after = (losses: number): HistoryTurn[] | undefined =>
       shrunk([...this.#turns, { id, messages: turn }], losses);
     const sdk = async (): Promise<SdkOptions> =>
       checkSdkOptions({ ...(await settings.sdk()), ...(await settings.prepareAnswer?.({ body })) });
@@ -194,11 +194,11 @@ class Chat implements Waiting {
     return JSON.stringify(this.#turns.at(-1)?.messages).length;
   }
 
-  #forget(why: string, left: Turn[]): void {
+  #forget(why: string, left: HistoryTurn[]): void {
     const before = this.#turns;
     this.#run.log.info(why, {
       turns: before.length - left.length,
-      charactersLeft: lengthOf(left),
+      charactersLeft: lengthOfTurns(left),
     });
     this.#turns = left;
   }

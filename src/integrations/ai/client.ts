@@ -23,7 +23,7 @@ import {
 } from "ai";
 import { JobStream } from "../../http/clients/stream.ts";
 import type { Approval, Change, ChatChunk, Post, UserMessage } from "./protocol.ts";
-import { keyOf, questionsOf, readTurns, type Turn } from "./transcript.ts";
+import { idOfChange, questionsOf, readTurns, type Turn } from "./transcript.ts";
 
 /** Of the options of the SDK's `Chat`, only `id`, `generateId`, `onFinish` and `onError` are accepted. */
 export interface CreateChatOptions
@@ -164,8 +164,8 @@ class Link {
   }
 
   send(change: Change, request: ChatRequestOptions = {}): Promise<void> {
-    const key = keyOf(change);
-    if (!this.#turns.some((turn) => keyOf(turn) === key)) {
+    const key = idOfChange(change);
+    if (!this.#turns.some((turn) => idOfChange(turn) === key)) {
       this.#waiting.set(key, change);
       this.#awaited.add(key);
     }
@@ -182,7 +182,7 @@ class Link {
     const mayStop = this.questions.slice(0, index).every(({ end }) => end);
     const stopping = removed
       .filter(({ end }) => mayStop && !end)
-      .map((one) => this.#post({ name: "stop", value: { id: keyOf(one) } }, () => {}, request));
+      .map((one) => this.#post({ name: "stop", value: { id: idOfChange(one) } }, () => {}, request));
     await Promise.all([...stopping, this.send({ cut, message }, request)]);
   }
 
@@ -212,7 +212,7 @@ class Link {
   }
 
   async stop(): Promise<void> {
-    const open = this.#open && keyOf(this.#open);
+    const open = this.#open && idOfChange(this.#open);
     this.#stopped = open ?? this.#waiting.keys().next().value;
     if (this.#stopped === undefined) return;
     // With the answer's id, a second click is a repeat. Otherwise it would stop the next answer.
@@ -306,14 +306,14 @@ class Link {
       changedFrom = Infinity;
       if (from === Infinity) return;
       this.#turns = await readTurns(before, stream.parts, from);
-      const queued = this.#turns.flatMap((turn) => turn.queued.map((one) => [keyOf(one), one] as const));
+      const queued = this.#turns.flatMap((turn) => turn.queued.map((one) => [idOfChange(one), one] as const));
       this.#waiting = new Map([...queued, ...this.#waiting]);
-      for (const turn of this.#turns) this.#waiting.delete(keyOf(turn));
+      for (const turn of this.#turns) this.#waiting.delete(idOfChange(turn));
       const [old, last] = [before.at(-1), this.#turns.at(-1)];
       if (this.#error === this.#streamError) this.#error = undefined;
       if (last?.error && !(old?.error && old.at === last.at)) this.#error = last.error;
-      const ended = this.#turns.filter((turn) => turn.end && this.#awaited.delete(keyOf(turn)));
-      if (this.#open) this.#awaited.add(keyOf(this.#open));
+      const ended = this.#turns.filter((turn) => turn.end && this.#awaited.delete(idOfChange(turn)));
+      if (this.#open) this.#awaited.add(idOfChange(this.#open));
       this.#show();
       // Later, so that a callback that throws cannot end the connection.
       for (const turn of ended) queueMicrotask(() => this.#report(turn));
@@ -362,7 +362,7 @@ class Link {
     const asks = parts?.some((part) => isToolUIPart(part) && part.state === "approval-requested");
     const { questions } = this;
     const isShown = questions.some((one) => one === open);
-    const isBusy = open && isShown ? !asks || this.#stopped === keyOf(open) : this.#waiting.size > 0;
+    const isBusy = open && isShown ? !asks || this.#stopped === idOfChange(open) : this.#waiting.size > 0;
     this.#isBusy = isBusy && !isBroken;
     const shown = questions.flatMap(({ message, answer, end, error }) => {
       // An answer that the provider has withheld has only its finish reason.

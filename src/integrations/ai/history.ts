@@ -6,7 +6,7 @@
 import type { ModelMessage } from "ai";
 
 /** A question and its answer. Turns that 0.4.0 has stored have no id. */
-export interface Turn {
+export interface HistoryTurn {
   readonly id: string | undefined;
   readonly messages: ModelMessage[];
 }
@@ -17,7 +17,7 @@ type Change = (part: Part, role: ModelMessage["role"]) => Part | [];
 const REMOVED = "This was removed to shorten the conversation";
 
 /** The ways to shorten a history that a provider refuses. They apply on top of each other, mildest first. */
-const LOSSES: readonly ((turns: Turn[]) => Turn[])[] = [
+const LOSSES: readonly ((turns: HistoryTurn[]) => HistoryTurn[])[] = [
   (turns) => turns.map((turn) => changed(turn, unbound)),
   (turns) => turns.map((turn) => (turn.messages.length > 1 ? turn : { ...turn, messages: [] })),
   (turns) => turns.map((turn) => changed(turn, withoutBulk)),
@@ -27,28 +27,29 @@ const LOSSES: readonly ((turns: Turn[]) => Turn[])[] = [
 ];
 
 /** Returns the turns after this many losses, or undefined if there are not so many. The last turn stays. */
-export function shrunk(turns: readonly Turn[], losses: number): Turn[] | undefined {
+export function shrunk(turns: readonly HistoryTurn[], losses: number): HistoryTurn[] | undefined {
   if (losses > LOSSES.length) return undefined;
   if (losses === 0) return [...turns];
   const earlier = LOSSES.slice(0, losses).reduce((left, lose) => lose(left), turns.slice(0, -1));
-  return [...earlier, changed(turns.at(-1) as Turn, unbound)];
+  return [...earlier, changed(turns.at(-1) as HistoryTurn, unbound)];
 }
 
 /** Returns half of the limit, so that prompt caches can match for many turns. The last turn may fill it all. */
-export function trimmed(all: readonly Turn[], maxLength: number): Turn[] {
+export function trimmed(all: readonly HistoryTurn[], maxLength: number): HistoryTurn[] {
   const turns = all.map((turn) => changed(turn, unbound));
-  let excess = lengthOf(turns) - maxLength / 2;
+  let excess = lengthOfTurns(turns) - maxLength / 2;
   for (const [index, turn] of turns.entries()) {
     if (excess <= 0) break;
     const small = changed(turn, (part) => (part.type === "tool-result" ? withoutBulk(part) : part));
-    turns[index] = lengthOf([small]) > maxLength / 2 ? excerpt(small, maxLength / 8) : small;
-    excess -= lengthOf([turn]) - lengthOf([turns[index]]);
+    turns[index] = lengthOfTurns([small]) > maxLength / 2 ? excerpt(small, maxLength / 8) : small;
+    excess -= lengthOfTurns([turn]) - lengthOfTurns([turns[index]]);
   }
-  while (excess > 0 && (turns.length > 1 || excess > maxLength / 2)) excess -= lengthOf(turns.splice(0, 1));
+  while (excess > 0 && (turns.length > 1 || excess > maxLength / 2))
+    excess -= lengthOfTurns(turns.splice(0, 1));
   return turns;
 }
 
-export function lengthOf(turns: readonly Turn[]): number {
+export function lengthOfTurns(turns: readonly HistoryTurn[]): number {
   return turns.reduce((sum, turn) => sum + JSON.stringify(turn).length, 0);
 }
 
@@ -81,7 +82,7 @@ function partsOf({ content }: ModelMessage): Part[] {
   return typeof content === "string" ? [{ type: "text", text: content }] : content;
 }
 
-function changed(turn: Turn, change: Change): Turn {
+function changed(turn: HistoryTurn, change: Change): HistoryTurn {
   return { ...turn, messages: mapParts(turn.messages, change) };
 }
 
@@ -104,7 +105,7 @@ function withoutBulk(part: Part): Part {
 }
 
 /** Returns the beginnings of the question's text and of the answer's. */
-function excerpt(turn: Turn, length: number): Turn {
+function excerpt(turn: HistoryTurn, length: number): HistoryTurn {
   const messages = (["user", "assistant"] as const).flatMap((role) => {
     const parts = turn.messages.filter((one) => one.role === role).flatMap(partsOf);
     const text = parts.flatMap((part) => (part.type === "text" ? part.text : [])).join("\n");

@@ -17,9 +17,9 @@ import { isPermanent } from "../../internal.ts";
 import type { Run } from "../../mod.ts";
 import {
   callbacksOfCall,
+  type ModelPart,
   needsRecording,
   notify,
-  type Part,
   type RecordedStep,
   type Recording,
   record,
@@ -33,7 +33,7 @@ import type { ToolCall } from "./tool_call.ts";
 const MAX_WAIT_MS = 600_000;
 
 /** Replies that 0.4.0 has stored have only the first two fields. */
-export interface Reply {
+export interface ModelReply {
   readonly messages: ModelMessage[];
   /** The tool calls that have no result yet. */
   readonly calls: ToolCall[];
@@ -48,13 +48,13 @@ export interface Reply {
 }
 
 /** The provider has asked for a pause. */
-export interface Wait {
+export interface ProviderPause {
   readonly waitMs: number;
   /** The attempt of its step. */
   readonly attempt: number;
 }
 
-export interface Question {
+export interface ModelQuestion {
   /** Returns the prompt after this many losses, or undefined if it cannot lose so much. */
   prompt(losses: number): ModelMessage[] | undefined;
   /** The messages of this answer so far. */
@@ -63,7 +63,7 @@ export interface Question {
   readonly stepNumber: number;
 }
 
-export interface Attempt {
+export interface CallAttempt {
   readonly signal: AbortSignal;
   /** Its number within its step. */
   readonly attempt: number;
@@ -77,18 +77,21 @@ export class ModelCall {
   /** The text that the stream has of this call. A replay does not restore it. */
   text = "";
   readonly #run: Pick<Run, "write">;
-  readonly #question: Question;
+  readonly #question: ModelQuestion;
   /** The last delta that was written, without its text. */
   #delta: string | undefined;
   #hasWritten = false;
   #failedStep: FailedStep | undefined;
 
-  constructor(run: Pick<Run, "write">, question: Question) {
+  constructor(run: Pick<Run, "write">, question: ModelQuestion) {
     this.#run = run;
     this.#question = question;
   }
 
-  async attempt(sdk: SdkOptions, { signal, attempt, isFirst, isLast }: Attempt): Promise<Reply | Wait> {
+  async attempt(
+    sdk: SdkOptions,
+    { signal, attempt, isFirst, isLast }: CallAttempt,
+  ): Promise<ModelReply | ProviderPause> {
     [this.text, this.#hasWritten, this.#failedStep] = ["", false, undefined];
     const { prompt, stepNumber, earlier } = this.#question;
     let refused = "";
@@ -126,7 +129,7 @@ export class ModelCall {
     messages: ModelMessage[],
     abortSignal: AbortSignal,
     isRepeat: boolean,
-  ): Promise<Reply> {
+  ): Promise<ModelReply> {
     // Without `execute`, the SDK checks inputs and asks for approvals, but runs no tool.
     const declared = Object.entries(sdk.tools ?? {}).map(([name, { execute: _, ...tool }]) => [name, tool]);
     const tools: ToolSet = Object.fromEntries(declared);
@@ -143,7 +146,7 @@ export class ModelCall {
       maxRetries: 0,
     });
     const calls = new Map<string, ToolCall>();
-    const parts: Part[] | undefined = needsRecording(sdk) ? [] : undefined;
+    const parts: ModelPart[] | undefined = needsRecording(sdk) ? [] : undefined;
     for await (const part of result.stream) {
       abortSignal.throwIfAborted();
       if (part.type === "error") throw part.error;

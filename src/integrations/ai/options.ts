@@ -81,31 +81,36 @@ export type AnswerOptions<Tools extends ToolSet = ToolSet> = SdkOptions<Tools> &
   readonly backoff?: RunStepOptions["backoff"];
 };
 
-export interface Settings {
+export interface AnswerSettings {
   /** Call it only in steps, because it may read and throw. */
   readonly sdk: () => SdkOptions | Promise<SdkOptions>;
   readonly step: { readonly maxAttempts: number; readonly backoff: RunStepOptions["backoff"] };
   readonly maxSteps: number;
 }
 
-export const PURPOSE = "for eddy/ai";
+export const OPTIONS_PURPOSE = "for eddy/ai";
 
-export function resolveOptions<Tools extends ToolSet>(options: AnswerOptions<Tools>): Settings {
+export function resolveAnswerOptions<Tools extends ToolSet>(options: AnswerOptions<Tools>): AnswerSettings {
   const { maxSteps = 20, maxAttempts = 4, backoff, ...sdk } = options as unknown as AnswerOptions;
   checkSdkOptions(sdk);
-  validateValue("maxSteps", whole(1), maxSteps, PURPOSE);
+  validateValue("maxSteps", whole(1), maxSteps, OPTIONS_PURPOSE);
   return { sdk: () => sdk, step: { maxAttempts, backoff }, maxSteps };
 }
 
 export function checkSdkOptions(sdk: SdkOptions): SdkOptions {
   const refused = Object.keys(sdk).find((name) => !(ACCEPTED as readonly string[]).includes(name));
   if (refused !== undefined)
-    throw invalid("option", refused, PURPOSE, "it is not supported. The run has maxSteps and maxAttempts");
+    throw invalid(
+      "option",
+      refused,
+      OPTIONS_PURPOSE,
+      "it is not supported. The run has maxSteps and maxAttempts",
+    );
   if (!sdk.model)
-    throw invalid("model", sdk.model, PURPOSE, "expected a model, in options that are no promise");
+    throw invalid("model", sdk.model, OPTIONS_PURPOSE, "expected a model, in options that are no promise");
   // The SDK keeps the tools that a search has found only within one call of streamText.
   for (const [name, tool] of Object.entries(sdk.tools ?? {}))
     if (tool.deferLoading || Symbol.for("vercel.ai.toolSearch") in tool)
-      throw invalid("tool", name, PURPOSE, "toolSearch and deferLoading are not supported");
+      throw invalid("tool", name, OPTIONS_PURPOSE, "toolSearch and deferLoading are not supported");
   return sdk;
 }

@@ -6,8 +6,8 @@
 import { type ModelMessage, type ToolResultPart, toUIMessageChunk } from "ai";
 import { PermanentError, StepError } from "../../errors.ts";
 import type { Run, Step } from "../../mod.ts";
-import type { Part } from "./callbacks.ts";
-import type { Settings } from "./options.ts";
+import type { ModelPart } from "./callbacks.ts";
+import type { AnswerSettings } from "./options.ts";
 import type { Approval, ChatChunk, Sent } from "./protocol.ts";
 import {
   callTool,
@@ -37,13 +37,13 @@ const STOPPED: ToolOutput = {
 export class ToolRound {
   readonly outputs: Map<string, ToolOutput> = new Map();
   /** The results and approvals, as parts of the SDK's stream. `recordedStep` adds the tool call's fields. */
-  readonly parts: (Partial<Part> & { readonly toolCallId: string })[] = [];
+  readonly parts: (Partial<ModelPart> & { readonly toolCallId: string })[] = [];
   readonly #run: AnyRun;
   readonly #write: (chunk: ChatChunk) => void;
-  readonly #settings: Settings;
+  readonly #settings: AnswerSettings;
   readonly #prompt: ModelMessage[];
 
-  constructor(run: AnyRun, settings: Settings, prompt: ModelMessage[]) {
+  constructor(run: AnyRun, settings: AnswerSettings, prompt: ModelMessage[]) {
     this.#run = run;
     this.#write = run.write;
     this.#settings = settings;

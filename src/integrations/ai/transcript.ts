@@ -21,7 +21,7 @@ export interface Turn extends Change {
 }
 
 /** Returns the id with which the run has received a change. */
-export function keyOf({ cut, message }: Change): string {
+export function idOfChange({ cut, message }: Change): string {
   return cut?.id ?? message?.id ?? "";
 }
 
@@ -68,7 +68,7 @@ async function read(
   change: Change,
   chunks: UIMessageChunk[],
 ): Promise<Pick<Turn, "answer" | "end" | "error">> {
-  let answer: UIMessage = { id: `${keyOf(change)}-answer`, role: "assistant", parts: [] };
+  let answer: UIMessage = { id: `${idOfChange(change)}-answer`, role: "assistant", parts: [] };
   let error: Error | undefined;
   const stream = new ReadableStream<UIMessageChunk>({
     start(controller) {

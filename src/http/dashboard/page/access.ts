@@ -7,14 +7,14 @@ import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 
 /** Undefined until the API has said it. */
-export const Access = createContext<"full" | "read" | undefined>(undefined);
+export const AccessContext = createContext<"full" | "read" | undefined>(undefined);
 
 /** True if actions are shown. */
 export function useCanChange(): boolean {
-  return useContext(Access) === "full";
+  return useContext(AccessContext) === "full";
 }
 
 /** True if it is certain that the token may only look. */
 export function useIsReader(): boolean {
-  return useContext(Access) === "read";
+  return useContext(AccessContext) === "read";
 }

@@ -6,7 +6,7 @@
 
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { Access, useIsReader } from "./access.ts";
+import { AccessContext, useIsReader } from "./access.ts";
 import { hasToken, partitionsOf, queuesWithHistory, setLive, setToken, usePolled } from "./api.ts";
 import { useIsAsleep } from "./attention.ts";
 import { addSample, type Board, boardOf, type Sample } from "./board.ts";
@@ -22,7 +22,7 @@ import { SchedulesPage } from "./pages/schedules.tsx";
 import { SignInPage } from "./pages/sign_in.tsx";
 import type { RangeProps } from "./parts/chart.tsx";
 import { Questions } from "./parts/dialog.tsx";
-import { Icon, Mark } from "./parts/icon.tsx";
+import { Icon, Logo } from "./parts/icon.tsx";
 import { MAY_BE_PARTITION, PartitionBar, usePartition } from "./parts/partition.tsx";
 import { go, linkTo, type Route, useRoute } from "./route.ts";
 import { isDark, switchTheme } from "./theme.ts";
@@ -52,7 +52,7 @@ function App(): JSX.Element | null {
   if (board === undefined && problem === undefined && !(isKnown && MAY_BE_PARTITION)) return null;
   const partitions = partitionsOf(error);
   return (
-    <Access.Provider value={access.data?.access}>
+    <AccessContext.Provider value={access.data?.access}>
       <Frame
         board={partitions ? undefined : board}
         partitions={partitions}
@@ -60,7 +60,7 @@ function App(): JSX.Element | null {
         range={{ minutes, onChange: setMinutes }}
       />
       <Questions queues={data?.queues ?? []} />
-    </Access.Provider>
+    </AccessContext.Provider>
   );
 }
 
@@ -113,7 +113,7 @@ function Frame({ board, partitions, problem, range }: FrameProps) {
       {partition !== undefined && <PartitionBar label={partition} />}
       <header class="top">
         <a class="home" href={linkTo([])} aria-label="Eddy, all queues">
-          <Mark /> Eddy
+          <Logo /> Eddy
         </a>
         {!isOverview && (
           <nav aria-label="Pages">

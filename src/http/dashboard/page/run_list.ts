@@ -8,7 +8,7 @@ import { call } from "./api.ts";
 import { linkTo, queryOf } from "./route.ts";
 
 /** The API lists so many runs at a time. */
-export const MAX_RUNS = 1_000;
+export const RUNS_PER_PAGE = 1_000;
 
 /** Returns the filter in an address. The server checks its values. */
 export function filterOf(query: URLSearchParams): RunFilter {

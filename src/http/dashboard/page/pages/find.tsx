@@ -11,7 +11,7 @@ import { searchFor } from "../../../../util/search.ts";
 import { call, type Queue, queuePath, usePolled } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { linkTo, queryOf } from "../route.ts";
-import { linkToRuns, MAX_RUNS, readRuns, runsPath } from "../run_list.ts";
+import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
 import { JobLine, STATE_NAMES } from "./jobs.tsx";
 import { RunList } from "./runs.tsx";
 
@@ -61,8 +61,8 @@ export function FindPage({ queues, text }: FindPageProps): JSX.Element {
   const tag = usePolled(runsPath({ tag: text }, MOST + 1), Infinity, readRuns);
   const key = usePolled(runsPath({ key: text }, MOST + 1), Infinity, readRuns);
   // Failed runs are found as dead letters. These have no error that a broker could search.
-  const retrying = usePolled(runsPath({ state: "retrying" }, MAX_RUNS), Infinity, readRuns);
-  const blocked = usePolled(runsPath({ state: "blocked" }, MAX_RUNS), Infinity, readRuns);
+  const retrying = usePolled(runsPath({ state: "retrying" }, RUNS_PER_PAGE), Infinity, readRuns);
+  const blocked = usePolled(runsPath({ state: "blocked" }, RUNS_PER_PAGE), Infinity, readRuns);
   const lists = [tag, key, retrying, blocked];
   const failing = [retrying, blocked]
     .flatMap(({ data }) => data?.runs ?? [])

@@ -15,10 +15,10 @@ import { Icon } from "../parts/icon.tsx";
 import { RunActions } from "../parts/run_actions.tsx";
 import { StatusChip } from "../parts/status.tsx";
 import { Hidden, Stack } from "../parts/text.tsx";
-import { canSkip, JobLink, ShortList, skipWait, Waits } from "../parts/waits.tsx";
+import { canSkip, JobLink, ShortList, skipWait, WaitList } from "../parts/waits.tsx";
 import { linkTo } from "../route.ts";
 import { linkToRuns } from "../run_list.ts";
-import { Run } from "./run.tsx";
+import { RunView } from "./run.tsx";
 
 /** Why the queue has the job no longer, as far as this page knows. */
 type End = "cancelled" | "gone";
@@ -54,7 +54,7 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             : error.message}
         </p>
       )}
-      {job?.run && <Run job={job} run={job.run} />}
+      {job?.run && <RunView job={job} run={job.run} />}
       {job && !job.run && (
         <div class="life">
           <Timeline job={job} end={end} />
@@ -160,7 +160,7 @@ function momentsOf(job: Job, end: End | undefined): readonly Moment[] {
     past.push({
       kind: "next",
       title: capital(statusOf(job)),
-      more: <Waits job={job} waits={job.waitingFor} />,
+      more: <WaitList job={job} waits={job.waitingFor} />,
     });
   else if (state === "delayed" && dueAt !== undefined)
     past.push({ at: dueAt, kind: "next", title: attempts > 0 ? "Runs again" : "Runs" });

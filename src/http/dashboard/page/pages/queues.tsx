@@ -8,7 +8,7 @@ import { useState } from "preact/hooks";
 import { type Board, type BoardQueue, FAILURES, requestsPerJob, summed } from "../board.ts";
 import { average, count, duration } from "../format.ts";
 import { Chart, Range, type RangeProps, Spark } from "../parts/chart.tsx";
-import { Problems } from "../parts/problems.tsx";
+import { ProblemList } from "../parts/problems.tsx";
 import { SearchField } from "../parts/search_field.tsx";
 import { type Figure, Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
@@ -25,7 +25,7 @@ export function QueuesPage({ board, range, isStale }: QueuesPageProps): JSX.Elem
   const { queues, history } = board;
   return (
     <>
-      <Problems queues={queues} isStale={isStale} />
+      <ProblemList queues={queues} isStale={isStale} />
       <div class="bar">
         <Totals figures={figuresOf(board)} />
         {history !== undefined && <Range {...range} />}

@@ -12,9 +12,9 @@ import { call, type Job, queuePath, usePolled } from "../api.ts";
 import { firstLine, visible, withoutName } from "../format.ts";
 import { failingCall, rowsOf } from "../journal_rows.ts";
 import { Body, Facts, Progress, Values } from "../parts/facts.tsx";
-import { Journal } from "../parts/journal.tsx";
+import { JournalView } from "../parts/journal.tsx";
 import { Hidden, Stack } from "../parts/text.tsx";
-import { Waits } from "../parts/waits.tsx";
+import { WaitList } from "../parts/waits.tsx";
 
 const LARGE_POLL_MS = 15_000;
 
@@ -31,7 +31,7 @@ function useWhole({ queue, id, waitingFor }: Job, run: RunDetails): RunDetails {
     : { ...data?.run, ...run, reason: run.reason ?? data?.run?.reason ?? error?.message };
 }
 
-export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunDetails }): JSX.Element {
+export function RunView({ job, run: brief }: { readonly job: Job; readonly run: RunDetails }): JSX.Element {
   const run = useWhole(job, brief);
   const { status, reason } = run;
   const { failure, result, resultLost, progress } = job;
@@ -74,9 +74,9 @@ export function Run({ job, run: brief }: { readonly job: Job; readonly run: RunD
           ))}
         </section>
       )}
-      {signals.length > 0 && <Waits job={job} waits={signals} />}
+      {signals.length > 0 && <WaitList job={job} waits={signals} />}
       {rows.length > 0 ? (
-        <Journal rows={rows} failing={failing?.name} />
+        <JournalView rows={rows} failing={failing?.name} />
       ) : (
         <p class="empty">No calls to show.</p>
       )}

@@ -15,7 +15,7 @@ import { BulkActions } from "../parts/bulk.tsx";
 import { RunFilterFields } from "../parts/run_filter.tsx";
 import { StatusChip, Tags } from "../parts/status.tsx";
 import { linkTo } from "../route.ts";
-import { filterOf, linkToRuns, MAX_RUNS, readRuns, runsPath } from "../run_list.ts";
+import { filterOf, linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
 
 const PAGE_RUNS = 50;
 /** A page costs about two requests to the broker for each workflow. */
@@ -82,7 +82,7 @@ const FIRST_GROUPS = 5;
 
 function useStuck(filter: RunFilter, state: (typeof FAILING)[number]) {
   const isWanted = (filter.state ?? state) === state;
-  const path = runsPath({ ...filter, state }, MAX_RUNS);
+  const path = runsPath({ ...filter, state }, RUNS_PER_PAGE);
   const { data } = usePolled(isWanted ? path : undefined, FAILURES_POLL_MS, readRuns);
   return isWanted ? data : undefined;
 }
@@ -116,7 +116,7 @@ function Failures({ filter }: { readonly filter: RunFilter }) {
         </button>
       )}
       {pages.some((page) => page?.cursor) && (
-        <p class="intro">Counted over the newest {count(MAX_RUNS)} runs of each state.</p>
+        <p class="intro">Counted over the newest {count(RUNS_PER_PAGE)} runs of each state.</p>
       )}
     </section>
   );

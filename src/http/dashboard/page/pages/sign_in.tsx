@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { setToken } from "../api.ts";
-import { Mark } from "../parts/icon.tsx";
+import { Logo } from "../parts/icon.tsx";
 
 /** There is nothing else on this page. */
 const focus = (input: HTMLInputElement | null) => input?.focus();
@@ -24,7 +24,7 @@ export function SignInPage({ wasRefused }: { readonly wasRefused: boolean }): JS
   return (
     <main class="sign-in">
       <form onSubmit={submit}>
-        <Mark />
+        <Logo />
         <h1>Sign in to Eddy</h1>
         <label>
           Token

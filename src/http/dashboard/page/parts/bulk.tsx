@@ -10,7 +10,7 @@ import type { BulkPage, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
 import { replaceSearch } from "../route.ts";
-import { linkToRuns, MAX_RUNS, readRuns, runsPath } from "../run_list.ts";
+import { linkToRuns, RUNS_PER_PAGE, readRuns, runsPath } from "../run_list.ts";
 import { Modal } from "./dialog.tsx";
 import { Icon } from "./icon.tsx";
 import { JobLink, ShortList } from "./waits.tsx";
@@ -67,7 +67,7 @@ function useBulk(action: Action, filter: RunFilter) {
   async function countAll(signal: AbortSignal): Promise<void> {
     let cursor: string | undefined;
     do {
-      const page = await readRuns(runsPath(filter, MAX_RUNS, cursor), signal);
+      const page = await readRuns(runsPath(filter, RUNS_PER_PAGE, cursor), signal);
       const runs = page.runs.filter(({ state }) => ACTS_ON[action].includes(state));
       const { total, until = runs[0] && runs[0].enqueuedAt + 1 } = tally.current;
       update({ total: total + runs.length, until });

@@ -36,7 +36,7 @@ export function Icon({ name }: { readonly name: IconName }): JSX.Element {
 }
 
 /** Eddy's mark. */
-export function Mark(): JSX.Element {
+export function Logo(): JSX.Element {
   return (
     <svg class="mark" viewBox="0 0 32 32" aria-hidden="true">
       <path d="M18 17a3 3 0 0 0-6 0a6 6 0 0 0 12 0a9 9 0 0 0-18 0a12 12 0 0 0 12 12" />

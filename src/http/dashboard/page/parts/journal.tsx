@@ -34,7 +34,7 @@ export interface JournalProps {
   readonly failing: string | undefined;
 }
 
-export function Journal({ rows: all, failing }: JournalProps): JSX.Element {
+export function JournalView({ rows: all, failing }: JournalProps): JSX.Element {
   const [search, setSearch] = useState("");
   const [chosen, setChosen] = useState<number>();
   const rows = all.filter(({ name }) => name.toLowerCase().includes(search.toLowerCase()));

@@ -62,7 +62,7 @@ export interface ProblemsProps {
   readonly isStale: boolean;
 }
 
-export function Problems({ queues, isStale }: ProblemsProps): JSX.Element {
+export function ProblemList({ queues, isStale }: ProblemsProps): JSX.Element {
   const [isWhole, setWhole] = useState(false);
   const checks = useChecks(queues);
   if (queues.length === 0) return <h1 tabIndex={-1}>There are no queues yet</h1>;

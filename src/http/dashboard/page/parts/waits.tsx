@@ -52,7 +52,7 @@ export function ShortList({ children }: { readonly children: readonly JSX.Elemen
   );
 }
 
-export function Waits({
+export function WaitList({
   job,
   waits,
 }: {
