@@ -8,7 +8,7 @@
 import type { BrokerQueue, JobRef, MovedJob, QueueRecord } from "../broker.ts";
 import { hasWaited, readSaved } from "../job/saved.ts";
 import { parentOf } from "../job/waits/answers.ts";
-import { type Platform } from "../platform.ts";
+import type { Platform } from "../platform.ts";
 import { addRecord, type FullQueue } from "./pauses.ts";
 import { childrenOfRun } from "./runs.ts";
 

@@ -6,7 +6,7 @@
  */
 
 import type { BrokerQueue, QueueRecord } from "../broker.ts";
-import { type Platform } from "../platform.ts";
+import type { Platform } from "../platform.ts";
 
 /** A queue with records, and with all methods for managing jobs. */
 export type FullQueue = Required<BrokerQueue>;

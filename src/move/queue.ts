@@ -20,7 +20,7 @@ import type { GroupMove } from "../job/groups/moving.ts";
 import { offered } from "../job/offered.ts";
 import { hasWaited, readSaved } from "../job/saved.ts";
 import { shownId } from "../names.ts";
-import { type Platform } from "../platform.ts";
+import type { Platform } from "../platform.ts";
 import { adopt, rescueSchedules } from "../schedules/adopt.ts";
 import { assertMovable, countDoubled, hasSchedules, isSameStore, moveSchedules } from "../schedules/move.ts";
 import { ScheduleStore } from "../schedules/store.ts";

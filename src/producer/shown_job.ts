@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type PeekedJob, type RawBody } from "../broker.ts";
+import type { PeekedJob, RawBody } from "../broker.ts";
 import { toText } from "../define/body.ts";
 import { shownValue } from "../define/values.ts";
 import type { ControlTarget } from "../job/control_target.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue } from "../../../src/broker.ts";
+import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import { type StoredQueue, type StoredRun, storedRuns } from "../../../src/internal.ts";
 import type { SavedJournal, WorkerDefinition } from "../../../src/mod.ts";
