@@ -10,11 +10,11 @@
 // Producers, workers and drains
 
 export { defaultSettings } from "./define/queue.ts";
-export { defineWorker } from "./define/worker.ts";
+export { resolveWorker } from "./define/worker.ts";
 export { Producer } from "./producer/producer.ts";
 export { hostedDrain } from "./worker/drain/drain.ts";
 export { BUDGET_LIMITS } from "./worker/drain/options.ts";
-export { startWorker } from "./worker/worker.ts";
+export { launchWorker } from "./worker/worker.ts";
 
 // Bodies and JSON
 
@@ -153,7 +153,7 @@ export {
 export { partitionOfToken } from "./job/streams/token.ts";
 export { type Admit, admission } from "./partitions/admission.ts";
 export { definitionIn, logIn } from "./partitions/definition.ts";
-export { type Drain, drainPartitions, joined as joinedReports } from "./partitions/drains.ts";
+export { type DrainFunction, drainPartitions, joined as joinedReports } from "./partitions/drains.ts";
 export type { PartitionList } from "./partitions/list.ts";
 export { type Membership, membershipOf, replaceMembership } from "./partitions/membership.ts";
 export { startWorkers, type WorkersDeps } from "./partitions/workers.ts";

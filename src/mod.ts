@@ -156,7 +156,8 @@ export {
   drain,
 } from "./worker/drain/drain.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
-export { type RunningWorker, startWorker, type WorkerDeps } from "./worker/worker.ts";
+export { startWorker } from "./compat/start_worker.ts";
+export type { RunningWorker, WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";
 export type {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Drain } from "../../src/partitions/drains.ts";
+import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import type { Producer } from "../../src/producer/producer.ts";
 import type { DrainDeps, DrainReport } from "../../src/worker/drain/drain.ts";
@@ -61,15 +61,15 @@ export interface Tokens {
 export interface Host extends Runner {
   readonly env: Variables;
   platform(): Platform;
-  drain(options?: DrainOptions, via?: Drain): Promise<DrainReport>;
-  scheduled(event?: ScheduledEvent, via?: Drain): Promise<void>;
+  drain(options?: DrainOptions, via?: DrainFunction): Promise<DrainReport>;
+  scheduled(event?: ScheduledEvent, via?: DrainFunction): Promise<void>;
   withPorts<T>(
     work: (ports: Pick<DrainDeps, "broker" | "platform">, stopping?: AbortSignal) => Promise<T>,
   ): Promise<T>;
   /** @param onClose called by `close` to interrupt the work. `close` then waits for the work to end. */
   produce<T>(work: (producer: Producer) => Promise<T>, onClose?: () => void): Promise<T>;
   /** Drains within the budget, by default for as long as the host allows after a response. */
-  drainInBackground(options: Omit<BackgroundOptions, "maxMs">, via?: Drain): Promise<void>;
+  drainInBackground(options: Omit<BackgroundOptions, "maxMs">, via?: DrainFunction): Promise<void>;
   /** Keeps the invocation alive after its response. Returns false if the host offers no way to. */
   waitUntil(work: Promise<unknown>): boolean;
   /** False if the jobs run without drains, or must not run in this deployment. */

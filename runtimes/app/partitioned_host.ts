@@ -7,7 +7,7 @@
 import { InvalidOptionError } from "../../src/errors.ts";
 import { type Admit, admission } from "../../src/partitions/admission.ts";
 import { definitionIn, listenerIn } from "../../src/partitions/definition.ts";
-import { type Drain, drainPartitions } from "../../src/partitions/drains.ts";
+import { type DrainFunction, drainPartitions } from "../../src/partitions/drains.ts";
 import type { PartitionList } from "../../src/partitions/list.ts";
 import { startWorkers } from "../../src/partitions/workers.ts";
 import type { BudgetOptions, DrainReport } from "../../src/worker/drain/drain.ts";
@@ -66,7 +66,7 @@ export function partitionedHost<Own extends Host>(
   ): Pick<Host, "drain" | "drainInBackground" | "scheduled" | "start"> => {
     const drainEach = async (
       budget: BudgetOptions | undefined,
-      run: (host: Host, via: Drain) => Promise<unknown>,
+      run: (host: Host, via: DrainFunction) => Promise<unknown>,
       isBackground = false,
     ): Promise<DrainReport> => {
       const platform = base.platform();

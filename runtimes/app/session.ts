@@ -6,7 +6,7 @@
 import type { Broker } from "../../src/broker.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { EnqueueError, isEddyError } from "../../src/errors.ts";
-import type { Drain } from "../../src/partitions/drains.ts";
+import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import {
@@ -15,7 +15,7 @@ import {
   type HostOptions,
   hostedDrain,
 } from "../../src/worker/drain/drain.ts";
-import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
+import { type RunningWorker, launchWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
 import { BackgroundDrains } from "./background_drains.ts";
 import type { SharedConnection } from "./connections.ts";
@@ -80,7 +80,7 @@ export class Session {
   async drain(
     options: DrainOptions,
     hostOptions: HostOptions = {},
-    via: Drain = hostedDrain,
+    via: DrainFunction = hostedDrain,
   ): Promise<DrainReport> {
     const isOnDeploy = hostVariable("DENO_TIMELINE") !== undefined;
     const definition = isOnDeploy ? withQuickStop(this.#definition()) : this.#definition();
@@ -98,7 +98,7 @@ export class Session {
     }
   }
 
-  async drainInBackground({ budget, queues }: DrainOptions, via?: Drain): Promise<void> {
+  async drainInBackground({ budget, queues }: DrainOptions, via?: DrainFunction): Promise<void> {
     const names = queues ?? this.#definition().queues.map(({ handler }) => handler.queue.name);
     const key = [...new Set(names)].sort().join();
     const shared = this.#background.get(key) ?? new BackgroundDrains(() => this.ports.platform.now());
@@ -114,7 +114,7 @@ export class Session {
     const { workers } = this.#connection;
     const names = definition.queues.map(({ handler }) => handler.queue.name);
     const replaced = names.map((name) => stop(workers.get(name), "it was started again"));
-    const starting = Promise.all(replaced).then(() => startWorker(definition, this.ports));
+    const starting = Promise.all(replaced).then(() => launchWorker(definition, this.ports));
     for (const name of names) workers.set(name, starting);
     this.#starting = starting;
     const running = await starting;

@@ -11,7 +11,7 @@ import { supports } from "../../src/broker.ts";
 import { namedError, type OnError } from "../../src/define/on_error.ts";
 import { describeThrown } from "../../src/errors.ts";
 import type { LogSink } from "../../src/log.ts";
-import type { Drain } from "../../src/partitions/drains.ts";
+import type { DrainFunction } from "../../src/partitions/drains.ts";
 import type { Platform } from "../../src/platform.ts";
 import { settledWithin, sleep } from "../../src/util/async.ts";
 import type { DrainReport } from "../../src/worker/drain/drain.ts";
@@ -101,7 +101,7 @@ export class Waker {
   }
 
   /** Returns a drain that takes over the notes of its store, and leaves one for the work after its end. */
-  watching(drain: Drain, store: Store): Drain {
+  watching(drain: DrainFunction, store: Store): DrainFunction {
     return async (definition, deps, host) => {
       const { broker, platform, queues, budget } = deps;
       const hasAllQueues = definition.queues.every(

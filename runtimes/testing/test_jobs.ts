@@ -10,7 +10,7 @@ import type { WorkerDefinition } from "../../src/define/worker.ts";
 import { Producer } from "../../src/producer/producer.ts";
 import { callable, options, validate } from "../../src/util/validate.ts";
 import { type DrainDeps, drain } from "../../src/worker/drain/drain.ts";
-import { startWorker } from "../../src/worker/worker.ts";
+import { launchWorker } from "../../src/worker/worker.ts";
 import { type StepAttempt, stepWrapperOf, wrapSteps } from "../../src/workflow/step_wrappers.ts";
 import { withApp } from "../app/app_definition.ts";
 import type { Host } from "../app/host.ts";
@@ -148,7 +148,7 @@ function testHost(ports: Ports, worker: WorkerDefinition, result: TestWorker["re
     },
     drain: drainNow,
     scheduled: async () => void (await drainNow()),
-    start: () => startWorker({ ...worker, queues: [] }, ports),
+    start: () => launchWorker({ ...worker, queues: [] }, ports),
     async drainInBackground() {},
     async close() {},
     waitUntil: () => false,

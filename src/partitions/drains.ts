@@ -16,7 +16,7 @@ import { DRAIN_COUNTS, drainCounts } from "../worker/history/entries.ts";
 import type { Admit } from "./admission.ts";
 import { listenerIn, logIn } from "./definition.ts";
 
-export type Drain = typeof hostedDrain;
+export type DrainFunction = typeof hostedDrain;
 
 /** The reasons for a drain's end. The report of several drains has the earliest in this list. */
 const ENDS: readonly DrainEnd[] = ["signal", "time", "requests", "jobs", "limits", "paused", "empty"];
@@ -38,7 +38,7 @@ const FAILED_CHECK_REQUESTS = 4;
 export async function drainPartitions(
   names: readonly string[],
   admit: Admit,
-  run: (name: string, drain: Drain) => Promise<unknown>,
+  run: (name: string, drain: DrainFunction) => Promise<unknown>,
   platform: Platform,
   budget: BudgetOptions = {},
 ): Promise<DrainReport> {
@@ -58,7 +58,7 @@ export async function drainPartitions(
   const drain = async (
     name: string,
     checkedInMs: number,
-    ...[definition, deps, host]: Parameters<Drain>
+    ...[definition, deps, host]: Parameters<DrainFunction>
   ): Promise<DrainReport> => {
     const { maxRequests = deps.platform.limits.requests, maxMs } = deps.budget ?? {};
     const spent =

@@ -54,16 +54,8 @@ const DEPS = options({
   on: v.optional(callable<EventListener>()),
 });
 
-/**
- * Starts a worker.
- *
- * @throws {InvalidOptionError} if an option is unknown or cannot be used, or if the broker cannot do what it
- * asks for.
- * @throws {BrokerRefusedError} if the broker could lose jobs or does not let the worker in.
- * @throws {BrokerError} if the broker cannot be reached.
- * @deprecated Use `jobs.start()`.
- */
-export async function startWorker(definition: WorkerDefinition, deps: WorkerDeps): Promise<RunningWorker> {
+/** Starts a worker. Rejects if an option cannot work, or if the broker cannot be used. */
+export async function launchWorker(definition: WorkerDefinition, deps: WorkerDeps): Promise<RunningWorker> {
   validateValue("worker", DEFINITION, definition, "to start a worker");
   validate(DEPS, deps, "to start a worker");
   const { broker, platform } = deps;

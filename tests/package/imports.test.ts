@@ -52,10 +52,10 @@ describe("imports", () => {
     expect(reachedFrom(["src/schedules/mod.ts"])).toContain("src/schedules/times.ts");
   });
 
-  test("of an adapter are src, its own folder, shared files of the adapters, and its own client", () => {
+  test("of an adapter are src, its own folder, the kit, valibot and its own client", () => {
     const allowed = (source: Source, to: string) => {
       const own = source.path.split("/")[1] as string;
-      if (room(to) === "src") return true;
+      if (room(to) === "src" || to === "valibot") return true;
       // The rest of the Redis adapter also runs on Workers.
       if (/^(node:|@redis\/client$|adapters\/redis\/tcp\/)/.test(to) && own === "redis")
         return source.path.startsWith("adapters/redis/tcp/");
@@ -119,7 +119,8 @@ describe("imports", () => {
     const imports = new Map<string, string[]>();
     for (const source of sources.filter(({ path }) => room(path) === "src" && !doors.includes(path))) {
       const own = folderOf(source.path);
-      const folders = source.imports.map((one) => folderOf(target(source, one)));
+      // The few imports of compat have a test of their own.
+      const folders = source.imports.map((one) => folderOf(target(source, one))).filter((one) => one !== "src/compat");
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
     expect(imports.get("src/worker")).toContain("src/job");
@@ -156,6 +157,50 @@ describe("imports", () => {
     expect([...used].filter((one) => !declared.has(one))).toEqual([]);
     expect(Object.keys(manifest.dependencies).filter((one: string) => !used.has(one))).toEqual([]);
   });
+});
+
+describe("the loop", () => {
+  const reached = reachedFrom(sources.map(({ path }) => path).filter((path) => path.startsWith("src/loop/")));
+
+  test("reaches only the two contracts and small utilities, also through types", () => {
+    expect(reached.filter((path) => !/^src\/(loop|port)\//.test(path))).toEqual([
+      "src/broker.ts",
+      "src/diagnostics.ts",
+      "src/errors.ts",
+      "src/log.ts",
+      "src/names.ts",
+      "src/platform.ts",
+      "src/root_cause.ts",
+      "src/util/async.ts",
+      "src/util/linked_list.ts",
+      "src/util/numbered_ids.ts",
+    ]);
+  });
+
+  test("reaches at most 40 files, and no package", () => {
+    expect(reached.length).toBeLessThanOrEqual(40);
+    const imports = sources.filter(({ path }) => reached.includes(path)).flatMap(({ imports }) => imports);
+    expect(imports.filter((one) => !one.startsWith("."))).toEqual([]);
+  });
+});
+
+test("current code imports compat only to export it, for job.step, and to take over old schedules", () => {
+  const isCompat = (path: string): boolean => /\/compat(\/|\.ts$)/.test(path);
+  const importers = sources.filter(
+    (source) =>
+      room(source.path) !== "tests" && !isCompat(source.path) && source.imports.some((one) => isCompat(target(source, one))),
+  );
+  expect(importers.map(({ path }) => path).sort()).toEqual([
+    "runtimes/testing.ts",
+    "runtimes/workers/mod.ts",
+    "src/mod.ts",
+    "src/schedules/adopt.ts",
+    "src/schedules/editor.ts",
+    "src/schedules/manager.ts",
+    "src/schedules/mod.ts",
+    "src/schedules/worker_schedules.ts",
+    "src/worker/active_job.ts",
+  ]);
 });
 
 describe("doors", () => {
@@ -198,6 +243,24 @@ describe("doors", () => {
       !(IN_BROWSER.test(path) && FOR_BROWSERS.includes(to));
     // A public module is a door itself.
     expect(links(outer, isWrong)).toEqual(["src/http/mod.ts imports src/producer/ndjson.ts"]);
+  });
+
+  test("are the only way from adapters to more than the two contracts", () => {
+    const adapters = sources.filter(({ path }) => path.startsWith("adapters/"));
+    const found = links(adapters, (_, to) => /^src\/(?!(broker|platform)\.ts$)/.test(to));
+    expect([...new Set(found.map((line) => line.split(" ")[0]))].sort()).toEqual([
+      "adapters/conformance/assert.ts",
+      "adapters/conformance/core.ts",
+      "adapters/conformance/steps.ts",
+      "adapters/kit/core.ts",
+      "adapters/kit/mod.ts",
+    ]);
+  });
+
+  test("of the adapters load neither the producer, nor the worker, nor workflows", () => {
+    const loaded = reachedFrom(["adapters/kit/core.ts", "adapters/kit/mod.ts"], "loads");
+    expect(loaded).toContain("src/errors.ts");
+    expect(loaded.filter((path) => /^src\/(producer|worker|workflow|compat)\//.test(path))).toEqual([]);
   });
 
   test("are used by nothing else", () => {

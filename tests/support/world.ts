@@ -13,7 +13,8 @@ import type { HandlerOptions, WorkerOptions } from "../../src/define/options.ts"
 import { type Handler, queue } from "../../src/define/queue.ts";
 import type { WorkerDefinition } from "../../src/define/worker.ts";
 import type { EddyEvent } from "../../src/worker/events.ts";
-import { type RunningWorker, startWorker } from "../../src/worker/worker.ts";
+import { startWorker } from "../../src/compat/start_worker.ts";
+import type { RunningWorker } from "../../src/worker/worker.ts";
 import { type Asked, FaultyBroker, type FaultyOptions } from "./faulty_broker.ts";
 
 const strays: unknown[] = [];

@@ -8,7 +8,7 @@ import type { Broker } from "../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError, InvalidOptionError } from "../../../src/errors.ts";
 import { assertReadToken } from "../../../src/http/internal.ts";
 import { assertToken, createApp } from "../../../src/http/mod.ts";
-import { startWorker } from "../../../src/internal.ts";
+import { launchWorker } from "../../../src/internal.ts";
 import type { LogSink, RunningWorker, WorkerDefinition } from "../../../src/mod.ts";
 import { brokerBackoffMs } from "../../../src/util/async.ts";
 import { type Address, type FetchHandler, type HttpServer, isLoopback, parseAddress } from "../../address.ts";
@@ -252,7 +252,7 @@ async function start(
   const { platform } = task.context;
   for (let failures = 1; ; failures += 1) {
     try {
-      const running = await startWorker(task.definition, {
+      const running = await launchWorker(task.definition, {
         broker,
         platform,
         log: task.log,

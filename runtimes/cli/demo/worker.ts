@@ -4,8 +4,7 @@
  * @module
  */
 import process from "node:process";
-import { resolveWorker } from "../../../src/define/worker.ts";
-import { defineWorker } from "../../../src/internal.ts";
+import { resolveWorker } from "../../../src/internal.ts";
 import { queue } from "../../../src/mod.ts";
 
 const photos = queue("photos");

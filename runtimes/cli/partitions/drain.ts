@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type Drain, definitionIn, drainPartitions, joinedReports } from "../../../src/internal.ts";
+import { type DrainFunction, definitionIn, drainPartitions, joinedReports } from "../../../src/internal.ts";
 import type { DrainDeps, DrainReport, WorkerDefinition } from "../../../src/mod.ts";
 import type { Context } from "../command.ts";
 import type { EventLog } from "../event_log.ts";
@@ -34,7 +34,7 @@ export async function drainOpened(
     reportIn(name, error, io);
     return 0;
   };
-  const run = async (name: string, drain: Drain): Promise<void> => {
+  const run = async (name: string, drain: DrainFunction): Promise<void> => {
     if (failed.has(name)) return;
     const { broker, spec } = await open(name);
     checkSources(spec, definition);

@@ -6,7 +6,7 @@
 
 import type { Broker } from "../../../src/broker.ts";
 import { partitionsApp } from "../../../src/http/internal.ts";
-import { definitionIn, logIn, startWorker, startWorkers, type WorkersDeps } from "../../../src/internal.ts";
+import { definitionIn, logIn, launchWorker, startWorkers, type WorkersDeps } from "../../../src/internal.ts";
 import type { RunningWorker } from "../../../src/mod.ts";
 import type { FetchHandler } from "../../address.ts";
 import { describeBroker } from "../../broker_spec.ts";
@@ -52,7 +52,7 @@ export async function startInPartitions(
     async (name) => {
       const { broker, definition, log } = served.get(name) as ServedBroker;
       const on = events.in(name).listener;
-      const worker = await startWorker(definition, { broker, platform: deps.platform, log, on });
+      const worker = await launchWorker(definition, { broker, platform: deps.platform, log, on });
       log("info", "Ready", { broker: describeBroker((await open(name)).spec) });
       workers.set(name, worker);
       apps.delete(name);

@@ -4,7 +4,7 @@ import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
 import { PermanentError } from "../../../src/errors.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
-import { startWorker } from "../../../src/worker/worker.ts";
+import { startWorker } from "../../../src/compat/start_worker.ts";
 import { Machine } from "../../explore/simulation/machine.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

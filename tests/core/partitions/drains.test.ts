@@ -5,7 +5,7 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { type Broker, BrokerError, defineWorker, Producer, queue } from "../../../src/mod.ts";
 import { admission } from "../../../src/partitions/admission.ts";
-import { type Drain, drainPartitions } from "../../../src/partitions/drains.ts";
+import { type DrainFunction, drainPartitions } from "../../../src/partitions/drains.ts";
 import { PartitionList } from "../../../src/partitions/list.ts";
 import type { BudgetOptions } from "../../../src/worker/drain/drain.ts";
 
@@ -57,7 +57,7 @@ async function drainBeside(
     { prefetch: 1 },
   );
   const definition = defineWorker({ queues: [handler], log: () => {} });
-  const run = (name: string, drain: Drain) =>
+  const run = (name: string, drain: DrainFunction) =>
     drain(definition, { broker: brokers.get(name)!, platform, budget }, {});
   const end = await platform.run(
     drainPartitions(list.names, newProcess(), run, platform, budget).catch(String),
@@ -110,7 +110,7 @@ test.each([1, 40, 150])(
     const broker = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
     const budget = { maxMs: 1_000, maxJobs: 10 };
     const admit = () => platform.sleep(200).then(() => 0);
-    const run = async (_: string, drain: Drain) => {
+    const run = async (_: string, drain: DrainFunction) => {
       await drain(defineWorker({ queues: [mails.handle(() => {})] }), { broker, platform, budget }, {});
       await platform.sleep(1_000 - ms - platform.now());
     };

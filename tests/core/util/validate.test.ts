@@ -11,7 +11,7 @@ import { createApp } from "../../../src/http/app.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { didYouMean, options, validate, whole, wholeText } from "../../../src/util/validate.ts";
 import { type BudgetOptions, drain } from "../../../src/worker/drain/drain.ts";
-import { startWorker } from "../../../src/worker/worker.ts";
+import { startWorker } from "../../../src/compat/start_worker.ts";
 import { define } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

@@ -5,7 +5,7 @@ import type { Job } from "../../../src/define/job.ts";
 import { queue } from "../../../src/define/queue.ts";
 import { JobTimeoutError, WorkerStoppedError } from "../../../src/errors.ts";
 import type { LogLevel } from "../../../src/log.ts";
-import { startWorker } from "../../../src/worker/worker.ts";
+import { startWorker } from "../../../src/compat/start_worker.ts";
 import { run } from "../../support/handling.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
