@@ -11,7 +11,7 @@ export const consoleLog: LogSink = (level, message, fields) => {
 };
 
 /** The fields that every log line has. */
-export interface LogHead {
+interface LogHead {
   readonly time?: string;
   readonly level: LogLevel;
   readonly message: string;

@@ -25,7 +25,7 @@ const asyncContext = new AsyncLocalStorage<unknown>();
 const STOP_SIGNALS = { SIGTERM: 15, SIGINT: 2 } as const;
 type StopSignal = keyof typeof STOP_SIGNALS;
 
-export interface ProcessPlatformOptions {
+interface ProcessPlatformOptions {
   readonly name: string;
   /** The most connections that the runtime's `fetch` opens at a time. */
   readonly connections: number;

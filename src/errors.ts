@@ -76,7 +76,7 @@ export class InboxFullError extends Error {
   readonly code = "inbox-full";
 }
 
-export interface BrokerErrorOptions extends ErrorOptions {
+interface BrokerErrorOptions extends ErrorOptions {
   /** See {@linkcode BrokerError.unchanged}. Default false. */
   readonly unchanged?: boolean;
   /** See {@linkcode BrokerError.overloaded}. Default false. */

@@ -48,6 +48,7 @@ export type {
 } from "./broker.ts";
 export { defineWorker } from "./compat/define_worker.ts";
 export { Producer } from "./compat/producer.ts";
+export { startWorker } from "./compat/start_worker.ts";
 export type { Codec, SchemaIssue, SchemaResult, StandardSchema } from "./define/body.ts";
 export type { AppContext, ContextRequest, Register } from "./define/context.ts";
 export {
@@ -156,7 +157,6 @@ export {
   drain,
 } from "./worker/drain/drain.ts";
 export type { EddyEvent, EventListener, QueueEvent, QueueStats } from "./worker/events.ts";
-export { startWorker } from "./compat/start_worker.ts";
 export type { RunningWorker, WorkerDeps } from "./worker/worker.ts";
 export type { SavedJournal } from "./workflow/check.ts";
 export type { RestartOptions } from "./workflow/control.ts";

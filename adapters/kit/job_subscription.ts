@@ -10,7 +10,7 @@ import { JobListeners } from "./job_listeners.ts";
 const LINGER_MS = 500;
 
 /** Subscribes, and returns a function that unsubscribes. `onEnd` is for a subscription that breaks later. */
-export type Subscribe = (listeners: JobListeners, onEnd: () => void) => Promise<() => void>;
+type Subscribe = (listeners: JobListeners, onEnd: () => void) => Promise<() => void>;
 
 export class JobSubscription {
   readonly #subscribe: Subscribe;

@@ -16,7 +16,7 @@ export type QueueMethod = {
 export type QueueMethods = Pick<Members, QueueMethod>;
 
 /** The purpose of each method. A wrapper that cannot offer all methods chooses by purpose. */
-export const PURPOSE_OF = {
+const PURPOSE_OF = {
   open: "producing",
   enqueue: "producing",
   claim: "consuming",

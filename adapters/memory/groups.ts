@@ -15,7 +15,7 @@ import {
   storedGroupOf,
 } from "../kit/groups.ts";
 
-export interface GroupsDeps {
+interface GroupsDeps {
   /** Returns the groups of any queue. */
   groupsOf(queue: string): MemoryGroups;
   add(followUp: FollowUp): void;

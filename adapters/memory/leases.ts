@@ -48,7 +48,7 @@ class Line<J> {
 }
 
 /** The slots of an ended lease whose jobs went back. `"all"` if the lease never held a job. */
-export type LostSlots = readonly number[] | "all";
+type LostSlots = readonly number[] | "all";
 
 const NONE: LostSlots = [];
 

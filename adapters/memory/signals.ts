@@ -22,7 +22,7 @@ import {
 import { Remembered } from "../kit/remembered.ts";
 import { type MemoryJob, stateOf } from "./job.ts";
 
-export interface SignalsDeps {
+interface SignalsDeps {
   readonly queue: string;
   /** Returns the signals of any queue. */
   signalsOf(queue: string): MemorySignals;

@@ -53,7 +53,7 @@ export class JetStreamError extends BrokerError {
  * The nodes that store a queue have no leader, or cannot be reached. The queue's jobs are safe, and a retry
  * may succeed.
  */
-export class NoLeaderError extends BrokerError {
+class NoLeaderError extends BrokerError {
   constructor(verb: string) {
     const text = `Cannot ${verb}: the queue has no leader in the NATS cluster right now. It gets one when most of the queue's nodes are up and connected`;
     super("nats", verb, text, { unchanged: true });

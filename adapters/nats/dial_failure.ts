@@ -44,7 +44,7 @@ export class NatsConnectError extends Error {
 }
 
 /** The facts about a failed attempt. */
-export interface FailedDial {
+interface FailedDial {
   /** The library's error code, if there is one. */
   readonly code: unknown;
   /** True if the WebSocket was opened. */

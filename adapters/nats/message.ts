@@ -35,7 +35,7 @@ export interface PulledJob {
 }
 
 /** The data about a delivery in its reply subject. */
-export interface DeliveryInfo {
+interface DeliveryInfo {
   readonly stream: string;
   /** How often the server delivered the message, including this time. */
   readonly delivered: number;

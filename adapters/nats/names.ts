@@ -75,7 +75,7 @@ export function laterTail(dueAt: number, level: Level, unique: string): string {
   return `.later.${String(dueAt).padStart(13, "0")}.${priorityOf(level)}.${unique}`;
 }
 
-export interface LaterSubject {
+interface LaterSubject {
   /** Unix milliseconds of the server's clock. */
   readonly dueAt: number;
   readonly level: Level;

@@ -23,7 +23,7 @@ export interface PubAck {
   readonly isConflict?: true;
 }
 
-export interface Published {
+interface Published {
   /** One entry per message. Undefined if it was not stored. */
   readonly acks: readonly (PubAck | undefined)[];
   /** The reason why the first of those was not stored. */

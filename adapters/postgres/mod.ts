@@ -36,12 +36,26 @@
  * @module
  */
 import * as v from "valibot";
-import type { Broker, BrokerQueue, Capability, QueueOutlook, QueueSettings, SurveyedQueue } from "../../src/broker.ts";
+import type {
+  Broker,
+  BrokerQueue,
+  Capability,
+  QueueOutlook,
+  QueueSettings,
+  SurveyedQueue,
+} from "../../src/broker.ts";
 import { checkedQueue } from "../kit/checked_queue.ts";
-import { InvalidOptionError, callable, options, type Diagnostics } from "../kit/core.ts";
+import { callable, type Diagnostics, InvalidOptionError, options } from "../kit/core.ts";
 import { ALL_BUT_WAITS } from "../kit/offers.ts";
 import { checkOptions, textLike, unchecked, warnOnConsole } from "../kit/options.ts";
-import { isNeonOverHttp, isOutsideTransaction, isSameForAllCallers, queryFunctionOf, type PostgresClient, type PostgresListen } from "./client.ts";
+import {
+  isNeonOverHttp,
+  isOutsideTransaction,
+  isSameForAllCallers,
+  type PostgresClient,
+  type PostgresListen,
+  queryFunctionOf,
+} from "./client.ts";
 import { PostgresConnection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
 import { hasSpareConnection, listenOf } from "./listen.ts";

@@ -19,7 +19,7 @@ export interface Watcher {
   readonly onReport?: (hash: string, hasEnded: boolean) => void;
 }
 
-export interface NotificationsOptions {
+interface NotificationsOptions {
   readonly listen: PostgresListen;
   readonly channel: string;
   /** Sends an empty notification to the channel. Never rejects. */

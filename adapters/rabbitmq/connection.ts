@@ -126,7 +126,7 @@ function denialOf(error: unknown): string | undefined {
  * Returns the error for callers. The client's error is not its cause, because it holds the connection, which
  * has the password.
  */
-export function rabbitMqError(verb: string, error: unknown): Error {
+function rabbitMqError(verb: string, error: unknown): Error {
   if (error instanceof BrokerError || error instanceof RangeError) return error;
   const refused = denialOf(error) ?? REFUSED[replyCode(error) ?? 0];
   if (refused !== undefined) return new BrokerRefusedError("rabbitmq", verb, `Cannot ${verb}: ${refused}`);

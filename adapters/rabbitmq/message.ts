@@ -43,7 +43,7 @@ export function propertiesOf({ id, headers }: NewJob, nowMs: number): AMQPProper
 }
 
 /** The changes that a copy of a message has. */
-export interface Changes {
+interface Changes {
   /** For a message that came without one. */
   readonly id?: string;
   readonly attempts: number;

@@ -14,7 +14,7 @@ import { DUE_EXCHANGE, declareDelays, delayRouteOf, LONGEST_DELAY_MS } from "./d
 const MAX_ON_THE_WAY = 64;
 
 /** A message to publish. */
-export interface OutgoingMessage {
+interface OutgoingMessage {
   readonly body: RawBody;
   readonly properties: AMQPProperties;
   readonly delayMs: number;

@@ -38,7 +38,7 @@ interface Group {
   acksLease: boolean;
 }
 
-export interface SettlementPlan {
+interface SettlementPlan {
   /** The script's arguments: the number of groups, then each group. */
   readonly args: string[];
   /** Returns the results in the request's order, or `undefined` if the reply does not fit. */

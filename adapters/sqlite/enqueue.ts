@@ -18,7 +18,7 @@ import { removeWaiting } from "./tend.ts";
 const FORGET_PER_ENQUEUE = 8;
 const FORGET_PER_JOB = 1;
 
-export interface EnqueueOutcome {
+interface EnqueueOutcome {
   readonly answers: readonly Enqueued[];
   /**
    * True if jobs were added. Delayed ones count too, because a sleeping worker must learn the new due time.

@@ -54,7 +54,7 @@ const OPTIONS = options({
 });
 
 /** A runtime's SQLite. */
-export interface FileEngine {
+interface FileEngine {
   /** Opens the file, and creates it if it is missing. */
   connect(file: string): FileDatabase;
   /** Returns SQLite's result code of an error, plain or extended. Undefined if it has none. */

@@ -63,7 +63,7 @@ export function peekedJobOf({ sql }: Tables, { state, row }: FoundRow, withBody:
 }
 
 /** Returns the rows of up to `limit` jobs of a state, without their bodies. */
-export function rowsInState(
+function rowsInState(
   tables: Tables,
   state: JobState,
   limit: number,

@@ -16,7 +16,7 @@ const FORGET_PER_CLAIM = 8;
  * deliveries that were lost. `held` is undefined if all were, as for a lease that was abandoned before its
  * claim arrived.
  */
-export interface LeaseRow {
+interface LeaseRow {
   readonly n: number;
   readonly ended: boolean;
   readonly held: readonly number[] | undefined;

@@ -59,7 +59,7 @@ export interface FollowUpRoute {
 type Envelope = { readonly message: GroupMessage } | { readonly toJob: MessageToJob };
 
 /** A follow-up, or a message. */
-export type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | Envelope) & {
+type OutboxEntry = (Pick<FollowUp, "job" | "dedupeWindowMs"> | Envelope) & {
   readonly seq: number;
   /** Milliseconds since the ack. */
   readonly waitedMs: number;

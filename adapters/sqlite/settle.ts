@@ -25,7 +25,7 @@ interface LeaseAtWork {
 }
 
 /** The results of a request's settlements. */
-export interface SettleOutcome {
+interface SettleOutcome {
   readonly results: readonly SettleResult[];
   /** The numbers of the queues that have new jobs to claim. */
   readonly news: readonly number[];

@@ -9,7 +9,7 @@ const ROWS_PER_SLICE = 1000;
 const BYTES_PER_SLICE = 4 * 1024 * 1024;
 
 /** Runs one transaction. */
-export type TransactionRunner = <T>(fn: (tables: Tables, now: number) => T) => Promise<T>;
+type TransactionRunner = <T>(fn: (tables: Tables, now: number) => T) => Promise<T>;
 
 /**
  * Runs transactions in turn, with as many jobs in each as possible. If the disk is full it tries fewer, down

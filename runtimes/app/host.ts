@@ -33,7 +33,7 @@ export interface StartOptions {
 export const DRAIN_MS = 50_000;
 
 /** The ways to run jobs. */
-export interface Runner {
+export interface WorkMethods {
   /** Runs jobs until the queues are empty or the budget is used up, by default for up to 50 seconds. */
   drain(options?: DrainOptions): Promise<DrainReport>;
   /** Drains for a platform's own cron. Pass it to `Deno.cron`, or export it as a Worker's `scheduled`. */
@@ -58,7 +58,7 @@ export interface Tokens {
 }
 
 /** The optional argument `via` takes the place of `hostedDrain`, so that partitions can share a budget. */
-export interface Host extends Runner {
+export interface Host extends WorkMethods {
   readonly env: Variables;
   platform(): Platform;
   drain(options?: DrainOptions, via?: DrainFunction): Promise<DrainReport>;

@@ -21,7 +21,7 @@ import { isRecord, options, validate, whole } from "../../src/util/validate.ts";
 import { BUDGET, chosenQueues, QUEUE_NAMES } from "../../src/worker/drain/options.ts";
 import { consoleLog } from "../console_log.ts";
 import { type CronOptions, cronRoute } from "./cron_route.ts";
-import type { BackgroundOptions, Host, RouteHandler, Runner, StartOptions } from "./host.ts";
+import type { BackgroundOptions, Host, RouteHandler, StartOptions, WorkMethods } from "./host.ts";
 import { lazyProducer, type ProducerMethods } from "./lazy_producer.ts";
 import { apiToken, type JobsOptions, resolveSettings, type Settings } from "./options.ts";
 import type { Partitions } from "./partition_options.ts";
@@ -32,7 +32,7 @@ import { unlistedHandlerCheck } from "./unlisted_handlers.ts";
 import { type Waking, waking, watchedHost } from "./waking.ts";
 
 /** The methods that an app has, and each of its partitions. None needs `this`, so each can be a callback. */
-export interface JobsMethods extends ProducerMethods, Pick<Runner, "drain" | "start"> {
+export interface JobsMethods extends ProducerMethods, Pick<WorkMethods, "drain" | "start"> {
   /**
    * Starts a drain that goes on after the response, and returns at once. A failure is logged, and leaves the
    * jobs in their queues. In a process, requests with the same `queues` share a drain, and each extends it.
@@ -55,7 +55,7 @@ export interface Partition extends JobsMethods {
 }
 
 /** The jobs of `eddy/workers`. With the option `partitions`, call a producer's methods on `jobs.for(key)`. */
-export interface BaseJobs extends JobsMethods, Runner {
+export interface BaseJobs extends JobsMethods, WorkMethods {
   /** Only for Eddy's commands, which recognise the jobs by it. */
   readonly kind: "eddy-jobs";
   /** Returns the worker's definition, for example for `interruptEverywhere`. */

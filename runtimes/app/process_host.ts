@@ -23,7 +23,7 @@ import { variablesIn } from "./partition_options.ts";
 import { whyNoJobs } from "./previews.ts";
 import { Session } from "./session.ts";
 
-export interface ProcessHost extends Host {
+interface ProcessHost extends Host {
   /** Returns the HTTP API with the dashboard's files. */
   api(tokens: Tokens): RouteHandler;
 }

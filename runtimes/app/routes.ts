@@ -31,7 +31,7 @@ export function reportingSettings(route: RouteHandler): RouteHandler {
 }
 
 /** Logs a missing or wrong setting, and returns it with status 503. Throws any other error again. */
-export function notConfigured(error: unknown): Response {
+function notConfigured(error: unknown): Response {
   if (!isEddyError(error) || error.code !== "invalid-option") throw error;
   consoleLog("error", error.message, {});
   return refusal(503, "not-configured", error.message);

@@ -15,7 +15,7 @@ import {
   type HostOptions,
   hostedDrain,
 } from "../../src/worker/drain/drain.ts";
-import { type RunningWorker, launchWorker } from "../../src/worker/worker.ts";
+import { launchWorker, type RunningWorker } from "../../src/worker/worker.ts";
 import { withQuickStop } from "../deno/deploy.ts";
 import { BackgroundDrains } from "./background_drains.ts";
 import type { SharedConnection } from "./connections.ts";

@@ -9,7 +9,7 @@ import { styleText } from "node:util";
 import { OutputWriter, systemCodeOf } from "./output.ts";
 
 /** How a text can stand out on a terminal. */
-export type Style = "bold" | "green" | "red";
+type Style = "bold" | "green" | "red";
 
 export interface Io {
   /** Prints a line to standard output. */

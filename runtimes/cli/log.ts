@@ -11,7 +11,7 @@ import { isOwnFrame } from "./stack_trace.ts";
 
 const RANK: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-export interface LogOptions {
+interface LogOptions {
   /** Prints JSON instead of text. */
   readonly json: boolean;
   /** The lowest level that is printed. */

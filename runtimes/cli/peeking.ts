@@ -19,7 +19,7 @@ export const PEEK_FLAGS = {
   bodies: { kind: "switch", help: "also show the jobs' bodies" },
 } as const;
 
-export interface PeekFlags {
+interface PeekFlags {
   readonly limit: number;
   readonly search?: string | undefined;
   /** True to show the newest dead letters first. */

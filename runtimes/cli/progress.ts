@@ -38,7 +38,7 @@ export function steadyProgress(io: Io, platform: Pick<Platform, "now">): (text: 
   };
 }
 
-export interface CountedWork {
+interface CountedWork {
   readonly io: Io;
   readonly platform: Pick<Platform, "setTimer">;
   readonly queue: Pick<ManagedQueue, "sizes">;

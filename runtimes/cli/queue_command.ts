@@ -57,7 +57,7 @@ export interface AtQueue {
   print(text: string, fields: Readonly<Record<string, unknown>>): void;
 }
 
-export interface QueueCommand<F extends Flags> {
+interface QueueCommand<F extends Flags> {
   readonly name: string;
   /** Further arguments, as the usage line shows them: `"[ID…]"`. Default: none are allowed. */
   readonly rest?: string;

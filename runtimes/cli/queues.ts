@@ -95,7 +95,7 @@ export interface QueueFlags {
 }
 
 /** A worker whose queues are known. */
-export interface KnownWorker {
+interface KnownWorker {
   readonly definition: WorkerDefinition;
   /** The file in the current folder that defines it. Undefined if `--worker` named a file. */
   readonly found: string | undefined;

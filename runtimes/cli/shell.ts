@@ -9,7 +9,7 @@ import type { Platform } from "../../src/platform.ts";
 import type { Address, FetchHandler, HttpServer } from "../address.ts";
 
 /** How users start a command. */
-export interface Invocations {
+interface Invocations {
   /** The text before the name of any command: `"npx eddy"`. */
   readonly any: string;
   /**

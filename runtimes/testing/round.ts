@@ -31,7 +31,7 @@ interface Interruption {
 export type RoundChange = Interruption | "no replays";
 
 /** An attempt of a step or of an undo. */
-export interface SeenAttempt {
+interface SeenAttempt {
   readonly name: string;
   /** True if no attempt would follow it. */
   readonly isLast: boolean;

@@ -130,7 +130,7 @@ export interface TestOptions {
 }
 
 /** Lets `interruptEverywhere` take part in a test. */
-export interface TestHost {
+interface TestHost {
   readonly drain: typeof drain;
   /** Receives a run after each of its deliveries. */
   readonly onRun?: (run: JobDetails) => void;

@@ -16,7 +16,7 @@ import type { DrainReport } from "../../src/worker/drain/drain.ts";
 import { goesOn } from "./gaps.ts";
 import { BACKSTOP_MS, type ObjectAlarm } from "./object_alarm.ts";
 
-export interface ObjectDrainsOptions {
+interface ObjectDrainsOptions {
   readonly alarm: ObjectAlarm;
   /** Unix milliseconds. */
   readonly wallNow: () => number;

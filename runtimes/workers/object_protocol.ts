@@ -46,7 +46,7 @@ export function mayAddWork({ verb, args }: ObjectCall): boolean {
   return Array.isArray(args?.[1]) && args[1].some((job?: NewJob) => job?.delayMs === 0);
 }
 
-export interface ObjectFailure {
+interface ObjectFailure {
   readonly kind: "refused" | "failed" | "range";
   readonly verb: string;
   readonly message: string;
@@ -100,7 +100,7 @@ export function toObjectFailure(error: unknown, verb: string): ObjectFailure {
 }
 
 /** Returns the error that a failure stands for. */
-export function fromObjectFailure(failure: ObjectFailure): Error {
+function fromObjectFailure(failure: ObjectFailure): Error {
   if (failure.kind === "range") return new RangeError(failure.message);
   const kind = failure.kind === "refused" ? BrokerRefusedError : BrokerError;
   return new kind(OBJECT_BROKER, failure.verb, failure.message, { unchanged: failure.unchanged === true });

@@ -29,7 +29,7 @@ const STUCK_MS = 60_000;
  */
 const PACE = { burst: 250, gapMs: 2_000 } as const;
 
-export interface OutboxRelayOptions {
+interface OutboxRelayOptions {
   readonly outbox: FollowUpOutbox;
   /** The id of this object. */
   readonly sender: string;

@@ -50,7 +50,7 @@ export function batchLimits({ options }: WorkerQueue): BrokerLimits {
   return { maxBatch: MAX_MESSAGES, maxEnqueue: 0, maxInFlight, maxBodyBytes: 0, leaseMs };
 }
 
-export interface PushedJobsOptions {
+interface PushedJobsOptions {
   /** Receives the jobs. */
   readonly queue: WorkerQueue;
   /** How often Cloudflare delivers a job again. */

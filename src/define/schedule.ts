@@ -119,7 +119,7 @@ export interface ScheduleHost {
   done(): void;
 }
 
-export interface ScheduleBudget {
+interface ScheduleBudget {
   /** True if calls to the broker count as requests. */
   readonly isRemote: boolean;
   /**

@@ -13,7 +13,7 @@ import { READ_METHODS, Refusal } from "./request.ts";
 /** The rights of a caller: everything, or only to read, without the data of jobs. */
 export type Access = "full" | "read";
 
-export interface GuardOptions {
+interface GuardOptions {
   /** The secret that callers send as `Authorization: Bearer TOKEN`. */
   readonly token?: string | undefined;
   /** Another secret. Callers who send it may only read. */

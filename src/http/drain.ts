@@ -23,7 +23,7 @@ import {
   withDurations,
 } from "./request.ts";
 
-export interface DrainRouteOptions {
+interface DrainRouteOptions {
   readonly registry: QueueRegistry;
   readonly definition: WorkerDefinition | undefined;
   readonly broker: Broker;

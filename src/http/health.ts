@@ -23,7 +23,7 @@ export type HealthStatus =
 const PROBE_COUNTS_MS = 2_000;
 
 /** Returns what is wrong with the worker, or undefined while it runs. */
-export type WorkerFault = () => HealthStatus | undefined;
+type WorkerFault = () => HealthStatus | undefined;
 
 export function watchWorker(worker: RunningWorker): WorkerFault {
   let fault: HealthStatus | undefined;

@@ -99,7 +99,7 @@ interface QueueRecord extends QueueHistograms {
   sizes: QueueSizes | undefined;
 }
 
-export interface WorkerHistoryOptions {
+interface WorkerHistoryOptions {
   readonly worker: RunningWorker;
   readonly broker: Broker;
   readonly platform: Platform;

@@ -21,7 +21,7 @@ export const HISTORY_PARAMETERS = options({
   cursor: v.optional(wholeText(0), "0"),
 });
 
-export interface HistoryRouteOptions {
+interface HistoryRouteOptions {
   readonly registry: QueueRegistry;
   readonly platform: Platform;
   /** Undefined if no worker runs beside the app. */

@@ -51,7 +51,7 @@ export const RESULT_PARAMETERS = options({
   timeoutMs: v.optional(wholeText(1, MAX_WAIT_MS, "whole milliseconds"), String(MAX_WAIT_MS)),
 });
 
-export interface JobRouteOptions {
+interface JobRouteOptions {
   readonly registry: QueueRegistry;
   readonly producer: Producer;
 }

@@ -18,7 +18,7 @@ import { Refusal } from "./request.ts";
 /** The content type of Prometheus' text format. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
-export interface MetricsOptions {
+interface MetricsOptions {
   readonly registry: QueueRegistry;
   readonly broker: Broker;
   readonly platform: Platform;

@@ -38,7 +38,7 @@ export const SCHEDULE_OPTIONS = options({
   expiresMs,
 });
 
-export interface ScheduleRouteOptions {
+interface ScheduleRouteOptions {
   readonly registry: QueueRegistry;
   readonly broker: Broker;
   readonly platform: Platform;

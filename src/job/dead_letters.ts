@@ -16,7 +16,7 @@ const MAX_GAP_MS = 7 * 86_400_000;
 /** The time between two checks while a dead letter may be on its way, in milliseconds. */
 const RECHECK_MS = 2_000;
 
-export interface TrimDeps {
+interface TrimDeps {
   readonly queue: RecordQueue;
   readonly send: Send;
   readonly keepDead: ResolvedOptions["keepDead"];

@@ -246,7 +246,7 @@ export interface OutputEdit {
 }
 
 /** Returns the whole output after these edits. */
-export function joinEdits(edits: readonly OutputEdit[]): OutputEdit {
+function joinEdits(edits: readonly OutputEdit[]): OutputEdit {
   const chunks: [...Chunk][] = [];
   let length = 0;
   for (const edit of edits) {

@@ -159,7 +159,7 @@ export type JournalEntry =
     ));
 
 /** These entries replace everything behind the first `at` entries. */
-export interface JournalEdit {
+interface JournalEdit {
   readonly at: number;
   readonly entries: readonly JournalEntry[];
 }

@@ -21,7 +21,7 @@ import { NEVER, type QueueState } from "./state.ts";
 const MAX_FAILURES = 6;
 
 /** Work of a drain beyond its open queues, such as queues that wait for their turn. */
-export interface OtherWork {
+interface OtherWork {
   /** True if none is in flight or planned. */
   readonly isDone: boolean;
   /** When to call `advance`, on the platform's clock. */
@@ -33,7 +33,7 @@ export interface OtherWork {
 
 const NO_OTHER_WORK: OtherWork = { isDone: true, dueAt: NEVER, advance() {}, staysUntil: () => undefined };
 
-export interface DrainPlan {
+interface DrainPlan {
   /** The longest times for a stop. The budget may shorten them. */
   readonly times: StopTimes;
   readonly other?: OtherWork;

@@ -54,7 +54,7 @@ export interface StopTimes {
   readonly overAt?: number | undefined;
 }
 
-export interface QueueToConsume<Call extends HandlerCall> {
+interface QueueToConsume<Call extends HandlerCall> {
   readonly broker: Broker;
   /** The queue, after its `open`. */
   readonly queue: BrokerQueue;

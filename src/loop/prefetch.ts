@@ -14,7 +14,7 @@ export const CEILING = 16;
 /** A batch doubles after this many full claims in a row. A single one can be a burst on a quiet queue. */
 export const FULL_CLAIMS_TO_GROW = 2;
 /** The weight of the newest job in the average. */
-export const WEIGHT = 0.3;
+const WEIGHT = 0.3;
 /** The least average that is calculated with, in milliseconds. Some jobs are too short to measure. */
 export const LEAST_AVERAGE_MS = 0.5;
 

@@ -51,7 +51,7 @@ const LONGEST_PAUSE_STOPPING_MS = 1_000;
 /** How long a handler may ignore its timeout before its slot is taken back, in milliseconds. */
 const TIMEOUT_HEED_MS = 2_000;
 
-export interface QueueConsumerDeps<Call extends HandlerCall> {
+interface QueueConsumerDeps<Call extends HandlerCall> {
   readonly platform: Platform;
   /** The broker's name. */
   readonly broker: string;

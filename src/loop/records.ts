@@ -61,7 +61,7 @@ export interface HeldJob {
   pendingEnd?: PendingEnd | undefined;
 }
 
-export interface PendingEnd {
+interface PendingEnd {
   readonly ranMs: number;
   /** Reports the verdict, or has its replacement sent. */
   conclude(isRefused: boolean): void;

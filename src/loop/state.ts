@@ -67,7 +67,7 @@ export interface CutShort {
 }
 
 /** The runner's own work on a queue, beside its jobs. A drain does not end while that is busy. */
-export interface Upkeep {
+interface Upkeep {
   /** True while it has a request in flight. */
   readonly isBusy: boolean;
   /** True if it left work undone, because the worker stopped or had no request left. */

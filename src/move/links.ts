@@ -17,7 +17,7 @@ export interface FamilyLink {
   readonly child: JobRef;
 }
 
-export type LinkedJob = Pick<MovedJob, "id" | "headers" | "saved" | "wait">;
+type LinkedJob = Pick<MovedJob, "id" | "headers" | "saved" | "wait">;
 
 const NAMES = { after: "move-links:", before: "move-links;" } as const;
 const LINKS_PER_RECORD = 250;

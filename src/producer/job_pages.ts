@@ -21,7 +21,7 @@ export const PAGE_CURSOR = v.optional(
   v.pipe(v.string(CURSOR_HELP), v.regex(/^(\d{1,5}-\w+)?$/, CURSOR_HELP)),
 );
 
-export interface JobQuery {
+interface JobQuery {
   readonly key?: string | undefined;
   readonly limit: number;
   readonly withBodies: boolean;

@@ -17,7 +17,7 @@ const EARLY_MS = 100;
 
 type Position = StoredSchedule & Pick<ScheduleEntry, "earlier">;
 
-export interface Advanced<T> {
+interface Advanced<T> {
   /** When the jobs to enqueue were due, in Unix milliseconds. */
   readonly runs: readonly number[];
   /** The next occurrence. Undefined if the schedule is never due again. */

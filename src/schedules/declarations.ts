@@ -25,7 +25,7 @@ export interface Declared {
   readonly templates: ReadonlyMap<string, ScheduleTemplate>;
 }
 
-export interface DeclarationsOptions {
+interface DeclarationsOptions {
   readonly phase: Phase;
   /**
    * True if the caller is no worker. The manifest is then due at once. That wakes a sleeping Durable Object,

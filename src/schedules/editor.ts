@@ -60,7 +60,7 @@ export async function setSchedule(
 }
 
 /** Lists and changes the schedules of one queue. `ScheduleManager` describes the methods. */
-export class ScheduleEditor {
+class ScheduleEditor {
   readonly #store: ScheduleStore;
   readonly #inCode: ReadonlySet<string> | undefined;
 

@@ -32,7 +32,7 @@ export function toInterval(text: string): Interval | undefined {
 }
 
 /** Returns a stored interval in milliseconds, or undefined if it is malformed. */
-export function intervalMs(text: string): number | undefined {
+function intervalMs(text: string): number | undefined {
   return /^[1-9]\d{0,5}[smhd]$/.test(text) ? parseDuration(text) : undefined;
 }
 

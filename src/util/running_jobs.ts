@@ -4,7 +4,7 @@
  * @module
  */
 
-export interface RunningJob {
+interface RunningJob {
   readonly log: { warn(message: string): void };
 }
 

@@ -37,7 +37,7 @@ const MAX_UNCONFIRMED = 8;
 /** So many characters identify an entry. */
 const ID_LENGTH = 40;
 
-export interface RecorderDeps {
+interface RecorderDeps {
   readonly platform: Platform;
   readonly queue: BrokerQueue;
   readonly state: QueueState;
@@ -49,7 +49,7 @@ export interface RecorderDeps {
 }
 
 /** A write in flight. */
-export interface SentHistory {
+interface SentHistory {
   readonly write: HistoryWrite;
   /** Call with the `history` of the reply. */
   confirm(entries: readonly string[] | undefined): void;

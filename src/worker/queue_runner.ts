@@ -30,7 +30,7 @@ import { KeyGate } from "./key_gate.ts";
 import { ScheduleLink } from "./schedule_link.ts";
 import type { WorkWatch } from "./work_watch.ts";
 
-export interface QueueRunnerDeps extends HandlerRunnerDeps {
+interface QueueRunnerDeps extends HandlerRunnerDeps {
   readonly queue: BrokerQueue;
   /** Set if the queue has records. */
   readonly keeper: ScheduleKeeper | undefined;

@@ -47,7 +47,7 @@ import { controlsIn } from "../workflow/journal/signals.ts";
 import { withListing } from "../workflow/list/commits.ts";
 import type { ActiveJob } from "./active_job.ts";
 
-export interface VerdictContext extends BackoffContext {
+interface VerdictContext extends BackoffContext {
   readonly maxAttempts: number;
   /** How long the job's lease still holds, in whole milliseconds. */
   readonly leaseLeftMs: number;

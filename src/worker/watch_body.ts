@@ -6,7 +6,7 @@
 
 const READERS = ["arrayBuffer", "blob", "bytes", "formData", "json", "text"] as const;
 
-export interface BodyListener {
+interface BodyListener {
   /** Called in the reader's async context when reading the whole body has failed. */
   readonly failed: () => void;
   /** Called when code takes the stream or a clone, whose errors cannot be seen. */

@@ -28,7 +28,7 @@ export interface StepWork {
   readonly inContext: CapturedContext;
 }
 
-export interface AttemptsDeps extends Pick<Step, "pauseKey"> {
+interface AttemptsDeps extends Pick<Step, "pauseKey"> {
   readonly platform: Platform;
   readonly journal: Journal;
   readonly log: Log;

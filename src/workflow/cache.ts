@@ -27,7 +27,7 @@ export interface KeptFunction {
   hasOldContext(): boolean;
 }
 
-export interface Cached {
+interface Cached {
   readonly pages?: ReadPages | undefined;
   readonly fn?: KeptFunction | undefined;
 }

@@ -52,14 +52,14 @@ export interface ReplayHost {
 }
 
 /** The work that the function has given with a call. */
-export interface CallWork {
+interface CallWork {
   readonly step?: Omit<StepWork, "inContext">;
   readonly inContext?: StepWork["inContext"] | undefined;
   readonly job?: OutboxJob;
   readonly undo?: RunStepOptions["undo"];
 }
 
-export type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
+type NewCall = Pick<CallEntry, "kind" | "name" | "until" | "queue" | "hasUndo">;
 
 interface MadeCall extends CallWork {
   /** Unset once the call is released. */

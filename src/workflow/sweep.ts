@@ -34,7 +34,7 @@ const MAX_OWNERS = 20;
 /** The gap between owners that are put off together, in milliseconds. */
 const SPREAD_MS = 1_000;
 
-export interface SweepDeps {
+interface SweepDeps {
   readonly queue: RecordQueue;
   readonly send: Send;
   /** Unix milliseconds. */

@@ -48,7 +48,7 @@ interface Fields extends Omit<Saved, "journal" | "output"> {
   readonly pageBytes?: number | undefined;
 }
 
-export interface TextDeps {
+interface TextDeps {
   readonly jobId: string;
   readonly canAppend: boolean;
   /** The most bytes of the saved text. */
@@ -61,7 +61,7 @@ export interface TextDeps {
 }
 
 /** All changes that the broker has not confirmed. */
-export interface TextChange extends Pick<Verdict, "isAppended" | "writes"> {
+interface TextChange extends Pick<Verdict, "isAppended" | "writes"> {
   readonly saved: string;
 }
 

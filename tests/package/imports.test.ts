@@ -120,7 +120,9 @@ describe("imports", () => {
     for (const source of sources.filter(({ path }) => room(path) === "src" && !doors.includes(path))) {
       const own = folderOf(source.path);
       // The few imports of compat have a test of their own.
-      const folders = source.imports.map((one) => folderOf(target(source, one))).filter((one) => one !== "src/compat");
+      const folders = source.imports
+        .map((one) => folderOf(target(source, one)))
+        .filter((one) => one !== "src/compat");
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
     expect(imports.get("src/worker")).toContain("src/job");
@@ -188,7 +190,9 @@ test("current code imports compat only to export it, for job.step, and to take o
   const isCompat = (path: string): boolean => /\/compat(\/|\.ts$)/.test(path);
   const importers = sources.filter(
     (source) =>
-      room(source.path) !== "tests" && !isCompat(source.path) && source.imports.some((one) => isCompat(target(source, one))),
+      room(source.path) !== "tests" &&
+      !isCompat(source.path) &&
+      source.imports.some((one) => isCompat(target(source, one))),
   );
   expect(importers.map(({ path }) => path).sort()).toEqual([
     "runtimes/testing.ts",

@@ -22,7 +22,7 @@ import { type Effect, type HasOutbox, type Sender, withAdded } from "./outbox.ts
 const MESSAGES_AT_ONCE = 16;
 
 /** The parts of a queue that receive effects. */
-export interface Receiver {
+interface Receiver {
   readonly queue: NatsQueueState;
   readonly provisioning: Provisioning;
   readonly intake: Intake;

@@ -35,7 +35,7 @@ interface Arrival {
 }
 
 /** The parts of another queue that a group needs. */
-export type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: NatsQueueState };
+type GroupPeer = (queue: string) => { readonly groups: Groups; readonly queue: NatsQueueState };
 
 export class Groups {
   readonly #queue: NatsQueueState;

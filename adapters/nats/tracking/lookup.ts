@@ -19,7 +19,7 @@ export const USE_INDEX = "Enqueue such jobs with the NATS option index: true, or
 
 const ALL: readonly JobState[] = [...UNFINISHED, "dead", "done"];
 
-export type FoundNatsJob = { readonly state: JobState } & (
+type FoundNatsJob = { readonly state: JobState } & (
   | { readonly kind: "tracked"; readonly entry: JobEntry }
   | { readonly kind: "plain"; readonly stored: StoredMessage; readonly entry: JobEntry | undefined }
   | { readonly kind: "pending"; readonly group: GroupRecord }

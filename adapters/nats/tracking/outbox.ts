@@ -35,7 +35,7 @@ export interface Sender {
 
 export type CarryOut = (api: JetStreamApi, sender: Sender, effects: readonly Effect[]) => Promise<void>;
 
-export interface NewEffects {
+interface NewEffects {
   readonly writes?: readonly RootWrite[] | undefined;
   readonly jobs?: readonly FollowUp[] | undefined;
   readonly toJobs?: readonly SentMessage[] | undefined;

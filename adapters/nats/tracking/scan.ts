@@ -32,7 +32,7 @@ interface Search {
   readonly seen: StoredMessage[];
 }
 
-export interface Scanned {
+interface Scanned {
   readonly messages: readonly StoredMessage[];
   /** False if none was found, but the stream was too long to be sure. */
   readonly isCertain: boolean;

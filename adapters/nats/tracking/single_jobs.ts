@@ -32,7 +32,7 @@ import {
 import type { JobRecords } from "./records.ts";
 import type { Results } from "./results.ts";
 
-export interface SingleJobsDeps {
+interface SingleJobsDeps {
   readonly queue: NatsQueueState;
   readonly lookup: Lookup;
   readonly records: JobRecords;

@@ -27,7 +27,7 @@ const ROUND_MS = 7 * 86_400_000;
 /** How long a closing connection lets a sweep go on. Otherwise short drains would never finish one. */
 const CLOSING_MS = 500;
 
-export interface SweeperDeps {
+interface SweeperDeps {
   readonly queue: NatsQueueState;
   readonly records: JobRecords;
   readonly results: Results;

@@ -27,7 +27,7 @@ const CLICKS = 300;
 const MAX_SIZES = 60;
 
 /** The parts that all scenes share. */
-export interface Stage {
+interface Stage {
   readonly shell: Shell;
   readonly io: Io;
   readonly broker: Broker;

@@ -14,7 +14,7 @@ import { CommandError, UsageError } from "../flags.ts";
 import { partitionsOfWorker } from "../load_worker.ts";
 import { assertPartition } from "./choice.ts";
 
-export interface ChosenPartitions extends Partitions {
+interface ChosenPartitions extends Partitions {
   /** The partition that a flag chooses, or else all. */
   readonly names: readonly string[];
 }

@@ -6,7 +6,7 @@
 
 import type { Broker } from "../../../src/broker.ts";
 import { partitionsApp } from "../../../src/http/internal.ts";
-import { definitionIn, logIn, launchWorker, startWorkers, type WorkersDeps } from "../../../src/internal.ts";
+import { definitionIn, launchWorker, logIn, startWorkers, type WorkersDeps } from "../../../src/internal.ts";
 import type { RunningWorker } from "../../../src/mod.ts";
 import type { FetchHandler } from "../../address.ts";
 import { describeBroker } from "../../broker_spec.ts";

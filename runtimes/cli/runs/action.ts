@@ -11,7 +11,7 @@ import { printable, printableJson } from "../printable.ts";
 import { progressBar } from "../progress.ts";
 import { type RunsContext, runPages } from "./list.ts";
 
-export interface CountedRuns {
+interface CountedRuns {
   readonly count: number;
   /** The queues of the counted runs. */
   readonly queues: ReadonlySet<string>;

@@ -28,7 +28,7 @@ export type ReadQueues = () => Promise<readonly QueueReport[]>;
  */
 const LIST_EVERY_MS = 30_000;
 
-export interface AtBroker {
+interface AtBroker {
   readonly broker: Broker;
   readonly worker: WorkerDefinition | undefined;
   /** The queues to show. If there are none, all are shown. */

@@ -16,7 +16,7 @@ const COMPARED_MS = 10_000;
 /** From this age on, a waiting job brings its queue to the top, in milliseconds. */
 const LATE_MS = 10_000;
 
-export const COUNTED_STATES = ["ready", "delayed", "held", "dead"] as const;
+const COUNTED_STATES = ["ready", "delayed", "held", "dead"] as const;
 
 /** One queue, as `top` shows it. */
 export interface TopQueue {
@@ -35,7 +35,7 @@ export interface TopQueue {
 }
 
 /** A worker's work of late. A field is left out if there was nothing to measure. */
-export interface RecentWork {
+interface RecentWork {
   readonly running: number;
   readonly donePerSecond?: number;
   /** Failed attempts, also those that are retried. */

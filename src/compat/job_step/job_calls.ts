@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { supports, type Delivery, type Verdict } from "../../broker.ts";
+import { type Delivery, supports, type Verdict } from "../../broker.ts";
 import { OutOfBudgetError } from "../../errors.ts";
 import { CallPromise } from "../../job/running/call_promise.ts";
 import type { Ending, Engine } from "../../job/running/engine.ts";

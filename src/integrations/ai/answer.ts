@@ -15,7 +15,7 @@ import { type AnyRun, ToolRound, type Waiting } from "./tool_round.ts";
 /** `"max-steps"` means that the model still called tools in its last allowed call. */
 export type AnswerEnd = "done" | "stopped" | "max-steps";
 
-export interface Conversation {
+interface Conversation {
   /** The answer appends to these messages, which end the prompt. */
   readonly turn: ModelMessage[];
   /** Returns the prompt after this many losses, or undefined if it cannot lose so much. */

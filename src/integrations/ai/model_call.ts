@@ -48,13 +48,13 @@ export interface ModelReply {
 }
 
 /** The provider has asked for a pause. */
-export interface ProviderPause {
+interface ProviderPause {
   readonly waitMs: number;
   /** The attempt of its step. */
   readonly attempt: number;
 }
 
-export interface ModelQuestion {
+interface ModelQuestion {
   /** Returns the prompt after this many losses, or undefined if it cannot lose so much. */
   prompt(losses: number): ModelMessage[] | undefined;
   /** The messages of this answer so far. */
@@ -63,7 +63,7 @@ export interface ModelQuestion {
   readonly stepNumber: number;
 }
 
-export interface CallAttempt {
+interface CallAttempt {
   readonly signal: AbortSignal;
   /** Its number within its step. */
   readonly attempt: number;

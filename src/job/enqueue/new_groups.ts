@@ -31,7 +31,7 @@ const POLICY = options({
 });
 
 /** Jobs to enqueue. For an empty group, which is done at once, that is its `whenDone` job. */
-export interface PlannedEnqueue {
+interface PlannedEnqueue {
   readonly queue: QueueRef;
   readonly jobs: readonly NewJob[];
 }

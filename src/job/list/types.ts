@@ -84,7 +84,7 @@ export interface BulkPage extends BulkResult {
 }
 
 /** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */
-export interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
+interface FailureGroup extends Pick<ListedRun, "queue" | "state" | "step"> {
   /** The first line of the error, with `…` for each word that has a digit. */
   readonly error: string;
   readonly count: number;

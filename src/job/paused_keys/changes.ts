@@ -19,7 +19,7 @@ export interface PausedKey {
   readonly until?: number;
 }
 
-export interface KeyTarget extends Pick<PauseStore, "platform">, Partial<Pick<PauseStore, "send">> {
+interface KeyTarget extends Pick<PauseStore, "platform">, Partial<Pick<PauseStore, "send">> {
   readonly queue: BrokerQueue;
   readonly broker: Pick<Broker, "name" | "capabilities">;
 }

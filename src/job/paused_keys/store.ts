@@ -33,7 +33,7 @@ export interface Blocker {
 }
 
 /** Keys and ids are in their stored form. Times are Unix milliseconds. */
-export interface Pauses {
+interface Pauses {
   /** The end of each key's pause. */
   readonly ends: Map<string, number>;
   blockers: Blocker[];

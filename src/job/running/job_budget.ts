@@ -8,7 +8,7 @@ import type { Resource } from "../../loop/budget/planning.ts";
 import type { FetchInterceptor, Platform } from "../../platform.ts";
 import { outsideHandlers, type Semaphore } from "../../util/async.ts";
 
-export interface StepCost {
+interface StepCost {
   readonly ms: number;
   readonly requests: number;
 }

@@ -41,7 +41,7 @@ export interface StreamingPlatform extends Platform {
   readonly streamMs?: number | undefined;
 }
 
-export interface Following {
+interface Following {
   readonly broker: Broker;
   readonly platform: StreamingPlatform;
   readonly queue: BrokerQueue;

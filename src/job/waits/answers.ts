@@ -32,7 +32,7 @@ const MESSAGES = {
   timeout: "it did not end within the timeout",
 } as const;
 
-export interface WaitAnswer {
+interface WaitAnswer {
   readonly value?: unknown;
   readonly failure?: ChildFailure | undefined;
 }

@@ -84,7 +84,7 @@ export class RequestCosts {
 
 // --- the memo: a text that the broker keeps with the queue ---
 
-export interface Memo extends Measured {
+interface Memo extends Measured {
   readonly requestsPerJob: number;
   /** The requests per job that the platform seems to count, but the drain cannot see. */
   readonly hiddenPerJob?: number;

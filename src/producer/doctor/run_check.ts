@@ -28,7 +28,7 @@ const CONTRACT_FIX =
 
 export const DOCTOR_STOPPED = "The doctor was stopped";
 
-export interface Checked {
+interface Checked {
   readonly finding: Finding;
   /** True if a request failed. */
   readonly hasThrown?: boolean;

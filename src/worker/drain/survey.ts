@@ -8,7 +8,7 @@ import type { WorkerQueue } from "../../define/worker.ts";
 import { withDeadline } from "../../util/async.ts";
 import type { WorkerLoopDeps } from "../queue_setup.ts";
 
-export interface SurveyOptions {
+interface SurveyOptions {
   /** The queues whose rules and schedules the caller has just stored. Default none. */
   readonly setUp?: readonly WorkerQueue[];
   /** The longest wait in milliseconds, if it is shorter than the request timeout. */

@@ -66,7 +66,7 @@ export function compact(counts: number[]): number[] {
 }
 
 /** A drain so far. `stopped` is null while it is known to go on. */
-export type DrainState = readonly [stopped: DrainEnd | null, ms: number, requests: number, counts: number[]];
+type DrainState = readonly [stopped: DrainEnd | null, ms: number, requests: number, counts: number[]];
 
 /** A worker's counts since its last note. Its notes have rising numbers. `at` is in Unix milliseconds. */
 export type Note = readonly [

@@ -19,7 +19,7 @@ export const MAX_INBOX_LENGTH = 200_000;
 const MAX_REMEMBERED = 10_000;
 const MAX_REMEMBERED_BY_NEXT = 1_000;
 
-export interface Message {
+interface Message {
   /** The name as brokers store it. */
   readonly name: string;
   readonly json: string;

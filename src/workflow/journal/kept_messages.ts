@@ -16,7 +16,7 @@ export interface KeptMessage {
   readonly until: number;
 }
 
-export interface KeptMessages {
+interface KeptMessages {
   /** The stored id of the run. */
   readonly id: string;
   readonly messages: readonly KeptMessage[];

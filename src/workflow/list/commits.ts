@@ -29,7 +29,7 @@ export function mayLag(listed: Status = "ready"): boolean {
   return listed !== "running" && ACTS_ON.pause.includes(listed);
 }
 
-export interface ListChange extends RunSummary {
+interface ListChange extends RunSummary {
   /** Set after a restart. The run then moves to this time. */
   readonly restartedAt?: number | undefined;
   /** True after a request from outside, whose sender may have changed the entry. */

@@ -26,7 +26,7 @@ const ORDER_SLACK_MS = 1_000;
 /** The states of the jobs of each kind of run. */
 const JOB_STATES = { failed: ["dead"], done: ["done"], unfinished: ["ready", "delayed", "held"] } as const;
 
-export interface ListSweep {
+interface ListSweep {
   readonly queue: RecordQueue;
   readonly send: Send;
   /** Unix milliseconds. */

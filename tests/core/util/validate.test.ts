@@ -5,13 +5,13 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import { RedisBroker } from "../../../adapters/redis/mod.ts";
 import { denoDeployLimits } from "../../../runtimes/deno/limits.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
+import { startWorker } from "../../../src/compat/start_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { createApp } from "../../../src/http/app.ts";
 import { Producer } from "../../../src/producer/producer.ts";
 import { didYouMean, options, validate, whole, wholeText } from "../../../src/util/validate.ts";
 import { type BudgetOptions, drain } from "../../../src/worker/drain/drain.ts";
-import { startWorker } from "../../../src/compat/start_worker.ts";
 import { define } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

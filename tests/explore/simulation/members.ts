@@ -5,10 +5,10 @@
  */
 
 import { defineWorker } from "../../../src/compat/define_worker.ts";
+import { startWorker } from "../../../src/compat/start_worker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
-import { startWorker } from "../../../src/compat/start_worker.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { simulatedHandler } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";

@@ -24,7 +24,7 @@ export function siteOf(name: string, run: () => unknown): string {
   return `${/^\p{L}*/u.exec(name)} ${run}`;
 }
 
-export interface Failure {
+interface Failure {
   readonly key: string;
   readonly error: unknown;
   /** See {@linkcode siteOf}. */

@@ -19,7 +19,7 @@ const VIEWS: readonly View[] = [
   ...(typeof Float16Array === "undefined" ? [] : [Float16Array]),
 ];
 
-export interface SavedBytes {
+interface SavedBytes {
   readonly class: string;
   readonly base64: string;
   /** The fields of a `Blob` or `File`. */

@@ -27,7 +27,7 @@ export interface ChildrenDeps {
   readonly open: OpenWaits;
 }
 
-export interface PlannedChild {
+interface PlannedChild {
   readonly queue: QueueRef;
   readonly job: NewJob;
   /** See {@linkcode SavedChild.input}. */

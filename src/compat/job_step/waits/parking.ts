@@ -24,7 +24,7 @@ const ASK_AGAIN_MS = 5_000;
 /** The share of its remaining time that a run may spend on either. */
 const MAX_SHARE = 0.8;
 
-export interface ParkingDeps {
+interface ParkingDeps {
   readonly platform: Platform;
   readonly steps: Steps;
   readonly open: OpenWaits;

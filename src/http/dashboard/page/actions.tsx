@@ -156,7 +156,7 @@ function clearQuestion({ queue, sizes }: Queue, state: ClearedState): Question {
 }
 
 /** Jobs that a person chose, or that a search found. */
-export interface SomeJobs {
+interface SomeJobs {
   readonly queue: string;
   /** Finished jobs cannot be deleted one by one. */
   readonly state: Exclude<ClearedState, "done">;
@@ -316,7 +316,7 @@ export function cancel(queue: string, id: string, state: JobState, onDone: () =>
   }));
 }
 
-export type ScheduleAction = "pause" | "resume" | "trigger";
+type ScheduleAction = "pause" | "resume" | "trigger";
 
 const SCHEDULE_DONE: Record<ScheduleAction, string> = {
   pause: "is paused",

@@ -220,7 +220,7 @@ document.addEventListener("visibilitychange", () => {
   if (isLive && !document.hidden) refresh();
 });
 
-export interface Polled<T> {
+interface Polled<T> {
   /** The last reply. Stays if a later request fails. */
   readonly data?: T;
   readonly error?: ApiError | undefined;

@@ -30,7 +30,7 @@ export function addSample(samples: readonly Sample[], queues: readonly Queue[], 
 export const FAILURES = ["retried", "dead", "failedSteps"] as const;
 
 /** A queue's work per minute. */
-export interface Rates {
+interface Rates {
   readonly done: number;
   /** Attempts that failed: retries, dead letters and steps. */
   readonly failed: number;
@@ -149,7 +149,7 @@ export function requestsPerJob(queues: readonly QueueHistory[]): number | undefi
 }
 
 /** A queue that a person should look at, and why. */
-export interface Concern {
+interface Concern {
   readonly queue: string;
   readonly reasons: readonly string[];
   /** Where to look. */

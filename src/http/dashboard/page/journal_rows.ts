@@ -78,7 +78,7 @@ const MAX_TICKS = 6;
 const LABEL_SHARE = 0.09;
 
 /** A cut, or a round time. The `ms` of a time count from the start of the axis, or from the last cut. */
-export interface Mark extends Span {
+interface Mark extends Span {
   readonly ms: number;
   readonly hasRoom: boolean;
 }

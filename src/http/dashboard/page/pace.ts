@@ -5,7 +5,7 @@
  */
 
 /** The page stops polling after this time without input, in milliseconds. */
-export const ASLEEP_AFTER_MS = 30 * 60_000;
+const ASLEEP_AFTER_MS = 30 * 60_000;
 /** A pause between polls is at least this share of the time without input. */
 const IDLE_SHARE = 1 / 4;
 /** The longest pause of a wall display, in milliseconds. */

@@ -27,7 +27,7 @@ export function linkTo(path: readonly string[], search: string | Query = ""): st
 }
 
 /** Reads a link. A part that is no valid text stays as it is. */
-export function routeOf(hash: string): Route {
+function routeOf(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#?\/?/, "").split("?");
   return {
     path: path

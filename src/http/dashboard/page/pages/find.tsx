@@ -52,7 +52,7 @@ function howMany(groups: readonly (readonly unknown[])[], noun: string): string[
   return many === 0 ? [] : [`${hasMore ? "more than " : ""}${counted(many, noun)}`];
 }
 
-export interface FindPageProps {
+interface FindPageProps {
   readonly queues: readonly Queue[];
   readonly text: string;
 }

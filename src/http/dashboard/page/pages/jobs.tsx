@@ -40,7 +40,7 @@ export const STATE_NAMES: Readonly<Record<JobState, string>> = {
 /** How many jobs are shown at first, and after each "Show more". */
 const STEPS = [50, 200, 1_000] as const;
 
-export interface JobListProps {
+interface JobListProps {
   readonly queue: string;
   readonly state: JobState;
   readonly search: string;
@@ -184,7 +184,7 @@ interface JobTableProps {
   readonly jobs: readonly ListedJob[];
 }
 
-export function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
+function JobTable({ queue, state, jobs }: JobTableProps): JSX.Element {
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const canChoose = useCanChange() && state === "dead";
   const ids = jobs.map(({ id }) => id).filter((id) => chosen.has(id));

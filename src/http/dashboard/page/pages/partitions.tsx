@@ -25,7 +25,7 @@ const sumOf = (queues: readonly Queue[], state: State): number =>
 
 const linkToPartition = (name: string): string => urlOf(`partitions/${name}/`);
 
-export interface PartitionsPageProps {
+interface PartitionsPageProps {
   readonly names: readonly string[];
   /** The pause between two polls of one partition, in milliseconds. */
   readonly everyMs: number;

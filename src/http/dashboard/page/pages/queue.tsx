@@ -29,7 +29,7 @@ import { ScheduleTable } from "./schedules.tsx";
 
 const STATES = Object.entries(STATE_NAMES) as [JobState, string][];
 
-export interface QueuePageProps {
+interface QueuePageProps {
   readonly board: Board;
   readonly queue: BoardQueue;
   readonly range: RangeProps;
@@ -257,7 +257,7 @@ function Overview({ board: { history }, queue, range }: OverviewProps) {
 }
 
 /** Returns a queue's limits as a sentence without its end. */
-export function rulesText({ running, rate, perKey }: QueueRules): string {
+function rulesText({ running, rate, perKey }: QueueRules): string {
   const parts: string[] = [];
   if (running !== undefined) parts.push(`${counted(running, "job")} at the same time`);
   if (rate !== undefined) parts.push(`${counted(rate.jobs, "job")} in ${duration(rate.perMs)}`);

@@ -14,7 +14,7 @@ import { type Figure, Totals } from "../parts/totals.tsx";
 import { linkTo } from "../route.ts";
 import { STATE_NAMES } from "./jobs.tsx";
 
-export interface QueuesPageProps {
+interface QueuesPageProps {
   readonly board: Board;
   readonly range: RangeProps;
   /** True if the last poll has failed. */

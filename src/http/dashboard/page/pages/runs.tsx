@@ -22,7 +22,7 @@ const PAGE_RUNS = 50;
 const LIST_POLL_MS = 10_000;
 const FAILURES_POLL_MS = 30_000;
 
-export interface RunsPageProps {
+interface RunsPageProps {
   readonly query: URLSearchParams;
   readonly queues: readonly string[];
 }

@@ -9,7 +9,7 @@ import uPlot from "uplot";
 import { isolated } from "../board.ts";
 import { timesShown, valuesLabelled } from "../chart_axes.ts";
 
-export interface Series {
+interface Series {
   readonly label: string;
   /** A colour of the style, such as `--done`. */
   readonly color: string;
@@ -18,7 +18,7 @@ export interface Series {
   readonly kind: "line" | "area" | "bars" | "down";
 }
 
-export interface ChartProps {
+interface ChartProps {
   readonly title: string;
   /** Unix milliseconds of the first value. */
   readonly from: number;

@@ -19,7 +19,7 @@ export interface Question {
 }
 
 /** Returns a question about the present state of the queues. */
-export type Asking = (queues: readonly Queue[]) => Question;
+type Asking = (queues: readonly Queue[]) => Question;
 
 interface Place {
   open(asking: Asking): void;
@@ -116,7 +116,7 @@ function Dialog({ title, text, verb, isDangerous = false, run, close }: DialogPr
   );
 }
 
-export interface ModalProps {
+interface ModalProps {
   readonly title: string;
   readonly children: ComponentChildren;
   close(): void;

@@ -28,7 +28,7 @@ import { JobLink } from "./waits.tsx";
 /** So many rows are shown at a time. */
 const WINDOW = 100;
 
-export interface JournalProps {
+interface JournalProps {
   readonly rows: readonly Row[];
   /** The name of the call that is open at first. */
   readonly failing: string | undefined;

@@ -56,7 +56,7 @@ function gapsOf(queues: readonly BoardQueue[], checks: readonly Check[]): string
   });
 }
 
-export interface ProblemsProps {
+interface ProblemsProps {
   readonly queues: readonly BoardQueue[];
   /** True if the last poll of the queues has failed. */
   readonly isStale: boolean;

@@ -18,7 +18,7 @@ function localTime(at: number | undefined): string {
   return at ? isoTime(at - (new Date(at).getTimezoneOffset() || 0) * 60_000).slice(0, 16) : "";
 }
 
-export interface RunFilterProps {
+interface RunFilterProps {
   readonly filter: RunFilter;
   readonly queues: readonly string[];
 }

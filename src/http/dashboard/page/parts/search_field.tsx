@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { Icon } from "./icon.tsx";
 
-export interface SearchFieldProps {
+interface SearchFieldProps {
   readonly label: string;
   /** Default: the label. */
   readonly placeholder?: string;

@@ -37,7 +37,7 @@ export function LongText({ text, label }: { readonly text: string; readonly labe
   );
 }
 
-export interface StackProps {
+interface StackProps {
   readonly message: string;
   readonly stack?: string | undefined;
 }
