@@ -152,7 +152,7 @@ const EXAMPLES: readonly Expected[] = [
   {
     name: "a Worker with objects alone",
     config: () => "tests/upgrades/older/workers_object/wrangler.toml",
-    rooms: [...CORE, ...HTTP, "adapters/sqlite", "tests/support/programs"],
+    rooms: [...CORE, ...HTTP, "adapters/sqlite", "tests/upgrades"],
   },
   {
     name: "a Worker with Cloudflare Queues",

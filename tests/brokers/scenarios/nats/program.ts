@@ -12,7 +12,7 @@ import type { Scenario } from "../scenario.ts";
 import { NATS_SCENARIOS } from "./list.ts";
 
 const [name, mode, natsUrl, echoUrl] = argv.slice(2) as [string, Mode, string, string];
-const runtime = await import(`../../../runtimes/${name}/mod.ts`);
+const runtime = await import(`../../../../runtimes/${name}/mod.ts`);
 
 async function run(scenario: Scenario) {
   const platform = runtime[`${name}Platform`]();
