@@ -162,7 +162,7 @@ export class Workerd {
   }
 
   /** Changes the limits and clears the records. `null` means no limit. */
-  async setRules(limits: { readonly [Limit in "requests" | "connections" | "wallMs"]?: number | null }) {
+  async setRules(limits: Pick<Rules, "requests" | "connections" | "wallMs" | "steadyClock">) {
     await this.json("/__rules", { method: "POST", body: JSON.stringify(limits) });
   }
 

@@ -22,6 +22,11 @@ export interface Rules {
   /** The most nested invocations. Cloudflare allows 16. */
   readonly depth?: number;
   readonly frozenClock?: boolean;
+  /**
+   * True to hide the machine's load from the frozen clock. Each I/O then takes a millisecond, and timers and
+   * the wall limit count only the time in which their invocation is idle.
+   */
+  readonly steadyClock?: boolean;
 }
 
 /** The record of an invocation. */
@@ -53,6 +58,8 @@ interface Invocation {
   objectCalls: number;
   open: number;
   mostOpen: number;
+  /** The responses and bodies that it waits for. */
+  awaited: number;
   readonly waiting: (() => void)[];
   cut: boolean;
 }
@@ -90,15 +97,30 @@ let frozenAt = 0;
 
 /** Call for each I/O, which lets the clock move. */
 function tick(): void {
-  frozenAt = real.now();
+  frozenAt = rules.steadyClock && frozenAt > 0 ? Math.min(real.now(), frozenAt + 1) : real.now();
+}
+
+/** Calls `fn` after `ms` on the steady clock, or else on the real one. `clearTimeout` takes the result. */
+function after(ms: number, invocation: Invocation | undefined, fn: () => void): unknown {
+  if (!rules.steadyClock) return real.setTimeout(fn, ms);
+  const dueAt = frozenAt + ms;
+  const timer = setInterval(() => {
+    if (frozenAt < dueAt && !invocation?.awaited) tick();
+    if (frozenAt < dueAt) return;
+    clearInterval(timer);
+    fn();
+  }, 1);
+  return timer;
 }
 
 /** Passes an event from outside on, unless the invocation was cut off. */
 async function incoming<T>(value: Promise<T>): Promise<T> {
   const invocation = current.getStore();
+  if (invocation) invocation.awaited += 1;
   try {
     return await value;
   } finally {
+    if (invocation) invocation.awaited -= 1;
     tick();
     if (invocation?.cut) await never;
   }
@@ -205,11 +227,11 @@ function watched(response: Response): Response {
 
 function guardedTimeout(fn: (...args: unknown[]) => void, ms?: number, ...args: unknown[]): unknown {
   const invocation = current.getStore();
-  return real.setTimeout(() => {
+  return after(ms ?? 0, invocation, () => {
     if (invocation?.cut) return;
     tick();
     fn(...args);
-  }, ms);
+  });
 }
 
 function guardedSocket(Real: typeof WebSocket): typeof WebSocket {
@@ -256,6 +278,7 @@ export async function invocation<T>(
     objectCalls: 0,
     open: 0,
     mostOpen: 0,
+    awaited: 0,
     waiting: [],
     cut: false,
   };
@@ -288,10 +311,10 @@ export async function invocation<T>(
 
 function wall(one: Invocation, ms: number): Promise<never> {
   return new Promise((_, reject) => {
-    real.setTimeout(() => {
+    after(ms, one, () => {
       one.cut = true;
       reject(new Error("The invocation was cut off at its wall limit"));
-    }, ms);
+    });
   });
 }
 

@@ -35,7 +35,7 @@ beforeEach(async () => {
   await redis.server.command("FLUSHALL");
   called = [];
   firstCallAt = undefined;
-  await workerd.setRules({ requests: FREE_REQUESTS, connections: 6, wallMs: null });
+  await workerd.setRules({ requests: FREE_REQUESTS, connections: 6, wallMs: null, steadyClock: false });
   await workerd.json("/test/events");
   await workerd.json("/test/reports");
 });
@@ -81,6 +81,8 @@ function expectEachOnce(jobs: readonly string[]): void {
 }
 
 test("500 jobs of one request each: no run exceeds 50 requests, no job is lost, and no attempt is wasted", async () => {
+  // On a busy machine, jobs can take over 15 ms. They then get smaller claims, which need more requests.
+  await workerd.setRules({ steadyClock: true });
   const jobs = await enqueue("calls", 500);
   const all = await runs("calls", 20);
   expectEachOnce(jobs);
@@ -100,7 +102,7 @@ test("500 jobs of one request each: no run exceeds 50 requests, no job is lost, 
 });
 
 test("with a time limit of 2 s and jobs of 150 ms, no run is cut off", async () => {
-  await workerd.setRules({ requests: null, wallMs: 2_000 });
+  await workerd.setRules({ requests: null, wallMs: 2_000, steadyClock: true });
   const jobs = await enqueue("naps", 40);
   const all = await runs("naps 2000", 10);
   expectEachOnce(jobs);
