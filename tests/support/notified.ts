@@ -17,6 +17,9 @@ import { until } from "./until.ts";
 const platform = bunPlatform();
 /** The polls of a quiet stream are more than 100 ms apart, so they never come. */
 const shortTimer = (ms: number, fn: () => void) => (ms > 100 ? () => {} : platform.setTimer(ms, fn));
+/** A wait falls back on polls once a request has timed out or its watch has expired. Here it would hang. */
+const PATIENCE_MS = 600_000;
+const PATIENT = { timeout: PATIENCE_MS };
 
 export function testNotifiedWaits(name: string, connect: () => Broker): void {
   async function setUp(handler: QueueHandler) {
@@ -40,7 +43,11 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
     };
     return {
       ports: { broker: counted, platform: { ...platform, setTimer: shortTimer } },
-      producer: new Producer({ broker: counted, platform: { ...platform, setTimer: () => () => {} } }),
+      producer: new Producer({
+        broker: counted,
+        platform: { ...platform, setTimer: () => () => {} },
+        requestTimeoutMs: PATIENCE_MS,
+      }),
       waiting: () => until("the caller waits", () => watches > 0),
       async [Symbol.asyncDispose]() {
         await worker.stop();
@@ -63,7 +70,7 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
     const { id } = await app.producer.enqueue(work, null, { id: "a job" });
     // A caller that has never seen its job polls until it appears.
     if (end === "cancelled") await Bun.sleep(5);
-    const result = app.producer.result(work, id).catch((error) => error.code);
+    const result = app.producer.result(work, id, PATIENT).catch((error) => error.code);
     await app.waiting();
     if (end === "cancelled") await app.producer.cancel(work, id);
     go.resolve();
@@ -79,7 +86,7 @@ export function testNotifiedWaits(name: string, connect: () => Broker): void {
     await using app = await setUp(work);
     const numbers = Array.from({ length: 300 }, (_, n) => n);
     const enqueued = await Promise.all(numbers.map((n) => app.producer.enqueue(work, n)));
-    const results = Promise.all(enqueued.map(({ id }) => app.producer.result(work, id)));
+    const results = Promise.all(enqueued.map(({ id }) => app.producer.result(work, id, PATIENT)));
     await app.waiting();
     go.resolve();
     expect(await results).toEqual(numbers);
