@@ -8,6 +8,7 @@ import { mkdtemp, readFile } from "node:fs/promises";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pollPauseMs } from "./until.ts";
 
 /** Where servers keep their data. The test runner sets it, and benchmarks use the disk. */
 const SERVERS_FOLDER: string = process.env.TEST_SERVERS_FOLDER ?? tmpdir();
@@ -96,12 +97,12 @@ export class KeptProcess {
    * @throws {Error} with the end of the log, when the process ended or took more than `withinMs`.
    */
   async ready(what: string, answers: () => Promise<boolean>, withinMs = READY_MS): Promise<void> {
-    const deadline = performance.now() + withinMs;
+    const startedAt = performance.now();
     while (!(await answers())) {
-      if (this.#exited || performance.now() > deadline) {
+      const waitedMs = performance.now() - startedAt;
+      if (this.#exited || waitedMs > withinMs)
         throw new Error(`${what} did not come up: ${await this.#log()}`);
-      }
-      await Bun.sleep(10);
+      await Bun.sleep(pollPauseMs(waitedMs));
     }
   }
 

@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { chmodSync, cpSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, statSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import postgres from "postgres";
 import { PostgresBroker, type PostgresBrokerOptions } from "../../adapters/postgres/mod.ts";
 import { freePort, KeptProcess, startKept } from "./kept_server.ts";
@@ -21,6 +22,36 @@ export function asNobody(path: string, folder: string): string[] {
   }
   Bun.spawnSync(["chown", "-R", nobody, folder]);
   return [...setpriv, path];
+}
+
+const CACHE = resolve(import.meta.dir, "../../node_modules/.cache");
+const INITDB_FLAGS = ["-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
+
+/** Creates a server's empty data. `initdb` takes a second, so later servers get a copy of its first result. */
+function createData(directory: string, data: string): void {
+  const initdb = program("initdb");
+  const key = Bun.hash(JSON.stringify([initdb, statSync(initdb).mtimeMs, INITDB_FLAGS]));
+  const template = join(CACHE, `postgres-data-${key}`);
+  if (existsSync(template)) return copy(template, data);
+  const created = Bun.spawnSync([...asNobody(initdb, directory), "-D", data, ...INITDB_FLAGS], {
+    cwd: directory,
+  });
+  if (!created.success) throw new Error(`initdb failed: ${created.stderr}`);
+  mkdirSync(CACHE, { recursive: true });
+  const draft = mkdtempSync(`${template}-`);
+  copy(data, draft);
+  try {
+    renameSync(draft, template);
+  } catch {
+    // Another process was faster.
+    rmSync(draft, { recursive: true });
+  }
+}
+
+function copy(from: string, to: string): void {
+  cpSync(from, to, { recursive: true });
+  // Postgres refuses data that other users can read.
+  chmodSync(to, 0o700);
 }
 
 export class PostgresServer {
@@ -42,13 +73,13 @@ export class PostgresServer {
   async restart(): Promise<void> {
     await this.kill();
     const data = join(this.#directory, "data");
-    const run = (name: string) => asNobody(program(name), this.#directory);
-    const initdb = ["-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
-    // Fails if the folder has data already.
-    Bun.spawnSync([...run("initdb"), ...initdb], { cwd: this.#directory });
+    if (!existsSync(data)) createData(this.#directory, data);
     const settings = ["listen_addresses=127.0.0.1", "unix_socket_directories=", ...this.#settings];
     const args = ["-D", data, "-p", String(this.port), ...settings.flatMap((one) => ["-c", one])];
-    const [first, ...rest] = [...run("postgres"), ...args] as [string, ...string[]];
+    const [first, ...rest] = [...asNobody(program("postgres"), this.#directory), ...args] as [
+      string,
+      ...string[],
+    ];
     this.#process = await KeptProcess.spawn(first, rest, this.#directory);
     await this.#process.ready(`postgres on port ${this.port}`, () => this.#answers());
   }

@@ -59,6 +59,8 @@ export class RabbitMqServer {
       HOME: home,
       ERL_EPMD_PORT: String(this.port + 1),
       ERL_EPMD_ADDRESS: "127.0.0.1",
+      // Idle schedulers would spin, and take the processor from other tests.
+      ERL_FLAGS: "+sbwt none +sbwtdcpu none +sbwtdio none",
       // Without it, a shell would be in between, and a kill would only end the shell.
       RUNNING_UNDER_SYSTEMD: "1",
       RABBITMQ_CONF_ENV_FILE: "/dev/null",
