@@ -1,7 +1,9 @@
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { nodeSqlite } from "../../../adapters/sqlite/node_driver.ts";
+import { sized } from "../../support/sized.ts";
 import { EXPECTED, sqliteHarness } from "../conformance/harnesses.ts";
 import { conformance } from "../conformance/run.ts";
+import { SAMPLE_STRIDE } from "../conformance/sample.ts";
 
 // "normal": the file is thrown away, so waiting for the disk would prove nothing.
 conformance(
@@ -9,8 +11,10 @@ conformance(
   EXPECTED.sqlite,
   "bun:sqlite",
 );
+// Node and Deno run all cases with this driver.
 conformance(
   sqliteHarness((file) => nodeSqlite({ file, synchronous: "normal" })),
   EXPECTED.sqlite,
   "node:sqlite",
+  sized(SAMPLE_STRIDE, 1),
 );

@@ -35,12 +35,15 @@ import {
   sqliteHarness,
 } from "../../brokers/conformance/harnesses.ts";
 import { natsEngine } from "../../brokers/conformance/nats_engine.ts";
+import { sampleOf } from "../../brokers/conformance/sample.ts";
 
 /** The test runner of a runtime. */
 export interface Runner {
   /** Creates a Platform of its own for each case that asks. */
   newPlatform(): Platform;
   env(name: string): string | undefined;
+  /** The stride of the sample of cases. SQLite always runs all, because each runtime has its own driver. */
+  readonly stride: number;
   /** Registers a test. `leavesNothing` is true if no I/O may be in flight when the test ends. */
   test(name: string, leavesNothing: boolean, run: () => Promise<void>): void;
 }
@@ -64,7 +67,8 @@ function registerCases(
     started ??= harness.start();
     return started;
   };
-  const own = cases.filter((each) => applies(each, harness));
+  const applying = cases.filter((each) => applies(each, harness));
+  const own = sampleOf(applying, harness.name === "sqlite" ? 1 : runner.stride);
   let ran = 0;
   const run = async (one: ConformanceCase) => {
     await runCase(one, harness, await engine());
@@ -92,11 +96,12 @@ function registerCases(
     });
   }
   runner.test(
-    `${harness.name} > exactly ${expected} of ${cases.length} cases ran`,
+    `${harness.name} > exactly ${expected} of ${cases.length} cases apply`,
     leavesNothing,
     async () => {
       await (await engine()).stop();
-      same(ran, expected, "cases that ran");
+      same(applying.length, expected, "cases that apply");
+      same(ran, own.length, "cases that ran");
     },
   );
 }

@@ -15,6 +15,7 @@ import {
   redisHarness,
   sqliteHarness,
 } from "../../brokers/conformance/harnesses.ts";
+import { SAMPLE_STRIDE, sampleOf } from "../../brokers/conformance/sample.ts";
 import { startPlatformServer } from "../../support/platform_server.ts";
 import { sized } from "../../support/sized.ts";
 import { DENO } from "../deno/process.ts";
@@ -27,13 +28,23 @@ type Runtime = "deno" | "node";
 type Start = (stack: AsyncDisposableStack) => Promise<Record<string, string>>;
 
 /** The commands that run the tests whose names match a pattern. */
-const COMMANDS: Record<Runtime, (pattern: string) => string[]> = {
-  deno: (pattern) => [DENO, "task", "--quiet", "test", "--reporter=tap", `--filter=/${pattern}/`],
-  node: (pattern) => [
+const COMMANDS: Record<Runtime, (pattern: string, stride: number) => string[]> = {
+  deno: (pattern, stride) => [
+    DENO,
+    "task",
+    "--quiet",
+    "test",
+    "--reporter=tap",
+    `--filter=/${pattern}/`,
+    "--",
+    String(stride),
+  ],
+  node: (pattern, stride) => [
     NODE,
     "--test-reporter=tap",
     `--test-name-pattern=${pattern}`,
     "tests/hosts/node/inside.ts",
+    String(stride),
   ],
 };
 
@@ -56,31 +67,45 @@ export function registerInside(runtime: Runtime): void {
     ...platformCases.map(({ name }) => name),
     `exactly ${PLATFORM_EXPECTED[runtime]} of ${platformCases.length} cases ran`,
   ].map((name) => `platform > ${name}`);
-  register(runtime, ".", [...casesOf("memory"), ...casesOf("sqlite"), ...platform], async () => ({}));
+  const stride = sized(SAMPLE_STRIDE, 1);
+  const names = [...casesOf("memory", stride), ...casesOf("sqlite", 1), ...platform];
+  register(runtime, COMMANDS[runtime](".", stride), names, async () => ({}));
 }
 
-/** Registers the conformance cases of a broker with a server, on one runtime. A release has both. */
-export function registerBroker(broker: BrokerName, start: Start, usual: Runtime = "node"): void {
+/** Registers the conformance cases of a broker with a server, on one runtime. A release has all on both. */
+export function registerBroker(
+  broker: BrokerName,
+  start: Start,
+  usual: Runtime = "node",
+  usualStride = SAMPLE_STRIDE,
+): void {
+  const stride = sized(usualStride, 1);
   for (const runtime of sized([usual], ["deno", "node"]))
-    register(runtime, `^${broker} > `, casesOf(broker), start);
+    register(runtime, COMMANDS[runtime](`^${broker} > `, stride), casesOf(broker, stride), start);
 }
 
-function casesOf(broker: BrokerName): string[] {
+function casesOf(broker: BrokerName, stride: number): string[] {
+  const applying = cases.filter((one) => applies(one, HARNESSES[broker]));
   return [
     "declares what it has, and no more",
-    ...cases.filter((one) => applies(one, HARNESSES[broker])).map((one) => one.name),
-    `exactly ${EXPECTED[broker]} of ${cases.length} cases ran`,
+    ...sampleOf(applying, stride).map((one) => one.name),
+    `exactly ${EXPECTED[broker]} of ${cases.length} cases apply`,
   ].map((name) => `${broker} > ${name}`);
 }
 
-function register(runtime: Runtime, pattern: string, names: readonly string[], start: Start): void {
+function register(
+  runtime: Runtime,
+  command: readonly string[],
+  names: readonly string[],
+  start: Start,
+): void {
   describe(`inside ${runtime}`, () => {
     const stack = new AsyncDisposableStack();
     let run: TapRun;
 
     beforeAll(async () => {
       const { origin } = stack.adopt(startPlatformServer(), (one) => one.stop());
-      run = new TapRun(COMMANDS[runtime](pattern), { EDDY_TEST_ORIGIN: origin, ...(await start(stack)) });
+      run = new TapRun(command, { EDDY_TEST_ORIGIN: origin, ...(await start(stack)) });
       stack.defer(() => run.stop());
     });
     afterAll(() => stack.disposeAsync());

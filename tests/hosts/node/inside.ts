@@ -12,6 +12,7 @@ import { registerPlatform } from "../inside/platform.ts";
 const runner: Runner = {
   newPlatform: nodePlatform,
   env: (name) => process.env[name],
+  stride: Number(process.argv[2] ?? 1),
   test: (name, _leavesNothing, run) => void test(name, run),
 };
 

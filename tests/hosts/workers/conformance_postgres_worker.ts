@@ -15,9 +15,10 @@ interface Env {
 }
 
 export default {
-  async fetch(_request: Request, { HYPERDRIVE, CLOCK }: Env): Promise<Response> {
+  async fetch(request: Request, { HYPERDRIVE, CLOCK }: Env): Promise<Response> {
     const client = postgres(HYPERDRIVE.connectionString, { onnotice: () => {} });
-    const results = await runCell(CELLS.postgres, {
+    const stride = Number(new URL(request.url).searchParams.get("stride"));
+    const results = await runCell(CELLS.postgres, stride, {
       connect: () => new PostgresBroker({ client }),
       passMs: async (ms) => {
         await fetch(CLOCK, { method: "POST", body: String(ms) });

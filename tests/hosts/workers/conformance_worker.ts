@@ -1,5 +1,5 @@
 /**
- * The conformance cases as a Worker: `POST /run?cell=NAME` runs a cell's cases and returns the results.
+ * The conformance cases as a Worker: `POST /run?cell=NAME&stride=N` runs a cell's cases.
  *
  * @module
  */
@@ -31,10 +31,10 @@ export class Queues extends queueObject<Env>() {}
 
 /** Runs the cases within an object. */
 export class Inside extends DurableObject<Env> {
-  async run(): Promise<CaseResult[]> {
+  async run(stride: number): Promise<CaseResult[]> {
     const database = durableObjectSqlite(this.ctx.storage);
     let nowMs = 1_700_000_000_000;
-    return await runCell(CELLS["object's sqlite"], {
+    return await runCell(CELLS["object's sqlite"], stride, {
       connect: () => new SqliteBroker({ database, wallNow: () => nowMs }),
       passMs: async (ms) => {
         nowMs += ms;
@@ -46,12 +46,16 @@ export class Inside extends DurableObject<Env> {
 
 const passReal = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
-async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<CaseResult[]> {
+async function runNamed(
+  name: Exclude<CellName, "postgres">,
+  stride: number,
+  env: Env,
+): Promise<CaseResult[]> {
   switch (name) {
     case "memory": {
       let nowMs = 0;
       const engine = new MemoryBroker({ now: () => nowMs, wallNow: () => 1_700_000_000_000 + nowMs });
-      return await runCell(CELLS[name], {
+      return await runCell(CELLS[name], stride, {
         connect: () => engine.connect(),
         passMs: async (ms) => {
           nowMs += ms;
@@ -60,15 +64,15 @@ async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<
       });
     }
     case "object's sqlite":
-      return await (env.INSIDE.get(env.INSIDE.idFromName("cases")) as Inside).run();
+      return await (env.INSIDE.get(env.INSIDE.idFromName("cases")) as Inside).run(stride);
     case "durable object":
-      return await runCell(CELLS[name], {
+      return await runCell(CELLS[name], stride, {
         connect: () => new DurableObjectBroker({ namespace: env.QUEUES }),
         passMs: passReal,
         stop: async () => {},
       });
     case "redis":
-      return await runCell(CELLS[name], {
+      return await runCell(CELLS[name], stride, {
         connect: () => new RedisBroker({ redis: Redis.fromEnv(env) }),
         passMs: async (ms) => {
           await fetch(env.REDIS_CLOCK, { method: "POST", body: String(ms) });
@@ -78,6 +82,7 @@ async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<
     case "nats":
       return await runCell(
         CELLS[name],
+        stride,
         natsEngine((index) => new NatsBroker({ url: env.NATS_URL, index })),
       );
   }
@@ -85,8 +90,11 @@ async function runNamed(name: Exclude<CellName, "postgres">, env: Env): Promise<
 
 export default {
   async fetch(request: Request, env: Env): Promise<Response> {
-    const cell = new URL(request.url).searchParams.get("cell") ?? "";
+    const { searchParams } = new URL(request.url);
+    const cell = searchParams.get("cell") ?? "";
     if (!Object.hasOwn(CELLS, cell)) return new Response("no such cell", { status: 404 });
-    return Response.json(await runNamed(cell as Exclude<CellName, "postgres">, env));
+    return Response.json(
+      await runNamed(cell as Exclude<CellName, "postgres">, Number(searchParams.get("stride")), env),
+    );
   },
 };

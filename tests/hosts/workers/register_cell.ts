@@ -8,10 +8,12 @@ import { resolve } from "node:path";
 import { applies } from "../../../adapters/conformance/case.ts";
 import { cases } from "../../../adapters/conformance/cases.ts";
 import { EXPECTED } from "../../brokers/conformance/harnesses.ts";
+import { SAMPLE_STRIDE, sampleOf } from "../../brokers/conformance/sample.ts";
+import { sized } from "../../support/sized.ts";
 import type { Workerd } from "../../support/workerd.ts";
 import { type CaseResult, CELLS, type CellName } from "./cells.ts";
 
-/** The number of cases that each cell must run, so that a missing one is noticed. */
+/** The number of cases that apply to each cell, so that a missing one is noticed. */
 const COUNTS: Record<CellName, number> = {
   memory: EXPECTED.memory,
   "object's sqlite": EXPECTED.sqlite,
@@ -21,6 +23,8 @@ const COUNTS: Record<CellName, number> = {
   postgres: EXPECTED.postgres,
   nats: EXPECTED.nats,
 };
+/** The cells that run a sample in CI. Redis runs all cases on Bun, and the object's SQLite in its own cell. */
+const STRIDES: Partial<Record<CellName, number>> = { "durable object": SAMPLE_STRIDE, redis: 2 };
 const CELL_TIMEOUT_MS = 600_000;
 
 export const CELL_WORKER = {
@@ -31,21 +35,26 @@ export const CELL_WORKER = {
 /** Runs a cell in the Worker that `start` returns. The stack is disposed of when the cases have run. */
 export function registerCell(name: CellName, start: (stack: AsyncDisposableStack) => Promise<Workerd>): void {
   const cell = CELLS[name];
+  const stride = sized(STRIDES[name] ?? 1, 1);
   describe(`conformance in workerd: ${name}`, () => {
     let results: ReadonlyMap<string, CaseResult> = new Map();
 
     beforeAll(async () => {
       await using stack = new AsyncDisposableStack();
       const workerd = stack.adopt(await start(stack), (one) => one.stop());
-      const answers = await workerd.json<CaseResult[]>(`/run?cell=${encodeURIComponent(name)}`, {
-        method: "POST",
-      });
+      const answers = await workerd.json<CaseResult[]>(
+        `/run?cell=${encodeURIComponent(name)}&stride=${stride}`,
+        {
+          method: "POST",
+        },
+      );
       results = new Map(answers.map((one) => [one.name, one]));
     }, CELL_TIMEOUT_MS);
 
+    const applying = cases.filter((one) => applies(one, { ...cell, start: neverStarted }));
     const expected = [
       "declares what it has, and no more",
-      ...cases.filter((one) => applies(one, { ...cell, start: neverStarted })).map((one) => one.name),
+      ...sampleOf(applying, stride).map((one) => one.name),
     ];
     for (const one of expected) {
       test(one, () => {
@@ -53,8 +62,8 @@ export function registerCell(name: CellName, start: (stack: AsyncDisposableStack
       });
     }
 
-    test(`exactly ${COUNTS[name]} of ${cases.length} cases ran`, () => {
-      expect(results.size - 1).toBe(COUNTS[name]);
+    test(`exactly ${COUNTS[name]} of ${cases.length} cases apply`, () => {
+      expect([applying.length, results.size]).toEqual([COUNTS[name], expected.length]);
     });
   });
 }

@@ -6,10 +6,11 @@ import {
   runCase,
 } from "../../../adapters/conformance/case.ts";
 import { cases } from "../../../adapters/conformance/cases.ts";
+import { sampleOf } from "../../brokers/conformance/sample.ts";
 import type { CaseResult, Cell } from "./cells.ts";
 
-/** Runs each applicable case, and checks that the broker declares its capabilities. */
-export async function runCell(cell: Cell, engine: EngineUnderTest): Promise<CaseResult[]> {
+/** Runs the applicable cases or a sample of them, and checks that the broker declares its capabilities. */
+export async function runCell(cell: Cell, stride: number, engine: EngineUnderTest): Promise<CaseResult[]> {
   const harness: Harness = { ...cell, start: async () => engine };
   const results: CaseResult[] = [];
   const attempt = async (name: string, run: () => Promise<void> | void) => {
@@ -21,7 +22,10 @@ export async function runCell(cell: Cell, engine: EngineUnderTest): Promise<Case
     }
   };
   await attempt("declares what it has, and no more", () => checkDeclared(cases, harness, engine.connect()));
-  const waiting = cases.filter((one) => applies(one, harness)).values();
+  const waiting = sampleOf(
+    cases.filter((one) => applies(one, harness)),
+    stride,
+  ).values();
   const work = async () => {
     for (const one of waiting) await attempt(one.name, () => runCase(one, harness, engine));
   };

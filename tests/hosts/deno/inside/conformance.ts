@@ -10,6 +10,7 @@ import { registerPlatform } from "../../inside/platform.ts";
 const runner: Runner = {
   newPlatform: denoPlatform,
   env: (name) => Deno.env.get(name),
+  stride: Number(Deno.args[0] ?? 1),
   test: (name, leavesNothing, run) =>
     Deno.test(name, { sanitizeOps: leavesNothing, sanitizeResources: leavesNothing }, run),
 };
