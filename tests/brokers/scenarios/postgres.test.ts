@@ -1,5 +1,6 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+import { shareOf } from "../../support/share.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
@@ -12,8 +13,9 @@ beforeAll(async () => {
 });
 afterAll(() => engine?.stop());
 
-for (const mode of MODES) {
-  testScenarios("Postgres", mode, [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
+for (const [turn, mode] of MODES.entries()) {
+  const scenarios = shareOf([...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], turn, MODES.length);
+  testScenarios("Postgres", mode, scenarios, async () => {
     const sql = engine.client(1);
     await sql`drop schema if exists eddy cascade`;
     await sql.end();

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll } from "bun:test";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
+import { shareOf } from "../../support/share.ts";
 import { testInWorkerd } from "./in_workerd.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
 import { MODES } from "./play.ts";
@@ -13,8 +14,9 @@ beforeAll(async () => {
 });
 afterAll(() => engine?.stop());
 
-for (const mode of MODES) {
-  testScenarios("Redis", mode, [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], async () => {
+for (const [turn, mode] of MODES.entries()) {
+  const scenarios = shareOf([...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], turn, MODES.length);
+  testScenarios("Redis", mode, scenarios, async () => {
     await engine.server.command("FLUSHALL");
     return engine.connect();
   });

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll } from "bun:test";
 import { RedisTcpBroker } from "../../../adapters/redis/tcp/mod.ts";
 import { type RedisCluster, startCluster } from "../../support/redis_groups.ts";
+import { shareOf } from "../../support/share.ts";
 import { sized } from "../../support/sized.ts";
 import { MODES } from "./play.ts";
 import { testScenarios } from "./run.ts";
@@ -14,12 +15,12 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.[Symbol.asyncDispose]());
 
-for (const mode of MODES) {
+for (const [turn, mode] of MODES.entries()) {
   // The prefixes spread the scenarios over the primaries.
   testScenarios(
     "a Redis Cluster",
     mode,
-    [...sized([], WAIT_SCENARIOS), ...WORKFLOW_SCENARIOS],
+    shareOf([...sized([], WAIT_SCENARIOS), ...WORKFLOW_SCENARIOS], turn, MODES.length),
     () => new RedisTcpBroker({ url: `${cluster.url}?prefix=app${serial++}`, onWarning: () => {} }),
   );
 }

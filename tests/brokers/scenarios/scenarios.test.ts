@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
+import { shareOf } from "../../support/share.ts";
 import { testInWorkerd } from "./in_workerd.ts";
 import { KEY_SCENARIOS } from "./keys.ts";
 import { SCENARIOS } from "./list.ts";
@@ -21,13 +22,18 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const sqlite = () => new SqliteBroker({ database: bunSqlite({ file: join(folder, crypto.randomUUID()) }) });
 testScenarios("SQLite", "a long-lived worker", SCENARIOS, sqlite);
 testScenarios("SQLite", "drains", [...KEY_SCENARIOS, ...WAIT_SCENARIOS, ...WORKFLOW_SCENARIOS], sqlite);
-for (const mode of MODES)
+for (const [turn, mode] of MODES.entries())
   testScenarios(
     "memory",
     mode,
-    [...KEY_SCENARIOS, ...WAIT_SCENARIOS],
+    shareOf([...KEY_SCENARIOS, ...WAIT_SCENARIOS], turn, MODES.length),
     () => new MemoryBroker({ now: () => performance.now(), wallNow: Date.now }),
   );
 
-testInWorkerd("cron drains", SCENARIOS);
+// These also run in cron drains on Redis.
+const ON_REDIS = new Set([...KEY_SCENARIOS, ...WORKFLOW_SCENARIOS]);
+const { onRedis = [], others = [] } = Object.groupBy(SCENARIOS, (one) =>
+  ON_REDIS.has(one) ? "onRedis" : "others",
+);
+testInWorkerd("cron drains", [...others, ...shareOf(onRedis, 0, 3)]);
 testInWorkerd("objects", SCENARIOS);

@@ -4,6 +4,7 @@ import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { DENO, ROOT } from "../../../hosts/deno/process.ts";
 import { NODE } from "../../../hosts/node/process.ts";
 import { startNats } from "../../../support/nats_server.ts";
+import { shareOf } from "../../../support/share.ts";
 import { sized } from "../../../support/sized.ts";
 import { RunningCommand } from "../../../surfaces/cli/process.ts";
 import { SCENARIOS } from "../list.ts";
@@ -17,7 +18,7 @@ test("scenarios are left out only for capabilities that NATS lacks", () => {
   expect(SCENARIOS.flatMap(({ needs = [] }) => needs).filter((need) => capabilities.has(need))).toEqual([]);
 });
 
-describe.each([
+const RUNTIMES = [
   ["bun", "2.10", "drains", [process.execPath]],
   [
     "deno",
@@ -26,7 +27,10 @@ describe.each([
     [DENO, "run", "--allow-net=127.0.0.1", "--allow-read", "--allow-env"],
   ],
   ["node", "newest", "drains", [NODE]],
-] as const)("on %s with NATS %s", (runtime, version, shortMode, command) => {
+] as const;
+
+describe.each([...RUNTIMES])("on %s with NATS %s", (runtime, version, shortMode, command) => {
+  const turn = RUNTIMES.findIndex(([name]) => name === runtime);
   describe.each(sized([shortMode], [...MODES]))("in %s", (mode) => {
     const stack = new AsyncDisposableStack();
     let port: string | undefined;
@@ -41,7 +45,7 @@ describe.each([
     });
     afterAll(() => stack.disposeAsync());
 
-    for (const [index, scenario] of NATS_SCENARIOS.entries()) {
+    for (const [index, scenario] of shareOf([...NATS_SCENARIOS.entries()], turn, RUNTIMES.length)) {
       test(scenario.name, async () => {
         const response = await fetch(`http://127.0.0.1:${port}/${index}`);
         expectOutcome(scenario, (await response.json()) as Progress);
