@@ -1,7 +1,9 @@
 // needs: history
 /** Compiles the programs in `programs/COMMIT` with that release, and with today's source. */
 import { expect, test } from "bun:test";
-import { cpSync, readdirSync } from "node:fs";
+import { cpSync, readdirSync, symlinkSync } from "node:fs";
+import { sized } from "../support/sized.ts";
+import { scratch } from "../surfaces/cli/process.ts";
 import { ROOT, unpack } from "./stored/releases.ts";
 
 const PROGRAMS = "tests/upgrades/programs";
@@ -14,16 +16,23 @@ const MOVED = {
   "src/integrations/telemetry/opentelemetry.ts": "telemetry/opentelemetry.ts",
 };
 
-/** Returns the compiler's errors for a folder of programs, with the source in `root`. */
-async function errorsOf(root: string, commit: string, config: string): Promise<[string, number]> {
-  const include = [`${root}/${PROGRAMS}/${commit}`, `${root}/runtimes/workers/*.d.ts`];
+/** Returns the compiler's errors for some programs, with the source in `root`. */
+async function errorsOf(root: string, pattern: string, config: string): Promise<[string, number]> {
+  const include = [`${root}/${PROGRAMS}/${pattern}`, `${root}/runtimes/workers/*.d.ts`];
   await Bun.write(config, JSON.stringify({ extends: `${root}/tsconfig.json`, include }));
   const { stdout, exitCode } = await Bun.$`${ROOT}/node_modules/.bin/tsc -p ${config}`.nothrow().quiet();
   return [String(stdout), exitCode];
 }
 
-test.each(readdirSync(`${ROOT}/${PROGRAMS}`))(
-  "programs that compiled with %s still do",
+test("the programs of all releases compile with today's source", async () => {
+  await using folder = await scratch();
+  symlinkSync(`${ROOT}/node_modules`, folder.file("node_modules"));
+  expect(await errorsOf(ROOT, "**/*", folder.file("programs.json"))).toEqual(["", 0]);
+}, 180_000);
+
+// A release does not change, so this only proves that its programs are true to it.
+test.each(sized([], readdirSync(`${ROOT}/${PROGRAMS}`)))(
+  "the programs of %s compile with that release, and alone with today's source",
   async (commit) => {
     using release = unpack(commit);
     cpSync(`${ROOT}/${PROGRAMS}`, `${release.root}/${PROGRAMS}`, { recursive: true });

@@ -1,7 +1,8 @@
 /**
  * The releases whose data has to open, and their code from git's history.
  *
- * To add a release, add a line here and run `npx bun tests/upgrades/stored/write_fixtures.ts COMMIT`.
+ * To add a release, add it to `RELEASES`, and to `STORED_FORMS` where it changed what a broker stores.
+ * Then run `npx bun tests/upgrades/stored/write_fixtures.ts COMMIT`.
  *
  * @module
  */
@@ -45,18 +46,32 @@ export function releasesOf(store: Store): [commit: string, cases: number][] {
   );
 }
 
-/** Returns those of the releases, and in the long size also those of the commits between them. */
+/**
+ * The releases that changed what a broker stores. Journals, inboxes, lists and chats changed in 87c04888 and
+ * 8cfdef4d, and are the same on every broker. Only RabbitMQ's newest release has all of its cases.
+ */
+const STORED_FORMS: Readonly<Record<Store, readonly string[]>> = {
+  sqlite: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
+  objects: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d"],
+  redis: ["849d2178", "e183adf3", "2f20e1ae", "8cfdef4d"],
+  nats: ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
+  postgres: ["e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"],
+  rabbitmq: ["e183adf3", "8cfdef4d"],
+};
+
+/** Returns one release for each stored form, and in the long size all of them. */
 export function sampleOf(store: Store): [commit: string, cases: number][] {
   const all = releasesOf(store);
-  const released = all.filter(([commit]) =>
-    ["849d2178", "e183adf3", "2f20e1ae", "87c04888", "8cfdef4d"].includes(commit),
-  );
-  return sized(released, all);
+  const forms = all.filter(([commit]) => STORED_FORMS[store].includes(commit));
+  return sized(forms, all);
 }
 
-/** Unpacks a release into a temporary folder. It uses today's `node_modules`. */
+/** Unpacks a release's code into a temporary folder. It uses today's `node_modules`. */
 export function unpack(commit: string): Disposable & { readonly root: string } {
-  const input = execFileSync("git", ["archive", commit], { cwd: ROOT, maxBuffer: 2 ** 28 });
+  const input = execFileSync("git", ["archive", commit, ":!tests", ":!docs", ":!bench"], {
+    cwd: ROOT,
+    maxBuffer: 2 ** 28,
+  });
   const root = mkdtempSync(join(tmpdir(), "eddy-release-"));
   execFileSync("tar", ["-x", "-C", root], { input });
   symlinkSync(join(ROOT, "node_modules"), join(root, "node_modules"));
