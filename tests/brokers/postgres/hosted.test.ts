@@ -1,20 +1,26 @@
-// needs: nothing
-/** Eddy works under the rules of Hyperdrive, Supabase and Neon, which are modelled on PGlite. */
+/** Eddy works under the rules of Hyperdrive, Supabase and Neon, which are modelled on a real server. */
 import { afterAll, expect, test } from "bun:test";
-import { PGlite } from "@electric-sql/pglite";
+import pg from "pg";
 import { ACK, ids, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { PostgresBroker, type PostgresBrokerOptions } from "../../../adapters/postgres/mod.ts";
 import { withHyperdriveCache } from "../../support/hyperdrive_cache.ts";
+import { startPostgres } from "../../support/postgres_server.ts";
 
-const database = new PGlite();
-afterAll(() => database.close());
+const server = await startPostgres();
+/** Has one connection, so that `set role` applies to the broker too. */
+const database = new pg.Pool({ connectionString: server.url, max: 1, idleTimeoutMillis: 0 });
+const listener = server.client();
+afterAll(async () => {
+  await Promise.all([database.end(), listener.end()]);
+  await server.stop();
+});
 
 async function open(options: Partial<PostgresBrokerOptions>) {
   const broker = new PostgresBroker({ client: database, onWarning: () => {}, ...options });
   const queue = broker.queue("jobs", { leaseMs: 1000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
   await queue.open();
   const setClock = (ms: number) =>
-    database.exec(`create or replace function ${options.schema}.clock() returns bigint return ${ms}`);
+    database.query(`create or replace function ${options.schema}.clock() returns bigint return ${ms}`);
   await setClock(0);
   return { broker, queue, setClock };
 }
@@ -33,12 +39,12 @@ test("Hyperdrive's cache swallows no renewal, pause or read", async () => {
     expect(await queue.sizes!()).toMatchObject({ paused });
   }
   expect(await broker.queues(60_000)).toEqual(["jobs"]);
-  await database.exec("insert into cached.queues (name) values ('more')");
+  await database.query("insert into cached.queues (name) values ('more')");
   expect(await broker.queues(60_000)).toEqual(["jobs", "more"]);
 });
 
 test("the roles of Supabase's web API cannot reach jobs in the schema public", async () => {
-  await database.exec(`create role anon; create role authenticated;
+  await database.query(`create role anon; create role authenticated;
     alter default privileges in schema public grant all on tables to anon, authenticated;
     alter default privileges in schema public grant all on sequences to anon, authenticated;
     alter default privileges in schema public grant all on functions to anon, authenticated;
@@ -52,11 +58,13 @@ test("the roles of Supabase's web API cannot reach jobs in the schema public", a
 
   const heard: string[] = [];
   const last = Promise.withResolvers<void>();
-  await database.listen("public_wake", (text) => (text === "last" ? last.resolve() : void heard.push(text)));
-  await database.exec("set role anon");
+  await listener.listen("public_wake", (text) => (text === "last" ? last.resolve() : void heard.push(text)));
+  await database.query("set role anon");
   await expect(queue.peek!("ready", 1)).rejects.toThrow("the user lacks a right");
-  await database.exec(`select announce(json_populate_record(null::queues, '{"name":"jobs"}'), 'private')`);
-  await database.exec("reset role; notify public_wake, 'last'");
+  // The pool has replaced its connection after that error.
+  await database.query("set role anon");
+  await database.query(`select announce(json_populate_record(null::queues, '{"name":"jobs"}'), 'private')`);
+  await database.query("reset role; notify public_wake, 'last'");
   await last.promise;
   expect(heard).toEqual([]);
   expect(ids(await take(queue))).toEqual(["private"]);

@@ -1,14 +1,18 @@
-// needs: nothing
 import { expect, test } from "bun:test";
-import { PGlite } from "@electric-sql/pglite";
+import pg from "pg";
 import { ids, idsOf, put, settle, take } from "../../../adapters/conformance/steps.ts";
 import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
+import { startPostgres } from "../../support/postgres_server.ts";
 
 const ENTRIES_READ = `select sum(pg_stat_get_xact_tuples_returned(indexrelid))::int as n
   from pg_index where indrelid = 'eddy.jobs'::regclass`;
 
 test("a batch of acks does not count the kept jobs once for each ack", async () => {
-  await using client = new PGlite();
+  await using stack = new AsyncDisposableStack();
+  const server = stack.adopt(await startPostgres("autovacuum=off"), (one) => one.stop());
+  // The counters belong to one connection.
+  const pool = new pg.Pool({ connectionString: server.url, max: 1, idleTimeoutMillis: 0 });
+  const client = stack.adopt(pool, (one) => one.end());
   const broker = new PostgresBroker({ client });
   const queue = broker.queue("kept", { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 });
   const entriesRead = async () => (await client.query<{ n: number }>(ENTRIES_READ)).rows[0]!.n;
