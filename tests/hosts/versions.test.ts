@@ -6,6 +6,7 @@ import { OLDEST_VERSIONS } from "../../runtimes/inspect_process.ts";
 import { sh } from "../package/installs/oldest.ts";
 import { startRedisOverHttp } from "../support/gateway.ts";
 import { startNats } from "../support/nats_server.ts";
+import { sized } from "../support/sized.ts";
 import { RunningCommand, scratch } from "../surfaces/cli/process.ts";
 import { cleanEnv, ROOT } from "./inside/process.ts";
 
@@ -41,6 +42,14 @@ const RUNTIMES: [string, string[]][] = [
   ]),
 ];
 
+/** As hosts have them. In CI, only the doctor runs on the others. `process.test.ts` has the newest Deno. */
+const ON_HOSTS = [
+  `Node ${OLDEST_VERSIONS.Node}`,
+  `Bun ${OLDEST_VERSIONS.Bun}`,
+  `Deno ${OLDEST_VERSIONS.Deno} without internal`,
+  `Deno ${DEPLOY}`,
+];
+
 describe.each(RUNTIMES)("%s", (name, runtime) => {
   async function run(line: string, variables = {}) {
     const [program, ...args] = line.split(" ");
@@ -54,6 +63,16 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
     expect(code, err).toBe(0);
     return JSON.parse(out);
   }
+
+  test("the doctor names the version, and finds the host sound", async () => {
+    const version = name.includes("newest") ? "Deno" : name.replace(" without internal", "");
+    expect(await printed("doctor_main.ts")).toMatchObject([
+      { check: "runtime", status: "ok", message: expect.stringContaining(version) },
+      ...["rejections", "token", "contexts"].map((check) => ({ check, status: "ok" })),
+    ]);
+  });
+
+  if (sized(!ON_HOSTS.includes(name), false)) return;
 
   test("no job sees another tenant", async () => {
     expect(await printed("process/tenants_main.ts drain")).toEqual({ ended: 1_000, wrong: [] });
@@ -71,14 +90,6 @@ describe.each(RUNTIMES)("%s", (name, runtime) => {
   test("the app's own rejection ends the process", async () => {
     const ended = await run("process/rejections_main.ts start crashes");
     expect(ended).toMatchObject({ code: 1, err: expect.stringContaining("The app's own") });
-  });
-
-  test("the doctor names the version, and finds the host sound", async () => {
-    const version = name.includes("newest") ? "Deno" : name.replace(" without internal", "");
-    expect(await printed("doctor_main.ts")).toMatchObject([
-      { check: "runtime", status: "ok", message: expect.stringContaining(version) },
-      ...["rejections", "token", "contexts"].map((check) => ({ check, status: "ok" })),
-    ]);
   });
 
   const sqlite = { FILE: folder.file(`${name}.sqlite`) };

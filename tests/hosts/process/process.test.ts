@@ -4,6 +4,7 @@ import { type SpawnSyncReturns, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 import type { Seen } from "./tenants.ts";
 
@@ -21,32 +22,42 @@ function printed({ stdout, stderr }: SpawnSyncReturns<string>): unknown {
   return JSON.parse(stdout);
 }
 
-// The flag gives Node the AsyncLocalStorage of version 22.
-for (const runtime of [...RUNTIMES, "node --no-async-context-frame"])
-  test.each(["start", "drain", "testWorker"])(`no job sees another tenant: ${runtime}, %s`, (mode) => {
-    expect(printed(run(runtime, "tenants_main.ts", mode))).toEqual(CLEAN);
-  });
+const MODES = ["start", "drain", "testWorker"];
 
-test.each([
+// The flag gives Node the AsyncLocalStorage of version 22. `versions.test.ts` drains on Node and Deno too.
+for (const runtime of [...RUNTIMES, "node --no-async-context-frame"])
+  test.each(runtime === "bun" ? MODES : sized(["start"], MODES))(
+    `no job sees another tenant: ${runtime}, %s`,
+    (mode) => {
+      expect(printed(run(runtime, "tenants_main.ts", mode))).toEqual(CLEAN);
+    },
+  );
+
+const IN_WORKERD = [
   ["drains", "nodejs_compat"],
-  ["objects", "nodejs_compat"],
   ["objects", "nodejs_als"],
+  ["objects", "nodejs_compat"],
   ["drains", "nodejs_als"],
-])("no job sees another tenant: workerd, %s, %s", async (mode, flag) => {
-  const objects = mode === "objects" ? { EDDY_QUEUE: "QueueObject" } : {};
-  const workerd = await Workerd.start({
-    entry: join(import.meta.dir, "tenants_worker.ts"),
-    objects,
-    flags: [flag],
-  });
-  try {
-    await Promise.all(Array.from({ length: 1_000 }, (_, index) => workerd.json(`/${index}`)));
-    while ((await workerd.json<Seen>("/-1")).ended < 1_000) await Bun.sleep(50);
-    expect(await workerd.json<Seen>("/-1")).toEqual(CLEAN);
-  } finally {
-    await workerd.stop();
-  }
-});
+] as const;
+
+test.each(IN_WORKERD.slice(0, sized(2, 4)))(
+  "no job sees another tenant: workerd, %s, %s",
+  async (mode, flag) => {
+    const objects = mode === "objects" ? { EDDY_QUEUE: "QueueObject" } : {};
+    const workerd = await Workerd.start({
+      entry: join(import.meta.dir, "tenants_worker.ts"),
+      objects,
+      flags: [flag],
+    });
+    try {
+      await Promise.all(Array.from({ length: 1_000 }, (_, index) => workerd.json(`/${index}`)));
+      while ((await workerd.json<Seen>("/-1")).ended < 1_000) await Bun.sleep(50);
+      expect(await workerd.json<Seen>("/-1")).toEqual(CLEAN);
+    } finally {
+      await workerd.stop();
+    }
+  },
+);
 
 for (const runtime of RUNTIMES) {
   test.each([
