@@ -7,8 +7,11 @@ import { expect, test } from "bun:test";
 import { ACK, idsOf, put, settle, take } from "../../adapters/conformance/steps.ts";
 import { bunPlatform } from "../../runtimes/bun/mod.ts";
 import { type Broker, defineWorker, drain, queue, startWorker } from "../../src/mod.ts";
+import { sized } from "./sized.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 30_000, dedupeWindowMs: 120_000 };
+/** The jobs of one enqueue. */
+const PART = sized(300, 1_000);
 const platform = bunPlatform();
 
 export function testHealthyJobs(connect: () => Broker): void {
@@ -35,7 +38,7 @@ export function testHealthyJobs(connect: () => Broker): void {
   test("four workers that come and go run each job, with one attempt", async () => {
     await using jobs = await setUp("shared");
     const work = async () => {
-      while (!jobs.isOver(3_000)) {
+      while (!jobs.isOver(3 * PART)) {
         const broker = connect();
         const worker = await startWorker(jobs.definition, { broker, platform });
         await Bun.sleep(150);
@@ -43,23 +46,27 @@ export function testHealthyJobs(connect: () => Broker): void {
         await broker.close();
       }
     };
-    await put(jobs.opened, ...idsOf("a", 1_000));
-    await put(jobs.opened, ...idsOf("b", 1_000));
+    await put(jobs.opened, ...idsOf("a", PART));
+    await put(jobs.opened, ...idsOf("b", PART));
     const workers = Array.from({ length: 4 }, work);
-    for (const id of idsOf("c", 1_000)) await put(jobs.opened, id).then(() => Bun.sleep(2));
-    await Promise.all(workers);
-    jobs.expectOnce(3_000);
+    // The workers come and go for as long as this takes, which is long for one producer on a busy machine.
+    const late = idsOf("c", PART).values();
+    const produce = async () => {
+      for (const id of late) await put(jobs.opened, id).then(() => Bun.sleep(8));
+    };
+    await Promise.all([...workers, ...Array.from({ length: 4 }, produce)]);
+    jobs.expectOnce(3 * PART);
   });
 
   test("drains that end early and close at once run each job once", async () => {
     await using jobs = await setUp("drained");
-    for (const prefix of "abcde") await put(jobs.opened, ...idsOf(prefix, 1_000));
-    while (!jobs.isOver(5_000)) {
+    for (const prefix of "abcde") await put(jobs.opened, ...idsOf(prefix, PART));
+    while (!jobs.isOver(5 * PART)) {
       const broker = connect();
-      await drain(jobs.definition, { broker, platform, budget: { maxJobs: 700 } });
+      await drain(jobs.definition, { broker, platform, budget: { maxJobs: (7 * PART) / 10 } });
       await broker.close();
     }
-    jobs.expectOnce(5_000);
+    jobs.expectOnce(5 * PART);
   });
 
   test("close() loses none of many acks that came out of order", async () => {

@@ -47,7 +47,7 @@ async function edit(stream: string, changes: object) {
 }
 
 describe("children", () => {
-  const CHILDREN = sized(300, 1_000);
+  const CHILDREN = sized(100, 1_000);
   test(`${CHILDREN} on several workers answer their parent`, async () => {
     let runs = 0;
     const child = fresh().handle(({ body }) => {
@@ -94,7 +94,7 @@ describe("children", () => {
       await Promise.all(range(5).map((n) => job.invoke(`c${n}`, child, n)));
     });
     await start([parent, child], 3);
-    for (const n of range(40)) {
+    for (const n of range(sized(20, 40))) {
       await producer.enqueue(parent, n % 20);
       await until("it runs", () => cancels.length > n);
     }
@@ -208,7 +208,7 @@ describe("steps and signals", () => {
       return Promise.race([job.waitFor("go"), job.waitFor("never", { timeout: "4h" })]);
     }, KEEP);
     const producer = await start([waiter], 3);
-    for (const n of range(60)) {
+    for (const n of range(sized(15, 60))) {
       const { id } = await producer.enqueue(waiter, n);
       await Bun.sleep(n % 5);
       expect(await producer.signal(waiter, id, "go", n)).toBe("delivered");

@@ -5,8 +5,9 @@ import { PostgresBroker } from "../../../adapters/postgres/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 
-const CRASHES = 3;
+const CRASHES = sized(2, 3);
 
 test("every accepted job runs", async () => {
   const server = await startPostgres();

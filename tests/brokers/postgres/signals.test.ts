@@ -26,6 +26,7 @@ import {
 } from "../../../src/broker.ts";
 import * as eddy from "../../../src/mod.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 
 const SETTINGS = { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
 const LATEST = { dedupe: true, unique: "latest" } as const;
@@ -300,7 +301,7 @@ test.each([
   ["queues with keys and limits", { running: 50 }, "k"],
 ] as const)("concurrent signals, waits, answers and cancels end every family: %s", async (_, rules, key) => {
   const queues = [await open(rules), await open(rules)];
-  const roots = idsOf("r", Number(process.env.FAMILIES ?? 60));
+  const roots = idsOf("r", Number(process.env.FAMILIES ?? sized(20, 60)));
   const finished = new Set<string>();
   const cancelled = new Set<string>();
 

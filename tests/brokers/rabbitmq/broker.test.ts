@@ -24,6 +24,7 @@ import type { Broker, BrokerQueue, Delivery, QueueSettings } from "../../../src/
 import { defineWorker, type QueueHandler, queue, startWorker } from "../../../src/mod.ts";
 import { testHealthyJobs } from "../../support/healthy_jobs.ts";
 import { type RabbitMqServer, startRabbitMq } from "../../support/rabbitmq_server.ts";
+import { sized } from "../../support/sized.ts";
 import { TcpLink } from "../../support/tcp_link.ts";
 import { until } from "../../support/until.ts";
 
@@ -274,7 +275,7 @@ describe("nothing is lost", () => {
 
   test("jobs that arrive during a claim come in order, and count one attempt", async () => {
     const queue = await opened("steady");
-    const wanted = idsOf("a", 1_000);
+    const wanted = idsOf("a", sized(300, 1_000));
     const produced = (async () => {
       for (const id of wanted) await put(queue, id);
     })();

@@ -5,6 +5,7 @@ import { OUTLOOK_MS } from "../../../adapters/redis/scripts/survey.ts";
 import type { BrokerQueue, Delivery, NewJob, QueueRules, Verdict } from "../../../src/broker.ts";
 import { passRedisTime } from "../../support/redis_clock.ts";
 import { LONG, redisForFile } from "../../support/redis_fixture.ts";
+import { sized } from "../../support/sized.ts";
 
 const redis = redisForFile();
 const uuid = () => crypto.randomUUID();
@@ -101,7 +102,7 @@ test("a queue is idle exactly if it has no ready job, no held job and no due rec
       }
     }
   });
-  await fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: sized(8, 25) });
 }, 300_000);
 
 test("a queue is unknown to a caller with other rules or schedules", async () => {

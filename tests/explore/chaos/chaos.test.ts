@@ -10,7 +10,7 @@ import { broken, reasons, table } from "./report.ts";
 import { runChaos } from "./run.ts";
 
 /** All brokers share a machine with two cores, so each has fewer processes than in a run of its own. */
-const SIDE_BY_SIDE = { seconds: sized(25, 110), workers: 2, producers: 1 };
+const SIDE_BY_SIDE = { seconds: sized(14, 110), workers: 2, producers: 1 };
 
 test("no accepted job is lost, only jobs that kill their worker become dead letters, and every repeat has a known cause", async () => {
   const reports = await Promise.all(

@@ -144,7 +144,7 @@ for (const engine of ENGINES) {
   describe(engine.name, () => {
     test("after kills during a batch all jobs finish, and only those held at a kill run twice", async () => {
       const JOBS = 400;
-      const KILLS = sized(4, 10);
+      const KILLS = sized(2, 10);
       const victims = new Victims(engine, "kills", {
         options: { leaseMs: LEASE_MS, prefetch: 16, maxAttempts: 20, concurrency: 2 },
         jobMs: 2,

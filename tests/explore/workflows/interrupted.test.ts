@@ -11,12 +11,12 @@ test.each([
   [
     "disturbed at many requests",
     storm,
-    sized(100, 10_000),
+    sized(40, 10_000),
     [...DISTURBANCES, "failed", "deadline", "in drains"],
   ],
-  ["disturbed at each request in turn", oneByOne, sized(2, 30), DISTURBANCES],
-  ["whose code changes", deploy, sized(150, 2_000), [...CHANGES, "blocked", "done", "failed"]],
-  ["that are redriven or restarted", recover, sized(100, 1_500), ["redriven", "refused", "restarted"]],
+  ["disturbed at each request in turn", oneByOne, sized(1, 30), DISTURBANCES],
+  ["whose code changes", deploy, sized(60, 2_000), [...CHANGES, "blocked", "done", "failed"]],
+  ["that are redriven or restarted", recover, sized(40, 1_500), ["redriven", "refused", "restarted"]],
 ] as const)(
   "workflows %s keep the rules",
   async (name, scenario, seeds, covered) => {

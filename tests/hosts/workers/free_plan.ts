@@ -83,11 +83,10 @@ export async function startTemplate({
       .replaceAll('"eddy/workers"', JSON.stringify(join(ROOT, "runtimes/app/workers_mod.ts")))
       .replace(/"eddy\/(.*?)"/g, (_, path) => JSON.stringify(join(ROOT, path, "mod.ts"))),
   );
-  await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);
   const workerd = await Workerd.start({
     entry,
     folder,
-    assets: { directory: join(folder, "assets"), binding: "EDDY_ASSETS" },
+    assets: { directory: join(ROOT, "dist/assets"), binding: "EDDY_ASSETS" },
     objects: consumer ? { CONSUMER: "Consumer" } : redis ? {} : { EDDY_QUEUE: "EddyQueue" },
     rules: { requests: 50, connections: 6, depth: 16, frozenClock: true },
     bindings: {

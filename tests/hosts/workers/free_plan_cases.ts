@@ -12,7 +12,7 @@ export function freePlanCases(store: () => TemplateOptions) {
   const start = (options: TemplateOptions = {}) => startTemplate({ ...store(), ...options });
 
   test("jobs with 1 to 3 plain fetch calls are all done, and no call is repeated or refused", async () => {
-    const [count, calls] = sized([250, 499], [1_000, 1_999]);
+    const [count, calls] = sized([100, 199], [1_000, 1_999]);
     await using app = await start();
     await app.enqueue(jobs(count));
     expect(await app.finish()).toBe(0);

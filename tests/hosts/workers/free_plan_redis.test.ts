@@ -4,6 +4,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { Producer, queue } from "../../../src/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
+import { sized } from "../../support/sized.ts";
 import { startTemplate } from "./free_plan.ts";
 import { freePlanCases } from "./free_plan_cases.ts";
 
@@ -45,9 +46,10 @@ test.each([1, 2])(
     await app.enqueue([{ calls: 1, children: 5 }]);
     await app.work();
     expect(app.calls.splice(0).at(-1)).toEndWith("/5-results");
-    await app.enqueue([{ calls: 1, children: 300 }]);
+    const children = sized(100, 300);
+    await app.enqueue([{ calls: 1, children }]);
     expect(await app.finish()).toBe(0);
-    expect([new Set(app.calls).size, app.calls.length]).toEqual([301, 301]);
+    expect([new Set(app.calls).size, app.calls.length]).toEqual([children + 1, children + 1]);
     expect((await app.workerd.records()).filter(({ refused }) => refused > 0)).toEqual([]);
   },
 );

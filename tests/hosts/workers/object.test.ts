@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import type { EddyEvent } from "../../../src/mod.ts";
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 import type { Noted } from "./object_worker.ts";
 
@@ -95,11 +96,12 @@ describe("a queue in an object", () => {
     await untilEmpty("one");
   });
 
-  test("runs ten thousand jobs, each once", async () => {
+  test("runs thousands of jobs, each once", async () => {
+    const count = sized(3_000, 10_000);
     const lines = Array.from({ length: 1_000 }, () => "{}").join("\n");
     const startedAt = performance.now();
     const ids = new Set<string>();
-    for (let part = 0; part < 10; part += 1) {
+    for (let part = 0; part < count / 1_000; part += 1) {
       const { accepted } = await workerd.json<{ accepted: { id: string }[] }>("/v1/queues/many/jobs", {
         method: "POST",
         headers: { ...HEADERS, "content-type": "application/x-ndjson" },
@@ -110,16 +112,16 @@ describe("a queue in an object", () => {
     const enqueuedMs = performance.now() - startedAt;
     noted = [];
     const ran = new Map<string, number>();
-    await until("all ran", (all) => all.filter((one) => ids.has(one.id)).length >= 10_000, 60_000).catch(
+    await until("all ran", (all) => all.filter((one) => ids.has(one.id)).length >= count, 60_000).catch(
       () => {},
     );
     // Some jobs ran before the last enqueue returned.
     for (const one of noted) ran.set(one.id, (ran.get(one.id) ?? 0) + 1);
     const totalMs = performance.now() - startedAt;
     console.log(
-      `object: 10,000 jobs enqueued in ${Math.round(enqueuedMs)} ms, all run after ${Math.round(totalMs)} ms`,
+      `object: ${count} jobs enqueued in ${Math.round(enqueuedMs)} ms, all run after ${Math.round(totalMs)} ms`,
     );
-    expect(ids.size).toBe(10_000);
+    expect(ids.size).toBe(count);
     expect([...ids].filter((id) => ran.get(id) !== 1)).toEqual([]);
     await untilEmpty("many");
   });

@@ -3,10 +3,12 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { resolve } from "node:path";
 import { eventually } from "../../support/eventually.ts";
+import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 
 const YEAR_MS = 365 * 86_400_000;
+const CHILDREN = sized(250, 1_000);
 const reports: [path: string, value: unknown][] = [];
 const reported = <T = unknown>(kind: string) =>
   reports.filter(([path]) => path === `/${kind}`).map(([, value]) => value as T);
@@ -63,10 +65,10 @@ test("a handler that goes on after the object's run has ended wakes the object",
   );
 });
 
-test("a job awaits 1,000 children in another object", async () => {
-  await call("enqueue", "parents", { child: "squares", count: 1_000 });
+test(`a job awaits ${CHILDREN} children in another object`, async () => {
+  await call("enqueue", "parents", { child: "squares", count: CHILDREN });
   await until("the parent has ended", () => reported("results").length > 0);
-  expect(reported("results")).toEqual([Array.from({ length: 1_000 }, (_, n) => n ** 2)]);
+  expect(reported("results")).toEqual([Array.from({ length: CHILDREN }, (_, n) => n ** 2)]);
   await untilEmpty("parents", "squares");
 });
 

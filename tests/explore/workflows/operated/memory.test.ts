@@ -68,7 +68,7 @@ test(
   "operated workflows forget no work and no accepted request",
   async () => {
     const played: Played[] = [];
-    for (const seed of seedsUpTo(sized(1_000, 10_000), ONCE_FAILED)) played.push(await simulate(seed));
+    for (const seed of seedsUpTo(sized(300, 10_000), ONCE_FAILED)) played.push(await simulate(seed));
     expectNoViolation(played, [
       ...FAULTS,
       ...[

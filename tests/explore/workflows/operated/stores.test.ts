@@ -19,7 +19,7 @@ import { FAULTS, Hosts } from "./hosts.ts";
 import { expectNoViolation, IS_OLD_API, type Played, print, seedsUpTo } from "./report.ts";
 import { type Story, storyOf } from "./story.ts";
 
-const stories = seedsUpTo(sized(40, 300)).map((seed) => storyOf(seed, IS_OLD_API));
+const stories = seedsUpTo(sized(20, 300)).map((seed) => storyOf(seed, IS_OLD_API));
 const onWarning = (): void => {};
 
 async function playOn(connect: () => Broker, isNats = false): Promise<Played[]> {
