@@ -27,7 +27,7 @@ export function asNobody(path: string, folder: string): string[] {
 const CACHE = resolve(import.meta.dir, "../../node_modules/.cache");
 const INITDB_FLAGS = ["-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync"];
 
-/** Creates a server's empty data. `initdb` takes a second, so later servers get a copy of its first result. */
+/** Creates a server's empty data. `initdb` takes a second, so later servers get a copy. */
 function createData(directory: string, data: string): void {
   const initdb = program("initdb");
   const key = Bun.hash(JSON.stringify([initdb, statSync(initdb).mtimeMs, INITDB_FLAGS]));

@@ -8,7 +8,7 @@ import { conformance } from "../conformance/run.ts";
 conformance(
   postgresHarness(async () => {
     const server = await startPostgres();
-    // A new connection compiles Eddy's functions again, so the brokers of most cases take turns with two pools.
+    // A new connection compiles Eddy's functions again, so most cases share two pools.
     const clients = [server.client(), server.client()];
     let turn = 0;
     return {

@@ -23,7 +23,7 @@ const COUNTS: Record<CellName, number> = {
   postgres: EXPECTED.postgres,
   nats: EXPECTED.nats,
 };
-/** The cells that run a sample in CI. Redis runs all cases on Bun, and the object's SQLite in its own cell. */
+/** These run a sample in CI. Redis runs all cases on Bun, and the object's SQLite in its own cell. */
 const STRIDES: Partial<Record<CellName, number>> = { "durable object": SAMPLE_STRIDE, redis: 2 };
 const CELL_TIMEOUT_MS = 600_000;
 
