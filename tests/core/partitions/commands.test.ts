@@ -2,7 +2,8 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, mkdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { PartitionList } from "../../../src/partitions/list.ts";
-import { type Ended, eddy, type RunningCommand, scratch, startEddy } from "../../surfaces/cli/process.ts";
+import { type Ended, type RunningCommand, scratch, startEddy } from "../../surfaces/cli/process.ts";
+import { eddy } from "../../surfaces/cli/warm_process.ts";
 
 setDefaultTimeout(60_000);
 

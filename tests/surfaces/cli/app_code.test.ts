@@ -2,7 +2,8 @@
 import { expect, test } from "bun:test";
 import { symlink } from "node:fs/promises";
 import { resolve } from "node:path";
-import { eddy, RunningCommand, START, scratch } from "./process.ts";
+import { RunningCommand, START, scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 

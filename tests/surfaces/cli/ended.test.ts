@@ -5,7 +5,8 @@
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { DENO } from "../../hosts/deno/process.ts";
-import { eddy, RunningCommand, scratch } from "./process.ts";
+import { RunningCommand, scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const LINE =

@@ -2,7 +2,8 @@
 import { Database } from "bun:sqlite";
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
-import { eddy, RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const EXAMPLE = join(ROOT, "examples/worker.ts");

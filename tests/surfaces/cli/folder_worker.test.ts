@@ -1,7 +1,8 @@
 /** Tests the worker in the current folder, which defines the queues and their schemas. */
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const WORKER = `export { jobs } from "${join(ROOT, "examples/worker.ts")}";`;

@@ -6,7 +6,8 @@ import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { MEMBER_HEADER } from "../../../src/broker.ts";
 import { ackOfMember } from "../../../src/job/groups/nesting.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const brokers: SqliteBroker[] = [];
 afterEach(() => Promise.all(brokers.splice(0).map((broker) => broker.close())));

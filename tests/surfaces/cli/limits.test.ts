@@ -11,7 +11,8 @@ import type { AtQueue } from "../../../runtimes/cli/queue_command.ts";
 import { managedQueue } from "../../../runtimes/cli/store/broker_store.ts";
 import { defineWorker, drain, Producer, queue } from "../../../src/mod.ts";
 import { platform } from "../http/fixture.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const mails = queue<number>("mails");
 

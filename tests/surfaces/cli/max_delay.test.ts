@@ -1,6 +1,7 @@
 /** Tests `enqueue --max-delay`. */
 import { expect, test } from "bun:test";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 test("a job takes over the deadline of the one that it replaces", async () => {
   await using folder = await scratch();

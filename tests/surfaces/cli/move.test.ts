@@ -8,7 +8,8 @@ import type { Broker, BrokerQueue, NewJob, PeekedJob } from "../../../src/broker
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 10_000, dedupeWindowMs: 600_000 };
 const DAY_MS = 86_400_000;

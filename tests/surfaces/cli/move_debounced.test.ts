@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { queue } from "../../../src/mod.ts";
 import { scratchJobs } from "../../hosts/app/scratch.ts";
-import { eddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const scratch = scratchJobs();
 

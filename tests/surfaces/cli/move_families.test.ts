@@ -14,7 +14,8 @@ import { defineWorker, Producer, queue, startWorker } from "../../../src/mod.ts"
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const SETTINGS = { leaseMs: 600_000, requestTimeoutMs: 60_000, dedupeWindowMs: 0 };
 

@@ -7,7 +7,8 @@ import { bunSqlite } from "../../../adapters/sqlite/bun_driver.ts";
 import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 let redis: RedisOverHttp;
 let postgres: PostgresServer;

@@ -15,7 +15,8 @@ import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { chats, files, naps, SPEECH, steps, worker } from "./move_objects_worker.ts";
 import type { Faults } from "./move_objects_workerd.ts";
-import { eddy, type RunningCommand, startEddy } from "./process.ts";
+import { type RunningCommand, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const HOUR_MS = 3_600_000;
 const TOKEN = "hush-3c1e";

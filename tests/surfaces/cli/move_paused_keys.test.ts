@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 test("a paused key stays paused at the new broker, and a resume there runs all of its jobs", async () => {
   await using folder = await scratch();

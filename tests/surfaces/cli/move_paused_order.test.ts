@@ -3,7 +3,8 @@ import { expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
 import { startRedis } from "../../support/redis_server.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 test("a paused key keeps its strict order through moves out of each store", async () => {
   await using stack = new AsyncDisposableStack();

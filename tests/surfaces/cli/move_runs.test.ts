@@ -20,7 +20,8 @@ import { assertIndexFits } from "../../core/workflow/run_index.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const SETTINGS = { leaseMs: 30_000, requestTimeoutMs: 60_000, dedupeWindowMs: 600_000 };
 const KINDS = ["sleeping", "waiting", "paused", "blocked", "failed", "parent"] as const;

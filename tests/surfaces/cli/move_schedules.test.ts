@@ -7,7 +7,8 @@ import { every, Schedules } from "../../../src/schedules/mod.ts";
 import { moveSchedules } from "../../../src/schedules/move.ts";
 import { ScheduleStore } from "../../../src/schedules/store.ts";
 import { MINUTE, Station, withoutRecords } from "../../core/schedules/station.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 /** The command reads the real clock. So the stations begin in the past, and all their schedules are due. */
 function stationAt(file: string) {

@@ -4,7 +4,7 @@ import { nkeys } from "nats.ws";
 import { chooseBroker } from "../../../runtimes/broker_spec.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { Operator } from "../../support/nats_tap.ts";
-import { eddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 test("a refused login is reported with its variables, but not their values", async () => {
   const [known, unknown] = [nkeys.createUser(), nkeys.createUser()];

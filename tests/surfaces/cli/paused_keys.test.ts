@@ -1,6 +1,7 @@
 /** Tests the flags for paused keys. */
 import { expect, test } from "bun:test";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 test("a key is paused, listed and resumed", async () => {
   await using folder = await scratch();

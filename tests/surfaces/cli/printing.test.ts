@@ -6,7 +6,8 @@ import { SqliteBroker } from "../../../adapters/sqlite/mod.ts";
 import { bunPlatform } from "../../../runtimes/bun/mod.ts";
 import { printable, shownMoment } from "../../../runtimes/cli/printable.ts";
 import { Producer, queue } from "../../../src/mod.ts";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 

@@ -27,7 +27,7 @@ export const IMPORT_EDDY = `import { defineWorker, queue } from ${JSON.stringify
 const PATIENCE_MS = 90_000;
 
 /** Variables that choose a broker. Tests start without them. */
-const OWN_VARIABLES = /^(TO_)?(EDDY_|UPSTASH_)/;
+export const OWN_VARIABLES = /^(TO_)?(EDDY_|UPSTASH_)/;
 
 export interface RunOptions {
   readonly cwd?: string;

@@ -8,7 +8,8 @@ import { startGateway } from "../../../tools/gateway/gateway.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { freePort } from "../../support/kept_server.ts";
 import { holdingServer } from "./holding_server.ts";
-import { type Ended, eddy, startEddy } from "./process.ts";
+import { type Ended, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const HELD = join(resolve(import.meta.dir, "../../.."), "tests/surfaces/cli/held_worker.ts");
 const TOKEN = "hush-token-77d1";

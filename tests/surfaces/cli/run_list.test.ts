@@ -4,7 +4,8 @@ import { confirmingWords } from "../../../runtimes/cli/commands/runs.ts";
 import { shellWord } from "../../../runtimes/cli/printable.ts";
 import { readFilter } from "../../../runtimes/cli/runs/filter.ts";
 import type { ListedRun } from "../../../src/job/list/types.ts";
-import { eddy, IMPORT_EDDY, RunningCommand, START, scratch, startEddy } from "./process.ts";
+import { IMPORT_EDDY, RunningCommand, START, scratch, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const WORKER = `${IMPORT_EDDY}
   import { existsSync } from "node:fs";

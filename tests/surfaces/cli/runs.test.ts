@@ -1,6 +1,7 @@
 /** Controls runs on the command line, through a broker and through the API. */
 import { expect, test } from "bun:test";
-import { eddy, IMPORT_EDDY, scratch, startEddy } from "./process.ts";
+import { IMPORT_EDDY, scratch, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const WORKER = `${IMPORT_EDDY}
   const orders = queue("orders").workflow(async (run) => {

@@ -1,7 +1,8 @@
 /** Tests the command `schedules`. */
 import { beforeAll, expect, test } from "bun:test";
 import { resolve } from "node:path";
-import { eddy, scratch } from "./process.ts";
+import { scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const WORKER = `

@@ -7,7 +7,8 @@ import type { QueueReport } from "../../../src/http/queues.ts";
 import type { QueueStats } from "../../../src/worker/events.ts";
 import { DENO } from "../../hosts/deno/process.ts";
 import { NODE } from "../../hosts/node/process.ts";
-import { eddy, RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { RunningCommand, scratch, startEddy, startOnTerminal } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const RUNTIMES = {

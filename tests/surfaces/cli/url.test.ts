@@ -3,7 +3,8 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { createClient } from "../../../src/http/clients/client.ts";
 import { Workerd } from "../../support/workerd.ts";
-import { eddy, scratch, startEddy } from "./process.ts";
+import { scratch, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const token = "hush-41c7";
 const env = { EDDY_TOKEN: token };

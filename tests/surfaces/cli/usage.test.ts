@@ -5,7 +5,8 @@ import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import manifest from "../../../package.json";
-import { eddy, RunningCommand, scratch, startEddy } from "./process.ts";
+import { RunningCommand, scratch, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const COMMANDS = [
   "init",
@@ -50,7 +51,9 @@ describe("help", () => {
   test.each(COMMANDS)(
     "%s --help shows every flag with its default, and fits on a screen",
     async (command) => {
-      const { code, out, err } = await eddy([command, "x", "--help"]);
+      // In a new process, because each command has to load alone.
+      await using help = startEddy([command, "x", "--help"]);
+      const { code, out, err } = await help.ended();
       expect([code, err]).toEqual([0, ""]);
       const module = (await import(join(ROOT, `runtimes/cli/commands/${command.replace("-", "_")}.ts`))) as {
         default: { flags: Record<string, { kind: string; default?: unknown }> };

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { eddy, IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
+import { IMPORT_EDDY, RUNTIMES, RunningCommand, START, scratch } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const WORKER = `${IMPORT_EDDY}
   import { version } from "./lib/version.ts";

@@ -2,7 +2,8 @@
 import { describe, expect, test } from "bun:test";
 import { join, resolve } from "node:path";
 import { type HoldingServer, holdingServer } from "./holding_server.ts";
-import { eddy, RunningCommand, scratch, startEddy } from "./process.ts";
+import { RunningCommand, scratch, startEddy } from "./process.ts";
+import { eddy } from "./warm_process.ts";
 
 const ROOT = resolve(import.meta.dir, "../../..");
 const HELD = join(ROOT, "tests/surfaces/cli/held_worker.ts");
