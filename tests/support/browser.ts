@@ -13,7 +13,8 @@ export async function startBrowser(): Promise<Browser> {
   const args = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
   const loopbackOnly = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost";
   return await puppeteer.launch({
-    executablePath: program("chromium"),
+    executablePath: program("chromium-headless-shell"),
+    headless: "shell",
     args: ["--disable-gpu", loopbackOnly, ...args],
     timeout: 120_000,
   });

@@ -101,11 +101,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     release: "trixie",
     conda: "prometheus",
   },
-  chromium: {
+  // The whole browser builds a window with its toolbars for each test, even without a screen.
+  "chromium-headless-shell": {
     need: "browser",
-    programs: { chromium: "usr/lib/chromium/chromium" },
-    aliases: ["chromium-browser", "google-chrome"],
-    apt: ["chromium", "fontconfig-config", "fonts-dejavu-core"],
+    programs: { "chromium-headless-shell": "usr/lib/chromium/chromium-headless-shell" },
+    aliases: ["chrome-headless-shell", "chromium", "chromium-browser", "google-chrome"],
+    apt: ["chromium-headless-shell", "fontconfig-config", "fonts-dejavu-core"],
     folders: { FONTCONFIG_PATH: "etc/fonts", XDG_DATA_HOME: "usr/share" },
   },
 };

@@ -208,7 +208,11 @@ test("the list is paged and filtered by its address, and an action reports what 
   await sees(page, "Clear the filter");
   await page.select("select[name=Enqueued]", "Last hour");
   await page.waitForSelector("input[name=From]");
-  await click(page, "55 failed");
+  // The list is loading again, so the link can move away under a click.
+  await eventually(
+    () => click(page, "55 failed").then(() => page.evaluate(() => location.hash)),
+    (hash) => hash.includes("state=failed"),
+  );
   await page.reload();
   await click(page, "Older runs");
   await eventually(
