@@ -1,32 +1,37 @@
 /** Tests that the build removes the comments of Lua and SQL, and changes nothing else. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { PGlite } from "@electric-sql/pglite";
 import { SCHEMA_VERSION } from "../../adapters/postgres/sql/constants.ts";
 import { MIGRATION } from "../../adapters/postgres/sql/migration.ts";
-import { buildPackage, compile } from "../support/build_package.ts";
+import { compile, finishPackage } from "../support/build_package.ts";
 
 const ROOT = resolve(import.meta.dir, "../..");
 
+let folder: string;
+let plain: string;
 let built: string;
 let builtMigration: string;
 beforeAll(async () => {
-  built = mkdtempSync(join(tmpdir(), "eddy-built-"));
-  await buildPackage(built);
+  folder = mkdtempSync(join(tmpdir(), "eddy-built-"));
+  [plain, built] = [join(folder, "plain"), join(folder, "built")];
+  await compile(plain);
+  cpSync(plain, built, { recursive: true });
+  await finishPackage(built);
   builtMigration = (await import(join(built, "adapters/postgres/sql/migration.js"))).MIGRATION;
 }, 120_000);
 afterAll(() => {
-  rmSync(built, { recursive: true, force: true });
+  rmSync(folder, { recursive: true, force: true });
 });
 
 /** Returns the exports of the modules with Lua as JSON, which leaves out functions. */
 async function luaIn(root: string, extension: string): Promise<string[]> {
-  const folder = join(root, "adapters/redis/scripts");
-  const names = readdirSync(folder).filter((name) => name.endsWith(extension));
+  const scripts = join(root, "adapters/redis/scripts");
+  const names = readdirSync(scripts).filter((name) => name.endsWith(extension));
   return await Promise.all(
-    names.sort().map(async (name) => JSON.stringify(await import(join(folder, name)))),
+    names.sort().map(async (name) => JSON.stringify(await import(join(scripts, name)))),
   );
 }
 
@@ -56,9 +61,7 @@ test("Postgres accepts that SQL", async () => {
   }
 }, 120_000);
 
-test("all other code is the output of tsc", async () => {
-  const plain = join(built, "plain");
-  await compile(plain);
+test("all other code is the output of tsc", () => {
   const modulesIn = (root: string): string[] =>
     [...new Bun.Glob("{src,adapters,runtimes}/**").scanSync(root)].sort();
   expect(modulesIn(built)).toEqual(modulesIn(plain));

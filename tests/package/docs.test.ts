@@ -1,4 +1,4 @@
-// needs: nats, postgres, rabbitmq, registry, solo
+// needs: nats, postgres, rabbitmq, registry
 /**
  * The documentation works: programs are type-checked and run, and commands are run.
  *
@@ -9,6 +9,7 @@ import { chmod, mkdir, mkdtemp, readdir, rm, symlink } from "node:fs/promises";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
+import { copyCheckout } from "../support/checkout_copy.ts";
 import { startNats } from "../support/nats_server.ts";
 import { Operator } from "../support/nats_tap.ts";
 import { type CodeBlock, type Page, pageAt, pages } from "../support/pages.ts";
@@ -100,7 +101,8 @@ describe("programs are well typed", () => {
     const deno =
       "cron(name: string, at: string, run: () => Promise<void>): void; serve(f: (r: Request) => unknown): void";
     await Bun.write(join(scratch, "globals/deno.d.ts"), `declare const Deno: { ${deno} };`);
-    const child = Bun.spawn([join(ROOT, "node_modules/.bin/tsc"), "-p", file], {
+    const child = Bun.spawn([join(ROOT, "node_modules/.bin/tsc"), "-p", file, "--singleThreaded"], {
+      env: { ...process.env, GOGC: "400" },
       stdio: ["ignore", "pipe", "pipe"],
     });
     expect(await new Response(child.stdout).text()).toBe("");
@@ -184,7 +186,7 @@ describe("programs print what the page says", () => {
       await server.stop();
     }
     // The server starts slowly on a busy machine.
-  }, 180_000);
+  }, 600_000);
 
   test("docs/brokers/nats.md, with a stream of orders", async () => {
     const page = pageAt("docs/brokers/nats.md");
@@ -252,28 +254,22 @@ describe("commands", () => {
     test.concurrent(page.path, () => follow(page, folderOf(page)));
   }
 
-  // Builds Eddy anew, so nothing else may use it meanwhile.
-  test.serial(
-    GETTING_STARTED,
-    async () => {
-      const { blocks, ...page } = pageAt(GETTING_STARTED);
-      const begin = blocks.findIndex(({ file }) => file !== undefined);
-      // No folder above has packages that the project could use by mistake.
-      const folder = await mkdtemp(join(tmpdir(), "eddy-beginner-"));
-      const project = join(folder, "my-jobs");
-      try {
-        await symlink(ROOT, join(folder, "eddy"));
-        await follow({ ...page, blocks: blocks.slice(0, begin) }, folder);
-        for (const { file, body } of blocks)
-          if (file !== undefined) await Bun.write(join(project, file), body);
-        await follow({ ...page, blocks: blocks.slice(begin) }, project);
-      } finally {
-        await rm(folder, { recursive: true });
-      }
-      // Installs packages twice.
-    },
-    180_000,
-  );
+  test(GETTING_STARTED, async () => {
+    const { blocks, ...page } = pageAt(GETTING_STARTED);
+    const begin = blocks.findIndex(({ file }) => file !== undefined);
+    // No folder above has packages that the project could use by mistake.
+    const folder = await mkdtemp(join(tmpdir(), "eddy-beginner-"));
+    const project = join(folder, "my-jobs");
+    try {
+      await copyCheckout(join(folder, "eddy"));
+      await follow({ ...page, blocks: blocks.slice(0, begin) }, folder);
+      for (const { file, body } of blocks) if (file !== undefined) await Bun.write(join(project, file), body);
+      await follow({ ...page, blocks: blocks.slice(begin) }, project);
+    } finally {
+      await rm(folder, { recursive: true });
+    }
+    // Builds Eddy, and installs packages twice.
+  }, 600_000);
 
   /** Runs the page's commands in a folder. Workers run until the end of the page. */
   async function follow({ blocks }: Page, folder: string): Promise<void> {

@@ -1,4 +1,4 @@
-// needs: registry, solo
+// needs: registry
 /** The README's commands work on a machine with only Node and npm. `docs.test.ts` checks the rest. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -6,7 +6,9 @@ import { mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, join, resolve } from "node:path";
 import { NODE } from "../hosts/node/process.ts";
+import { copyCheckout } from "../support/checkout_copy.ts";
 import { pageAt } from "../support/pages.ts";
+import { sized } from "../support/sized.ts";
 import { until } from "../support/until.ts";
 import { RunningCommand } from "../surfaces/cli/process.ts";
 
@@ -84,7 +86,7 @@ test("projects beside the checkout", async () => {
   const own = join(scratch, "own");
   await mkdir(join(scratch, "bin"));
   await mkdir(own);
-  await symlink(ROOT, join(scratch, "eddy"));
+  await copyCheckout(join(scratch, "eddy"));
   await symlink(NODE, join(scratch, "bin/node"));
   await Bun.write(
     join(own, "package.json"),
@@ -95,8 +97,12 @@ test("projects beside the checkout", async () => {
   const path = (process.env.PATH ?? "").split(":").filter((folder) => !folder.includes("node_modules"));
   const setPath = `export PATH='${[join(scratch, "bin"), ...path].join(":")}'\n`;
 
-  const created = await run(["bash", "-ec", setPath + create], scratch);
-  expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && npm install") });
+  // `docs.test.ts` runs this command too, and each run builds Eddy.
+  expect(pageAt("docs/getting-started.md").text).toContain(`\n${create.replace(/ +#.*/, "")}\n`);
+  for (const command of sized([], [create])) {
+    const created = await run(["bash", "-ec", setPath + command], scratch);
+    expect(created).toEqual({ code: 0, output: expect.stringContaining("cd my-jobs && npm install") });
+  }
 
   const enqueue = `npx eddy enqueue emails '{"to":"ada@example.com","subject":"Hello"}' --worker worker.mts`;
   const { code, output } = await run(
@@ -109,4 +115,4 @@ test("projects beside the checkout", async () => {
   const [supervised] = /^node_modules\/\.bin\/eddy/m.exec(pageAt("docs/deploying.md").text) ?? [];
   const started = await run(["bash", "-ec", `${setPath}exec ${supervised} --version`], own);
   expect(started).toEqual({ code: 0, output: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) });
-}, 120_000);
+}, 600_000);

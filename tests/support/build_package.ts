@@ -17,6 +17,11 @@ export async function compile(folder: string): Promise<void> {
 /** Fills an empty folder with the modules of `dist`, and lets them find their dependencies. */
 export async function buildPackage(folder: string): Promise<void> {
   await compile(folder);
+  await finishPackage(folder);
+}
+
+/** Does the steps of the build that follow {@linkcode compile}. */
+export async function finishPackage(folder: string): Promise<void> {
   await Bun.$`${process.execPath} tools/strip_script_comments.ts ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/resolve_doors.ts ${folder}`.cwd(ROOT);
   await Bun.$`${process.execPath} tools/dashboard/write_assets.ts ${folder}`.cwd(ROOT);

@@ -33,7 +33,7 @@ afterAll(async () => {
 
 // `npm pack` would rebuild the `dist` that other tests use.
 beforeAll(async () => {
-  await sh(`tsc -p tsconfig.build.json --outDir '${folder.file("package/dist")}'`, ROOT);
+  cpSync(`${ROOT}/dist`, folder.file("package/dist"), { recursive: true });
   await Bun.write(folder.file("package/package.json"), JSON.stringify({ ...manifest, scripts: {} }));
   await sh("tar czf eddy.tgz package", folder.path);
 });
@@ -76,7 +76,10 @@ describe.each(sized(OLDEST.slice(0, 1), OLDEST).map((libraries) => libraries.joi
 
     test("the app and Eddy's declarations compile", async () => {
       const types = `--types node --typeRoots '${ROOT}/node_modules/@types'`;
-      const output = await sh(`tsc --noEmit --strict --module nodenext ${types} app.ts || true`, app);
+      const output = await sh(
+        `GOGC=400 tsc --singleThreaded --noEmit --strict --module nodenext ${types} app.ts || true`,
+        app,
+      );
       // Old libraries have errors of their own under today's compiler.
       expect(output.split("\n").filter((line) => /^(?!node_modules\/(?!eddy\/))\S/.test(line))).toEqual([]);
     });

@@ -23,7 +23,7 @@ test("Node, if Bun only belongs to Eddy's checkout", async () => {
 });
 
 test("Bun, if it is installed", async () => {
-  const { out } = await initWith({ node: NODE, npm: NPM, bun: process.execPath });
+  const { out } = await initWith({ node: NODE, bun: process.execPath });
   expect(out).toEndWith("  cd eddy-app && bun install && bun run hello\n\n");
 });
 

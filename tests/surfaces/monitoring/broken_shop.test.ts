@@ -1,4 +1,4 @@
-// needs: postgres, redis, prometheus, browser, solo
+// needs: postgres, redis, prometheus, browser
 /** Breaks examples/shop in five ways. Sentry's real SDKs, the first page and a real Prometheus must notice. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { cp, mkdir, mkdtemp, rm } from "node:fs/promises";
@@ -206,7 +206,8 @@ async function startWorkerd(
   return stack.adopt(workerd, (one) => one.stop());
 }
 
-test.each(Object.keys(HOSTS))("a broken shop is heard: %s", async (name) => {
+// Each host mostly waits for Prometheus.
+test.concurrent.each(Object.keys(HOSTS))("a broken shop is heard: %s", async (name) => {
   await using stack = new AsyncDisposableStack();
   const stripe = stack.use(await startStripe());
   const { events, SENTRY_DSN } = localSentry(stack);
