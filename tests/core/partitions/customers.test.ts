@@ -6,6 +6,7 @@ import { eventually } from "../../support/eventually.ts";
 import { startNats } from "../../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
 import { type RedisServer, startRedis } from "../../support/redis_server.ts";
+import { sized } from "../../support/sized.ts";
 import { shop } from "./shop.ts";
 
 const scratch = scratchJobs();
@@ -17,7 +18,9 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => Promise.all([postgres, one, two].map((server) => server?.stop())));
 
-test("four partitions share 1,000 customers evenly, and each customer's ids, order, children and signals hold", async () => {
+const CUSTOMERS = sized(400, 1_000);
+
+test("four partitions share many customers evenly, and each customer's ids, order, children and signals hold", async () => {
   const { queues, edits, orders, changes } = shop();
   const partitions = {
     a: postgres.url,
@@ -47,7 +50,7 @@ test("four partitions share 1,000 customers evenly, and each customer's ids, ord
     await own.signal(orders, id, "paid", `paid by ${customer}`);
     expect(await own.result(orders, id)).toEqual([`invoice of ${customer}`, `paid by ${customer}`]);
   };
-  const customers = Array.from({ length: 1_000 }, (_, n) => `customer-${n}`);
+  const customers = Array.from({ length: CUSTOMERS }, (_, n) => `customer-${n}`);
   const waiting = customers.values();
   await Promise.all(
     Array.from({ length: 100 }, async () => {
@@ -56,11 +59,11 @@ test("four partitions share 1,000 customers evenly, and each customer's ids, ord
   );
   await eventually(
     () => Object.values(work).reduce((sum, n) => sum + n),
-    (all) => all === 5_000,
+    (all) => all === 5 * CUSTOMERS,
   );
   expect(customers.map((customer) => changes.get(customer))).toEqual(customers.map(() => [1, 2, 3]));
   console.log("Jobs by partition:", work);
-  for (const count of Object.values(work)) expect(Math.abs(count / 1_250 - 1)).toBeLessThan(0.2);
+  for (const count of Object.values(work)) expect(Math.abs(count / (1.25 * CUSTOMERS) - 1)).toBeLessThan(0.2);
 }, 120_000);
 
 test("a partition that is down stops neither producers, drains, workers nor the API of the others", async () => {

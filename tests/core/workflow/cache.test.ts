@@ -21,6 +21,7 @@ import {
 } from "../../../src/mod.ts";
 import { Link } from "../../explore/workflows/link.ts";
 import { Dice } from "../../explore/workflows/program.ts";
+import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { app, fail } from "./app.ts";
 
@@ -346,7 +347,7 @@ test("two workers that take turns each go on from the store's journal", async ()
   expect(Math.min(...calls)).toBeGreaterThan(20);
 });
 
-test.each(Array.from({ length: 20 }, (_, seed) => seed))(
+test.each(Array.from({ length: sized(4, 20) }, (_, seed) => seed))(
   "under lost requests, crashes and restarts, the function gets only stored values (seed %d)",
   async (seed) => {
     const dice = new Dice(seed);

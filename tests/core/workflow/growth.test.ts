@@ -96,14 +96,15 @@ const SHAPES = {
   "parallel children": (run: Run, texts: string[]) => Promise.all(texts.map((text) => child(run, text))),
 };
 
-describe.each(Object.entries(STORES))(
+// The verdicts are the same on each store, and only a server has a wire.
+describe.each(sized(["Redis", "Postgres", "NATS"], Object.keys(STORES)))(
   "on %s, ten times the calls upload at most 12 times the bytes",
-  (name, open) => {
+  (name) => {
     const stack = new AsyncDisposableStack();
     const runs = queue<{ shape: keyof typeof SHAPES; count: number } & typeof LONG>("runs");
     let producer: Producer;
     beforeAll(async () => {
-      const { broker, metered = broker } = await open(stack);
+      const { broker, metered = broker } = await STORES[name]!(stack);
       for (const one of new Set([broker, metered])) stack.defer(() => one.close());
       const workflow = runs.workflow(async (run) => {
         const { shape, count, length } = run.body;

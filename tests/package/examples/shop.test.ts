@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type LocalStripe, startStripe } from "../../../examples/shop/local/stripe.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 
@@ -81,11 +82,14 @@ async function shopAt(send: Send, stripe?: LocalStripe, tick?: () => Promise<unk
   expect((await send("/any/webhook", { method: "POST", body: "{}" })).status).toBe(400);
 }
 
-test.each([
+const PROCESSES: [string, string[], object][] = [
   ["Bun with SQLite", [bin("bun")], {}],
   ["Deno with SQLite", [bin("deno"), "run", "-A", `--config=${ROOT}/deno.json`], {}],
   ["Node with Postgres", [bin("node")], { EDDY_BROKER: postgres.url }],
-])("the shop on %s", async (_, runtime, env) => {
+];
+
+// The shop with embedded stores runs on Bun too.
+test.each(sized(PROCESSES.slice(1), PROCESSES))("the shop on %s", async (_, runtime, env) => {
   using stripe = await startStripe();
   await using shop = await started([...runtime, join(SHOP, "server.ts")], {
     ...stripe.env,

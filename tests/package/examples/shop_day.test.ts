@@ -8,6 +8,7 @@ import { startStripe } from "../../../examples/shop/local/stripe.ts";
 import * as app from "../../../runtimes/app/mod.ts";
 import { seededRandom } from "../../../runtimes/simulated.ts";
 import { currentJobs, FrozenHost, type FrozenHostOptions } from "../../support/frozen_host.ts";
+import { sized } from "../../support/sized.ts";
 
 const HOUR = 3_600;
 const DAY = 24 * HOUR;
@@ -138,11 +139,13 @@ async function playDay(options: FrozenHostOptions & { cronEvery?: number; drains
   return { woken: host.woken, latest };
 }
 
-test.each([
+const HOSTS: [string, Parameters<typeof playDay>[0]][] = [
   ["cold instances without waitUntil", { isCold: true, dedupes: true, hasWaitUntil: false }],
   ["a warm instance", {}],
   ["a warm instance that drains in the background", { drainsInBackground: true }],
-])(
+];
+
+test.each(sized(HOSTS.slice(0, 2), HOSTS))(
   "on %s, all is on time without a cron, and an hourly one makes up for lost wake-ups",
   async (_, options) => {
     const sound = await playDay(options);

@@ -38,10 +38,8 @@ async function talk(send: (path: string, init?: RequestInit) => Promise<Response
   expect(await look()).toMatchObject({ answers: CHATS * (TURNS + 1), together: CHATS, logs: [] });
 }
 
-test(
-  `on SQLite, ${CHATS} chats of ${TURNS} turns answer at once`,
-  async () => {
-    await using stack = new AsyncDisposableStack();
+const HOSTS = {
+  async "on SQLite"(stack: AsyncDisposableStack) {
     const folder = mkdtempSync(join(tmpdir(), "eddy-crowd-"));
     stack.defer(() => rmSync(folder, { recursive: true }));
     const jobs = createJobs({ ...OPTIONS, broker: `sqlite:${join(folder, "jobs.db")}`, graceMs: 0 });
@@ -49,17 +47,19 @@ test(
     await jobs.start();
     await talk((path, init) => route(jobs, new Request(`http://app.test${path}`, init)));
   },
-  PATIENCE_MS,
-);
-
-test(
-  `in an object on the free plan, ${CHATS} chats of ${TURNS} turns answer at once`,
-  async () => {
-    await using stack = new AsyncDisposableStack();
+  async "in an object on the free plan"(stack: AsyncDisposableStack) {
     const entry = resolve(import.meta.dir, "crowd_worker.ts");
     const workerd = await Workerd.start({ entry, objects: { EDDY_QUEUE: "QueueObject" } });
     stack.defer(() => workerd.stop());
     await talk((path, init) => workerd.fetch(path, init));
+  },
+};
+
+test.each(sized(Object.entries(HOSTS).slice(1), Object.entries(HOSTS)))(
+  `%s, ${CHATS} chats of ${TURNS} turns answer at once`,
+  async (_, talkOn) => {
+    await using stack = new AsyncDisposableStack();
+    await talkOn(stack);
   },
   PATIENCE_MS,
 );

@@ -6,12 +6,14 @@ import { join } from "node:path";
 import { isToolUIPart } from "ai";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { chatResponse } from "../../../src/integrations/ai/mod.ts";
+import { sized } from "../../support/sized.ts";
 import { lineOf, openChat } from "./page.ts";
 
-const TURNS = Array.from({ length: 500 }, (_, turn) => String(turn));
+/** The journal begins anew about every tenth turn. The worker kills itself in 3 of 100. */
+const TURNS = Array.from({ length: sized(100, 500) }, (_, turn) => String(turn));
 const AT_ONCE = 50;
 
-test("500 turns with results of 20 kB: each message is answered and shown once", async () => {
+test(`${TURNS.length} turns with results of 20 kB: each message is answered and shown once`, async () => {
   await using stack = new AsyncDisposableStack();
   const cwd = stack.adopt(mkdtempSync(join(tmpdir(), "eddy-chat-")), (path) =>
     rmSync(path, { recursive: true }),
@@ -49,7 +51,7 @@ test("500 turns with results of 20 kB: each message is answered and shown once",
     await answered;
   }
 
-  expect(kills).toBeGreaterThan(15);
+  expect(kills).toBeGreaterThan((3 * TURNS.length) / 100);
   expect([...wrong]).toEqual([]);
   expect(page.lines()).toEqual(TURNS.flatMap((turn) => [`> ${turn}`, answerTo(turn)]));
   const results = page.chat.messages.flatMap(({ parts }) => parts.filter(isToolUIPart));

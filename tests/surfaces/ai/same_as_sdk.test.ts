@@ -20,6 +20,7 @@ import {
 } from "ai";
 import { z } from "zod";
 import type { ChatOptions } from "../../../src/integrations/ai/mod.ts";
+import { sized } from "../../support/sized.ts";
 import { app, closeApps, echo } from "./app.ts";
 import {
   type Block,
@@ -31,7 +32,9 @@ import {
   startProviders,
 } from "./providers.ts";
 
-const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : Array.from({ length: 200 }, (_, at) => at + 1);
+const SEEDS = process.env.SEED
+  ? [Number(process.env.SEED)]
+  : Array.from({ length: sized(45, 200) }, (_, at) => at + 1);
 const providers = startProviders();
 afterEach(closeApps);
 afterAll(providers.stop);

@@ -11,6 +11,7 @@ import { readStream } from "../../../src/job/streams/reading.ts";
 import { drain, Producer } from "../../../src/mod.ts";
 import { assertIndexFits } from "../../core/workflow/run_index.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 import { until } from "../../support/until.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { chats, files, naps, SPEECH, steps, worker } from "./move_objects_worker.ts";
@@ -93,10 +94,12 @@ async function setUp() {
   };
 }
 
-test("1,000 sleeping runs move from an object to Postgres through kills, and no step repeats", async () => {
+test("hundreds of sleeping runs move from an object to Postgres through kills, and no step repeats", async () => {
   await using world = await setUp();
   const { app, pg, origin } = world;
-  const ids = Array.from({ length: 1_000 }, (_, n) => `nap${n}`);
+  // A command is killed at this batch of 100.
+  const batches = sized(2, 3);
+  const ids = Array.from({ length: sized(500, 1_000) }, (_, n) => `nap${n}`);
   await app.call(
     "enqueueMany",
     "naps",
@@ -126,10 +129,10 @@ test("1,000 sleeping runs move from an object to Postgres through kills, and no 
   const target = await pg.open("naps");
   // First a batch is at both brokers. Then one has left the object, and has not arrived.
   for (const [isSent, left, arrived] of [
-    [false, 700, 300],
-    [true, 400, 500],
+    [false, ids.length - 100 * batches, 100 * batches],
+    [true, ids.length - 200 * batches, 200 * batches - 100],
   ] as const) {
-    kill = { batches: 3, isSent };
+    kill = { batches, isSent };
     const args = ["move", "--from", `worker:${proxy.url}admin/jobs`, "--to", pg.address];
     await using running = startEddy(args, { env: { EDDY_TOKEN: TOKEN } });
     command = running;
@@ -139,7 +142,7 @@ test("1,000 sleeping runs move from an object to Postgres through kills, and no 
   }
   const ended = await move(app, pg);
   expect(ended).toMatchObject({ code: 0, err: "" });
-  expect(ended.out).toContain("Moved 500 jobs of naps\n");
+  expect(ended.out).toContain(`Moved ${sized(200, 500)} jobs of naps\n`);
   expect(await app.sizes("naps")).toMatchObject({ ready: 0, delayed: 0, held: 0, paused: false });
   expect((await app.get("/runs")).runs).toEqual([]);
   await assertIndexFits(pg.broker, "naps");

@@ -20,6 +20,7 @@ import { assertIndexFits } from "../../core/workflow/run_index.ts";
 import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import { type PostgresServer, startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 import { scratch } from "./process.ts";
 import { eddy } from "./warm_process.ts";
 
@@ -118,62 +119,75 @@ async function setUp(source: string, target: string) {
   };
 }
 
-test.each([
+const RING = [
   ["sqlite", "nats"],
   ["nats", "redis"],
   ["redis", "postgres"],
   ["postgres", "sqlite"],
-])("runs in all states go on after a move from %s to %s, and no step repeats", async (source, target) => {
-  await using world = await setUp(source, target);
-  const { from, to, runs, children, steps, state } = world;
-  const all: { id: string; kind: string; sizes: readonly number[] }[] = [];
-  const add = async (kind: string, sizes: readonly number[], id?: string) =>
-    all.push({ id: (await from.jobs.enqueue(runs, [kind, sizes], { id })).id, kind, sizes });
-  for (const kind of KINDS) await add(kind, SIZES.paged);
-  await add("waiting", SIZES.inline, "inline");
-  await add("parent", SIZES.small, "small");
-  const ids = all.map(({ id }) => id);
-  const idsOf = (kind: string) => all.filter((one) => one.kind === kind).map(({ id }) => id);
-  await from.reach(ids, (id) => ["failed", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting");
-  state.isChanged = true;
-  for (const id of idsOf("paused")) await from.jobs.pause(runs, id);
-  for (const id of idsOf("blocked")) await from.jobs.signal(runs, id, "go", 1);
-  const statusOf = (id: string) =>
-    ["failed", "paused", "blocked", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting";
-  await from.sweep();
-  await from.reach(ids, statusOf);
+];
+/** `move_objects.test.ts` moves runs into and out of Postgres, and the tests below use SQLite. */
+const EDGE = [
+  ["redis", "nats"],
+  ["nats", "redis"],
+];
 
-  const listed = await from.jobs.list({ queue: [runs, children] });
-  expect(listed.runs.length).toBe(ids.length + 2);
-  expect((await world.move(runs.name)).err).toContain("Move them in one command");
-  expect((await to.opened.sizes()).delayed).toBe(0);
-  expect(await world.move(runs.name, children.name)).toMatchObject({ code: 0, err: "" });
-  expect(await from.stored()).toBe(0);
-  expect(await to.jobs.list({ queue: [runs, children] })).toEqual(listed);
-  for (const { name } of [runs, children]) await assertIndexFits(from.broker, name);
-  await to.sweep();
-  for (const id of idsOf("paused")) expect((await to.jobs.find(runs, id))?.run?.status).toBe("paused");
+test.each(sized(EDGE, RING))(
+  "runs in all states go on after a move from %s to %s, and no step repeats",
+  async (source, target) => {
+    await using world = await setUp(source, target);
+    const { from, to, runs, children, steps, state } = world;
+    const all: { id: string; kind: string; sizes: readonly number[] }[] = [];
+    const add = async (kind: string, sizes: readonly number[], id?: string) =>
+      all.push({ id: (await from.jobs.enqueue(runs, [kind, sizes], { id })).id, kind, sizes });
+    for (const kind of KINDS) await add(kind, SIZES.paged);
+    await add("waiting", SIZES.inline, "inline");
+    await add("parent", SIZES.small, "small");
+    const ids = all.map(({ id }) => id);
+    const idsOf = (kind: string) => all.filter((one) => one.kind === kind).map(({ id }) => id);
+    await from.reach(
+      ids,
+      (id) => ["failed", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting",
+    );
+    state.isChanged = true;
+    for (const id of idsOf("paused")) await from.jobs.pause(runs, id);
+    for (const id of idsOf("blocked")) await from.jobs.signal(runs, id, "go", 1);
+    const statusOf = (id: string) =>
+      ["failed", "paused", "blocked", "sleeping"].find((kind) => idsOf(kind).includes(id)) ?? "waiting";
+    await from.sweep();
+    await from.reach(ids, statusOf);
 
-  Object.assign(state, { isChanged: false, isFixed: true });
-  for (const id of [...idsOf("paused"), ...idsOf("failed")]) await to.jobs.resume(runs, id);
-  for (const id of [...idsOf("waiting"), ...idsOf("paused")]) await to.jobs.signal(runs, id, "go", 1);
-  for (const id of [...idsOf("sleeping"), ...idsOf("blocked")]) await to.jobs.runNow(runs, id);
-  for (const id of idsOf("parent")) {
-    const child = (await to.jobs.find(runs, id))?.run?.calls?.at(-1)?.child;
-    await to.jobs.signal(children, child!.id, "go", 1);
-  }
-  await to.sweep();
-  await to.reach(ids, () => "waiting");
-  for (const id of ids) await to.jobs.signal(runs, id, "end", 1);
-  await to.reach(ids, () => "done");
-  for (const { id, sizes } of all) expect((await to.jobs.find(runs, id))?.result).toEqual([...sizes]);
-  expect(steps).toEqual([...new Set(steps)]);
-  await assertIndexFits(to.broker, runs.name);
+    const listed = await from.jobs.list({ queue: [runs, children] });
+    expect(listed.runs.length).toBe(ids.length + 2);
+    expect((await world.move(runs.name)).err).toContain("Move them in one command");
+    expect((await to.opened.sizes()).delayed).toBe(0);
+    expect(await world.move(runs.name, children.name)).toMatchObject({ code: 0, err: "" });
+    expect(await from.stored()).toBe(0);
+    expect(await to.jobs.list({ queue: [runs, children] })).toEqual(listed);
+    for (const { name } of [runs, children]) await assertIndexFits(from.broker, name);
+    await to.sweep();
+    for (const id of idsOf("paused")) expect((await to.jobs.find(runs, id))?.run?.status).toBe("paused");
 
-  await to.opened.clear(["done"]);
-  await to.sweep();
-  expect(await to.stored()).toBe(0);
-});
+    Object.assign(state, { isChanged: false, isFixed: true });
+    for (const id of [...idsOf("paused"), ...idsOf("failed")]) await to.jobs.resume(runs, id);
+    for (const id of [...idsOf("waiting"), ...idsOf("paused")]) await to.jobs.signal(runs, id, "go", 1);
+    for (const id of [...idsOf("sleeping"), ...idsOf("blocked")]) await to.jobs.runNow(runs, id);
+    for (const id of idsOf("parent")) {
+      const child = (await to.jobs.find(runs, id))?.run?.calls?.at(-1)?.child;
+      await to.jobs.signal(children, child!.id, "go", 1);
+    }
+    await to.sweep();
+    await to.reach(ids, () => "waiting");
+    for (const id of ids) await to.jobs.signal(runs, id, "end", 1);
+    await to.reach(ids, () => "done");
+    for (const { id, sizes } of all) expect((await to.jobs.find(runs, id))?.result).toEqual([...sizes]);
+    expect(steps).toEqual([...new Set(steps)]);
+    await assertIndexFits(to.broker, runs.name);
+
+    await to.opened.clear(["done"]);
+    await to.sweep();
+    expect(await to.stored()).toBe(0);
+  },
+);
 
 test("a run keeps its pages if the command ends at any request, and both brokers sweep meanwhile", async () => {
   for (let [last, isWhole] = [1, false]; !isWhole; last += 1) {
@@ -237,12 +251,7 @@ async function chat({ from, to, runs }: World): Promise<() => Promise<void>> {
   };
 }
 
-test.each([
-  ["sqlite", "nats"],
-  ["nats", "redis"],
-  ["redis", "postgres"],
-  ["postgres", "sqlite"],
-])("messages and streams move from %s to %s", async (source, target) => {
+test.each(RING)("messages and streams move from %s to %s", async (source, target) => {
   await using world = await setUp(source, target);
   const check = await chat(world);
   expect(await world.move(world.runs.name)).toEqual({
@@ -268,7 +277,7 @@ function moveFor(requests: number, { from, to }: Pick<World, "from" | "to">) {
 }
 
 test("messages and streams arrive if the command ends at any request, and a new worker runs meanwhile", async () => {
-  for (let [last, isWhole] = [1, false]; !isWhole; last += 1) {
+  for (let [last, isWhole] = [1, false]; !isWhole; last += sized(3, 1)) {
     await using world = await setUp("sqlite", "sqlite");
     const check = await chat(world);
     isWhole = await moveFor(last, world).then(

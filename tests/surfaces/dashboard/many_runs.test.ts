@@ -8,6 +8,7 @@ import { defineWorker } from "../../../src/mod.ts";
 import { openPage, startBrowser } from "../../support/browser.ts";
 import { eventually } from "../../support/eventually.ts";
 import { startPostgres } from "../../support/postgres_server.ts";
+import { sized } from "../../support/sized.ts";
 import { Workerd } from "../../support/workerd.ts";
 import { click, search, sees } from "./reading.ts";
 import { serve } from "./served.ts";
@@ -34,7 +35,7 @@ const SERVERS: Record<string, (stack: AsyncDisposableStack) => Promise<string>> 
   },
 };
 
-test.each(Object.keys(SERVERS))(
+test.each(sized(["Durable Objects"], Object.keys(SERVERS)))(
   "with %s, it takes one search and at most six clicks",
   async (name) => {
     await using stack = new AsyncDisposableStack();

@@ -25,6 +25,7 @@ import {
   openApi,
 } from "../../../tools/openapi/document.ts";
 import { valuesOf } from "../../support/json_schema_values.ts";
+import { sized } from "../../support/sized.ts";
 import { Scratch } from "../../support/sqlite_scratch.ts";
 import { type Answer, ask, memoryBroker, openApp, platform, post } from "./fixture.ts";
 
@@ -97,7 +98,7 @@ const BROKERS = {
   },
 };
 
-describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
+describe.each(sized(["memory"], ["memory", "SQLite"]))("with the %s broker", (kind) => {
   const tasks = queue<unknown>("tasks", { dedupeWindowMs: 0 });
   const runs = queue<unknown>("runs");
   const definition = defineWorker({
@@ -128,7 +129,7 @@ describe.each(Object.entries(BROKERS))("with the %s broker", (_, open) => {
   let schedules: Schedules;
 
   beforeAll(async () => {
-    ({ broker, close } = open());
+    ({ broker, close } = BROKERS[kind]());
     schedules = new Schedules({ broker, platform });
     worker = await startWorker(definition, { broker, platform, log: () => {} });
     app = openApp({ broker, definition, worker, log, token: SECRET, maxBodyBytes: 10_000 });

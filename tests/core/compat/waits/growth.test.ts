@@ -12,6 +12,7 @@ import {
   Producer,
   startWorker,
 } from "../../../../src/mod.ts";
+import { sized } from "../../../support/sized.ts";
 import { children, flow, HOSTS, parents } from "./flow.ts";
 
 type Round = (job: Job, n: number, signal: () => Promise<unknown>) => Promise<unknown>;
@@ -80,12 +81,15 @@ async function run(host: (typeof HOSTS)[number], round: Round, count: number, la
   return sizes;
 }
 
-describe.each([...HOSTS])("in a %s, ten times the waits upload about ten times the bytes", (host) => {
-  test.each(Object.entries(ROUNDS))("%s", async (_, round) => {
-    const [few, many] = [await run(host, round, 15), await run(host, round, 150)];
-    expect(many.uploaded / few.uploaded).toBeLessThan(12);
-  });
-});
+describe.each(sized(["worker"], [...HOSTS]))(
+  "in a %s, ten times the waits upload about ten times the bytes",
+  (host) => {
+    test.each(Object.entries(ROUNDS))("%s", async (_, round) => {
+      const [few, many] = [await run(host, round, 15), await run(host, round, 150)];
+      expect(many.uploaded / few.uploaded).toBeLessThan(12);
+    });
+  },
+);
 
 test("a broker without verdictAppend gets whole texts, and appended ones are at most twice as long", async () => {
   const sleeps = ROUNDS.sleeps as Round;

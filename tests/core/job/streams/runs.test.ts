@@ -5,6 +5,7 @@ import { SimulatedPlatform, seededRandom } from "../../../../runtimes/simulated.
 import type { BrokerQueue } from "../../../../src/broker.ts";
 import { defineWorker, drain, Producer, queue, type Run, startWorker } from "../../../../src/mod.ts";
 import { Link, type LinkFault } from "../../../explore/workflows/link.ts";
+import { sized } from "../../../support/sized.ts";
 import { app, fail, HOSTS, type Tools } from "../../workflow/app.ts";
 import { Page } from "./page.ts";
 
@@ -167,7 +168,7 @@ test("text in flight reaches the page at once, with few saves and polls", async 
 
 const FAULTS: readonly LinkFault[] = ["lost", "replyLost", "repeated", "crashBefore", "crashAfter"];
 
-test.each(Array.from({ length: 24 }, (_, seed) => seed + 1))(
+test.each(Array.from({ length: sized(6, 24) }, (_, seed) => seed + 1))(
   "with faults, each message is answered once, and pages show it once (seed %d)",
   async (seed) => {
     const random = seededRandom(seed);

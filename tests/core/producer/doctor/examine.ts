@@ -5,6 +5,7 @@ import { bunPlatform } from "../../../../runtimes/bun/mod.ts";
 import type { Broker, BrokerQueue } from "../../../../src/broker.ts";
 import { type Finding, scratchName } from "../../../../src/diagnostics.ts";
 import { CHECK_NAMES, type DoctorOptions, doctor } from "../../../../src/producer/doctor/doctor.ts";
+import { sized } from "../../../support/sized.ts";
 import { eddy } from "../../../surfaces/cli/process.ts";
 
 /** It has no checks of a host, because `bun test` cannot contain rejections. `tests/hosts` runs those. */
@@ -17,6 +18,9 @@ export async function examine(broker: Broker, options: Partial<DoctorOptions> = 
 
 /** The checks that send jobs, and their clean-up. */
 export const ALL_CHECKS = [...CHECK_NAMES, "clean-up"];
+
+/** The checks to break off on a server. `command.test.ts` breaks off all checks on SQLite. */
+export const SERVER_CHECKS: typeof CHECK_NAMES = sized(["delays", "rates", "workflows"], CHECK_NAMES);
 
 /**
  * Breaks off each check after its first call, its second one, and so on: by turns with a stop and with a lost

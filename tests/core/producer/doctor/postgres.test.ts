@@ -12,6 +12,7 @@ import {
   leaveScratchBehind,
   queueWithJobs,
   runDoctor,
+  SERVER_CHECKS,
 } from "./examine.ts";
 
 let server: PostgresServer;
@@ -32,7 +33,7 @@ test("a sound database passes every check, and keeps only the user's rows", asyn
   const tables = await sql`select tablename from pg_tables where schemaname = 'eddy'`.values();
   const rows = () => Promise.all(tables.map(async ([name]) => [...(await sql.unsafe(`table eddy.${name}`))]));
   const before = await rows();
-  await expectNoTraces(connect(), rows);
+  await expectNoTraces(connect(), rows, SERVER_CHECKS);
   await leaveScratchBehind(connect());
   const { code, out, findings } = await runDoctor(["--broker", server.url.replace("@", ":secret@")]);
   expect(findings.filter(({ status }) => status !== "ok")).toEqual([]);

@@ -12,6 +12,7 @@ import {
   platform,
   queueWithJobs,
   runDoctor,
+  SERVER_CHECKS,
 } from "./examine.ts";
 
 let redis: RedisOverHttp;
@@ -34,7 +35,7 @@ test("a sound Redis passes every check, and keeps only the user's keys", async (
 test("no key is left after a stop, a lost reply or a failed check, also without SCAN", async () => {
   await queueWithJobs(redis.connect(), "emails");
   await send("ACL SETUSER default -scan");
-  await expectNoTraces(redis.connect(), keys);
+  await expectNoTraces(redis.connect(), keys, SERVER_CHECKS);
 });
 
 test("the run of the check workflows is large enough to get a key of its own", async () => {
