@@ -91,7 +91,8 @@ const SHORT = { length: 10, calls: 20, earlierWaits: 11 };
 
 const SHAPES = {
   steps: inTurn(step),
-  "waits in turn": inTurn((run, text) => run.sleep("nap", 5).then(() => step(run, text))),
+  // In a shorter sleep a run may stay in its worker, so the machine's speed would decide how often it saves.
+  "waits in turn": inTurn((run, text) => run.sleep("nap", 60).then(() => step(run, text))),
   "children in turn": inTurn(child),
   "parallel children": (run: Run, texts: string[]) => Promise.all(texts.map((text) => child(run, text))),
 };
