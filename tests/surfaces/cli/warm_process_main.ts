@@ -1,6 +1,6 @@
 /**
- * The program of `warm_process.ts`. Runs a command for each line of standard input. After each command, it prints
- * the request's id and the exit code to both output streams.
+ * The program of `warm_process.ts`. Runs a command for each line of standard input. After each command, it
+ * prints the request's id and the exit code to both output streams.
  *
  * @module
  */
