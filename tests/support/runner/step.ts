@@ -63,6 +63,8 @@ export async function runStep({ name, needs, slice }: Step, isRelease: boolean):
     env: {
       ...process.env,
       FORCE_COLOR: undefined,
+      // The compiler and esbuild spend much of their time on collecting garbage.
+      GOGC: "400",
       NODE_COMPILE_CACHE,
       TEST_NEEDS: needs.join(","),
       TEST_SERVERS_FOLDER: hasRoomInMemory() ? MEMORY_FOLDER : undefined,
