@@ -10,7 +10,8 @@
 
 import type { BudgetEnd } from "./budget/planning.ts";
 import { isAlone, isDoneAlone } from "./last_chances.ts";
-import { claimWaitMs } from "./lease_times.ts";
+import { ABORT_SHARE, claimWaitMs, LATE_RENEWAL_SHARE } from "./lease_times.ts";
+import { MAX_WAIT_FOR_SLOT_MS } from "./prefetch.ts";
 import type { Claim, HandlerCall, HeldJob, Lease, Request } from "./records.ts";
 import { hasSendable, sendable } from "./requests.ts";
 import { AT_ONCE, NEVER, type QueueState } from "./state.ts";
@@ -24,10 +25,10 @@ export type Action<Call = never> =
   | { readonly kind: "giveUpRequest"; readonly request: Request }
   /** Abort a handler that ran too long or, if it ignored that, take its slot back. */
   | { readonly kind: "timeOut"; readonly call: Call }
-  /** Abort the queue's handlers: the drain has no request left to renew their leases. */
-  | { readonly kind: "interrupt" }
+  /** Abort the queue's handlers: the drain has no request left for a save, or to renew this lease. */
+  | { readonly kind: "interrupt"; readonly expiring: Lease | undefined }
   /** Release jobs that have not started. */
-  | { readonly kind: "release"; readonly jobs: readonly HeldJob[] }
+  | { readonly kind: "release"; readonly jobs: readonly HeldJob[]; readonly areStuck?: true }
   /** Call the handler with these jobs. */
   | { readonly kind: "start"; readonly jobs: readonly HeldJob[] }
   /** Send the verdicts that can leave, and a claim if there is one. `exchange` renews leases too. */
@@ -67,7 +68,11 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
 
   // Deadlines come first, so the other rules need not check them.
   const inHand =
-    planOverdue(queue, now) ?? planRelease(queue) ?? planStart(queue, now) ?? planEndOfClaimWait(queue);
+    planOverdue(queue, now) ??
+    planRelease(queue) ??
+    planUnsticking(queue, now) ??
+    planStart(queue, now) ??
+    planEndOfClaimWait(queue);
   if (inHand !== undefined) return inHand;
   // The size of a claim, and what a drain can still afford, depend on how long the last jobs took. Some
   // clocks show that only after a turn of the event loop.
@@ -83,7 +88,7 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
   const settleAt = verdictsAt(queue);
   if (settleAt <= now) return planSettle(queue);
   const saveAt = savesAt(queue);
-  if (saveAt <= now) return isDownToReserve(queue) ? planEndForRequests(queue) : SEND;
+  if (saveAt <= now) return queue.worker.canAfford("work", queue) ? SEND : planEndForRequests(queue);
   const abandonAt = abandonsAt(queue);
   if (abandonAt <= now && queue.failedClaim) return { kind: "abandon", leaseId: queue.failedClaim.leaseId };
   // A claim that is due but has no room waits for something to happen.
@@ -94,6 +99,7 @@ export function decide<Call extends HandlerCall>(queue: QueueState<Call>, now: n
     saveAt,
     abandonAt,
     fullAt,
+    stuckAt(queue),
     queue.attentionAt,
   );
   return { kind: "wait", until };
@@ -107,18 +113,22 @@ function planOverdue<Call extends HandlerCall>(
   now: number,
 ): Action<Call> | undefined {
   if (now < queue.attentionAt) return undefined;
+  const { worker, limits } = queue;
+  const canRenew = worker.canAfford("renewal", queue);
+  const lateShare = !canRenew ? ABORT_SHARE : worker.budget?.renewsLate(queue, now) ? LATE_RENEWAL_SHARE : 0;
   let next = NEVER;
   for (const lease of queue.leases) {
     if (lease.deadline <= now) return { kind: "loseLease", lease };
     // Once verdicts for all of its jobs are in flight, a lease is about to end. It needs no renewal.
-    next = Math.min(next, lease.deadline, lease.settling < lease.open ? lease.renewAt : NEVER);
+    const dueAt = lease.settling < lease.open ? lease.renewAt : NEVER;
+    const renewAt = Math.max(dueAt, lease.sentAt + limits.leaseMs * lateShare);
+    if (renewAt <= now && !canRenew) return planEndForRequests(queue, lease);
+    next = Math.min(next, lease.deadline, renewAt);
   }
   if (next <= now) {
-    // Jobs that start now would be interrupted too.
-    if (isDownToReserve(queue)) return planEndForRequests(queue);
     // Where the request can carry verdicts too, it does: they may end the lease.
-    const withVerdicts = queue.can.exchanges && now >= queue.pausedUntil && verdictsAt(queue) !== NEVER;
-    return withVerdicts ? SEND : { kind: "renew" };
+    const hasVerdicts = !queue.hasVerdictsInFlight && hasSendable(queue);
+    return queue.can.exchanges && now >= queue.pausedUntil && hasVerdicts ? SEND : { kind: "renew" };
   }
   for (const request of queue.requests) {
     if (request.deadline <= now) return { kind: "giveUpRequest", request };
@@ -134,14 +144,14 @@ function planOverdue<Call extends HandlerCall>(
   return undefined;
 }
 
-/** Ends a drain that has no request left to renew leases. It takes no more jobs, then aborts its handlers. */
-function planEndForRequests(queue: QueueState): Action {
-  return queue.takesJobs ? { kind: "stopTaking", why: "requests" } : { kind: "interrupt" };
+/** Ends a drain that has no request left for its jobs. It takes no more, then aborts their handlers. */
+function planEndForRequests(queue: QueueState, expiring?: Lease): Action {
+  return queue.takesJobs ? { kind: "stopTaking", why: "requests" } : { kind: "interrupt", expiring };
 }
 
-/** True if a drain has only the requests left that it keeps for verdicts. */
-function isDownToReserve(queue: QueueState): boolean {
-  return !queue.worker.canAfford("renewal", queue);
+/** True if a drain has only the requests left that it keeps for renewals and its last verdicts. */
+function isShortOfRequests(queue: QueueState): boolean {
+  return !queue.worker.canAfford("optional", queue);
 }
 
 // --- jobs in hand ---
@@ -162,6 +172,20 @@ function planRelease(queue: QueueState): Action | undefined {
   // Keep one. Two workers that release all of them would pass them back and forth for ever.
   else jobs = lastChances.slice(1);
   return jobs.length > 0 ? { kind: "release", jobs } : undefined;
+}
+
+/** Releases the jobs that have waited too long and get no slot now, so that other workers can run them. */
+function planUnsticking(queue: QueueState, now: number): Action | undefined {
+  if (now < stuckAt(queue)) return undefined;
+  // All that follow go too. Otherwise they would overtake these.
+  const jobs = queue.waiting.slice(queue.freeSlots * queue.options.batchSize);
+  return { kind: "release", jobs, areStuck: true };
+}
+
+/** Returns when the first job without a slot has waited too long. A fixed `prefetch` lets jobs wait. */
+function stuckAt({ waiting, options, freeSlots }: QueueState): number {
+  const first = options.prefetch === "auto" ? waiting[freeSlots * options.batchSize] : undefined;
+  return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
 }
 
 /** Starts the next jobs. If a drain's budget has no room for them, it takes no more jobs of the queue. */
@@ -214,6 +238,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (worker.aloneLine.length > 0)
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
+    if (queue.wasStuck) return NEVER;
     const inMs = queue.claimSize.aheadInMs(waiting.length, queue.calls.size, queue.runningForMs(now));
     return inMs === undefined ? NEVER : now + inMs;
   }
@@ -294,7 +319,7 @@ function patientUntil(queue: QueueState, since: number): number {
   if (budget !== undefined && comesMore) {
     // At its end, a drain has time or requests for few round trips. So it sends the last verdicts together.
     if (phase === "interrupting") return NEVER;
-    if (phase === "running" && isDownToReserve(queue)) return NEVER;
+    if (phase === "running" && isShortOfRequests(queue)) return NEVER;
   }
   if (phase !== "running" || !comesMore || worker.idleLastChances > 0) return AT_ONCE;
   if (isBusy || can.exchanges) return since + options.settleWithinMs;
@@ -309,7 +334,7 @@ function savesAt(queue: QueueState): number {
   const { saves, isSaving, pausedUntil } = queue;
   if (saves.size === 0 || isSaving) return NEVER;
   // A drain does not end for a save that no job awaits. Without a request to spare, the verdict takes it.
-  const isShort = isDownToReserve(queue);
+  const isShort = isShortOfRequests(queue);
   let next = NEVER;
   for (const [job, dueAt] of saves) if (!isShort || job.awaitsSave) next = Math.min(next, dueAt);
   return Math.max(pausedUntil, next);

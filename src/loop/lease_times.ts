@@ -8,6 +8,15 @@
 /** A lease is renewed after this share of it, so that a failed renewal can be repeated. */
 export const FIRST_RENEWAL_SHARE = 1 / 3;
 
+/** A drain that is short of requests renews only after this share. That leaves time for one repeat. */
+export const LATE_RENEWAL_SHARE = 3 / 4;
+
+/**
+ * Without a request for that, it aborts the handlers after this share, and gives their jobs back after that.
+ */
+export const ABORT_SHARE = 0.85;
+export const GIVE_BACK_SHARE = 0.9;
+
 /** How long after a failed renewal the next one is sent, in milliseconds. */
 const RENEWAL_RETRY_MS = 1_000;
 

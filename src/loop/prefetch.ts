@@ -9,6 +9,8 @@
 
 /** A batch should hold about this much work, in milliseconds. */
 export const TARGET_MS = 250;
+/** A job that has waited this long for a slot is released, because the estimate was wrong. */
+export const MAX_WAIT_FOR_SLOT_MS = 4 * TARGET_MS;
 /** The most jobs that a claim asks for per slot, unless the queue allows more. */
 export const CEILING = 16;
 /** A batch doubles after this many full claims in a row. A single one can be a burst on a quiet queue. */

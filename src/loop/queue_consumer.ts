@@ -21,6 +21,7 @@ import { NumberedIds } from "../util/numbered_ids.ts";
 import type { Action, PlannedClaim } from "./decide.ts";
 import { type LoopEvent, reportedAs } from "./events.ts";
 import { joinAloneLine, leaveAloneLine } from "./last_chances.ts";
+import { GIVE_BACK_SHARE } from "./lease_times.ts";
 import { DUE_MARGIN_MS, nextPollMs } from "./polling.ts";
 import {
   type Claim,
@@ -97,11 +98,10 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#timeOut(action.call, now);
         break;
       case "interrupt":
-        this.abortAll(new OutOfBudgetError("requests"));
-        // No request is left to renew these leases. Check them again later.
-        for (const lease of takeRenewals(state, now, false)) state.renewalFailed(lease, now);
+        this.#interrupt(action.expiring, now);
         break;
       case "release":
+        state.wasStuck ||= action.areStuck === true;
         state.release(action.jobs, now);
         break;
       case "start":
@@ -149,6 +149,15 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     if (!call.hasStarted) return this.#runner.giveUp(call, timeout, now);
     call.isTimedOut = true;
     call.timeoutAt = now + TIMEOUT_HEED_MS;
+  }
+
+  /** Aborts the handlers for lack of requests. Gives up those that ignore it, before their lease expires. */
+  #interrupt(expiring: Lease | undefined, now: number): void {
+    this.abortAll(new OutOfBudgetError("requests"));
+    if (expiring === undefined) return;
+    const giveBackAt = expiring.sentAt + this.state.limits.leaseMs * GIVE_BACK_SHARE;
+    expiring.renewAt = now < giveBackAt ? giveBackAt : NEVER;
+    if (now >= giveBackAt) this.giveUpCalls("all");
   }
 
   /** Aborts the signals of all running handlers. */
@@ -317,7 +326,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     });
 
     if (got > 0 && state.waiting.length === 0) state.batchWaitsUntil = now + state.options.batchWaitMs;
-    const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, traits) : [];
+    const jobs = got > 0 ? state.addJobs(leaseId, deliveries, sentAt, now, traits) : [];
     if (this.#runner.admit === undefined) for (const job of jobs) state.lineUp(job);
     const againInMs = this.#runner.admit?.(jobs, reply, now) ?? NEVER;
     joinAloneLine(state, got);

@@ -15,6 +15,8 @@ export interface Lease {
   open: number;
   /** How many of them have a verdict in flight. */
   settling: number;
+  /** When the reply to its claim came. */
+  readonly receivedAt: number;
   /** When the worker gives it up. */
   deadline: number;
   /** When the request was sent that claimed or last renewed it. */

@@ -29,14 +29,26 @@ export const NEVER = Number.POSITIVE_INFINITY;
 /** A time that has come on any clock. A clock may start below zero. */
 export const AT_ONCE = Number.NEGATIVE_INFINITY;
 
+/**
+ * The uses of a drain's requests. Each has to leave enough for those below it.
+ *
+ * - `claim`, and `optional`: anything that can wait or be left out.
+ * - `work`: a running job cannot go on without it.
+ * - `renewal`: keeps the leases of running jobs.
+ * - `verdicts`: the last ones of the drain.
+ */
+export type RequestKind = "claim" | "optional" | "work" | "renewal" | "verdicts";
+
 /** The questions that the loop asks of a drain's budget. `DrainBudget` answers them. A worker has none. */
 export interface Budget {
   /** Returns how many of the `wanted` jobs a claim may ask for: 0 if it has to wait, or what is used up. */
   roomFor(queue: QueueState, wanted: number, now: number): number | BudgetEnd;
   /** Returns what is used up if a job in hand may not start any more, or `"later"` if it may not yet. */
   refusesStart(queue: QueueState, job: HeldJob, now: number): BudgetEnd | "later" | undefined;
-  /** True if requests are left for this. Some are kept back for verdicts. */
-  affords(request: "claim" | "renewal" | "verdicts", queue: QueueState): boolean;
+  /** True if requests are left for this. */
+  affords(request: RequestKind, queue: QueueState): boolean;
+  /** True if the leases of a queue have to be renewed late, to save requests. */
+  renewsLate(queue: QueueState, now: number): boolean;
   /** Returns when to poll a queue that was found empty, while the drain goes on for other jobs. */
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number;
   /** True if the drain goes on for a job of this queue that is not due yet. */
@@ -111,7 +123,7 @@ export class WorkerState {
   }
 
   /** True if requests are left for this. Only a drain can run out of them. */
-  canAfford(request: "claim" | "renewal" | "verdicts", queue: QueueState): boolean {
+  canAfford(request: RequestKind, queue: QueueState): boolean {
     return this.budget?.affords(request, queue) ?? true;
   }
 
@@ -234,6 +246,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** No deadline, renewal or timeout is due before this time. May be too early, never too late. */
   attentionAt = AT_ONCE;
 
+  /** True from when jobs were released for lack of a slot, until the next claim. That waits for a slot. */
+  wasStuck = false;
   /** Until when waiting jobs wait for a full batch. */
   batchWaitsUntil = AT_ONCE;
 
@@ -340,6 +354,11 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     return this.calls.size * now - this.#startedAtSum;
   }
 
+  /** How long the oldest running handler has been running. */
+  longestCallMs(now: number): number {
+    return now - (this.calls.find(() => true)?.startedAt ?? now);
+  }
+
   /** Makes sure that {@linkcode QueueState.attentionAt} is no later than `at`. */
   attendAt(at: number): void {
     if (at < this.attentionAt) this.attentionAt = at;
@@ -359,6 +378,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     leaseId: string,
     deliveries: readonly Delivery[],
     sentAt: number,
+    now: number,
     traits?: readonly JobTraits[],
   ): HeldJob[] {
     const { leaseMs } = this.limits;
@@ -367,6 +387,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       id: leaseId,
       open: jobs,
       settling: 0,
+      receivedAt: now,
       deadline: leaseDeadline(sentAt, leaseMs),
       sentAt,
       renewAt: this.options.renew ? renewalDue(sentAt, leaseMs) : NEVER,
@@ -566,6 +587,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.pollAt = NEVER;
     this.lateClaimAt = NEVER;
     this.expectsWake = false;
+    this.wasStuck = false;
     this.foundEmpty = false;
     if (this.retryAt <= sentAt) this.retryAt = NEVER;
   }

@@ -263,7 +263,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     if (resource === undefined) return undefined;
     state.stoppedTaking = resource;
     leaveAloneLine(state);
-    if (isStuck && resource === "time" && ended.kind === "ignored" && call.jobs.length === 1)
+    if (isStuck && ended.kind === "ignored" && call.jobs.length === 1)
       call.jobs[0]?.stored.setOverran(now - call.startedAt);
     return { resource, doesNotFit };
   }

@@ -30,7 +30,7 @@ export class KeyGate {
     if (mark === "") this.#known = NONE;
     if (mark === this.#known.mark || deliveries.every(({ key }) => key === undefined)) return undefined;
     const store = { queue: queue as RecordQueue, platform, send: this.#send };
-    if (state.worker.canAfford("renewal", state))
+    if (state.worker.canAfford("optional", state))
       return readPauses(store).then(({ main, ends }) => {
         this.#known = { mark: markOf(main?.version), ends };
       });

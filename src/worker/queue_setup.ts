@@ -176,7 +176,7 @@ export function contextOf(
       }),
     signalsOf: (id) =>
       outsideHandlers(platform, async () => {
-        if (!state.worker.canAfford("renewal", state)) throw new OutOfBudgetError("requests");
+        if (!state.worker.canAfford("work", state)) throw new OutOfBudgetError("requests");
         const job = await queue.find?.(id, ["held"]);
         if (job === undefined) throw new LeaseLostError(shownId(id), "the broker no longer holds it");
         return job.signals ?? [];

@@ -5,21 +5,25 @@
  * figures of an earlier drain. They may be out of date, so a queue may always try its first job, as long as
  * time and requests are left for it.
  *
+ * It keeps back time and requests for its last verdicts, and requests to renew the leases of its jobs.
+ *
  * @module
  */
 
 import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
 import { Semaphore } from "../../util/async.ts";
 import type { Measured } from "../claim_size.ts";
+import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
 import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import { type Budget, type CutShort, NEVER, type QueueState } from "../state.ts";
+import { type Budget, type CutShort, NEVER, type QueueState, type RequestKind } from "../state.ts";
 import {
   type BudgetEnd,
   type BudgetLimits,
   type BudgetReserve,
   jobsThatFit,
   leastRequests,
+  renewalsFor,
   type Resource,
   requestTime,
   reserveFor,
@@ -79,6 +83,7 @@ export class DrainBudget implements Budget {
   #queues: readonly QueueState[] = [];
   #beganOpeningInMs = 0;
   #openedInMs = 0;
+  #requestsToOpen = 0;
   /** True if calls of the broker count as requests, as over HTTP. Calls over a socket are free. */
   isRemote = true;
   /** Requests of handlers, without those to the broker. */
@@ -146,6 +151,7 @@ export class DrainBudget implements Budget {
   opened(queues: readonly QueueState[], moreRequests: number): void {
     this.#queues = queues;
     this.#openedInMs = this.elapsedMs - this.#beganOpeningInMs;
+    this.#requestsToOpen = this.#broker.requests;
     this.isRemote = this.#broker.requests > 0;
     const forJob = leastRequests(this.isRemote) + this.#declared;
     const least = this.requests + moreRequests + this.setAside + forJob;
@@ -195,6 +201,34 @@ export class DrainBudget implements Budget {
     for (const queue of this.#queues) if (queue === claiming || !queue.holdsNoLease) holding += 1;
     const { ms, requests } = reserveFor(this.#limits, holding, this.isRemote, this.#requestMs);
     return { ms, requests: requests + this.#redirectMargin };
+  }
+
+  /** True if each call of the broker uses a limited request. Over a WebSocket, only the connection does. */
+  get #paysForCalls(): boolean {
+    return (
+      this.#broker.requests > this.#requestsToOpen && !this.#renewed && this.#limits.maxRequests !== NEVER
+    );
+  }
+
+  /** Returns the requests that a request of this kind has to leave. */
+  #keptFrom(kind: RequestKind, claiming?: QueueState): number {
+    if (kind === "verdicts") return 0;
+    if (kind === "renewal") return this.#queues.filter(({ holdsNoLease }) => !holdsNoLease).length;
+    const { requests } = this.#reserveWith(claiming);
+    // The first job always starts, or a small budget could never run one.
+    if (kind === "work" || this.#started === 0 || !this.#paysForCalls) return requests;
+    const now = this.#platform.now();
+    const leftMs = this.workEndsAt - now;
+    let renewals = 0;
+    for (const queue of this.#queues) {
+      const { options, limits, leases, claimSize, heldCount, isClaiming } = queue;
+      if (!options.renew || (heldCount === 0 && !isClaiming && queue !== claiming)) continue;
+      const ageMs = now - leases.reduce((first, { sentAt }) => Math.min(first, sentAt), now);
+      const jobMs = Math.max(claimSize.averageMs ?? 0, queue.longestCallMs(now));
+      // The reserve has room for the first, so quick jobs get all other requests.
+      renewals += Math.max(0, renewalsFor(limits.leaseMs, ageMs, jobMs, leftMs) - 1);
+    }
+    return requests + renewals;
   }
 
   /**
@@ -253,7 +287,8 @@ export class DrainBudget implements Budget {
     const isLarge = alone === undefined && this.costsOf(queue).needsWholeBudget;
     if (isLarge && this.#spareRequests < 2 * (spent.earlier?.requestsPerJob ?? 0)) return "requests";
     const fair = alone === undefined ? Math.min(wanted, this.#fairShare(queue, spent)) : 1;
-    const { ms, requests } = this.#reserveWith(queue);
+    const { ms } = this.reserve;
+    const requests = this.#keptFrom("claim", queue);
     // A batch that is cut short is repeated as a whole, so it must not be planned up to the last moment.
     const hasMargin = queue.options.batchSize > 1 && this.#limits.maxMs !== NEVER;
     const marginMs = hasMargin ? Math.max(0, this.workEndsAt - now) * BATCH_MARGIN : 0;
@@ -282,13 +317,19 @@ export class DrainBudget implements Budget {
     if (overranAfterMs > 0 && this.workEndsAt - now < 2 * overranAfterMs && !this.#isEarly(now))
       return "time";
     const costs = this.costsOf(queue);
+    // The same for a job that needs many renewals. The next drain runs it alone.
+    if (overranAfterMs > queue.limits.leaseMs && this.#paysForCalls && this.whole.holder !== queue) {
+      costs.needsWholeBudget = true;
+      return "requests";
+    }
     const renewed = this.#renewed;
     const hidden = costs.hiddenPerJob * Math.min(queue.options.batchSize, queue.waiting.length);
     if (renewed?.lacks(hidden) && (renewed.ask() !== undefined || queue.worker.running > 0)) return "later";
     if (this.#declared > 0 && this.#started > 0 && this.#spareRequests < this.#declared) return "requests";
     const { earlier } = costs;
     const peak = costs.peak && Math.max(costs.peak, this.#leastPeak);
-    const end = startRefused(this.#planned, this.reserve, {
+    const reserve = { ms: this.reserve.ms, requests: this.#keptFrom("optional") };
+    const end = startRefused(this.#planned, reserve, {
       elapsedMs: now - this.#startedAt,
       averageMs: queue.claimSize.ownAverageMs,
       requests: this.#assumedRequests,
@@ -302,9 +343,18 @@ export class DrainBudget implements Budget {
     return needed > 0 && outstanding > 0 && this.#spareRequests - outstanding < needed ? "later" : undefined;
   }
 
-  affords(request: "claim" | "renewal" | "verdicts", queue: QueueState): boolean {
+  affords(request: RequestKind, queue: QueueState): boolean {
+    if (request === "renewal" && !this.#paysForCalls) return !this.#isBrokerCutOff;
     const costs = request === "claim" ? this.#claimCosts(queue) : this.isRemote ? 1 : 0;
-    return this.hasRequests(costs + (request === "verdicts" ? 0 : this.reserve.requests));
+    return this.hasRequests(costs + this.#keptFrom(request));
+  }
+
+  renewsLate(queue: QueueState, now: number): boolean {
+    if (!this.#paysForCalls) return false;
+    const { leaseMs } = queue.limits;
+    // A job that has outlasted a lease may last as long as the drain.
+    const forMs = queue.longestCallMs(now) >= leaseMs ? this.workEndsAt - now : 0;
+    return this.#spareRequests < 1 + forMs / (leaseMs * FIRST_RENEWAL_SHARE);
   }
 
   hasRequests(count: number): boolean {
@@ -333,7 +383,7 @@ export class DrainBudget implements Budget {
   reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
     if (canWait && this.#upkeepCalls >= this.#limits.maxRequests * UPKEEP_SHARE) return undefined;
-    if (this.#isAtLimit || !this.hasRequests(requests + this.reserve.requests)) return undefined;
+    if (this.#isAtLimit || !this.hasRequests(requests + this.#keptFrom("optional"))) return undefined;
     this.#upkeepCalls += 1;
     this.setAside += requests;
     return () => {
@@ -430,7 +480,7 @@ export class DrainBudget implements Budget {
   }
 
   get #spareRequests(): number {
-    return this.#planned.maxRequests - this.reserve.requests - this.#assumedRequests;
+    return this.#planned.maxRequests - this.#keptFrom("optional") - this.#assumedRequests;
   }
 
   /** With several queues, each runs too few jobs to show how large the next one may be. */

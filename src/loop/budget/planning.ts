@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { LATE_RENEWAL_SHARE } from "../lease_times.ts";
 
 /** A part of the budget that can run out while a job runs. */
 export type Resource = "time" | "requests";
@@ -89,7 +90,7 @@ export function requestTime(slowestMs: number | undefined, openedInMs: number, i
 
 /**
  * Returns what to keep back: time for the last verdicts, and two requests for each queue with jobs in hand,
- * since the broker may have forgotten its script.
+ * since the broker may have forgotten its script. A renewal may take the second of these.
  */
 export function reserveFor(
   { maxMs }: BudgetLimits,
@@ -103,6 +104,17 @@ export function reserveFor(
     ms: maxMs === Number.POSITIVE_INFINITY ? 0 : Math.max(usualMs, slowMs),
     requests: isRemote ? 2 * queues : 0,
   };
+}
+
+/**
+ * Returns how many late renewals to plan for a lease: enough for one more lease, and twice the time of a job.
+ *
+ * @param ageMs The time since it was claimed or renewed.
+ * @param jobMs How long its jobs usually take, or have already taken.
+ * @param leftMs The time that the drain has left.
+ */
+export function renewalsFor(leaseMs: number, ageMs: number, jobMs: number, leftMs: number): number {
+  return Math.floor((ageMs + Math.min(leaseMs + 2 * jobMs, leftMs)) / (leaseMs * LATE_RENEWAL_SHARE));
 }
 
 /** Returns the requests for one job: two for a first claim, one of its own, and two for its verdict. */

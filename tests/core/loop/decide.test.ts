@@ -76,7 +76,7 @@ function take(
     } as const;
     return { ...job, attempt: 1, suspect: false, leaseId, token: "0", ...delivery };
   });
-  const held = queue.addJobs(leaseId, deliveries, 0, Array(jobs).fill({ ...ORDINARY_JOB, isLastChance }));
+  const held = queue.addJobs(leaseId, deliveries, 0, 0, Array(jobs).fill({ ...ORDINARY_JOB, isLastChance }));
   for (const job of held) queue.lineUp(job);
   if (isLastChance) queue.worker.aloneLine.push(queue);
   queue.pollAt = NEVER;
@@ -129,6 +129,7 @@ function budget(of: Partial<Budget> = {}): Budget {
     roomFor: (_, wanted) => wanted,
     refusesStart: () => undefined,
     affords: () => true,
+    renewsLate: () => false,
     nextPollAt: () => NEVER,
     waitsFor: () => false,
     claimed: () => {},
@@ -332,7 +333,7 @@ describe("a blocked event loop", () => {
   });
 
   test("verdicts and renewals are sent before the next handler starts computing", () => {
-    const queue = idle();
+    const queue = idle({ options: { prefetch: 3 } });
     take(queue, 3);
     queue.worker.isComputing = true;
     expect(decide(queue, 800).kind).toBe("start");
@@ -450,15 +451,15 @@ describe("a drain", () => {
   });
 
   test("starts no waiting job when it can no longer renew leases", () => {
-    const queue = drain({ affords: (what) => what === "verdicts" });
+    const queue = drain({ affords: (what) => what === "verdicts" }, { options: { prefetch: 2 } });
     const [running, next] = take(queue, 2) as [HeldJob, HeldJob];
     run(queue, [running]);
     // Otherwise the next job would start in the free slot, only to be interrupted too.
-    expect(decide(queue, 10_000)).toEqual({ kind: "stopTaking", why: "requests" });
+    expect(decide(queue, 25_500)).toEqual({ kind: "stopTaking", why: "requests" });
     queue.stoppedTaking = "requests";
-    expect(decide(queue, 10_000).kind).toBe("interrupt");
-    for (const lease of takeRenewals(queue, 10_000, false)) queue.renewalFailed(lease, 10_000);
-    expect(decide(queue, 10_000)).toEqual({ kind: "release", jobs: [next] });
+    expect(decide(queue, 25_500).kind).toBe("interrupt");
+    for (const lease of takeRenewals(queue, 25_500, false)) queue.renewalFailed(lease, 25_500);
+    expect(decide(queue, 25_500)).toEqual({ kind: "release", jobs: [next] });
   });
 
   test("settles all verdicts together with its last requests, and renews nothing", () => {
@@ -470,9 +471,9 @@ describe("a drain", () => {
     const one = run(queue, [long]);
     finish(queue, [short], 0);
     expect(decide(queue, 5_000).kind).toBe("wait");
-    expect(decide(queue, 10_000)).toEqual({ kind: "stopTaking", why: "requests" });
+    expect(decide(queue, 25_500)).toEqual({ kind: "stopTaking", why: "requests" });
     queue.stoppedTaking = "requests";
-    expect(decide(queue, 10_000).kind).toBe("interrupt");
+    expect(decide(queue, 25_500).kind).toBe("interrupt");
     queue.removeCall(one);
     queue.addVerdict(long, { kind: "release" }, 5_000);
     expect(decide(queue, 5_000)).toEqual({ kind: "send" });

@@ -22,8 +22,8 @@ export const CORE: readonly Mutant[] = [
     name: "deadline-anchor-at-send",
     loses: "a claim's deadline counts from its sending",
     file: "src/loop/queue_consumer.ts",
-    search: "deliveries, sentAt, traits)",
-    replace: "deliveries, now, traits)",
+    search: "deliveries, sentAt, now, traits)",
+    replace: "deliveries, now, now, traits)",
     tests: ["tests/core/loop/leases.test.ts"],
   },
   {
