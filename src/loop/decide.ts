@@ -235,6 +235,7 @@ function nextClaimAt(queue: QueueState, now: number): number {
   if (queue.leases.some((lease) => lease.isLate)) return NEVER;
   if (now < queue.pausedUntil) return queue.pausedUntil;
   if (queue.failedClaim !== undefined) return AT_ONCE;
+  if (queue.wasStuck && mayOvertakeVerdicts(queue)) return NEVER;
   if (worker.aloneLine.length > 0)
     return worker.aloneLine[0] === queue && worker.holdsNoLease ? AT_ONCE : NEVER;
   if (queue.freeSlots === 0 || (waiting.length > 0 && !queue.isFillingBatch(now))) {
@@ -250,6 +251,13 @@ function nextClaimAt(queue: QueueState, now: number): number {
   // The late claim has to see what those verdicts change.
   const lateAt = queue.lateClaimAt !== NEVER && queue.hasVerdictsInFlight ? NEVER : queue.lateClaimAt;
   return Math.min(queue.pollAt, queue.retryAt, lateAt);
+}
+
+/** True if a claim could reach the broker before the verdicts, and so take newer jobs than those released. */
+function mayOvertakeVerdicts(queue: QueueState): boolean {
+  return (
+    queue.hasVerdictsInFlight || queue.verdicts.length > (queue.can.exchanges ? sendable(queue).length : 0)
+  );
 }
 
 /** Returns the claim to send, or undefined if there is no room for more jobs. */
