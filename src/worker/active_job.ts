@@ -298,6 +298,14 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return this.#calls;
   }
 
+  /** Call when the handler has ended, with the disposal of its call's contexts. */
+  async cleanUp(closing: Promise<unknown>, hasReturned: boolean): Promise<void> {
+    const waiting = this.scope?.waitFor(this.#context.platform, closing);
+    // The worker is about to give up on an aborted call, which would discard its success.
+    if (hasReturned && this.abortReason !== undefined) this.scope?.cutShort();
+    await waiting;
+  }
+
   get isInBatch(): boolean {
     return this.#context.isBatch;
   }
@@ -580,7 +588,8 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** See {@linkcode JobSpending.refusal}. */
   get refusal(): OutOfBudgetError | undefined {
-    return this.#spending?.refusal;
+    // A request of the context's disposer is no part of the job's work.
+    return this.scope?.wasCutShort && this.abortReason === undefined ? undefined : this.#spending?.refusal;
   }
 
   /** True if a step has finished in this run. */
@@ -599,6 +608,8 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
 
   /** Aborts the handler's signal. Only the first reason counts. */
   abort(reason: Error): void {
+    // Only clean-up is left, so the handler's outcome stands.
+    if (this.scope?.cutShort() && !this.steps?.openWork) return;
     this.aborting.abort(reason);
     this.engine?.abort?.(reason);
   }

@@ -92,14 +92,18 @@ async function callInContexts(
   callback: QueueHandler["callback"],
   jobs: readonly ActiveJob[],
 ): Promise<unknown> {
+  let hasReturned = false;
   try {
     await Promise.all(jobs.map((job) => job.scope?.open().catch((error) => (job.unseenFailure = { error }))));
     const ready = jobs.filter((job) => !job.unseenFailure);
     const aborted = ready.find((job) => job.abortReason)?.abortReason;
     if (aborted || ready.length === 0) throw aborted ?? jobs[0]?.unseenFailure?.error;
-    return await invoke(callback, ready);
+    const result = await invoke(callback, ready);
+    hasReturned = true;
+    return result;
   } finally {
-    await Promise.all(jobs.map((job) => job.scope?.close()));
+    const closing = Promise.all(jobs.map((job) => job.scope?.close()));
+    await Promise.all(jobs.map((job) => job.cleanUp(closing, hasReturned)));
   }
 }
 

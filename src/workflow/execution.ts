@@ -18,7 +18,6 @@ import type { Outcome } from "../job/running/outcome.ts";
 import { attemptOf, readSaved, runsAlone } from "../job/saved.ts";
 import type { CallOutcome, JournalEntry, SavedRun } from "../job/saved_run.ts";
 import { shownId } from "../names.ts";
-import { settledWithin } from "../util/async.ts";
 import { plainError } from "../util/plain_error.ts";
 import { setAlarm } from "./alarm.ts";
 import { Attempts } from "./attempts.ts";
@@ -34,7 +33,7 @@ import { runSummaryOf } from "./list/summary.ts";
 import { PAUSE_MS } from "./lookups.ts";
 import { MEMORY_POLL_MS, MemoryShare, SMALL_BYTES } from "./memory.ts";
 import { isRepeatable, type OutboxJob } from "./outbox.ts";
-import { MAX_LATE_MS, type PlanCommand, plan, RUN_EXPIRED } from "./plan.ts";
+import { type PlanCommand, plan, RUN_EXPIRED } from "./plan.ts";
 import { Replay, type ReplayHost } from "./replay.ts";
 import { endOutput, reportHalt, reporting } from "./reporting.ts";
 import type { RunHost } from "./run.ts";
@@ -144,7 +143,7 @@ export class Execution implements RunEngine {
     const { stragglers } = this.#attempts;
     const closing = scope.close(stragglers);
     this.#mustReplay ||= stragglers !== undefined;
-    await settledWithin(this.#context.platform, stragglers ? PAUSE_MS : MAX_LATE_MS, closing);
+    await scope.waitFor(this.#context.platform, closing, stragglers && PAUSE_MS);
   }
 
   // --- memory ---

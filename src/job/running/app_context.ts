@@ -6,7 +6,12 @@
 import type { ContextRequest, CreateContext } from "../../define/context.ts";
 import { describeThrown } from "../../errors.ts";
 import type { Log } from "../../log.ts";
+import type { Platform } from "../../platform.ts";
+import { settledWithin } from "../../util/async.ts";
 import { captureContext } from "../../util/capture_context.ts";
+
+/** The longest time that a job which has ended waits for its disposer, in milliseconds. */
+const MAX_WAIT_MS = 30_000;
 
 type Owner = ContextRequest & { readonly log: Pick<Log, "error"> };
 
@@ -16,6 +21,9 @@ export class ContextScope {
   readonly #job: Owner;
   #opening: Promise<void> | undefined;
   #isClosed = false;
+  #endWait: (() => void) | undefined;
+  /** True if the job has stopped waiting for its disposer, because of an abort. */
+  wasCutShort = false;
 
   constructor(create: CreateContext, job: Owner) {
     this.#create = create;
@@ -52,6 +60,21 @@ export class ContextScope {
     } catch (error) {
       this.#job.log.error("Could not dispose the job's context", { error: describeThrown(error) });
     }
+  }
+
+  /** Lets the job wait for `closing`, until {@linkcode ContextScope.cutShort} is called at the latest. */
+  async waitFor(platform: Platform, closing: Promise<unknown>, ms: number = MAX_WAIT_MS): Promise<void> {
+    const cut = new Promise<void>((resolve) => (this.#endWait = resolve));
+    await settledWithin(platform, ms, Promise.race([closing, cut]));
+    if (this.wasCutShort) platform.keepAlive(closing);
+    else this.#endWait = undefined;
+  }
+
+  /** Ends the wait for the disposer, which goes on by itself. Returns false if the job does not wait for it. */
+  cutShort(): boolean {
+    this.#endWait?.();
+    this.wasCutShort = this.#endWait !== undefined;
+    return this.wasCutShort;
   }
 }
 
