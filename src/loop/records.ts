@@ -32,6 +32,8 @@ export interface Lease {
    */
   isLate: boolean;
   isLost: boolean;
+  /** The longest time for which the event loop was blocked while it was held. */
+  blockedMs: number;
 }
 
 /** How the loop has to treat a delivery. The runner reads that from what the job has stored. */
@@ -59,6 +61,8 @@ export interface HeldJob {
   isCancelled: boolean;
   /** True once it is settled or lost. */
   isOver: boolean;
+  /** Set by the runner once its handler has succeeded, in case the job is lost. */
+  ack: Verdict | undefined;
   /** Set while the broker may refuse its verdict for unseen signals. */
   pendingEnd?: PendingEnd | undefined;
 }

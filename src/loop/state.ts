@@ -239,6 +239,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   readonly requests: Request[] = [];
   /** The claim in flight, or one that failed. It may hold jobs that the worker does not know of. */
   unansweredClaim: Claim | undefined;
+  /** The number of the runner's requests about jobs that it no longer holds, due or in flight. */
+  errands = 0;
   /** Failed requests in a row. */
   failures = 0;
   /** Nothing but renewals is sent before this time. Set after a failure. */
@@ -326,6 +328,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
    * was lost may still hold others.
    */
   get isIdle(): boolean {
+    if (this.errands > 0) return false;
     return (
       this.calls.size === 0 && this.heldCount === 0 && this.requests.length === 0 && !this.upkeep?.isBusy
     );
@@ -395,6 +398,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       isAskedAgain: false,
       isLate: false,
       isLost: false,
+      blockedMs: 0,
     };
     this.leases.push(lease);
     this.attendAt(Math.min(lease.renewAt, lease.deadline));
@@ -412,6 +416,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
         isStarted: false,
         isCancelled: false,
         isOver: false,
+        ack: undefined,
       };
     });
   }
@@ -523,6 +528,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   wasBlocked(ms: number, now: number): void {
     this.attentionAt = AT_ONCE;
     for (const request of this.requests) request.deadline += ms;
+    for (const lease of this.leases) lease.blockedMs = Math.max(lease.blockedMs, ms);
     if (!this.can.fenced || ms < leaseMarginMs(this.limits.leaseMs)) return;
     for (const lease of this.leases) {
       if (now < lease.deadline || !this.options.renew) continue;

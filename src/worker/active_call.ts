@@ -18,6 +18,8 @@ export class ActiveCall extends HandlerCall {
   leave: ((error?: Error) => void) | undefined;
   /** True once the handler has ended or was left, if it has steps. */
   isEnding = false;
+  /** Called when the handler ends after the worker has stopped waiting for it. */
+  onLateEnd: (() => void) | undefined;
 
   constructor(held: readonly HeldJob[], jobs: readonly ActiveJob[], startedAt: number) {
     super(held, startedAt);

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { PARENT_HEADER, type Verdict } from "../broker.ts";
+import { type BrokerQueue, PARENT_HEADER, type Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
@@ -12,6 +12,7 @@ import { describeThrown, type JobTimeoutError } from "../errors.ts";
 import { withTrim } from "../job/dead_letters.ts";
 import { EXPIRES_HEADER, hasExpired } from "../job/enqueue/new_jobs.ts";
 import { asExpired } from "../job/groups/nesting.ts";
+import { retryDelay } from "../job/running/backoff.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
@@ -29,6 +30,9 @@ import { ActiveCall } from "./active_call.ts";
 import { ActiveJob } from "./active_job.ts";
 import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import type { QueueEvent, QueueEvents } from "./events.ts";
+import { EarlyRetries } from "./late_ends/early_retries.ts";
+import { Errands } from "./late_ends/errands.ts";
+import { LateSuccesses } from "./late_ends/late_successes.ts";
 import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
 import {
@@ -56,6 +60,7 @@ type Writable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 export interface HandlerRunnerDeps {
   readonly platform: Platform;
+  readonly queue: BrokerQueue;
   readonly state: QueueState<ActiveCall>;
   readonly callback: QueueHandler["callback"];
   readonly around: Around | undefined;
@@ -74,9 +79,21 @@ export class HandlerRunner implements Runner<ActiveCall> {
   readonly #deps: HandlerRunnerDeps;
   /** Unix time minus the platform's clock, in milliseconds. Claims set it, which is cheaper than each job. */
   unixOffsetMs = 0;
+  readonly #errands: Errands;
+  protected readonly lateSuccesses: LateSuccesses;
+  protected readonly earlyRetries: EarlyRetries;
 
   constructor(deps: HandlerRunnerDeps) {
     this.#deps = deps;
+    this.#errands = new Errands(deps);
+    this.lateSuccesses = new LateSuccesses(deps, this.#errands);
+    this.earlyRetries = new EarlyRetries(deps, this.#errands);
+  }
+
+  /** Call when the loop sends nothing more. */
+  close(): void {
+    this.#errands.close();
+    this.lateSuccesses.close();
   }
 
   /** Calls the handler with these jobs, or acks those that have expired. Returns the time after that. */
@@ -132,7 +149,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
 
   /**
    * If no handler may run for this job, adds its verdict and returns true. That is so for schedules, and for
-   * jobs with a broken record or no attempts left.
+   * jobs that have succeeded here, have a broken record, or have no attempts left.
    */
   finishUnrun(job: HeldJob, now: number): boolean {
     if (isSchedule(job.delivery)) {
@@ -141,7 +158,9 @@ export class HandlerRunner implements Runner<ActiveCall> {
     }
     const { context } = this.#deps;
     const { delivery } = job;
-    const untouched = verdictForOtherHandler(delivery, context.isWorkflow) ?? verdictForChild(delivery);
+    job.ack = this.lateSuccesses.takeAck(delivery);
+    const untouched =
+      job.ack ?? verdictForOtherHandler(delivery, context.isWorkflow) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
       verdictUnwanted(delivery, context.isWorkflow) ??
@@ -213,7 +232,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
 
   /** Call when a handler has ended, or when the worker no longer waits for it. */
   #endCall(call: ActiveCall, ended: Outcome, now: number): void {
-    if (call.isOver) return;
+    if (call.isOver) return call.onLateEnd?.();
     const { events, state } = this.#deps;
     const ranMs = (now - call.startedAt) / call.jobs.length;
     this.#reportBlock(call, now);
@@ -223,6 +242,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
       state.saves.delete(job);
     }
     const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, call, ended, now);
+    const lateEnd = ended.kind === "ignored" ? new Promise<void>((end) => (call.onLateEnd = end)) : undefined;
     for (const [index, held] of call.held.entries()) {
       const own = outcomeOf(call, index, ended, this.#deps.platform);
       const outcome = cutoff ? outcomeAfterCutoff(call, index, own, cutoff, state.can.saves) : own;
@@ -231,16 +251,19 @@ export class HandlerRunner implements Runner<ActiveCall> {
       if (ended.kind === "ignored")
         events.emit({ type: "abandoned", queue: state.name, jobId: held.delivery.id });
       const job = call.jobs[index] as ActiveJob;
-      if (held.isOver) continue;
+      if (held.isOver && (held.isCancelled || outcome.kind !== "returned" || job.isRun)) continue;
       if (held.isCancelled) {
         // A handler that still runs keeps its key's turn until the lease expires.
         if (ended.kind === "ignored") state.forgetJob(held);
         else state.addVerdict(held, { kind: "release" }, now);
         continue;
       }
-      const ending = job.complete(this.#verdictOf(held, job, outcome, now), outcome, cutoff?.doesNotFit);
+      const verdict = this.#verdictOf(held, job, outcome, now, lateEnd);
+      const ending = job.complete(verdict, outcome, cutoff?.doesNotFit);
       const whole = withWork(this.#deps, ending, job, this.#deps.context.options.keepDone ?? job.keepDone);
-      this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
+      if (whole.kind === "ack") held.ack = whole;
+      if (held.isOver) this.lateSuccesses.lost(held);
+      else this.#finishJob(held, whole, now, ranMs, ending.outcome, ending.otherwise);
     }
     if (this.#deps.context.isWorkflow && state.calls.size > 0) this.changedSoon();
     else this.#deps.changed(now);
@@ -268,20 +291,26 @@ export class HandlerRunner implements Runner<ActiveCall> {
     return { resource, doesNotFit };
   }
 
-  #verdictOf({ delivery, lease }: HeldJob, job: ActiveJob, outcome: Outcome, now: number): Verdict {
+  /** @param lateEnd Set if the handler still runs. Resolves when it has ended. */
+  #verdictOf(held: HeldJob, job: ActiveJob, outcome: Outcome, now: number, lateEnd?: Promise<void>): Verdict {
     // Most jobs end like this. They need no context.
     if (outcome.kind === "returned") return ACK;
     const { maxAttempts, retryDelayMs } = this.#deps.context.options;
-    return this.#deps.state.worker.apart(() =>
-      verdictOf(outcome, {
-        attempt: attemptOf(delivery),
-        maxAttempts,
-        retryDelayMs,
-        log: job.log,
-        random: () => this.#deps.platform.random(),
-        leaseLeftMs: Math.ceil(lease.deadline - now),
-      }),
-    );
+    const context = {
+      attempt: attemptOf(held.delivery),
+      maxAttempts,
+      retryDelayMs,
+      log: job.log,
+      random: () => this.#deps.platform.random(),
+      leaseLeftMs: Math.ceil(held.lease.deadline - now),
+    };
+    return this.#deps.state.worker.apart(() => {
+      // Steps may go on after their handler has ended, so a job with steps waits for its lease.
+      if (outcome.kind !== "ignored" || !lateEnd || job.engine) return verdictOf(outcome, context);
+      const delayMs = outcome.delayMs ?? retryDelay(context);
+      this.earlyRetries.add(held, { earliestAt: now + delayMs, dueAt: held.lease.deadline, ended: lateEnd });
+      return verdictOf({ ...outcome, delayMs }, context);
+    });
   }
 
   /** Reports a block of the event loop, if it was so long that leases could not be renewed in time. */

@@ -5,7 +5,6 @@
  * @module
  */
 import {
-  type BrokerQueue,
   type ClaimReply,
   type Delivery,
   type ExchangeReply,
@@ -31,7 +30,6 @@ import { ScheduleLink } from "./schedule_link.ts";
 import type { WorkWatch } from "./work_watch.ts";
 
 interface QueueRunnerDeps extends HandlerRunnerDeps {
-  readonly queue: BrokerQueue;
   /** Set if the queue has records. */
   readonly keeper: ScheduleKeeper | undefined;
   /** Undefined if no history is kept. */
@@ -97,7 +95,10 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
     }
   }
 
-  left({ delivery }: HeldJob, verdict?: Verdict, reply?: ExchangeReply): void {
+  left(job: HeldJob, verdict?: Verdict, reply?: ExchangeReply): void {
+    const { delivery } = job;
+    if (verdict === undefined) this.lateSuccesses.lost(job);
+    this.earlyRetries.left(job, verdict);
     const kept = reply?.hasKept && verdict?.kind === "ack" ? verdict.keep : undefined;
     this.handOver?.left(delivery.id, kept?.result);
     // The last job of a group enqueues the one that follows it.

@@ -167,7 +167,7 @@ function withOwnWork(
 }
 
 /** A follow-up's delay counts from its enqueue, which is now. Its date must not move. */
-function onTime(followUps: readonly FollowUp[], now: number): FollowUp[] {
+export function onTime(followUps: readonly FollowUp[], now: number): FollowUp[] {
   return followUps.map((one) => {
     const dueAt = one.job.headers[DUE_HEADER];
     return dueAt

@@ -56,9 +56,10 @@ export class WorkerLoop extends Loop implements RunningJobs {
 
   protected override async close(): Promise<void> {
     this.#unregister?.();
-    for (const { deps, handOver } of this.#runners) {
-      deps.keeper?.close?.();
-      handOver?.close();
+    for (const runner of this.#runners) {
+      runner.close();
+      runner.deps.keeper?.close?.();
+      runner.handOver?.close();
     }
     await Promise.all([super.close(), ...this.#runners.map(({ watch }) => watch?.close())]);
     // A drain sends its last notes when it has its report.

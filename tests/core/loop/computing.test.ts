@@ -148,6 +148,13 @@ describe.each(ENGINES)("$name", (engine) => {
       expect({ words, sizes }).toEqual({ words: ["start", "end", "ack"], sizes: EMPTY });
     }));
 
+  test("a job that computes beyond its lease on two workers in turn ends done", () =>
+    scene("in-turn", [{ computeMs: 2_500 }], async (playing) => {
+      for (const _ of [1, 2]) playing.start({ leaseMs: 1_000, maxAttempts: 2 });
+      await playing.until(["ack", "dead"], 1);
+      expect((await playing.stop()).sizes).toEqual(EMPTY);
+    }));
+
   test("if a second worker takes over a job that computes for too long, only the second result counts", () =>
     scene("taken-over", [{ late: true }], async (playing) => {
       playing.start({ leaseMs: 1_000 });

@@ -1,0 +1,60 @@
+/**
+ * Brings a retry forward when a timed-out handler ends after all. The retry was put off until the end of the
+ * lease, so that two attempts do not overlap. If anything fails here, it stays so.
+ *
+ * @module
+ */
+import { offers, type Verdict } from "../../broker.ts";
+import type { HeldJob } from "../../loop/records.ts";
+import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
+
+/** A retry that is due within this time is not worth two requests, in milliseconds. */
+const LEAST_GAIN_MS = 1_000;
+
+/** Times are on the platform's clock. */
+interface PutOffRetry {
+  /** When its backoff ends. */
+  readonly earliestAt: number;
+  /** When the broker makes the job ready by itself, at the earliest. */
+  readonly dueAt: number;
+  /** Resolves when the handler has ended. */
+  readonly ended: Promise<void>;
+}
+
+export class EarlyRetries {
+  readonly #deps: ErrandDeps;
+  readonly #errands: Errands;
+  /** The retries that the broker has not confirmed yet. */
+  readonly #unsettled = new Map<HeldJob, PutOffRetry>();
+
+  constructor(deps: ErrandDeps, errands: Errands) {
+    this.#deps = deps;
+    this.#errands = errands;
+  }
+
+  add(job: HeldJob, retry: PutOffRetry): void {
+    this.#unsettled.set(job, retry);
+  }
+
+  /** See `Runner.left`. */
+  left(job: HeldJob, verdict: Verdict | undefined): void {
+    const retry = this.#unsettled.size > 0 ? this.#unsettled.get(job) : undefined;
+    if (retry === undefined) return;
+    this.#unsettled.delete(job);
+    if (verdict?.kind !== "retry") return;
+    void retry.ended.then(() =>
+      this.#errands.after(retry.earliestAt - this.#deps.platform.now(), () => this.#makeReady(job, retry)),
+    );
+  }
+
+  async #makeReady({ delivery }: HeldJob, { dueAt }: PutOffRetry): Promise<void> {
+    const { platform, queue, state } = this.#deps;
+    const isWorthwhile = (): boolean => dueAt - platform.now() > LEAST_GAIN_MS;
+    if (!isWorthwhile() || !offers(queue, "find") || !offers(queue, "runNow")) return;
+    const found = await this.#errands.send("find", () => queue.find(delivery.id, ["delayed"]));
+    // Somebody may have run the job meanwhile. It then waits for the handler of that attempt.
+    if (!found || !isSameJob(delivery, found) || found.attempts > delivery.attempt || !isWorthwhile()) return;
+    await this.#errands.send("runNow", () => queue.runNow(delivery.id));
+    state.worker.pollAgain(state.name);
+  }
+}
