@@ -62,13 +62,14 @@ export class Errands {
     const release = budget?.reserveForUpkeep(REQUESTS_PER_CALL, true);
     if (budget !== undefined && release === undefined) throw new OutOfBudgetError("requests");
     try {
-      const reply = outsideHandlers(platform, call);
+      // A lookup may take several round trips.
+      const timeoutMs = state.options.settings.requestTimeoutMs * 4;
       return await withDeadline(
         platform,
-        state.options.settings.requestTimeoutMs,
+        timeoutMs,
         context.broker.name,
         verb,
-        reply,
+        outsideHandlers(platform, call),
       );
     } finally {
       release?.();

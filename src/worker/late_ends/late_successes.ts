@@ -89,7 +89,10 @@ export class LateSuccesses {
     if (!isOpen()) return;
     const found = success.isAtRisk ? await this.#lookUp(success).catch(() => "unknown") : "unfinished";
     if (!isOpen()) return;
-    if (found === "unknown" || (found === "unfinished" && gap === undefined)) this.#cannotTell(success);
+    // One lookup may fail by chance, and the job may still come back.
+    const isFirst = gaps.length === GAPS_IN_LEASES.length - 1;
+    if (found === "unknown" ? !isFirst : found === "unfinished" && gap === undefined)
+      this.#cannotTell(success);
     if (found === "ended" || gap === undefined) this.#byId.delete(id);
     else this.#errands.after(gap * this.#deps.state.limits.leaseMs, () => this.#follow(success, gaps));
   }

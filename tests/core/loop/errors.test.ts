@@ -184,7 +184,7 @@ describe("only the handler's failure rejects a job", () => {
     }
   });
 
-  test("if the lease ends first, the verdict counts as lost, and the job is delivered again as a suspect", async () => {
+  test("if the lease ends first, the verdict counts as lost, and the job's next delivery gets it without a second call", async () => {
     const world = new World();
     await world.add(1);
     let away = false;
@@ -195,8 +195,8 @@ describe("only the handler's failure rejects a job", () => {
     await world.platform.pass(5_000);
     away = false;
     await world.untilEmpty();
-    expect(world.told("started").map((one) => one.attempt)).toEqual([1, 2]);
-    expect(world.told("finished").every((one) => one.verdict === "ack")).toBe(true);
+    expect(world.told("started").map((one) => one.attempt)).toEqual([1]);
+    expect(world.told("finished").map((one) => `${one.verdict} ${one.attempt}`)).toEqual(["ack 1", "ack 2"]);
     await world.platform.run(worker.stop());
     expect(worker.stats()[0]).toMatchObject({ acked: 1, lost: 1, retried: 0, dead: 0 });
   });

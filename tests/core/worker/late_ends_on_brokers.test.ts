@@ -13,9 +13,10 @@ import { until } from "../../support/until.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
 
 const platform = bunPlatform();
-const LEASE_MS = 1_000;
+/** A fifth of it is the time for a request. */
+const LEASE_MS = 5_000;
 
-describe.each(Object.keys(STORES))("%s", (name) => {
+describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
   let store: Store;
   beforeAll(async () => {
     store = await STORES[name]!();
