@@ -36,7 +36,7 @@ export function nextPollMs(
 // --- drains ---
 
 /** A delayed job is worth waiting for if it is due within this time, in milliseconds. */
-const NEAR_MS = 10_000;
+export const NEAR_MS = 10_000;
 /** Brokers make the period of a rate a little longer. */
 const RATE_SLACK = 1.1;
 /** The gaps between polls that cost no request, and between those that do, in milliseconds. */

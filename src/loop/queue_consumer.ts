@@ -275,7 +275,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
     // Without `exchange`, the claim beside this verdict may have come too early for the job.
     if (verdict.kind === "retry" && verdict.isFree && verdict.delayMs === 0 && !state.can.exchanges)
       state.pollNow();
-    if (verdict.kind === "retry")
+    if (verdict.kind === "retry" && !(job.needsPerson && state.worker.isDrain))
       state.retryAt = Math.min(state.retryAt, now + verdict.delayMs + DUE_MARGIN_MS);
   }
 

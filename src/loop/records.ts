@@ -63,6 +63,8 @@ export interface HeldJob {
   isOver: boolean;
   /** Set by the runner once its handler has succeeded, in case the job is lost. */
   ack: Verdict | undefined;
+  /** True if it goes back until a person has acted, as by a deploy. No drain waits for that retry. */
+  needsPerson?: boolean;
   /** Set while the broker may refuse its verdict for unseen signals. */
   pendingEnd?: PendingEnd | undefined;
 }

@@ -32,6 +32,7 @@ import type { JobContext } from "../job/running/job_context.ts";
 import { JobSize } from "../job/running/job_size.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { SavedWork } from "../job/running/saved_work.ts";
+import { untilDeploy } from "../job/running/until_deploy.ts";
 import { attemptOf, hasWaited, isRun, sendersHeaders } from "../job/saved.ts";
 import { storedForm } from "../job/streams/chunks.ts";
 import { LiveText } from "../job/streams/live.ts";
@@ -336,7 +337,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     const wasCalled = outcome.kind === "returned" || outcome.kind === "threw";
     if (wasCalled && this.#context.isWorkflow && this.engine === undefined && isRun(this.#delivery)) {
       const error = "The run waits, because `around` has not called `run`";
-      return { verdict: { kind: "retry", delayMs: 10_000, isFree: true, error }, outcome, isWhole: true };
+      return { verdict: untilDeploy(this.#context, error), outcome, isWhole: true };
     }
     const engine = this.engine ?? (hasWaited(this.#delivery) ? this.#allCalls : undefined);
     return engine?.complete(verdict, outcome, doesNotFit) ?? { verdict, outcome };

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type BrokerQueue, PARENT_HEADER, type Verdict } from "../broker.ts";
+import { PARENT_HEADER, type BrokerQueue, type Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
@@ -15,6 +15,7 @@ import { asExpired } from "../job/groups/nesting.ts";
 import { retryDelay } from "../job/running/backoff.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
+import { untilDeploy, waitsForDeploy } from "../job/running/until_deploy.ts";
 import { attemptOf, hasWaited, isRun, outlivesExpiry } from "../job/saved.ts";
 import type { DrainBudget } from "../loop/budget/budget.ts";
 import type { Resource } from "../loop/budget/planning.ts";
@@ -28,29 +29,17 @@ import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { ActiveCall } from "./active_call.ts";
 import { ActiveJob } from "./active_job.ts";
-import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
+import { RETURNED, callHandler, outcomeOf } from "./call_handler.ts";
 import type { QueueEvent, QueueEvents } from "./events.ts";
 import { EarlyRetries } from "./late_ends/early_retries.ts";
 import { Errands } from "./late_ends/errands.ts";
 import { LateSuccesses } from "./late_ends/late_successes.ts";
-import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
+import { lackedResource, outcomeAfterCutoff, type Cutoff } from "./out_of_budget.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
-import {
-  ACK,
-  errorOf,
-  verdictForChild,
-  verdictForOtherHandler,
-  verdictOf,
-  verdictUnrun,
-  verdictUnwanted,
-  withWork,
-} from "./verdicts.ts";
+import { ACK, errorOf, verdictForChild, verdictForOtherHandler, verdictOf, verdictUnrun, verdictUnwanted, withWork } from "./verdicts.ts";
 
 /** A handler that keeps the event loop busy for this long computes, in milliseconds. */
 const COMPUTES_MS = 20;
-
-/** For how long a worker without schedules sends one back, in milliseconds. */
-const UNKNOWN_SCHEDULE_MS = 10_000;
 
 /** The default verdict and the outcome of a job that could not end, because it has unseen signals. */
 const AGAIN: Verdict = { kind: "retry", delayMs: 0, isFree: true };
@@ -160,7 +149,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const { delivery } = job;
     job.ack = this.lateSuccesses.takeAck(delivery);
     const untouched =
-      job.ack ?? verdictForOtherHandler(delivery, context.isWorkflow) ?? verdictForChild(delivery);
+      job.ack ?? verdictForOtherHandler(delivery, context) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
       verdictUnwanted(delivery, context.isWorkflow) ??
@@ -182,7 +171,8 @@ export class HandlerRunner implements Runner<ActiveCall> {
       why = `The schedule cannot be carried out: ${describeThrown(error)}`;
     }
     // Another worker may be able to. Until then the schedule waits, however long it takes.
-    state.addVerdict(job, { kind: "retry", delayMs: UNKNOWN_SCHEDULE_MS, isFree: true }, now);
+    job.needsPerson = true;
+    state.addVerdict(job, untilDeploy(context), now);
     ignoreRejection(context.log?.("error", why, { queue: state.name, schedule: job.delivery.id }));
     context.failed(cause ?? new Error(why), { kind: "schedule", id: job.delivery.id, isFinal: false });
   }
@@ -342,6 +332,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const isKept = context.options.keepDone !== undefined && !this.#deps.budget?.isRemote;
     const isAwaited = isKept || PARENT_HEADER in delivery.headers;
     const isUrgent = context.isWorkflow || (isAwaited && state.waiting.length === 0);
+    if (waitsForDeploy(verdict) || (outcome?.kind === "waiting" && outcome.isBlocked)) job.needsPerson = true;
     const trims = verdict.kind === "dead" && context.options.keepDead !== undefined;
     const sent = trims ? withTrim(verdict, this.#deps.platform.randomId()) : verdict;
     state.addVerdict(job, sent, isUrgent ? now - state.options.settleWithinMs : now);

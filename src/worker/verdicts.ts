@@ -24,6 +24,7 @@ import { withFailureJob } from "../job/running/failure_jobs.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
+import { untilDeploy } from "../job/running/until_deploy.ts";
 import {
   attemptOf,
   BEGUN_WITH_JOB_STEP,
@@ -256,12 +257,13 @@ export function verdictUnrun(delivery: Delivery, maxAttempts: number): Verdict |
 }
 
 /** Returns the verdict for a job that the other kind of handler has begun. It waits for such a worker. */
-export function verdictForOtherHandler(delivery: Delivery, isWorkflow: boolean): Verdict | undefined {
+export function verdictForOtherHandler(delivery: Delivery, context: JobContext): Verdict | undefined {
+  const { isWorkflow } = context;
   if (!(isWorkflow ? hasJobSteps(delivery) : isRun(delivery))) return undefined;
   const error = isWorkflow
     ? BEGUN_WITH_JOB_STEP
     : "The job is a run of a workflow, and this worker has a plain handler for its queue";
-  return { kind: "retry", delayMs: 10_000, isFree: true, error };
+  return untilDeploy(context, error);
 }
 
 /** Returns the verdict for the plain child of a run, if anybody but that run has redriven it. */

@@ -10,26 +10,14 @@
  * @module
  */
 
-import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
+import { supports, type Broker, type BrokerQueue, type Delivery } from "../../broker.ts";
 import { Semaphore } from "../../util/async.ts";
 import type { Measured } from "../claim_size.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
-import { awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
+import { NEAR_MS, awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import { type Budget, type CutShort, NEVER, type QueueState, type RequestKind } from "../state.ts";
-import {
-  type BudgetEnd,
-  type BudgetLimits,
-  type BudgetReserve,
-  jobsThatFit,
-  leastRequests,
-  renewalsFor,
-  type Resource,
-  requestTime,
-  reserveFor,
-  type Spending,
-  startRefused,
-} from "./planning.ts";
+import { NEVER, type Budget, type CutShort, type QueueState, type RequestKind } from "../state.ts";
+import { jobsThatFit, leastRequests, renewalsFor, requestTime, reserveFor, startRefused, type BudgetEnd, type BudgetLimits, type BudgetReserve, type Resource, type Spending } from "./planning.ts";
 import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
 import { RequestCosts } from "./request_costs.ts";
 import { WholeBudget } from "./whole_budget.ts";
@@ -65,6 +53,8 @@ const UNKNOWN_REQUESTS = 3;
 const UPKEEP_SHARE = 0.5;
 /** The share of the requests that polls of empty queues may use. */
 const POLLING_SHARE = 0.1;
+/** The most time of a drain that a job is put off for, if only a person can help it, in milliseconds. */
+const MAX_PUT_OFF_MS = 50_000;
 /** The processor time that is planned for one step or wait, in milliseconds. */
 const CPU_MS_PER_STEP = 3;
 
@@ -424,6 +414,12 @@ export class DrainBudget implements Budget {
   waitsForDelay(leaseMs: number, dueInMs: number): boolean {
     const { maxWaitMs, waitsForDelayed } = this.#limits;
     return waitsForDelayed && isNear(dueInMs, leaseMs) && this.elapsedMs + dueInMs < maxWaitMs;
+  }
+
+  get unawaitedDelayMs(): number {
+    const { maxWaitMs, waitsForDelayed } = this.#limits;
+    const leftMs = Math.ceil(maxWaitMs - this.elapsedMs);
+    return waitsForDelayed && leftMs > 0 ? Math.min(leftMs, MAX_PUT_OFF_MS) + NEAR_MS : 0;
   }
 
   waitsFor(queue: QueueState): boolean {
