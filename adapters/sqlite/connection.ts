@@ -3,6 +3,7 @@ import { BrokerError } from "../kit/core.ts";
 import { REMEMBER_LEASE_MS, Remembered } from "../kit/remembered.ts";
 import type { Forwarding, SqlDriver, SqlSource, SqlTrouble } from "./driver.ts";
 import type { FileSupport } from "./file_support.ts";
+import type { Pauses } from "./pauses.ts";
 import { prepareSchema } from "./schema.ts";
 import { keepSpare, prepareStatements, type Statements } from "./statements.ts";
 import type { TransactionQueue } from "./transactions.ts";
@@ -28,6 +29,7 @@ export class SqliteConnection {
   readonly forwarding: Forwarding;
   /** Undefined in a queue's Durable Object. */
   readonly files: FileSupport | undefined;
+  readonly pauses: Pauses | undefined;
   readonly #source: SqlSource;
   #opened: Opened | undefined;
   #opening: Promise<void> | undefined;
@@ -35,6 +37,7 @@ export class SqliteConnection {
 
   constructor(source: SqlSource, files?: FileSupport) {
     this.files = files;
+    this.pauses = files?.pauses();
     this.#source = source;
     this.forwarding = source;
   }

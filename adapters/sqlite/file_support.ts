@@ -1,22 +1,26 @@
 /**
  * The parts of a connection that only a file needs: waiting for other processes, polling for their commits,
- * and advice in errors. `SqliteBroker` passes them, so the bundle of a queue's Durable Object lacks them.
+ * pauses for the event loop, and advice in errors. `SqliteBroker` passes them, so the bundle of a queue's
+ * Durable Object lacks them.
  *
  * @module
  */
 import type { SqlTrouble } from "./driver.ts";
 import type { Patience } from "./patience.ts";
+import { Pauses } from "./pauses.ts";
 import { TransactionQueue } from "./transactions.ts";
 import { type ExplainTrouble, TROUBLE_MESSAGES } from "./trouble.ts";
 
 export interface FileSupport {
   readonly transactions: (patience: Patience) => TransactionQueue;
+  readonly pauses: () => Pauses;
   readonly poll: typeof poll;
   readonly explain: ExplainTrouble;
 }
 
 export const FILE_SUPPORT: FileSupport = {
   transactions: (patience) => new TransactionQueue(patience),
+  pauses: () => new Pauses(),
   poll,
   explain,
 };

@@ -470,18 +470,25 @@ export class SqliteQueue implements BrokerQueue {
       this.#deliverMessages(tables, now);
       return { result, tables };
     };
+    const beganAt = this.#wallNow();
     const { result, tables } = await this.#connection.write(verb, run, addsJobs);
     if (tables.hasNews) this.#announce();
     const { ready, held } = tables.messageNews;
     for (const queue of ready) this.#watchers.announce(queue);
     for (const queue of held) this.#watchers.checkHeld(queue);
-    return result;
+    return this.#afterPause(verb, beganAt, result);
   }
 
   async #read<T>(verb: string, fn: (tables: Tables, now: number) => T): Promise<T> {
     const queue = this.#number;
     const connection = this.#connection;
-    return connection.reading(() => connection.read(verb, (sql) => fn(new Tables(sql, queue), this.#now())));
+    const beganAt = this.#wallNow();
+    const read = (): T => connection.read(verb, (sql) => fn(new Tables(sql, queue), this.#now()));
+    return this.#afterPause(verb, beganAt, await connection.reading(read));
+  }
+
+  #afterPause<T>(verb: string, beganAt: number, result: T): T | Promise<T> {
+    return this.#connection.pauses?.after(verb, this.#wallNow() - beganAt)?.then(() => result) ?? result;
   }
 
   #now(): number {
