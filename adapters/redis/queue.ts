@@ -83,6 +83,8 @@ import { watchSource } from "./watch.ts";
 
 /** One script moves at most this many dead letters, so that it does not block Redis for long. */
 const MAX_REDRIVEN_AT_ONCE = 1000;
+/** The most dead letters that one request deletes. */
+const MAX_DELETED_AT_ONCE = 20;
 /** With `inFewRequests`, each request of a search reads twice as much as the last, up to this factor. */
 const MAX_SEARCH_SCALE = 32;
 /** Stands for "no limit", as a number that Redis can read. */
@@ -114,6 +116,8 @@ export class RedisQueue implements BrokerQueue {
   /** The primary that has counted those evictions. */
   #countedBy: string | undefined;
   #verifiedAt = 0;
+  /** The calls of `deleteDead` that wait for their request. */
+  #deleting: { readonly ids: string[]; readonly existed: Promise<readonly unknown[]> } | undefined;
 
   constructor(name: string, settings: QueueSettings, connection: RedisConnection) {
     const { options } = connection;
@@ -317,18 +321,29 @@ export class RedisQueue implements BrokerQueue {
     return state && readPeeked(state, details.map(String))[0];
   }
 
-  cancel(id: string): Promise<JobState | undefined> {
-    return this.#cancel(id, ALL_STATES);
-  }
-
-  async #cancel(id: string, states: readonly JobState[]): Promise<JobState | undefined> {
-    const { state, details } = await this.#search("cancel", id, states);
+  async cancel(id: string): Promise<JobState | undefined> {
+    const { state, details } = await this.#search("cancel", id, ALL_STATES);
     await this.#deliver("cancel", details[0]);
     return state;
   }
 
+  /** Calls that are made together share a request. */
   async deleteDead(id: string): Promise<boolean> {
-    return (await this.#cancel(id, ["dead"])) === "dead";
+    if (this.#deleting === undefined || this.#deleting.ids.length >= MAX_DELETED_AT_ONCE) {
+      const ids: string[] = [];
+      this.#deleting = { ids, existed: Promise.resolve().then(() => this.#deleteAll(ids)) };
+    }
+    const { ids, existed } = this.#deleting;
+    const index = ids.push(id) - 1;
+    return (await existed)[index] === 1;
+  }
+
+  async #deleteAll(ids: readonly string[]): Promise<readonly unknown[]> {
+    if (this.#deleting?.ids === ids) this.#deleting = undefined;
+    const [queues, existed] = (await this.#search("deleteDead", "", ["dead"], ids)).details;
+    if (!Array.isArray(existed)) throw this.#unexpectedReply("deleteDead");
+    await this.#deliver("deleteDead", queues);
+    return existed;
   }
 
   async forget(id: string): Promise<boolean> {
@@ -418,13 +433,13 @@ export class RedisQueue implements BrokerQueue {
 
   /** Carries out a call for one job. Returns the job's state, and the rest of the script's reply. */
   async #search(
-    verb: "find" | "cancel" | "runNow" | "signal",
+    verb: "find" | "cancel" | "runNow" | "signal" | "deleteDead",
     id: string,
     states: readonly JobState[],
-    signal?: readonly string[],
+    more?: readonly string[],
   ): Promise<{ state: JobState | undefined; details: unknown[] }> {
     const run = this.#run.bind(this, verb);
-    const [, next, , state, ...details] = await searchById(run, verb, id, states, signal);
+    const [, next, , state, ...details] = await searchById(run, verb, id, states, more);
     if (next !== 0) throw this.#unexpectedReply(verb);
     return { state: ALL_STATES.find((one) => one === state), details };
   }

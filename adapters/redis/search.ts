@@ -18,11 +18,11 @@ export async function searchById(
   verb: string,
   id: string,
   states: readonly JobState[],
-  signal: readonly string[] = [],
+  more: readonly string[] = [],
 ): Promise<unknown[]> {
   for (let [place, skipped, mayScan] = [1, 0, false]; ; ) {
     const args = [verb, id, states.join(" "), String(place), String(skipped), mayScan ? "1" : ""];
-    const reply = await run(SEARCH, [...args, ...signal]);
+    const reply = await run(SEARCH, [...args, ...more]);
     const [, next, skip] = reply;
     if (next === NEEDS_INDEX && !mayScan) {
       // The search also works without an index, and reports an error that lasts.

@@ -99,6 +99,8 @@ export interface ScheduleKeeper {
   readonly isDone: boolean;
   /** Takes a claimed schedule that is stored as a job. Call `claimed` next. Unset without schedules. */
   adopt?(job: Delivery, settle: (verdict: Verdict) => void): void;
+  /** Lets it go on after it was cut short. Call when jobs have added to its work. */
+  resume?(): void;
   /** Call after each claim. Returns in how many milliseconds it needs another one, or `Infinity`. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number;
   close?(): void;
@@ -108,8 +110,13 @@ export interface ScheduleKeeper {
 export interface ScheduleHost {
   /** How long the queue keeps done jobs, in milliseconds. */
   readonly keepDoneMs: number | undefined;
-  /** Deletes dead letters as the option `keepDead` says, if that is among these due records. */
-  trimDead?(queue: RecordQueue, send: Send, due: readonly QueueRecord[]): Promise<void>;
+  /**
+   * Deletes dead letters as the option `keepDead` says, if that is among these due records. Returns true if
+   * more have to go.
+   */
+  trimDead?(queue: RecordQueue, send: Send, due: readonly QueueRecord[]): Promise<boolean>;
+  /** True if a call of this many requests goes before new jobs, also beyond the share of a drain's budget. */
+  goesFirst?(requests: number): boolean;
   isStopping(): boolean;
   hasJobs(): boolean;
   /** True if all slots are taken, so that the next claim may be far off. */

@@ -157,6 +157,12 @@ export async function readJournal(
   return { entries, pages: { count, entries: paged, last, rest, bytes, partBytes } };
 }
 
+/** Returns the writes that delete the first pages of a run. */
+export function pageDeletions(run: string, count = 0): RecordWrite[] {
+  const deletion = { ifVersion: PAGE_VERSION, version: PAGE_VERSION, value: undefined };
+  return Array.from({ length: count }, (_, page) => ({ name: pageName(run, page), ...deletion }));
+}
+
 interface DeleteOptions {
   readonly send?: Send;
   /** Above 0, the owner stays, and has a worker delete the pages again after this many milliseconds. */
@@ -182,7 +188,7 @@ export async function deletePages(
     );
     return send("writeRecords", async () => queue.writeRecords?.(writes, []));
   };
-  const pages = Array.from({ length: known }, (_, n) => ({ name: pageName(run, n), version: PAGE_VERSION }));
+  const pages = pageDeletions(run, known);
   while (pages.length > 0) if (!(await remove(pages.splice(0, MAX_RECORDS)))) break;
   const queries: RecordQuery[] = [
     { kind: "range", ...pagesOf(run) },

@@ -67,7 +67,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
         if (!this.#schedules.adopts(job) && !this.finishUnrun(job, now)) state.lineUp(job);
       this.keys.putBack(now);
     }
-    return this.#schedules.claimed(reply.records);
+    return this.#schedules.claimed(reply);
   }
 
   async send(request: Request): Promise<ExchangeReply> {
@@ -79,6 +79,7 @@ export class QueueRunner extends HandlerRunner implements Runner<ActiveCall> {
       sendRequest(queue, context.broker.name, request, history && { history: history.write });
     const reply = await (this.handOver?.claimAfter(request, send) ?? send());
     history?.confirm(reply.history);
+    if (state.worker.isDrain) this.#schedules.answered(request);
     // If the paused keys cannot be read, the request is repeated and brings the same jobs.
     const reading = reply.claimed && this.keys.refresh(reply.claimed);
     if (reading) await reading;

@@ -6,6 +6,7 @@
  */
 import type { RecordPage, RecordQueue, RecordSummary } from "../broker.ts";
 import type { ScheduleContext, ScheduleHost, ScheduleKeeper } from "../define/schedule.ts";
+import { TRIM_RECORD } from "../job/dead_letters.ts";
 import { tendBlockers } from "../job/paused_keys/blockers.ts";
 import { asError, brokerBackoffMs, ignoreRejection, type Send, withDeadline } from "../util/async.ts";
 import { isOfRuns, sweepDue } from "../workflow/sweep.ts";
@@ -18,6 +19,9 @@ const UNKNOWN_PAUSE_MS = 60_000;
 
 /** A drain tries again at once, this often in all. Then it leaves the records to the next drain. */
 const MAX_DRAIN_FAILURES = 3;
+
+/** A drain sweeps at most this many times between two claims. */
+const MAX_DRAIN_SWEEPS = 25;
 
 /** Ends the work when the worker stops or has no request left. */
 class Stopped extends Error {}
@@ -61,10 +65,15 @@ export class RecordKeeper implements ScheduleKeeper {
     return Infinity;
   }
 
+  resume(): void {
+    if (this.isCutShort && this.#failures < MAX_DRAIN_FAILURES) this.retryAt = Number.NEGATIVE_INFINITY;
+  }
+
   /** Never rejects. */
   protected async work(host: ScheduleHost, work: () => Promise<void>): Promise<void> {
     this.#host = host;
     this.isBusy = true;
+    this.isCutShort = false;
     try {
       await work();
       this.#failures = 0;
@@ -89,23 +98,33 @@ export class RecordKeeper implements ScheduleKeeper {
     host.failed(error, givesUp ? undefined : pauseMs);
   }
 
-  protected readonly sweep = async (due: RecordPage): Promise<boolean> => {
-    const { platform, log } = this.context;
-    const keepDoneMs = this.#host?.keepDoneMs;
-    const deps = { queue: this.#queue, send: this.send, platform, now: platform.wallNow(), keepDoneMs, log };
-    const isSwept = (await tendBlockers(deps, due.records)) && (await sweepDue(deps, due));
-    await this.#host?.trimDead?.(this.#queue, this.send, due.records);
-    return isSwept;
+  /**
+   * Handles the due records that are no schedules. Returns false after a conflict. A drain repeats this while
+   * some stay due, because a single claim can bring more work than one sweep does.
+   */
+  protected readonly sweep = async (first: RecordPage): Promise<boolean> => {
+    const { platform, log, budget } = this.context;
+    const [queue, send, keepDoneMs] = [this.#queue, this.send, this.#host?.keepDoneMs];
+    for (let [due, sweeps] = [first, 1]; ; sweeps += 1) {
+      const deps = { queue, send, platform, now: platform.wallNow(), keepDoneMs, log };
+      if (!(await tendBlockers(deps, due.records))) return false;
+      const hasMoreDead = await this.#host?.trimDead?.(queue, send, due.records);
+      if (!(await sweepDue(deps, due))) return false;
+      const mayHaveMore = hasMoreDead || due.records.some((one) => isOfRuns(one) && one.name !== TRIM_RECORD);
+      if (budget === undefined || !mayHaveMore || sweeps === MAX_DRAIN_SWEEPS) return true;
+      due = await send("readRecords", () => queue.readRecords({ kind: "due" }));
+    }
   };
 
   protected readonly send: Send = async (verb, call, requests = 1) => {
     const { platform, broker, budget } = this.context;
     if (this.#host?.isStopping()) throw new Stopped();
     const isWrite = verb === "writeRecords";
-    const canWait = !isWrite && (this.#hasWritten || verb === "find");
-    this.#hasWritten ||= isWrite;
     // A read is of no use without a request for the write that follows.
-    const release = budget?.reserveForSchedules(requests + (isWrite ? 0 : 1), canWait);
+    const reserved = requests + (isWrite ? 0 : 1);
+    const canWait = !isWrite && (this.#hasWritten || verb === "find") && !this.#host?.goesFirst?.(reserved);
+    this.#hasWritten ||= isWrite || verb === "deleteDead";
+    const release = budget?.reserveForSchedules(reserved, canWait);
     if (budget !== undefined && release === undefined) throw new Stopped();
     try {
       return await withDeadline(platform, this.#timeoutMs * requests, broker.name, verb, call());

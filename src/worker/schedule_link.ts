@@ -1,30 +1,40 @@
 /**
  * Connects the consumer of a queue with the keeper of its schedules and other records.
  *
+ * Upkeep usually gets half of a drain's requests. Once the queue's jobs have added to it in this drain, it goes
+ * before new claims until it is done. So jobs cannot outrun it, and an old backlog does not stop healthy jobs.
+ *
  * @module
  */
 import {
   type Broker,
+  type ClaimReply,
   type PeekedJob,
   type QueueRecord,
   type RecordQueue,
-  type RecordSummary,
   supports,
 } from "../broker.ts";
 import { isSchedule, type ScheduleHost, type ScheduleKeeper } from "../define/schedule.ts";
-import { TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
-import type { HeldJob } from "../loop/records.ts";
+import { TRIM_PAGE, TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
+import type { HeldJob, Request } from "../loop/records.ts";
 import { NEVER } from "../loop/state.ts";
 import { hasRate } from "../port/rules.ts";
 import type { Send } from "../util/async.ts";
-import { deleteDeadLetter, REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
+import { deleteDeadLetters } from "../workflow/list/removal.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
+
+/** A drain that is not near its end deletes at least this many dead letters together. */
+const FEW = 5;
 
 export class ScheduleLink implements ScheduleHost {
   readonly #deps: HandlerRunnerDeps;
   readonly #keeper: ScheduleKeeper | undefined;
   /** True until the queue's record of `keepDead` was compared with that option. */
   #mayLackTrim: boolean;
+  /** True once a job of this drain has written a record with a due time. */
+  #hasAddedUpkeep = false;
+  /** The number of jobs that have died in this drain since `keepDead` was last carried out. */
+  #died = 0;
   readonly keepDoneMs: number | undefined;
 
   constructor(deps: HandlerRunnerDeps, keeper: ScheduleKeeper | undefined) {
@@ -46,9 +56,26 @@ export class ScheduleLink implements ScheduleHost {
     return true;
   }
 
+  /** Call when the broker has answered a request of a drain. */
+  answered({ verdicts, saves }: Request): void {
+    for (const { verdict } of [...verdicts, ...saves.map(({ save }) => save)]) {
+      if (!verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) continue;
+      this.#hasAddedUpkeep = true;
+      this.#keeper?.resume?.();
+      if (verdict.writes.some(({ name }) => name === TRIM_RECORD)) this.#died += 1;
+    }
+  }
+
+  goesFirst(requests: number): boolean {
+    return this.#hasAddedUpkeep && (this.#deps.budget?.unplannedRequests ?? 0) >= requests;
+  }
+
   /** Call after each claim. Returns in how many milliseconds the schedules need another one. */
-  claimed(records: RecordSummary | undefined): number {
-    const { state, context } = this.#deps;
+  claimed({ records: stored, deliveries }: ClaimReply): number {
+    const { state, context, budget } = this.#deps;
+    // A few dead letters cost as many requests as a page of them. So they wait while claims bring jobs.
+    const waits = budget?.isRemote && deliveries.length > 0 && this.#died > 0 && this.#died < TRIM_PAGE;
+    const records = waits ? { version: stored?.version, dueInMs: NEVER } : stored;
     // A drain spares that request if the record may exist.
     const looks = this.#mayLackTrim && (!state.worker.isDrain || records?.dueInMs === undefined);
     const inMs =
@@ -58,19 +85,26 @@ export class ScheduleLink implements ScheduleHost {
     return hasAlarms ? Math.min(inMs, records?.dueInMs || NEVER) : inMs;
   }
 
-  async trimDead(queue: RecordQueue, send: Send, records: readonly QueueRecord[]): Promise<void> {
+  async trimDead(queue: RecordQueue, send: Send, records: readonly QueueRecord[]): Promise<boolean> {
     const due = records.find(({ name }) => name === TRIM_RECORD);
-    if (due === undefined && !this.#mayLackTrim) return;
-    const { platform, context } = this.#deps;
+    if (due === undefined && !this.#mayLackTrim) return false;
+    const { platform, context, budget } = this.#deps;
+    this.#died = 0;
     const target = { broker: context.broker as Broker, queue, platform, isWorkflow: context.isWorkflow };
-    const remove = (job: PeekedJob): Promise<void> =>
-      send("writeRecords", () => deleteDeadLetter(target, job), context.isWorkflow ? REQUESTS_PER_RUN : 1);
+    // Each deletion may be a request of its own. Half of the unplanned ones leave room for running handlers.
+    const atOnce = (): number =>
+      budget?.isRemote
+        ? Math.max(budget.hasRequests(4 * FEW) ? FEW : 1, Math.floor(budget.unplannedRequests / 2))
+        : 1;
+    const remove = (jobs: readonly PeekedJob[]): Promise<void> =>
+      deleteDeadLetters(target, jobs, send, atOnce);
     const isAtomic = supports(context.broker, "atomic");
-    await trimDead(
+    const hasMore = await trimDead(
       { queue, send, keepDead: context.options.keepDead, isAtomic, now: platform.wallNow(), remove },
       due,
     );
     this.#mayLackTrim = false;
+    return hasMore;
   }
 
   isStopping(): boolean {

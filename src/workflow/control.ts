@@ -181,7 +181,6 @@ export async function deleteJob(target: ControlTarget, id: string): Promise<bool
     if (job.state !== "done") await queue.cancel(job.id);
     // A restarted run also has the record of its earlier end. And a job may have ended just now.
     await queue.forget?.(job.id);
-    return true;
   });
   return true;
 }

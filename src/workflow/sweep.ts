@@ -9,19 +9,30 @@
 import {
   type BrokerQueue,
   type ClearedState,
+  MAX_RECORDS,
   offers,
   type QueueRecord,
   type RecordPage,
   type RecordQueue,
+  type RecordWrite,
 } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { TRIM_RECORD } from "../job/dead_letters.ts";
-import { deletePages, FIRST_SWEEP_MS, OWNERS, type Owner, ownerWrite, pagesOfRun } from "../job/pages.ts";
+import {
+  deletePages,
+  FIRST_SWEEP_MS,
+  OWNERS,
+  type Owner,
+  ownerWrite,
+  pageDeletions,
+  pagesOf,
+  pagesOfRun,
+} from "../job/pages.ts";
 import { PAUSES } from "../job/paused_keys/store.ts";
 import { readSaved } from "../job/saved.ts";
 import type { LogSink } from "../log.ts";
 import { shownId } from "../names.ts";
-import { ignoreRejection, type Send } from "../util/async.ts";
+import { asError, ignoreRejection, type Send } from "../util/async.ts";
 import { ALARM_PREFIX, ring } from "./alarm.ts";
 import { KEPT_PREFIX, keptIn } from "./journal/kept_messages.ts";
 import { LIST_DUE_PREFIX } from "./list/due.ts";
@@ -31,6 +42,8 @@ import { sweepList } from "./list/sweep.ts";
 const LONGEST_GAP_MS = 86_400_000;
 /** One call handles this many owners, so that the queue's claims and schedules get their turn. */
 const MAX_OWNERS = 20;
+/** An owner with up to this many pages is deleted in one write with the other owners. */
+const MAX_PAGES_IN_BATCH = MAX_RECORDS / MAX_OWNERS - 1;
 /** The gap between owners that are put off together, in milliseconds. */
 const SPREAD_MS = 1_000;
 
@@ -66,17 +79,64 @@ export async function sweepDue(deps: SweepDeps, { records, hasMore }: RecordPage
     const writes = owners.map((one, n) => ownerWrite(one, readOwner(one), FIRST_SWEEP_MS + n * SPREAD_MS));
     return await send("writeRecords", () => queue.writeRecords(writes, []));
   }
-  for (const record of owners.slice(0, MAX_OWNERS)) {
-    const owner = readOwner(record);
-    const run = record.name.slice(OWNERS.after.length);
-    if (owner.job === undefined) {
-      await deletePages(queue, run, owner.pages, { send });
-      continue;
-    }
-    const write = ownerWrite(record, ...(await review(deps, run, owner.job, owner)));
-    if (!(await send("writeRecords", () => queue.writeRecords([write], [])))) return false;
+  const some = owners.slice(0, MAX_OWNERS);
+  const unused = some.filter((record) => readOwner(record).job === undefined);
+  const used = some.filter((record) => !unused.includes(record));
+  return (await deleteAll(deps, unused)) && (await reviewAll(deps, used));
+}
+
+/** Deletes the pages of these owners, and then the owners. Returns false after a conflict. */
+async function deleteAll(deps: SweepDeps, owners: readonly QueueRecord[]): Promise<boolean> {
+  const { queue, send } = deps;
+  const known = owners.flatMap((record) => pageDeletions(runOf(record), readOwner(record).pages));
+  // If this fails or leaves pages, the reads below find them.
+  if (known.length <= MAX_RECORDS) await writeAll(deps, known);
+  const writes: RecordWrite[] = [];
+  const failure = await untilFailure(owners, async (record) => {
+    const query = { kind: "range", ...pagesOf(runOf(record)), limit: MAX_PAGES_IN_BATCH } as const;
+    const { records, hasMore } = await send("readRecords", () => queue.readRecords(query));
+    if (hasMore) return deletePages(queue, runOf(record), readOwner(record).pages, { send });
+    for (const one of [...records, record]) writes.push({ ...one, ifVersion: one.version, value: undefined });
+  });
+  return writeAll(deps, writes, failure);
+}
+
+/** Looks up the jobs of these owners, and stores when each is due again. Returns false after a conflict. */
+async function reviewAll(deps: SweepDeps, owners: readonly QueueRecord[]): Promise<boolean> {
+  const { queue, send } = deps;
+  // No lookup finds a job in the batch of an interrupted move.
+  const isMoving =
+    owners.some((record) => readOwner(record).wasMissed) &&
+    (await send("moveOut", async () => queue.moveOut?.(0))) !== undefined;
+  const writes: RecordWrite[] = [];
+  const failure = await untilFailure(owners, async (record) => {
+    writes.push(ownerWrite(record, ...(await review(deps, record, isMoving))));
+  });
+  return writeAll(deps, writes, failure);
+}
+
+/** Calls `visit` for each record. Returns the error that ended this early, as when a drain has no request. */
+async function untilFailure(
+  records: readonly QueueRecord[],
+  visit: (record: QueueRecord) => Promise<void>,
+): Promise<Error | undefined> {
+  try {
+    for (const record of records) await visit(record);
+    return undefined;
+  } catch (error) {
+    return asError(error);
   }
-  return true;
+}
+
+/** Stores how far the work has got, and then throws the failure that ended it. */
+async function writeAll(
+  { queue, send }: SweepDeps,
+  writes: RecordWrite[],
+  failure?: Error,
+): Promise<boolean> {
+  const isWritten = writes.length === 0 || (await send("writeRecords", () => queue.writeRecords(writes, [])));
+  if (failure !== undefined) throw failure;
+  return isWritten;
 }
 
 /** Deletes kept messages, unless their run has come and may yet take them. Returns false after a conflict. */
@@ -96,17 +156,16 @@ async function dropKept({ queue, send, now, log }: SweepDeps, record: QueueRecor
 /** Looks up an owner's job. Returns the owner's next value, and in how many milliseconds it is due. */
 async function review(
   { queue, send, now, keepDoneMs = Infinity }: SweepDeps,
-  run: string,
-  id: string,
-  { at, pages, wasMissed }: Owner,
+  record: QueueRecord,
+  isMoving: boolean,
 ): Promise<[Owner, number]> {
-  // No lookup finds a job in the batch of an interrupted move.
-  const batch = wasMissed && (await send("moveOut", async () => queue.moveOut?.(0)));
+  const { job: id = "", at, pages, wasMissed } = readOwner(record);
+  const run = runOf(record);
   const job = await send("find", () => queue.find(id));
   const owned = pagesOfRun(readSaved(job?.saved));
   // Two jobs can share an id, and the lookup shows only one of them.
   if (job === undefined || (job.state === "done" && !owned.has(run)))
-    return wasMissed && !batch
+    return wasMissed && !isMoving
       ? [{ at, pages }, 0]
       : [{ job: id, at, pages, wasMissed: true }, FIRST_SWEEP_MS];
   const gapMs = Math.min(now - at, LONGEST_GAP_MS, (job.doneAt ?? Infinity) + keepDoneMs - now);
@@ -132,6 +191,10 @@ export async function sweepGone(queue: BrokerQueue): Promise<void> {
     if (writes.length > 0 && !(await queue.writeRecords(writes, []))) continue;
     after = page.hasMore ? page.records.at(-1)?.name : undefined;
   }
+}
+
+function runOf({ name }: QueueRecord): string {
+  return name.slice(OWNERS.after.length);
 }
 
 function readOwner({ value }: QueueRecord): Owner {

@@ -26,4 +26,18 @@ export const deleteDeadCases: readonly ConformanceCase[] = [
       same((await take(queue))[0]?.body, "live", "the live job");
     },
   },
+  {
+    name: "deleteDead: calls for different ids may be in flight together",
+    needs: ["deleteDead", "commit", "peek"],
+    async run({ queue }) {
+      for (const id of ["a", "b", "c"]) {
+        await put(queue, job(id));
+        await settle(queue, await take(queue), DEAD);
+      }
+      const results = await Promise.all(["a", "absent", "c"].map((id) => queue.deleteDead?.(id)));
+      same(results, [true, false, true], "the results");
+      const left = (await queue.peek?.("dead", 3))?.map(({ id }) => id);
+      same(left, ["b"], "the dead letters");
+    },
+  },
 ];

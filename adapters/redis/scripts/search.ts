@@ -64,6 +64,9 @@ end
  * job begin with a line, as `PEEK` returns them. A delayed job is followed by its due time. In place of
  * the record, `signal` returns its result, and `cancel` the queues with messages.
  *
+ * The deed `deleteDead` takes several ids in place of the signal, and deletes the oldest dead letter of each.
+ * Its reply ends with the queues with messages, and a list with 1 for each id that had a dead letter.
+ *
  * Long places have an index (see `id_index.ts`). A full database has no room for one, and a search may then
  * take several requests. Workers move jobs meanwhile: from the delayed ones to the line of a key, to the end
  * of the ready ones, and from their head to a lease. The search takes the same way. It reads each place from
@@ -87,6 +90,24 @@ export const SEARCH = script(
   lua`
 change.brings_jobs = deed == 'signal'
 if deed ~= 'find' then prepare() end
+
+if deed == 'deleteDead' then
+  local existed, is_taken = {}, {}
+  for one in arg do
+    local had = 0
+    for _, field in ipairs(dead_fields(one)) do
+      local letter = had == 0 and not is_taken[field] and call('HGET', DEAD, field)
+      if letter then
+        cancel_job(dead_job(field, letter))
+        had, is_taken[field] = 1, true
+      end
+    end
+    existed[#existed + 1] = had
+  end
+  update_groups()
+  conclude()
+  return found('dead', announce_messages(), existed)
+end
 
 local function signal(job, name, value, reserve, is_refused)
   if contains(waits_of(job).signals, '\r' .. name .. ' ') then return 'repeated' end

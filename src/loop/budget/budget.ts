@@ -86,7 +86,7 @@ export class DrainBudget implements Budget {
   #started = 0;
   #claims = 0;
   #steps = 0;
-  #upkeepCalls = 0;
+  #upkeepRequests = 0;
   /** Claims that brought no job, and polls of queues that are not open. */
   #polls = 0;
   /** The number of handler calls that have ended. */
@@ -372,27 +372,40 @@ export class DrainBudget implements Budget {
    */
   reserveForUpkeep(requests: number, canWait: boolean): (() => void) | undefined {
     if (!this.isRemote) return () => {};
-    if (canWait && this.#upkeepCalls >= this.#limits.maxRequests * UPKEEP_SHARE) return undefined;
+    if (canWait && this.#upkeepRequests >= this.#limits.maxRequests * UPKEEP_SHARE) return undefined;
     if (this.#isAtLimit || !this.hasRequests(requests + this.#keptFrom("optional"))) return undefined;
-    this.#upkeepCalls += 1;
+    const before = this.#broker.requests;
     this.setAside += requests;
     return () => {
+      // A call over an open socket is no request, and several calls may share one.
+      this.#upkeepRequests += Math.min(requests, this.#broker.requests - before);
       this.setAside = Math.max(0, this.setAside - requests);
     };
+  }
+
+  /** The requests that neither the jobs in hand nor the reserves need. */
+  get unplannedRequests(): number {
+    return this.#spareRequests - this.#neededByJobs;
+  }
+
+  /** The requests to expect of the jobs in hand, and of those that claims in flight may bring. */
+  get #neededByJobs(): number {
+    let needed = 0;
+    for (const queue of this.#queues) {
+      const { peak, earlier } = this.costsOf(queue);
+      const jobs = queue.unfinished + (queue.unansweredClaim?.max ?? 0);
+      needed += jobs * (peak ?? earlier?.requestsPerJob ?? UNKNOWN_REQUESTS);
+    }
+    return needed;
   }
 
   /** True if there is room to open another queue with this many requests, and to run one of its jobs. */
   hasRoomForQueue(openRequests: number): boolean {
     if (this.#isAtLimit || this.whole.holder !== undefined) return false;
     let jobs = 0;
-    let needed = openRequests + leastRequests(this.isRemote) + (this.#fetches > 0 ? UNKNOWN_REQUESTS : 0);
-    for (const queue of this.#queues) {
-      const asked = queue.unansweredClaim?.max ?? 0;
-      const { peak, earlier } = this.costsOf(queue);
-      jobs += queue.taken + asked;
-      needed += (queue.unfinished + asked) * (peak ?? earlier?.requestsPerJob ?? UNKNOWN_REQUESTS);
-    }
-    return jobs < this.#limits.maxJobs && this.#spareRequests >= needed;
+    for (const queue of this.#queues) jobs += queue.taken + (queue.unansweredClaim?.max ?? 0);
+    const needed = openRequests + leastRequests(this.isRemote) + (this.#fetches > 0 ? UNKNOWN_REQUESTS : 0);
+    return jobs < this.#limits.maxJobs && this.unplannedRequests >= needed;
   }
 
   nextPollAt(queue: QueueState, emptyPolls: number, now: number): number {

@@ -13,6 +13,7 @@ import { deletePages, FIRST_SWEEP_MS, lateWritesMs, pagesOfRun } from "../../job
 import { readSaved } from "../../job/saved.ts";
 import { STATUSES } from "../../job/status.ts";
 import { waitingFor } from "../../job/waits/details.ts";
+import type { Send } from "../../util/async.ts";
 import { LIST_DUE_PREFIX, type ListCheck, UNSURE_RUNS_CHECK } from "./due.ts";
 import { entriesAt, scan } from "./list.ts";
 import { directly, placeOf, unlist } from "./outside_changes.ts";
@@ -21,28 +22,39 @@ import { sweepList } from "./sweep.ts";
 /** A caller sweeps this many rounds itself, and leaves the rest to workers. */
 const OWN_ROUNDS = 20;
 
-/** Calls `remove`, which deletes the job, and then deletes its entry. */
+/** Calls `remove`, which deletes jobs and returns those that it found. Then deletes their entries. */
 async function whileUnlisting(
   target: ControlTarget,
-  job: PeekedJob,
-  remove: () => Promise<boolean>,
-): Promise<boolean> {
+  jobs: readonly PeekedJob[],
+  remove: () => Promise<readonly PeekedJob[]>,
+): Promise<readonly PeekedJob[]> {
   const { queue, broker } = target;
-  const place = offers(queue, "records") ? placeOf(queue.name, job) : undefined;
-  if (place === undefined) return remove();
-  const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
-  const strays = recordNamesOf(entryOf(job, listing), STATUSES);
-  const check = { after: place.slice(0, -1), before: `${place}0`, strays };
-  const name = await addCheck(target, check, FIRST_SWEEP_MS);
-  if (!(await remove())) return false;
-  await unlist(queue, await entriesAt(queue, [place]), lateWritesMs(broker) > 0 ? [] : [name]);
-  // The broker has deleted the children that the run waited for.
-  for (const other of new Set(waitingFor(job)?.flatMap(({ child }) => child?.queue ?? []))) {
+  const listed = jobs.flatMap((job) => {
+    const place = offers(queue, "records") ? placeOf(queue.name, job) : undefined;
+    return place === undefined ? [] : { job, place };
+  });
+  if (listed.length === 0) return remove();
+  const checks = listed.map(({ job, place }) => {
+    const { listing = { place, version: 0, state: "ready", changedAt: 0 } } = readSaved(job.saved);
+    const strays = recordNamesOf(entryOf(job, listing), STATUSES);
+    return { after: place.slice(0, -1), before: `${place}0`, strays };
+  });
+  const names = await addChecks(target, checks, FIRST_SWEEP_MS);
+  const removed = await remove();
+  const gone = listed.filter(({ job }) => removed.includes(job));
+  if (gone.length === 0) return removed;
+  const needless =
+    lateWritesMs(broker) > 0 ? [] : names.filter((_, n) => gone.some((one) => one === listed[n]));
+  const places = gone.map(({ place }) => place);
+  await unlist(queue, await entriesAt(queue, places), needless);
+  // The broker has deleted the children that the runs waited for.
+  const waits = gone.flatMap(({ job }) => waitingFor(job) ?? []);
+  for (const other of new Set(waits.flatMap(({ child }) => child?.queue ?? []))) {
     const opened = broker.queue(other, { ...defaultSettings(defineQueue(other)), create: false });
     await opened.open();
     await unlistGone({ ...target, queue: opened, isWorkflow: undefined }, [UNSURE_RUNS_CHECK]);
   }
-  return true;
+  return removed;
 }
 
 /** Call after the jobs of these states were cleared. */
@@ -61,8 +73,7 @@ export async function unlistGone(target: ControlTarget, checks: readonly ListChe
   const { queue } = target;
   if (target.isWorkflow === false || !supports(target.broker, "commit") || !offers(queue, "records")) return;
   if ((await scan(queue, [], { after: "", before: AFTER_ALL_PLACES, limit: 1 })).entries.length === 0) return;
-  const names: string[] = [];
-  for (const check of checks) names.push(await addCheck(target, check, 0));
+  const names = await addChecks(target, checks, 0);
   try {
     for (let round = 0; round < OWN_ROUNDS; round += 1) {
       const { records } = await queue.readRecords({ kind: "named", names });
@@ -75,34 +86,65 @@ export async function unlistGone(target: ControlTarget, checks: readonly ListChe
   }
 }
 
-async function addCheck(
+/** Stores a record for each check. Returns their names. */
+async function addChecks(
   { queue, platform }: ControlTarget,
-  check: ListCheck,
+  checks: readonly ListCheck[],
   dueInMs: number,
-): Promise<string> {
-  const name = `${LIST_DUE_PREFIX}-${platform.randomId()}`;
-  const value = JSON.stringify(check);
-  await queue.writeRecords?.([{ name, ifVersion: undefined, version: "1", value, dueInMs }], []);
-  return name;
+): Promise<string[]> {
+  const writes = checks.map((check) => ({
+    name: `${LIST_DUE_PREFIX}-${platform.randomId()}`,
+    ifVersion: undefined,
+    version: "1",
+    value: JSON.stringify(check),
+    dueInMs,
+  }));
+  await queue.writeRecords?.(writes, []);
+  return writes.map(({ name }) => name);
 }
 
 /** A change of one run takes about this many requests. */
 export const REQUESTS_PER_RUN = 7;
 
-/** Deletes a dead letter with its values, unless it was redriven meanwhile. */
-export function deleteDeadLetter(target: ControlTarget, job: PeekedJob): Promise<void> {
-  return withItsRecords(target, job, async () => (await target.queue.deleteDead?.(job.id)) === true);
+/**
+ * Deletes dead letters with their values, except those that were redriven meanwhile. Several deletions are in
+ * flight together, so that an adapter can send them in one request.
+ *
+ * @param atOnce returns how many that may be now.
+ */
+export async function deleteDeadLetters(
+  target: ControlTarget,
+  jobs: readonly PeekedJob[],
+  send: Send,
+  atOnce: () => number,
+): Promise<void> {
+  const { queue, isWorkflow } = target;
+  for (const left = [...jobs]; left.length > 0; ) {
+    // Two calls with one id could both find the same dead letter.
+    const repeat = left.findIndex(({ id }, index) => left.findIndex((one) => one.id === id) < index);
+    const some = left.splice(0, Math.max(1, Math.min(atOnce(), repeat < 0 ? left.length : repeat)));
+    const remove = async (): Promise<PeekedJob[]> => {
+      const found = await Promise.all(some.map(({ id }) => queue.deleteDead?.(id)));
+      return some.filter((_, index) => found[index]);
+    };
+    const requests = some.length + (isWorkflow ? REQUESTS_PER_RUN - 1 : 0);
+    const removed = await send("deleteDead", () => whileUnlisting(target, some, remove), requests);
+    for (const job of removed) await deletePagesOf(target, job, send);
+  }
 }
 
-/** Lets `remove` delete a job. If it returns true, the run's entry and pages go too. */
+/** Calls `remove`, which deletes a job. Then the run's entry and pages go too. */
 export async function withItsRecords(
   target: ControlTarget,
   job: PeekedJob,
-  remove: () => Promise<boolean>,
+  remove: () => Promise<void>,
 ): Promise<void> {
-  const { broker, queue } = target;
-  if (!(await whileUnlisting(target, job, remove))) return;
+  await whileUnlisting(target, [job], () => remove().then(() => [job]));
+  await deletePagesOf(target, job, directly);
+}
+
+async function deletePagesOf({ broker, queue }: ControlTarget, job: PeekedJob, send: Send): Promise<void> {
   for (const [run, pages] of pagesOfRun(readSaved(job.saved)))
     if (pages > 0 || job.state === "held")
-      await deletePages(queue, run, pages, { keepOwnerMs: lateWritesMs(broker) });
+      await deletePages(queue, run, pages, { send, keepOwnerMs: lateWritesMs(broker) });
 }

@@ -8,6 +8,7 @@ import { type RedisOverHttp, startRedisOverHttp } from "../../support/gateway.ts
 import type { Workerd } from "../../support/workerd.ts";
 import type { InvocationRecord } from "../../support/workerd_rules.ts";
 import { FREE_REQUESTS, startConsuming, TOKEN, toRedis } from "./consuming.ts";
+import { expectFewDeadLetters } from "./keep_dead.ts";
 
 const HEADERS = { authorization: `Bearer ${TOKEN}` };
 
@@ -238,3 +239,6 @@ test("the first job starts soon after a cold start", async () => {
     await cold.stop();
   }
 });
+
+test("keepDead keeps up with 45 jobs that die in each cron", () =>
+  expectFewDeadLetters(workerd, redis.connect()));

@@ -8,6 +8,7 @@ import { startCallsSink } from "../../support/calls_sink.ts";
 import { type NatsServer, startNats } from "../../support/nats_server.ts";
 import type { Workerd } from "../../support/workerd.ts";
 import { FREE_REQUESTS, startConsuming } from "./consuming.ts";
+import { expectFewDeadLetters } from "./keep_dead.ts";
 
 let nats: NatsServer;
 let workerd: Workerd;
@@ -73,3 +74,6 @@ test("a consumer's object runs new jobs", async () => {
   await workerd.json<ConsumerStatus>("/test/stop");
   expect(called.sort()).toEqual(jobs.sort());
 });
+
+test("keepDead keeps up with 45 jobs that die in each cron", () =>
+  expectFewDeadLetters(workerd, new NatsBroker({ url: nats.url })));

@@ -51,6 +51,7 @@ const worker = (env: Env) =>
         },
         { leaseMs: 1_000 },
       ),
+      queue("dying").handle((job) => job.deadLetter("no"), { keepDead: { most: 10 } }),
       queue("sums").handle((_job) => {
         const until = realNow() + 40;
         while (realNow() < until);
