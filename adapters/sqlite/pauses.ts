@@ -6,8 +6,8 @@ const MAX_BUSY_MS = 50;
 const LOOP_VERBS: ReadonlySet<string> = new Set(["claim", "settle", "renew", "exchange", "abandon"]);
 
 /**
- * Lets the event loop run between verbs. SQLite's calls are synchronous, so a loop that awaits only them would
- * keep timers and signals waiting, and a worker in the same process could not renew its leases.
+ * Lets the event loop run between verbs. SQLite's calls are synchronous, so a loop that awaits only them
+ * would keep timers and signals waiting. A worker in the same process could not renew its leases.
  */
 export class Pauses {
   #busyMs = 0;

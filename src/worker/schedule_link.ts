@@ -1,8 +1,9 @@
 /**
  * Connects the consumer of a queue with the keeper of its schedules and other records.
  *
- * Upkeep usually gets half of a drain's requests. Once the queue's jobs have added to it in this drain, it goes
- * before new claims until it is done. So jobs cannot outrun it, and an old backlog does not stop healthy jobs.
+ * Upkeep usually gets half of a drain's requests. Once the queue's jobs have added to it in this drain, it
+ * goes before new claims until it is done. So busy queues slow down to its pace, and old dead letters do not
+ * stop healthy jobs.
  *
  * @module
  */

@@ -42,7 +42,7 @@ import { sweepList } from "./list/sweep.ts";
 const LONGEST_GAP_MS = 86_400_000;
 /** One call handles this many owners, so that the queue's claims and schedules get their turn. */
 const MAX_OWNERS = 20;
-/** An owner with up to this many pages is deleted in one write with the other owners. */
+/** An owner with fewer pages is deleted in one write with the other owners. */
 const MAX_PAGES_IN_BATCH = MAX_RECORDS / MAX_OWNERS - 1;
 /** The gap between owners that are put off together, in milliseconds. */
 const SPREAD_MS = 1_000;
@@ -95,7 +95,8 @@ async function deleteAll(deps: SweepDeps, owners: readonly QueueRecord[]): Promi
   const failure = await untilFailure(owners, async (record) => {
     const query = { kind: "range", ...pagesOf(runOf(record)), limit: MAX_PAGES_IN_BATCH } as const;
     const { records, hasMore } = await send("readRecords", () => queue.readRecords(query));
-    if (hasMore) return deletePages(queue, runOf(record), readOwner(record).pages, { send });
+    if (hasMore || records.length === MAX_PAGES_IN_BATCH)
+      return deletePages(queue, runOf(record), readOwner(record).pages, { send });
     for (const one of [...records, record]) writes.push({ ...one, ifVersion: one.version, value: undefined });
   });
   return writeAll(deps, writes, failure);

@@ -99,7 +99,8 @@ if deed == 'deleteDead' then
       local letter = had == 0 and not is_taken[field] and call('HGET', DEAD, field)
       if letter then
         cancel_job(dead_job(field, letter))
-        had, is_taken[field] = 1, true
+        is_taken[field] = true
+        had = 1
       end
     end
     existed[#existed + 1] = had

@@ -17,7 +17,7 @@ export interface JobBudget {
   readonly connections: Semaphore;
   /** The share of the requests that is used. 0 if requests to the broker are free. */
   readonly usedShare: number;
-  /** The least delay in milliseconds that keeps the drain from waiting for a job that only a person can help. */
+  /** The least delay for a job that only a person can help, so that the drain does not wait for it. */
   readonly unawaitedDelayMs: number;
   /** Returns a promise if a handler's request has to wait until the host has renewed its limits. */
   untilFetchFits(): Promise<void> | undefined;
