@@ -73,14 +73,15 @@ export async function connectBroker(
     case "postgres":
       try {
         const { PostgresBroker } = await import("../adapters/postgres/mod.ts");
+        const { replaceableClient } = await import("../adapters/postgres/own_pool.ts");
         const { default: postgres } = await import("postgres");
         assertImported("postgres", postgres);
         // The client would send this parameter to the server.
         const url = spec.url.replace(/(?<=[?&])listen=\w+&?/g, "");
         const isPolling = /[?&]listen=false\b/.test(spec.url);
-        const client = postgres(url, {
-          onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`),
-        });
+        const client = replaceableClient(() =>
+          postgres(url, { onnotice: ({ message = "" }) => onWarning(`Postgres: ${message}`) }),
+        );
         return new PostgresBroker({
           client,
           endsClient: true,

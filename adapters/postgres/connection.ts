@@ -57,6 +57,8 @@ export interface ConnectionOptions {
   readonly hasSpareConnection: () => boolean;
   readonly schema: string;
   readonly onWarning: (text: string) => void;
+  /** Called when a statement is late, with the `performance.now()` of when it was sent. */
+  readonly onTimeout: (sentAt: number) => void;
   /** The broker's own connection, if `query` runs statements within a caller's transaction. */
   readonly outer?: PostgresConnection;
 }
@@ -132,7 +134,9 @@ export class PostgresConnection {
   /** Waits for a row. Turns errors and the timeout into a `BrokerError`. */
   async #replyTo<Row>(verb: string, timeoutMs: number, row: Promise<Row>): Promise<Row> {
     const isLate = Promise.withResolvers<never>();
+    const sentAt = performance.now();
     const timer = setTimeout(() => {
+      if (!this.isWithin) this.#options.onTimeout(sentAt);
       const why = `Postgres did not answer within ${timeoutMs} ms, or the pool had no free connection`;
       const message = `Cannot ${verb}: ${why}`;
       isLate.reject(new BrokerError("postgres", verb, message));

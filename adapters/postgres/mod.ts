@@ -60,6 +60,7 @@ import { PostgresConnection } from "./connection.ts";
 import { postgresDiagnostics } from "./diagnostics.ts";
 import { hasSpareConnection, listenOf } from "./listen.ts";
 import { QueueOpener } from "./opener.ts";
+import { ownPoolOf } from "./own_pool.ts";
 import { sendTogether } from "./pair.ts";
 import { PostgresQueue } from "./queue.ts";
 import { surveyQueues } from "./survey.ts";
@@ -133,8 +134,9 @@ export class PostgresBroker implements Broker {
   constructor(options: PostgresBrokerOptions, connection?: PostgresConnection) {
     const { schema, onWarning } = checkOptions("the Postgres broker", OPTIONS, options);
     const { client } = options;
-    const query = queryFunctionOf(client);
-    const listen = options.listen === false ? undefined : (options.listen ?? listenOf(client));
+    const own = ownPoolOf(client);
+    const query = own?.query ?? queryFunctionOf(client);
+    const listen = options.listen === false ? undefined : (options.listen ?? own?.listen ?? listenOf(client));
     const capabilities = new Set(CAPABILITIES);
     if (listen === undefined) capabilities.delete("wake");
     if (isSameForAllCallers(client)) capabilities.add("sharing");
@@ -150,6 +152,7 @@ export class PostgresBroker implements Broker {
         hasSpareConnection: () => options.listen !== undefined || hasSpareConnection(client),
         schema,
         onWarning,
+        onTimeout: (sentAt) => own?.timedOut(sentAt),
       });
     this.#opener = new QueueOpener(this.#connection);
   }
@@ -231,7 +234,8 @@ export class PostgresBroker implements Broker {
     const { client, endsClient } = this.#options;
     // The clients that are functions take a time, after which they drop their connections.
     const limit = typeof client === "function" ? [{ timeout: CLOSE_MS / 1_000 }] : [];
-    if (endsClient) await briefly((client as unknown as { end(...limit: object[]): unknown }).end(...limit));
+    const pool = ownPoolOf(client) ?? (client as unknown as { end(...limit: object[]): unknown });
+    if (endsClient) await briefly(pool.end(...limit));
   }
 }
 

@@ -22,6 +22,8 @@ export class RabbitMqConnection {
   readonly #Client: typeof AMQPClient;
   readonly #url: string;
   #client: Promise<AMQPClient> | undefined;
+  /** The same, once it has logged in. */
+  #connected: AMQPClient | undefined;
   /** Open channels that no lease uses. */
   readonly #idle: AMQPChannel[] = [];
   #isClosed = false;
@@ -62,6 +64,28 @@ export class RabbitMqConnection {
     if (!channel.closed) this.#idle.push(channel);
   }
 
+  /**
+   * Like `withinTimeout`. Also drops the connection if the server has sent nothing meanwhile, because a gateway
+   * may have forgotten it. That would end all leases, so it is only for the connection that publishes.
+   */
+  async orDrop<T>(verb: string, timeoutMs: number, work: Promise<T>): Promise<T> {
+    const client = this.#connected;
+    const bytesRead = client?.socket?.bytesRead;
+    try {
+      return await withinTimeout(verb, timeoutMs, work);
+    } catch (error) {
+      // A server that lacks memory or disk space would block the next connection too.
+      const isSilent = client?.socket?.bytesRead === bytesRead && !client?.blocked;
+      if (error instanceof LateError && isSilent && client !== undefined && client === this.#connected) {
+        this.#client = undefined;
+        this.#connected = undefined;
+        client.socket?.destroy();
+        closeChannels(client);
+      }
+      throw error;
+    }
+  }
+
   async close(): Promise<void> {
     this.#isClosed = true;
     const client = await this.#client?.catch(() => undefined);
@@ -72,18 +96,22 @@ export class RabbitMqConnection {
 
   async #connect(): Promise<AMQPClient> {
     const client = new this.#Client(this.#url);
+    this.#connected = undefined;
     try {
       await client.connect();
       // Version 3 of the client leaves its channels open, and their calls unanswered.
-      client.socket?.once("close", () => {
-        for (const channel of client.channels) channel?.setClosed(new Error("the connection was lost"));
-      });
+      client.socket?.once("close", () => closeChannels(client));
+      this.#connected = client;
       return client;
     } catch (error) {
       client.socket?.destroy();
       throw error;
     }
   }
+}
+
+function closeChannels(client: AMQPClient): void {
+  for (const channel of client.channels) channel?.setClosed(new Error("the connection was lost"));
 }
 
 /**

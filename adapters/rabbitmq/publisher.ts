@@ -7,7 +7,7 @@ import type { AMQPChannel, AMQPProperties } from "@cloudamqp/amqp-client";
 import type { RawBody } from "../../src/broker.ts";
 import { absentError } from "../kit/checked_queue.ts";
 import { BrokerError, BrokerRefusedError, NotSupportedError } from "../kit/core.ts";
-import { closeSoon, LateError, type RabbitMqConnection, replyCode, withinTimeout } from "./connection.ts";
+import { closeSoon, LateError, type RabbitMqConnection, replyCode } from "./connection.ts";
 import { DUE_EXCHANGE, declareDelays, delayRouteOf, LONGEST_DELAY_MS } from "./delays.ts";
 
 /** The client keeps a buffer for each message that is on its way. */
@@ -31,6 +31,11 @@ export class Publisher {
 
   constructor(connection: RabbitMqConnection) {
     this.#connection = connection;
+  }
+
+  /** Waits for calls of this publisher. After a silent timeout, the next one gets a new connection. */
+  within<T>(verb: string, timeoutMs: number, work: Promise<T>): Promise<T> {
+    return this.#connection.orDrop(verb, timeoutMs, work);
   }
 
   /** Makes a queue and the one for its dead letters. Existing ones stay as they are. */
@@ -77,7 +82,7 @@ export class Publisher {
     }
     const session = await this.#open();
     try {
-      await withinTimeout("enqueue", timeoutMs, session.publishAll(queue, messages, longest));
+      await this.within("enqueue", timeoutMs, session.publishAll(queue, messages, longest));
     } catch (error) {
       // A queue without a leader holds up the messages for all other queues on the same channel.
       if (error instanceof LateError) closeSoon(session.channel);

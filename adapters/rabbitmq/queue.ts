@@ -66,11 +66,11 @@ export class RabbitMqQueue implements BrokerQueue {
   open(): Promise<void> {
     const { create = true } = this.#settings;
     const opening = create ? this.#publisher.declare(this.name) : this.#publisher.assertExists(this.name);
-    return this.#within("open", opening);
+    return this.#publisher.within("open", this.#settings.requestTimeoutMs, opening);
   }
 
   enqueue(_requestId: string, jobs: readonly NewJob[]): Promise<readonly Enqueued[]> {
-    return this.#within("enqueue", this.#enqueue(jobs));
+    return this.#publisher.within("enqueue", this.#settings.requestTimeoutMs, this.#enqueue(jobs));
   }
 
   claim(request: ClaimRequest): Promise<ClaimReply> {

@@ -11,6 +11,7 @@
 import type { Redis, Requester, UpstashRequest, UpstashResponse } from "@upstash/redis";
 import type { RedisClient, WatchOptions } from "./client.ts";
 import { badResponse, connectionFailure, errorReply, RequestFailure, refusedToken } from "./errors.ts";
+import { type HttpPool, poolOf } from "./http_pool.ts";
 import { subscribe } from "./http_watch.ts";
 
 export interface HttpClientOptions {
@@ -29,6 +30,12 @@ interface Post {
   readonly accept?: string;
   readonly signal: AbortSignal;
 }
+
+/**
+ * After this share of its timeout, a request counts as stalled. The caller's own deadline may come a moment
+ * before ours, and its next try must not find another dead connection.
+ */
+const STALLED_SHARE = 0.8;
 
 type Script = ReturnType<Redis["createScript"]>;
 
@@ -49,6 +56,7 @@ export class HttpClient implements RedisClient {
   readonly origin: string;
   readonly timeoutMs: number;
   readonly #options: HttpClientOptions;
+  readonly #pool: HttpPool;
   readonly #redis: Redis;
   readonly #scripts = new Map<string, Script>();
 
@@ -56,6 +64,7 @@ export class HttpClient implements RedisClient {
     this.origin = new URL(options.url).origin;
     this.timeoutMs = options.timeoutMs;
     this.#options = options;
+    this.#pool = poolOf(this.origin);
     this.#redis = plainRedis(options.Redis, { request: (request) => this.#request(request) });
   }
 
@@ -100,7 +109,7 @@ export class HttpClient implements RedisClient {
   async post(path: string, { body = "", accept = "application/json", signal }: Post): Promise<Response> {
     const { url, token, onRequest } = this.#options;
     onRequest();
-    const response = await fetch(url + path, {
+    const response = await this.#pool.fetch(url + path, {
       method: "POST",
       redirect: "manual",
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json", accept },
@@ -128,7 +137,11 @@ export class HttpClient implements RedisClient {
   /** Sends a command of the library's. */
   async #request<T>(request: UpstashRequest): Promise<UpstashResponse<T>> {
     const deadline = new AbortController();
-    const timer = setTimeout(() => deadline.abort(), this.timeoutMs);
+    const stalledMs = Math.floor(this.timeoutMs * STALLED_SHARE);
+    let timer = setTimeout(() => {
+      timer = setTimeout(() => deadline.abort(), this.timeoutMs - stalledMs);
+      this.#pool.refresh();
+    }, stalledMs);
     try {
       const response = await this.post("", { body: JSON.stringify(request.body), signal: deadline.signal });
       return readReply(await response.text(), response);

@@ -12,6 +12,8 @@ export class TcpLink {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   #state: State = "up";
+  /** How many connections the link has accepted. */
+  connections = 0;
 
   private constructor(server: Server, port: number) {
     this.#server = server;
@@ -43,6 +45,11 @@ export class TcpLink {
     for (const socket of this.#sockets) socket.pause();
   }
 
+  /** Drops everything on the connections that exist, and closes nothing. New connections work. */
+  forget(): void {
+    for (const socket of this.#sockets) socket.unpipe().resume();
+  }
+
   /** Passes everything on again. Connections that lost bytes are closed, so that both sides start anew. */
   mend(): void {
     if (this.#state === "silent") for (const socket of this.#sockets) socket.destroy();
@@ -56,6 +63,7 @@ export class TcpLink {
 
   #join(client: Socket, port: number): void {
     if (this.#state === "cut") return void client.destroy();
+    this.connections += 1;
     const server = new Socket().connect(port, "127.0.0.1");
     for (const [from, to] of [
       [client, server],
