@@ -110,8 +110,6 @@ export class RedisQueue implements BrokerQueue {
   readonly opensOnEnqueue = true;
   #isOpen = false;
   #isChecked = false;
-  /** Set once the guard objected: the handle serves nothing any more. */
-  #refused: BrokerRefusedError | undefined;
   #evictedBefore = 0;
   /** The primary that has counted those evictions. */
   #countedBy: string | undefined;
@@ -515,7 +513,6 @@ export class RedisQueue implements BrokerQueue {
   }
 
   async #run(verb: string, script: string, args: string[]): Promise<unknown[]> {
-    if (this.#refused !== undefined) throw this.#refused;
     const reply = await this.#client
       .run(verb, script, this.#keys, this.#argsOf(args))
       .catch((error: unknown) => {
@@ -525,7 +522,7 @@ export class RedisQueue implements BrokerQueue {
       });
     if (!Array.isArray(reply)) throw this.#unexpectedReply(verb);
     if (reply[0] === "ok") return reply;
-    if (reply[0] === "vanished") return this.#refuse(verb, VANISHED);
+    if (reply[0] === "vanished") throw this.#refusal(verb, VANISHED);
     if (reply[0] === "absent") throw absentError("redis", this.name);
     if (reply[0] === "unsafe") {
       const [, memory = "", denied = ""] = reply.map(String);
@@ -551,12 +548,6 @@ export class RedisQueue implements BrokerQueue {
     return failure.during(verb, this.#client.origin);
   }
 
-  /** Makes this and all later calls fail. */
-  #refuse(verb: string, why: string): never {
-    this.#refused ??= this.#refusal(verb, why);
-    throw this.#refused;
-  }
-
   #refusal(verb: string, why: string): BrokerRefusedError {
     return new BrokerRefusedError("redis", verb, `Cannot use queue ${this.name}: ${why}`);
   }
@@ -572,7 +563,12 @@ export class RedisQueue implements BrokerQueue {
     if (primary !== this.#countedBy) this.#evictedBefore = signs.evicted ?? 0;
     this.#countedBy = primary;
     const why = evictionProblem(signs, this.#evictedBefore);
-    if (why !== undefined) this.#refuse(verb, why);
+    if (why !== undefined) {
+      // Each enqueue and each claim now checks again, so the refusal lasts as long as its cause.
+      this.#isChecked = false;
+      this.#verifiedAt = Number.NEGATIVE_INFINITY;
+      throw this.#refusal(verb, why);
+    }
     const unknown = [];
     if (signs.policy === undefined) unknown.push("maxmemory-policy");
     if (signs.evicted === undefined) unknown.push("evicted_keys");

@@ -36,7 +36,7 @@ import type { Signalled } from "../job/waits/signal.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
 import { supports } from "../port/capabilities.ts";
-import { withDeadline } from "../util/async.ts";
+import { isPromise, withDeadline } from "../util/async.ts";
 import { NumberedIds } from "../util/numbered_ids.ts";
 import { findRunningJob } from "../util/running_jobs.ts";
 import { invalid, milliseconds, options, PORTS, validate } from "../util/validate.ts";
@@ -84,7 +84,7 @@ export class Producer {
   readonly #existing: OpenQueues;
   readonly #jobs: SingleJobs;
   readonly #requestIds: NumberedIds;
-  readonly #shared = new Map<BrokerQueue, SharedRequests>();
+  readonly #shared = new WeakMap<BrokerQueue, SharedRequests>();
   #lastLookups: Promise<void> | undefined;
   /** How many calls wait for a `maxDelay` lookup. Later calls with a key or `unique` wait behind them. */
   #callsInLine = 0;
@@ -566,6 +566,7 @@ interface OpenQueuesOptions {
 class OpenQueues {
   readonly #options: OpenQueuesOptions;
   readonly #queues = new Map<string, Promise<BrokerQueue>>();
+  #hasOpened = false;
 
   constructor(options: OpenQueuesOptions) {
     this.#options = options;
@@ -576,21 +577,52 @@ class OpenQueues {
     const known = this.#queues.get(name);
     if (known !== undefined) return known;
     const { broker, requestTimeoutMs, create } = this.#options;
-    const queue = broker.queue(name, { ...defaultSettings(definition), requestTimeoutMs, create });
+    const forget = (): void => {
+      if (this.#queues.get(name) === opening) this.#queues.delete(name);
+    };
+    const settings = { ...defaultSettings(definition), requestTimeoutMs, create };
+    // A handle that has seen its queue vanish refuses every call. A new one asks the broker again.
+    const queue = noticingRefusals(broker.queue(name, settings), forget);
     // Some brokers create a queue with the first enqueue, which saves a request.
     const opening = create && queue.opensOnEnqueue === true ? Promise.resolve(queue) : this.#open(queue);
     this.#queues.set(name, opening);
     // If opening fails, the next call tries again.
-    opening.catch(() => this.#queues.delete(name));
+    opening.catch(forget);
     return opening;
   }
 
   async #open(queue: BrokerQueue): Promise<BrokerQueue> {
     const { broker, platform, requestTimeoutMs } = this.#options;
+    const startedAt = platform.now();
+    const opening = queue.open().catch((error: unknown) => {
+      // A broker that worked and is now silent may only need a new connection, which the second try gets.
+      if (!this.#hasOpened || platform.now() - startedAt < requestTimeoutMs / 2) throw error;
+      return queue.open();
+    });
     // Opening may take several requests.
-    await withDeadline(platform, requestTimeoutMs * 4, broker.name, "open", queue.open());
+    await withDeadline(platform, requestTimeoutMs * 4, broker.name, "open", opening);
+    this.#hasOpened = true;
     return queue;
   }
+}
+
+/** Returns the same queue, but `onRefusal` is called when the broker refuses one of its calls. */
+function noticingRefusals(queue: BrokerQueue, onRefusal: () => void): BrokerQueue {
+  const notice = (error: unknown): void => {
+    if (error instanceof BrokerRefusedError) onRefusal();
+  };
+  // A proxy of the queue itself could not replace the methods of a frozen one.
+  return new Proxy(Object.create(queue) as BrokerQueue, {
+    get(_, name): unknown {
+      const member: unknown = Reflect.get(queue, name);
+      if (typeof member !== "function") return member;
+      return (...args: unknown[]): unknown => {
+        const reply: unknown = member.apply(queue, args);
+        if (isPromise(reply)) reply.then(undefined, notice);
+        return reply;
+      };
+    },
+  });
 }
 
 /** The queues with a warning in the log. One is enough, because most duplicates are intended. */

@@ -14,8 +14,10 @@ import {
   take,
 } from "../../../adapters/conformance/steps.ts";
 import { RedisBroker, type RedisBrokerOptions } from "../../../adapters/redis/mod.ts";
+import { bunPlatform } from "../../../runtimes/bun/platform.ts";
 import type { BrokerQueue, Delivery } from "../../../src/broker.ts";
 import { BrokerError, BrokerRefusedError } from "../../../src/errors.ts";
+import { queue as defineQueue, Producer } from "../../../src/mod.ts";
 import { startGateway } from "../../../tools/gateway/gateway.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { LONG, redisForEachTest } from "../../support/redis_fixture.ts";
@@ -61,14 +63,14 @@ test("if the policy changes under a running worker, it stops and releases its jo
   await Bun.sleep(2);
   const first = await refusal(take(queue));
   expect(first.message).toContain("maxmemory-policy");
-  // The handle refuses all further requests.
-  await redis.server.command("CONFIG", "SET", "maxmemory-policy", "noeviction");
-  expect(await refusal(take(queue))).toBe(first);
+  // The handle takes and adds no jobs for as long as the cause lasts.
+  await refusal(take(queue));
   await refusal(put(queue, "c"));
   await refusal(queue.open());
-  await refusal(settle(queue, [a!], ACK));
-  const next = await opened();
-  const [delivery] = await take(next);
+  await redis.server.command("CONFIG", "SET", "maxmemory-policy", "noeviction");
+  expect(await settle(queue, [a!], ACK)).toEqual(["done"]);
+  await put(queue, "c");
+  const [delivery] = await take(queue, 1);
   expect([delivery?.id, delivery?.attempt, delivery?.suspect]).toEqual(["b", 1, false]);
 });
 
@@ -121,6 +123,18 @@ test("a flush stops every handle that used the queue, and none of them creates i
   await refusal(take(worker));
   await refusal(put(producer, "e"));
   expect(ids(await drain(next))).toEqual(["d"]);
+});
+
+test("after a flush, one call of a producer fails, and the next works", async () => {
+  const producer = new Producer({ broker: redis.connect(), platform: bunPlatform() });
+  const mails = defineQueue("mails");
+  await producer.enqueue(mails, 1, { id: "a" });
+  await producer.find(mails, "a");
+  await redis.server.command("FLUSHALL");
+  await Promise.all([2, 3].map((body) => refusal(producer.enqueue(mails, body))));
+  await producer.enqueue(mails, 4, { id: "b" });
+  await refusal(producer.find(mails, "b"));
+  expect(await producer.find(mails, "b")).toMatchObject({ id: "b" });
 });
 
 test("a worker notices if another producer created its queue again", async () => {
