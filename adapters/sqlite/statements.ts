@@ -87,7 +87,7 @@ export function prepareStatements(driver: Use.Preparer & Pick<SqlDriver, "replac
     addQueue: plain("INSERT INTO eddy_queues (name) VALUES (?) ON CONFLICT (name) DO NOTHING"),
     queueNumber: plain("SELECT n FROM eddy_queues WHERE name = ?"),
     queueName: plain("SELECT name FROM eddy_queues WHERE n = ?"),
-    queueNames: plain("SELECT name FROM eddy_queues ORDER BY name"),
+    queueNames: plain("SELECT name, n FROM eddy_queues ORDER BY name"),
     queueState: onQueues(
       "SELECT paused, normal_passed, low_passed, memo, rules, recent, records FROM eddy_queues WHERE n = ?",
     ),

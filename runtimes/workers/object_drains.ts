@@ -20,8 +20,11 @@ interface ObjectDrainsOptions {
   readonly alarm: ObjectAlarm;
   /** Unix milliseconds. */
   readonly wallNow: () => number;
-  /** Returns how many milliseconds after `now` each queue is due. Queues without jobs are left out. */
-  readonly dueMs: (now: number) => ReadonlyMap<string, number>;
+  /**
+   * Returns how many milliseconds after `now` each queue is due. Queues without jobs are left out. `isWoken` is
+   * true at the start of a round.
+   */
+  readonly dueMs: (now: number, isWoken?: boolean) => ReadonlyMap<string, number>;
   /** Drains the named queues. */
   readonly drain: (queues: readonly string[]) => Promise<DrainReport>;
   /** Called when a drain failed, with the pause before the next one. */
@@ -144,7 +147,7 @@ export class ObjectDrains {
   async #work(expected: string | undefined): Promise<number | undefined> {
     const { dueMs, drain, wallNow } = this.#options;
     let readAt = wallNow();
-    let due = dueMs(readAt);
+    let due = dueMs(readAt, true);
     const now = [...due].filter(([, ms]) => ms === 0).map(([name]) => name);
     const queues = expected === undefined || now.includes(expected) ? now : [...now, expected];
     let foundNothing = false;

@@ -137,26 +137,19 @@ export class ObjectQueues {
   }
 
   /**
-   * Returns in how many milliseconds a claim would return a job, for each of the named queues. Queues that
+   * Returns in how many milliseconds a claim would return a job, for each queue of the object. Queues that
    * are paused until a resume, or have neither waiting nor held jobs, are left out.
    *
    * @param recordsDueMs Pass it if a due record counts like a job.
    */
-  dueMs(names: readonly string[], now: number, recordsDueMs?: RecordsDueMs): Map<string, number> {
+  dueMs(now: number, recordsDueMs?: RecordsDueMs): Map<string, number> {
     const sql = this.#statements();
-    return this.#driver.snapshot(() => this.#dueMs(sql, names, now, recordsDueMs));
+    return this.#driver.snapshot(() => this.#dueMs(sql, now, recordsDueMs));
   }
 
-  #dueMs(
-    sql: Statements,
-    names: readonly string[],
-    now: number,
-    recordsDueMs?: RecordsDueMs,
-  ): Map<string, number> {
+  #dueMs(sql: Statements, now: number, recordsDueMs?: RecordsDueMs): Map<string, number> {
     const due = new Map<string, number>();
-    for (const name of names) {
-      const n = sql.queueNumber.get(name)?.n;
-      if (typeof n !== "number") continue;
+    for (const { name, n } of sql.queueNames.all() as { name: string; n: number }[]) {
       // The drains of the object's last instance have ended with it, so their jobs need not wait.
       for (const { id } of this.#isNew ? sql.heldLists.all(n) : [])
         if (String(id).startsWith(OWN_LEASE)) sql.extendLease.get(now, n, String(id));

@@ -57,6 +57,7 @@ import { OutboxRelay, SEND_TIMEOUT_MS } from "./outbox_relay.ts";
 import { workersPlatform } from "./platform.ts";
 import { SchedulesOnce } from "./schedules_once.ts";
 import type { ObjectContext, ObjectId, ObjectInstance } from "./types.ts";
+import { UnservedWork } from "./unserved_work.ts";
 
 export interface QueueObjectOptions<Env> {
   /** The worker whose handlers run in the object. By default the object only keeps jobs. */
@@ -226,18 +227,27 @@ function makeDrains<Env>(
     },
     () => drains.touched(),
   );
-  const names = definition.queues.map((one) => one.handler.queue.name);
+  const served = new Set(definition.queues.map((one) => one.handler.queue.name));
+  const unserved = new UnservedWork(ctx.storage, harmless(log));
   const once = new SchedulesOnce();
   const dueRecords = new DueRecords();
   const drains: ObjectDrains = new ObjectDrains({
     alarm,
     wallNow: () => Date.now(),
-    dueMs: (now) =>
-      queues.dueMs(names, now, (queue, records, dueAt) =>
-        definition.schedules === undefined
+    dueMs(now, isWoken = false) {
+      const due = queues.dueMs(now, (queue, records, dueAt) => {
+        if (!served.has(queue)) return records.dueInMs;
+        return definition.schedules === undefined
           ? Math.max(records.dueInMs ?? Infinity, dueRecords.drainAt(queue, dueAt) - now)
-          : once.dueMs(definition, queue, records),
-      ),
+          : once.dueMs(definition, queue, records);
+      });
+      for (const [queue, ms] of due) {
+        if (served.has(queue)) continue;
+        if (isScratchName(queue)) due.delete(queue);
+        else due.set(queue, unserved.pollMs(queue, ms, now, isWoken));
+      }
+      return due;
+    },
     drain: (due) => {
       dueRecords.draining(due, Date.now());
       // The alarm waits for later jobs, and the object sleeps meanwhile.

@@ -57,7 +57,7 @@ beforeEach(async () => {
 test("only a record that changes the first due time wakes the watches", async () => {
   await put(queue, "a");
   const delivery = await takeOne(queue);
-  const dueMs = () => object.dueMs(["jobs"], nowMs, (_queue, records) => records.dueInMs).get("jobs");
+  const dueMs = () => object.dueMs(nowMs, (_queue, records) => records.dueInMs).get("jobs");
   expect(dueMs()).toBe(1000);
   let wakes = 0;
   const watch = await queue.watch!(() => wakes++, ignore);

@@ -5,8 +5,8 @@ const warned: unknown[] = [];
 const parents = queue("parents").handle((job) => job.invoke("child", queue("children"), 1));
 const jobs = createJobs({
   queues: [parents],
-  log(level, _message, fields) {
-    if (level === "warn") warned.push(fields.queue);
+  log(level, message, fields) {
+    if (level === "warn" && message.includes("Add it to queues")) warned.push(fields.queue);
   },
 });
 
