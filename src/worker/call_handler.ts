@@ -11,6 +11,7 @@ import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
+import { readSaved } from "../job/saved.ts";
 import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";
@@ -157,13 +158,24 @@ export function outcomeOf(call: ActiveCall, index: number, ended: Outcome, platf
 const DEPLOY_MS = 3_600_000;
 const LEAST_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 60_000;
+const OTHER_SCHEMA =
+  "It was enqueued with another schema, so the job waits up to an hour for a worker that accepts it. " +
+  "If this worker has the newer schema, change it to accept old bodies too";
 
-/** Decides about a job whose body this worker cannot use. `now` is in Unix milliseconds. */
+/**
+ * Decides about a job whose body this worker cannot use. `now` is in Unix milliseconds.
+ *
+ * The worker cannot tell whether its schema is older or newer than the producer's. So the job waits in both
+ * cases, and its one report names both.
+ */
 function outcomeOfInvalid(job: ActiveJob, { code, reason }: BodyFault, now: number): Outcome {
   const ageMs = now - job.enqueuedAt;
   const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
   if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
   const delayMs = Math.ceil(Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2)));
-  const waits = `${reason}. It fits its producer's schema, so the job waits for a newer worker`;
-  return { kind: "retry", delayMs, reason: waits, isFree: true, isFailure: true };
+  const message = `${reason}. ${OTHER_SCHEMA}`;
+  const retry = { kind: "retry", delayMs, reason: message, isFree: true, isFailure: true } as const;
+  if (readSaved(job.delivery.saved).failure?.message === message) return { ...retry, isReported: true };
+  job.work.setFailure({ message, attempt: job.attempt, at: now });
+  return retry;
 }

@@ -38,7 +38,7 @@ export type QueueEvent =
       readonly ranMs: number;
       /**
        * Why a job is retried or dead, as the broker keeps it. Unset if `job.retry` was called without a
-       * reason.
+       * reason, or if the job still waits for a worker that accepts its body.
        */
       readonly reason?: string;
       /** The error that the handler threw, with its stack and cause. */

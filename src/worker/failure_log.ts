@@ -98,7 +98,7 @@ export class FailureLog {
     };
     if (event.verdict === "dead") this.#log("error", "The job is now a dead letter", fields);
     else if (event.asked === true) this.#log("info", "The handler asked for a retry", fields);
-    else this.#log("warn", "The job failed and will be tried again", fields);
+    else if (event.reason !== undefined) this.#log("warn", "The job failed and will be tried again", fields);
   }
 
   /** The first refusal ends the worker. Other queues get the same one. */

@@ -365,7 +365,8 @@ export class HandlerRunner implements Runner<ActiveCall> {
       if (error !== undefined) event.error = error;
       const asked = verdict.kind === "retry" && outcome?.kind === "retry" && !outcome.isFailure;
       if (asked) event.asked = true;
-      if (!asked || outcome.reason !== undefined) event.reason = verdict.error as string;
+      const isRepeated = outcome?.kind === "retry" && outcome.isReported;
+      if (asked ? outcome.reason !== undefined : !isRepeated) event.reason = verdict.error as string;
       // A workflow has reported the error that halted it, before its undos.
       if (!asked && !(outcome && "isReported" in outcome))
         this.#deps.events.failed(

@@ -34,6 +34,8 @@ export type Outcome =
       readonly isFree?: boolean;
       /** True if Eddy has decided this after a failure, and not the handler. */
       readonly isFailure?: boolean;
+      /** True if an earlier delivery has reported the same failure. */
+      readonly isReported?: true;
     }
   /** The handler called `job.deadLetter`, or the body is invalid. */
   | { readonly kind: "dead"; readonly reason: string }

@@ -94,7 +94,10 @@ describe("a body that only the newer schema takes", () => {
     await producer.enqueueMany(newer, jobs, { whenDone: jobFor(newer, "sms", { headers: { a: "b" } }) });
     await world.platform.pass(120_000);
     const [first] = world.told("finished");
-    expect([first?.asked, first?.reason]).toEqual([undefined, expect.stringContaining("newer worker")]);
+    expect([first?.asked, first?.reason]).toEqual([
+      undefined,
+      expect.stringContaining("waits up to an hour"),
+    ]);
     const seen: unknown[] = [];
     const next = await start(newer, ({ body, attempt, headers }) => seen.push([body, attempt, headers]));
     await world.untilEmpty("work", 3_000_000);
