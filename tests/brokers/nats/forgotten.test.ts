@@ -1,8 +1,11 @@
 import { expect, test } from "bun:test";
+import { bunPlatform, chooseBroker, openBroker } from "../../../runtimes/bun/mod.ts";
+import { Producer, queue } from "../../../src/mod.ts";
 import { afterForgetting } from "../../support/forgotten.ts";
 import { startNats } from "../../support/nats_server.ts";
+import { TcpLink } from "../../support/tcp_link.ts";
 
-test("if a gateway silently forgets the connection, only the first try is lost", async () => {
+test.concurrent("if a gateway silently forgets the connection, only the first try is lost", async () => {
   const server = await startNats();
   try {
     // With the default timeout, the pings find the dead connection first.
@@ -10,6 +13,23 @@ test("if a gateway silently forgets the connection, only the first try is lost",
     expect(first).toBeOneOf([1, 2]);
     expect(later).toEqual([1, 1, 1, 1, 1]);
   } finally {
+    await server.stop();
+  }
+}, 120_000);
+
+test.concurrent("the first enqueue also succeeds if it has to open its queue", async () => {
+  const server = await startNats();
+  const link = await TcpLink.start(() => server.webSocketPort);
+  const platform = bunPlatform();
+  const broker = await openBroker(chooseBroker(`ws://127.0.0.1:${link.port}`, {}), platform, () => {});
+  try {
+    const producer = new Producer({ broker, platform });
+    await producer.enqueue(queue("used"), 0);
+    link.forget();
+    expect(await producer.enqueue(queue("unused"), 1)).toMatchObject({ duplicate: false });
+  } finally {
+    await broker.close();
+    await link.stop();
     await server.stop();
   }
 }, 120_000);

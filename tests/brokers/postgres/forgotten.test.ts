@@ -62,20 +62,3 @@ test.concurrent("a server that stays silent gets one new pool, not one for each 
   await broker.close();
   await link.stop();
 }, 120_000);
-
-test.concurrent("the first enqueue also succeeds if it has to open its queue", async () => {
-  const link = await TcpLink.start(() => server.port);
-  const platform = bunPlatform();
-  const url = server.url.replace(`:${server.port}`, `:${link.port}`);
-  const broker = await openBroker({ kind: "postgres", url }, platform, () => {});
-  try {
-    await broker.queues?.(60_000);
-    const producer = new Producer({ broker, platform, requestTimeoutMs: 3_000 });
-    await producer.enqueue(queue("used"), 0);
-    link.forget();
-    expect(await producer.enqueue(queue("unused"), 1)).toMatchObject({ duplicate: false });
-  } finally {
-    await broker.close();
-    await link.stop();
-  }
-}, 120_000);

@@ -25,7 +25,7 @@ describe.each(["job", "run"] as const)("a %s with an old body", (kind) => {
       world.startDefinition(
         {
           ...defineWorker({
-            queues: [handlers[kind](body, () => void (seen.ran += 1))],
+            queues: [handlers[kind](body, () => void seen.ran++)],
             log: (_level, message) => void seen.lines.push(message),
           }),
           onError: (error: unknown) => void seen.reports.push((error as Error).message),
