@@ -75,6 +75,10 @@ class DoorQueue {
     this.#base = base;
   }
 
+  get memo(): string | undefined {
+    return this.#queue.memo;
+  }
+
   open(): Promise<void> {
     return this.#queue.open();
   }
@@ -158,6 +162,23 @@ class DoorQueue {
   find(id: string, states?: readonly JobState[]): ReturnType<Full["find"]> {
     return this.#queue.find(id, states);
   }
+
+  async deleteDead(id: string): Promise<boolean> {
+    const wasThere = await this.#queue.deleteDead(id);
+    this.#model.deletedDead(id, wasThere);
+    return wasThere;
+  }
+
+  async runNow(id: string): ReturnType<Full["runNow"]> {
+    const now = this.#base.now();
+    const state = await this.#queue.runNow(id);
+    this.#model.ranNow(id, now);
+    return state;
+  }
+
+  readonly peek: Full["peek"] = (...query) => this.#queue.peek(...query);
+  readonly readRecords: Full["readRecords"] = (query) => this.#queue.readRecords(query);
+  readonly writeRecords: Full["writeRecords"] = (...writes) => this.#queue.writeRecords(...writes);
 
   watch(onWake: () => void, onCancel: (jobId: string) => void): Promise<Watch> {
     return this.#queue.watch(onWake, () => {}, onCancel);

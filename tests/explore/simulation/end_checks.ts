@@ -1,5 +1,5 @@
 /**
- * Checks at a world's end what became of its jobs: their follow-ups and their results.
+ * Checks at a world's end what became of its jobs: their follow-ups, their results and their dead letters.
  *
  * @module
  */
@@ -41,6 +41,15 @@ export function checkFollowUps({ jobs: plans }: Plan, models: Models, fail: Fail
   }
   for (const [attempt, [first]] of children)
     fail("wrongFollowUps", `job ${first?.id} exists, but ${attempt} was not acked`);
+}
+
+/** No job is a dead letter whose handler succeeded. */
+export function checkSuccesses(models: Models, fail: Fail): void {
+  for (const model of models.values()) {
+    const job = model.deadLetters.find(({ succeededOn }) => succeededOn !== undefined);
+    if (job !== undefined)
+      fail("succeededButDead", `job ${job.id} succeeded on ${job.succeededOn}, and is dead: ${job.reason}`);
+  }
 }
 
 /** Results that are kept can be read. */

@@ -8,6 +8,7 @@ import { Dice } from "./dice.ts";
 import { faultPlans, tendingPlans, withEpisode } from "./generate_faults.ts";
 import { withSingleJobs } from "./generate_jobs.ts";
 import { withLimits } from "./generate_limits.ts";
+import { FIRST_WORKLOAD_SEED, generateWorkload } from "./generate_workloads.ts";
 import type {
   Behaviour,
   ClockPlan,
@@ -24,6 +25,7 @@ const LEASES_MS = [1_000, 1_000, 1_500, 2_000, 3_000, 5_000, 10_000, 30_000] as 
 
 /** Returns the plan for a seed. */
 export function generatePlan(seed: number): Plan {
+  if (seed >= FIRST_WORKLOAD_SEED) return generateWorkload(seed);
   const dice = new Dice(seed, "plan");
   // Some worlds have no faults. There the loop must keep stricter promises.
   const calm = dice.chance(0.12);

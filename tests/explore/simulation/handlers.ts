@@ -7,6 +7,7 @@
 import { jobFor } from "../../../src/define/enqueue_options.ts";
 import type { Job } from "../../../src/define/job.ts";
 import { type QueueHandler, queue } from "../../../src/define/queue.ts";
+import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { JobCancelledError, PermanentError } from "../../../src/errors.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Machine } from "./machine.ts";
@@ -105,12 +106,28 @@ export function simulatedHandler(
     claimAhead: plan.claimAhead,
     ...(plan.timeoutMs === undefined ? {} : { timeoutMs: plan.timeoutMs }),
     ...(plan.keepDone ? { keepDone: {} } : {}),
+    ...(plan.maxDead === undefined ? {} : { keepDead: { most: plan.maxDead } }),
     ...(plan.rules ? { limits: plan.rules } : {}),
   };
   const handle = (jobs: readonly Job<SimBody>[]) => run(jobs, plan, world, machine, watch);
   return plan.batchSize === 1
     ? definition.handle((job) => handle([job]), options)
     : definition.handleBatch(handle, { ...options, batchSize: plan.batchSize });
+}
+
+/** Returns the definition with a `context` for the queues whose plans have a clean-up. */
+export function withCleanUps(
+  definition: WorkerDefinition,
+  plans: readonly QueuePlan[],
+  machine: Machine,
+): WorkerDefinition {
+  const queues = definition.queues.map(({ handler, options }, index) => {
+    const ms = plans[index]?.cleanUpMs;
+    if (ms === undefined) return { handler, options };
+    const createContext = () => ({ [Symbol.asyncDispose]: () => sleep(machine, ms) });
+    return { handler, options: { ...options, createContext } };
+  });
+  return { ...definition, queues };
 }
 
 function run(
@@ -189,7 +206,7 @@ const said = new WeakSet<Job>();
 
 /** Does what the plans of the jobs say. Returns no promise if none of them needs time. */
 function perform(parts: readonly Part[], world: HandlerWorld, machine: Machine): unknown {
-  for (const { does } of parts) if (does.kind === "computes") machine.compute(does.ms);
+  for (const { does } of parts) if (does.kind === "computes" && !does.afterMs) machine.compute(does.ms);
   const follows = parts.filter((part) => part.follows !== undefined).map((part) => follow(part, world));
   const works = parts.map((part) => waitOf(part, world, machine)).filter((wait) => wait !== undefined);
   const pauses = parts
@@ -237,8 +254,9 @@ function waitOf(part: Part, world: HandlerWorld, machine: Machine): Promise<unkn
   const { does, before, job } = part;
   switch (does.kind) {
     case "instant":
-    case "computes":
       return undefined;
+    case "computes":
+      return does.afterMs ? sleep(machine, does.afterMs).then(() => machine.compute(does.ms)) : undefined;
     case "works":
       return does.heeds ? sleepHeeding(machine, does.ms, part) : sleep(machine, does.ms);
     case "hangs":

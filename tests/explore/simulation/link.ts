@@ -56,7 +56,7 @@ export class SimulatedLink implements Broker {
   readonly options: LinkOptions;
   readonly #dice: Dice;
   readonly #watches = new Map<() => void, string>();
-  requests = 0;
+  #sent = 0;
 
   constructor(options: LinkOptions) {
     this.options = options;
@@ -74,6 +74,10 @@ export class SimulatedLink implements Broker {
       // A broken watch is noticed after some time. Notifications are lost meanwhile.
       options.base.setTimer(fault.fromMs - options.base.now(), () => this.#breakWatches(fault));
     }
+  }
+
+  get requests(): number {
+    return this.options.plan.isSocket ? Math.min(1, this.#sent) : this.#sent;
   }
 
   queue(name: string, settings: QueueSettings): BrokerQueue {
@@ -123,9 +127,9 @@ export class SimulatedLink implements Broker {
   ): Promise<T> {
     const { machine, watch, base, trace } = this.options;
     if (!machine.alive) return never();
-    this.requests += 1;
+    this.#sent += 1;
     watch?.sent(verb);
-    const nth = this.requests;
+    const nth = this.#sent;
     const fault = this.#strikes(verb);
     const kind = fault?.kind;
     trace(() => `${machine.label} -> #${nth} ${verb} ${what()}${kind === undefined ? "" : ` [${kind}]`}`);
@@ -230,6 +234,11 @@ class LinkQueue implements BrokerQueue {
   readonly sizes?: NonNullable<BrokerQueue["sizes"]>;
   readonly overview?: NonNullable<BrokerQueue["overview"]>;
   readonly pause?: NonNullable<BrokerQueue["pause"]>;
+  readonly peek = this.#passing("peek");
+  readonly deleteDead = this.#passing("deleteDead");
+  readonly runNow = this.#passing("runNow");
+  readonly readRecords = this.#passing("readRecords");
+  readonly writeRecords = this.#passing("writeRecords");
 
   constructor(link: SimulatedLink, door: ReturnType<Door["queue"]>, requestTimeoutMs: number) {
     const { capabilities } = link;
@@ -297,6 +306,12 @@ class LinkQueue implements BrokerQueue {
           () => door.pause(forMs),
           () => watch?.pauseAnswered(this.name),
         );
+  }
+
+  /** Only the drains of a cron learn from each other. */
+  get memo(): string | undefined {
+    const { options, capabilities } = this.#link;
+    return options.plan.cron !== undefined && capabilities.has("memo") ? this.#door.memo : undefined;
   }
 
   open(): Promise<void> {
@@ -373,6 +388,17 @@ class LinkQueue implements BrokerQueue {
         noteRefusal(error);
       },
     );
+  }
+
+  /** Returns a method that sends its call as one request. */
+  #passing<Verb extends LinkVerb & keyof BrokerQueue>(verb: Verb): Required<BrokerQueue>[Verb] {
+    const send = (...args: unknown[]) =>
+      this.#link.send(
+        verb,
+        () => shown(args),
+        () => Reflect.apply(Reflect.get(this.#door, verb), this.#door, args),
+      );
+    return send as Required<BrokerQueue>[Verb];
   }
 
   /** Returns a function that records a refusal, unless the request was already abandoned. */

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ClaimReply, ClaimRequest, Verdict } from "../../../src/broker.ts";
+import type { ClaimReply, ClaimRequest, Delivery, Verdict } from "../../../src/broker.ts";
 import { JobTimeoutError } from "../../../src/errors.ts";
 import type { QueueModel } from "./model.ts";
 import type { QueuePlan } from "./plan.ts";
@@ -13,6 +13,9 @@ import type { Fail } from "./violation.ts";
 
 /** A delivery as the machine received it. */
 export interface Received {
+  readonly delivery: Delivery;
+  /** When the loop got it, on the world's clock. */
+  readonly arrivedAt: number;
   readonly order: number;
   /** When it arrived, counted in starts and replies to claims. */
   readonly at: number;
@@ -52,6 +55,16 @@ export interface QueueWatch {
   lastGot: number;
   lastStarted: number;
   order: number;
+  /** Times are on the world's clock. */
+  readonly slots: {
+    /** Since when all are taken, apart from the instant between two handlers. */
+    fullSince: number | undefined;
+    /** When a handler last ended while all were taken, and when any did. */
+    freedAt: number;
+    endedAt: number;
+    /** True from the release of jobs that had no slot, until one is free. */
+    isBehindSlow: boolean;
+  };
 }
 
 /** Returns a delivery's name. */
@@ -94,6 +107,7 @@ export function checkJust(
   const { maxAttempts } = queue.plan;
   const why = run === undefined ? "it never started" : run.describe();
   const unjust = () => fail("unjustVerdict", `sent ${what}; ${why}`);
+  if (run?.succeeded && verdict.kind !== "ack") return fail("successRejected", `sent ${what}; ${why}`);
   if (run?.wasCutShort) {
     // That costs an attempt only if the job fits no budget. A handler that still runs gets a free retry.
     const doesNotFit = "error" in verdict && verdict.error?.includes("does not fit into one drain");

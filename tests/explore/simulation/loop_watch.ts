@@ -15,6 +15,7 @@ import type { QueueModel } from "./model.ts";
 import type { JobView } from "./model_views.ts";
 import type { QueuePlan } from "./plan.ts";
 import { type Run, RunRecord } from "./run_record.ts";
+import { type Surroundings, TimedChecks } from "./timed_checks.ts";
 import type { Fail } from "./violation.ts";
 
 export interface LoopWatchOptions {
@@ -27,6 +28,7 @@ export interface LoopWatchOptions {
   readonly fail: Fail;
   /** True if this world must have no lost leases and no repeats. */
   readonly calm: boolean;
+  readonly surroundings: Surroundings;
 }
 
 export class LoopWatch {
@@ -34,6 +36,7 @@ export class LoopWatch {
   readonly #options: LoopWatchOptions;
   readonly #queues = new Map<string, QueueWatch>();
   readonly #fail: Fail;
+  readonly #timed: TimedChecks;
   /** Set when `stop()` is called or a drain's signal is aborted. */
   stopCalled = false;
   /** Set when the stop or the drain has resolved. Nothing may be sent afterwards. */
@@ -48,6 +51,7 @@ export class LoopWatch {
     this.machine = options.machine;
     this.#options = options;
     this.#fail = (promised, what) => options.fail(promised, `${options.machine.label}: ${what}`);
+    this.#timed = new TimedChecks(this, options, this.#fail);
     for (const [name, { plan, model }] of options.queues) {
       this.#queues.set(name, {
         plan,
@@ -64,6 +68,7 @@ export class LoopWatch {
         lastGot: 0,
         lastStarted: -1,
         order: 0,
+        slots: { fullSince: undefined, freedAt: 0, endedAt: 0, isBehindSlow: false },
       });
     }
   }
@@ -72,6 +77,7 @@ export class LoopWatch {
 
   sent(verb: string): void {
     this.requests += 1;
+    if (verb === "pause") this.#timed.mayRelease = true;
     // A watch that begins too late must be ended.
     if (this.ended && verb !== "unwatch") this.#fail("requestAfterEnd", `sent ${verb} after its end`);
   }
@@ -93,6 +99,7 @@ export class LoopWatch {
       sent: (known?.sent ?? 0) + 1,
     });
     if (known !== undefined) return;
+    this.#timed.claimSent(queue);
     checkRoom(queue, request, this.#options.isDrain, this.#fail);
     queue.askedBefore = queue.lastAsked;
     queue.lastAsked = request.max;
@@ -143,8 +150,14 @@ export class LoopWatch {
         if (isRunning) this.#fail("unjustVerdict", `sent ${what}, whose cancelled handler still runs`);
         continue;
       }
-      if (known.lost) this.#fail("verdictAfterLoss", `sent ${what} after it had lost it`);
-      this.#checkLease(queue, delivery, what);
+      // A handler's success may still be reported when its lease has run out.
+      const mayBeLate = verdict.kind === "ack" && known.run?.succeeded === true;
+      if (!mayBeLate) {
+        if (known.lost) this.#fail("verdictAfterLoss", `sent ${what} after it had lost it`);
+        this.#checkLease(queue, delivery, what);
+      }
+      if (!known.lost) this.#checkRace(queue, delivery, what);
+      this.#timed.verdictSent(queue, known, verdict);
       if (known.verdict !== undefined && known.verdict !== verdict.kind) {
         this.#fail("twoVerdicts", `sent ${what} after ${known.verdict}`);
       }
@@ -167,6 +180,11 @@ export class LoopWatch {
       this.stopCalled = true;
     } else if (event.type === "claimed") {
       this.#claimed(this.#queue(event.queue), event.leaseId, event.got);
+    } else if (event.type === "started") {
+      // A job with a `context` has its slot before its handler is called.
+      const queue = this.#queue(event.queue);
+      const known = queue.received.get(key(event.leaseId, event.jobId));
+      if (known !== undefined && queue.plan.cleanUpMs !== undefined) this.#waitsNoMore(queue, known);
     } else if (event.type === "finished") {
       const queue = this.#queue(event.queue);
       const known = queue.received.get(key(event.leaseId, event.jobId));
@@ -179,6 +197,7 @@ export class LoopWatch {
       const known = queue.received.get(key(event.leaseId, event.jobId));
       if (known === undefined) return this.#fail("unjustVerdict", `lost ${event.jobId}, which it never had`);
       if (this.#options.calm) this.#fail("notCalm", `lost job ${event.jobId} although nothing fails`);
+      this.#timed.lost(queue, known);
       this.#waitsNoMore(queue, known);
       known.lost = true;
     } else if (event.type === "cancelled") {
@@ -197,6 +216,7 @@ export class LoopWatch {
       for (const run of [...queue.running]) {
         if (!run.has(event.jobId)) continue;
         queue.running.delete(run);
+        this.#timed.slotFreed(queue);
         for (const record of run.values()) record.left();
       }
     }
@@ -228,10 +248,12 @@ export class LoopWatch {
       const record = new RunRecord(job, machine, queue.model, this.#turn, this.#fail);
       record.batch = jobs;
       known.run = record;
+      this.#timed.started(queue, known, record);
       this.#waitsNoMore(queue, known);
       run.set(job.id, record);
     }
     queue.running.add(run);
+    this.#timed.slotTaken(queue);
     return run;
   }
 
@@ -241,7 +263,8 @@ export class LoopWatch {
   }
 
   finished(queueName: string, run: Run): void {
-    this.#queue(queueName).running.delete(run);
+    const queue = this.#queue(queueName);
+    if (queue.running.delete(run)) this.#timed.slotFreed(queue);
   }
 
   /** True if it was started, lost or decided. */
@@ -264,7 +287,9 @@ export class LoopWatch {
     for (const one of reply.deliveries) {
       queue.order += 1;
       this.#turn += 1;
-      queue.received.set(key(leaseId, one.id), {
+      const known: Received = {
+        delivery: one,
+        arrivedAt: this.machine.trueNow(),
         order: queue.order,
         at: this.#turn,
         attempt: attemptOf(one),
@@ -274,7 +299,9 @@ export class LoopWatch {
         cancelled: false,
         decided: false,
         waits: true,
-      });
+      };
+      queue.received.set(key(leaseId, one.id), known);
+      this.#timed.received(queue, known);
       queue.waiting += 1;
     }
     checkHeld(queue, this.#options.maxInFlight, this.#fail);
@@ -290,9 +317,12 @@ export class LoopWatch {
     return known === undefined || known.lost || run === undefined || run.order < known.at;
   }
 
-  /** True if no handler runs. A handler with a lost lease may continue for long. */
+  /** True if no handler or clean-up runs. A handler with a lost lease may continue for long. */
   get isIdle(): boolean {
-    return [...this.#queues.values()].every(({ running }) => running.size === 0);
+    const now = this.machine.trueNow();
+    return [...this.#queues.values()].every(
+      ({ running, slots, plan }) => running.size === 0 && now >= slots.endedAt + (plan.cleanUpMs ?? 0),
+    );
   }
 
   /** Returns the jobs that the broker still holds for this machine, though none of them runs. */
@@ -339,7 +369,7 @@ export class LoopWatch {
     }
   }
 
-  /** A verdict is sent. Its lease must be held, and no renewal of it may be in flight. */
+  /** A verdict is sent. Its lease must be held. */
   #checkLease(queue: QueueWatch, { leaseId, token }: Delivery, what: string): void {
     const lease = queue.model.leases.get(leaseId);
     const now = this.machine.trueNow();
@@ -353,6 +383,10 @@ export class LoopWatch {
     if (!asks && lease !== undefined && !lease.over && lease.deadline <= now) {
       this.#fail("verdictAfterLoss", `sent ${what} at ${now}; the lease ended at ${lease.deadline}`);
     }
+  }
+
+  /** A verdict is sent. No renewal of its lease may be in flight. */
+  #checkRace(queue: QueueWatch, { leaseId }: Delivery, what: string): void {
     if (this.machine.hasEarlyTimers) return;
     if ((queue.renewals.get(leaseId) ?? Number.NEGATIVE_INFINITY) > this.machine.now()) {
       this.#fail("racingRenewal", `sent ${what} while the lease was being renewed`);

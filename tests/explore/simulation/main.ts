@@ -3,6 +3,7 @@ import { UsageError } from "../../../runtimes/cli/flags.ts";
 import { runScript } from "../../support/script.ts";
 import { ENGINES, type EngineName, playOn } from "./engines.ts";
 import { generatePlan } from "./generate.ts";
+import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
 import type { Plan } from "./plan.ts";
 import { type PoolOptions, playSeeds, type SeedResult } from "./pool.ts";
 import { shrink } from "./shrink.ts";
@@ -76,7 +77,13 @@ found of the first; with --seed or --plan it replays one world and tells all tha
   exits: { 0: "no promise was broken", 1: "a promise was broken, or the run itself failed" },
   flags: {
     seeds: { kind: "count", unit: "worlds", least: 1, default: 10_000, help: "how many to play" },
-    from: { kind: "count", unit: "", least: 0, default: 1, help: "the first seed" },
+    from: {
+      kind: "count",
+      unit: "",
+      least: 0,
+      default: 1,
+      help: `the first seed. Those from ${FIRST_WORKLOAD_SEED} on are workloads: crons, budgets and long jobs`,
+    },
     seed: { kind: "count", unit: "", least: 0, help: "replay the world of this seed" },
     plan: { kind: "text", value: "FILE", help: "replay a plan (JSON); - for standard input" },
     limits: { kind: "switch", help: "play only worlds with limits, keys or unique ids" },

@@ -4,18 +4,21 @@
  * @module
  */
 
+import type { Broker } from "../../../src/broker.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { startWorker } from "../../../src/compat/start_worker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
-import { simulatedHandler } from "./handlers.ts";
+import { simulatedHandler, withCleanUps } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";
+import { withLoopFault } from "./loop_fault.ts";
 import { LoopWatch } from "./loop_watch.ts";
 import { Machine } from "./machine.ts";
 import type { QueueModel } from "./model.ts";
-import type { ClockPlan, DrainPlan, EndPlan, LifeEvent, QueuePlan, WorkerPlan } from "./plan.ts";
+import type { DrainPlan, LifeEvent, QueuePlan, WorkerPlan } from "./plan.ts";
+import { surroundingsOf } from "./surroundings.ts";
 import { DEDUPE_WINDOW_MS, type World } from "./world.ts";
 
 /** Timers have whole milliseconds, so a sum of waits may take this much longer. */
@@ -40,6 +43,8 @@ interface Life {
   readonly machine: Machine;
   readonly watch: LoopWatch;
   readonly link: SimulatedLink;
+  /** The link, as the loop gets it. */
+  readonly broker: Broker;
   readonly definition: WorkerDefinition;
   readonly bornAt: number;
   running: RunningWorker | undefined;
@@ -48,7 +53,7 @@ interface Life {
 class Lives {
   readonly watches: LoopWatch[] = [];
   readonly #world: World;
-  readonly #plan: ClockPlan & EndPlan & { readonly queues: readonly number[] };
+  readonly #plan: WorkerPlan | DrainPlan;
   readonly #label: string;
   readonly #isDrain: boolean;
 
@@ -75,8 +80,9 @@ class Lives {
       isFenced: !plan.lacks.includes("fenced"),
       fail,
       calm: world.isCalm,
+      surroundings: surroundingsOf(world, this.#label, machine, this.#plan, () => link.requests),
     });
-    const link = new SimulatedLink({
+    const link: SimulatedLink = new SimulatedLink({
       base,
       plan,
       machine,
@@ -88,15 +94,20 @@ class Lives {
       late: world.late,
     });
     const { graceMs, abortWaitMs, settleWaitMs } = this.#plan;
-    const definition = defineWorker({
-      queues: served.map((one) => simulatedHandler(one, DEDUPE_WINDOW_MS, world, machine, watch)),
+    const { options = (one) => one } = world.loopFault;
+    const defined = defineWorker({
+      queues: served
+        .map(options)
+        .map((one) => simulatedHandler(one, DEDUPE_WINDOW_MS, world, machine, watch)),
       graceMs,
       abortWaitMs,
       settleWaitMs,
     });
+    const definition = withCleanUps(defined, served, machine);
+    const broker = withLoopFault(link, world.loopFault);
     this.watches.push(watch);
     trace(() => `${machine.label} is there`);
-    return { machine, watch, link, definition, bornAt: base.now(), running: undefined };
+    return { machine, watch, link, broker, definition, bornAt: base.now(), running: undefined };
   }
 }
 
@@ -173,9 +184,9 @@ export class WorkerMember implements Member {
     if (this.#life !== undefined || this.#ending) return;
     const life = this.#lives.next();
     this.#life = life;
-    const { machine, link, definition, watch } = life;
+    const { machine, broker, definition, watch } = life;
     this.#checkStartBound(life);
-    startWorker(definition, { broker: link, platform: machine, on: watch.told }).then(
+    startWorker(definition, { broker, platform: machine, on: watch.told }).then(
       (running) => {
         life.running = running;
         running.done.catch((error: unknown) => this.#refused(life, error));
@@ -278,9 +289,11 @@ export class DrainMember implements Member {
   readonly #world: World;
   readonly #lives: Lives;
   #machine: Machine | undefined;
+  readonly #onOver: () => void;
   settled = false;
 
-  constructor(world: World, plan: DrainPlan, label: string) {
+  constructor(world: World, plan: DrainPlan, label: string, onOver: () => void = () => {}) {
+    this.#onOver = onOver;
     this.#world = world;
     this.#plan = plan;
     this.label = label;
@@ -304,8 +317,8 @@ export class DrainMember implements Member {
   }
 
   #run(life: Life): void {
-    const { machine, link, watch, definition } = life;
-    const { maxMs, maxRequests, maxJobs, signalAfterMs, crashAfterMs } = this.#plan;
+    const { machine, link, broker, watch, definition } = life;
+    const { maxMs, maxRequests, maxJobs, signalAfterMs, crashAfterMs, freeze, thawsAfterMs = 0 } = this.#plan;
     const { base, fail, trace } = this.#world;
     this.#machine = machine;
     const aborter = new AbortController();
@@ -322,6 +335,7 @@ export class DrainMember implements Member {
         this.settled = true;
       });
     }
+    if (freeze !== undefined) base.setTimer(freeze.afterMs, () => machine.freeze(freeze.forMs));
     const from = machine.trueNow();
     const bound = Math.ceil(maxMs * 1.02) + ROUNDING_MS;
     base.setTimer(bound, () => {
@@ -338,10 +352,12 @@ export class DrainMember implements Member {
       // A tenth is kept back, so a short budget on a slow link has no room for another round trip.
       if (maxMs >= 40 * this.#world.plan.latencyMs[1]) checkNothingHeld(this.#world, this.label, life, from);
       if (report !== undefined) this.#checkReport(report, watch, link);
-      base.setTimer(200, () => machine.kill());
+      this.#onOver();
+      if (thawsAfterMs > 0) machine.freeze(thawsAfterMs);
+      base.setTimer(thawsAfterMs + 200, () => machine.kill());
     };
     drain(definition, {
-      broker: link,
+      broker,
       platform: machine,
       on: watch.told,
       signal: aborter.signal,

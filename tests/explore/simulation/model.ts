@@ -62,6 +62,8 @@ export class QueueModel {
   /** Jobs that still have to run. */
   open = 0;
   deliveries = 0;
+  /** True if a worker may delete this dead letter now. */
+  mayDelete: (job: JobView) => boolean = () => false;
   /** How often each event happened. */
   readonly tally = new Map<string, number>();
 
@@ -93,13 +95,6 @@ export class QueueModel {
       if (lease.over || lease.holder !== holder || lease.deadline <= now) continue;
       for (const slot of lease.slots.values()) if (slot.state === "held") yield slot.job;
     }
-  }
-
-  /** Returns the number of jobs in a state. */
-  count(state: JobView["state"]): number {
-    let count = 0;
-    for (const job of this.jobs.values()) if (job.state === state) count += 1;
-    return count;
   }
 
   /**
@@ -226,6 +221,35 @@ export class QueueModel {
     this.#endedAt.delete(id);
     this.jobs.delete(id);
     this.cancelled.push(job);
+    this.#changed();
+  }
+
+  /** The dead letters that are stored, oldest first. */
+  get deadLetters(): JobView[] {
+    return [...this.#dead];
+  }
+
+  /**
+   * A dead letter was to be deleted.
+   *
+   * @param wasThere the broker's reply.
+   */
+  deletedDead(id: string, wasThere: boolean): void {
+    const job = this.deadLetters.find((one) => one.id === id);
+    if (wasThere !== (job !== undefined))
+      this.#fail("wrongAnswer", `deleting dead letter ${id} was answered ${wasThere}`);
+    if (job === undefined) return;
+    if (!this.mayDelete(job))
+      this.#fail("deletedUnjustly", `job ${id} was deleted as one of ${this.#dead.size} dead letters`);
+    this.#dead.delete(job);
+    this.#count("deletedDead");
+  }
+
+  /** A delayed job was made due. */
+  ranNow(id: string, now: number): void {
+    for (const [, job] of this.#waiting(id))
+      if (job.state === "delayed") job.dueAt = Math.min(job.dueAt, now);
+    this.#joinEarliest(now);
     this.#changed();
   }
 

@@ -35,6 +35,10 @@ export interface JobView {
   lease: LeaseView | undefined;
   /** The reason if it is a dead letter. */
   reason: string | undefined;
+  /** True if a handler has succeeded with it. */
+  hasSucceeded?: boolean;
+  /** The machine on which that happened, if it could tell the broker afterwards. */
+  succeededOn?: string;
 }
 
 export interface Slot {

@@ -11,8 +11,8 @@ export type Behaviour =
   | { readonly kind: "instant" }
   /** Works for `ms`. With `heeds` it stops and throws when its signal is aborted. */
   | { readonly kind: "works"; readonly ms: number; readonly heeds: boolean }
-  /** Computes, which blocks its worker. */
-  | { readonly kind: "computes"; readonly ms: number }
+  /** Computes, which blocks its worker. With `afterMs` it first waits for that time. */
+  | { readonly kind: "computes"; readonly ms: number; readonly afterMs?: number }
   /** Throws the first `times` times. With `permanent` it always throws a PermanentError. */
   | { readonly kind: "throws"; readonly times: number; readonly ms: number; readonly permanent: boolean }
   /** Calls `job.retry` the first `times` times. */
@@ -52,6 +52,10 @@ export interface QueuePlan {
   readonly keepDone?: boolean;
   /** The limits that its workers bring. */
   readonly rules?: QueueRules;
+  /** The option `keepDead.most`. */
+  readonly maxDead?: number | undefined;
+  /** Gives its jobs a `context`, whose clean-up takes this time. */
+  readonly cleanUpMs?: number | undefined;
 }
 
 /** How a machine's clock differs from the broker's. */
@@ -94,6 +98,15 @@ export interface DrainPlan extends ClockPlan, EndPlan {
   readonly maxJobs: number | undefined;
   readonly signalAfterMs: number | undefined;
   readonly crashAfterMs: number | undefined;
+  /** Its host is frozen while it runs. */
+  readonly freeze?: { readonly afterMs: number; readonly forMs: number } | undefined;
+  /** Its host is frozen when it ends, and goes on after this time. By default the host is shut down. */
+  readonly thawsAfterMs?: number | undefined;
+}
+
+/** A drain that starts again and again, until the world ends. Only those before the calm are frozen. */
+export interface CronPlan extends DrainPlan {
+  readonly everyMs: number;
 }
 
 export interface JobPlan {
@@ -117,6 +130,8 @@ export interface JobPlan {
   readonly unique?: { readonly id: string; readonly until: NonNullable<NewJob["unique"]> } | undefined;
   /** In its first attempt, its handler pauses the queue for this time. */
   readonly pausesMs?: number | undefined;
+  /** This many jobs of the plan are enqueued in one call. They have no id, key or cancellation. */
+  readonly count?: number | undefined;
 }
 
 export interface FollowPlan {
@@ -178,7 +193,12 @@ export type LinkVerb =
   | "sizes"
   | "find"
   | "cancel"
-  | "pause";
+  | "pause"
+  | "peek"
+  | "deleteDead"
+  | "runNow"
+  | "readRecords"
+  | "writeRecords";
 
 export interface FaultPlan {
   readonly fromMs: number;
@@ -207,6 +227,9 @@ export interface Plan {
   readonly queues: readonly QueuePlan[];
   readonly workers: readonly WorkerPlan[];
   readonly drains: readonly DrainPlan[];
+  readonly cron?: CronPlan | undefined;
+  /** True if the broker is reached over a socket. Only the connection counts as a request then. */
+  readonly isSocket?: boolean;
   readonly jobs: readonly JobPlan[];
   readonly tending: readonly TendingPlan[];
   readonly faults: readonly FaultPlan[];

@@ -99,7 +99,12 @@ export class Production {
     const { base, models, fail, trace, plan } = this.#world;
     const definition = this.#definitions[job.queue] as QueueDefinition<SimBody>;
     const model = models.get((plan.queues[job.queue] as QueuePlan).name) as QueueModel;
-    const { priority, delayMs, key, unique } = job;
+    const { priority, delayMs, key, unique, count } = job;
+    if (count !== undefined) {
+      const jobs = Array.from({ length: count }, () => ({ body: { job: index }, priority, delayMs }));
+      await this.#producer.enqueueMany(definition, jobs);
+      return;
+    }
     const named = unique ? { id: unique.id, unique: unique.until } : job.ownId ? { id: `j${index}` } : {};
     for (;;) {
       if (unique !== undefined) this.#nth += 1;

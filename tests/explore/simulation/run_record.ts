@@ -40,6 +40,10 @@ export class RunRecord {
   mustRepeat = false;
   /** True if it exceeded its timeout. */
   #timedOut = false;
+  /** True if its handler returned, and could not see an abort until then. */
+  succeeded = false;
+  /** Called when its handler ends, also if that was abandoned. */
+  onEnd: (() => void) | undefined;
 
   constructor(job: Job, machine: Machine, model: QueueModel, order: number, fail: Fail) {
     this.#job = job;
@@ -73,14 +77,16 @@ export class RunRecord {
 
   end(outcome: Ending): void {
     // The end of an abandoned handler has no effect.
-    if (this.#left) return;
+    if (this.#left) return this.onEnd?.();
     this.outcome = outcome;
+    this.succeeded = outcome === "returned" && this.seenAbort === undefined;
     const abort = abortOf(this.#job);
     this.mustRepeat = this.#looks && abort !== undefined && this.batch.length === 1;
     this.interrupted =
       // Another job of the batch was cancelled.
       outcome === "cancelled" || (outcome === "threw" && abort instanceof WorkerStoppedError);
     if (this.#looks && this.#abortedAt === undefined) this.#checkInTime(this.#machine.trueNow());
+    this.onEnd?.();
   }
 
   /** True if its end is a failed attempt. So is an abandoned handler. */
@@ -90,7 +96,7 @@ export class RunRecord {
       (outcome === "threw" && !this.interrupted) ||
       outcome === "retry" ||
       outcome === "free" ||
-      (outcome === undefined && (this.#left || this.#gaveUp()))
+      (outcome === undefined && (this.#left || this.hasTimedOut))
     );
   }
 
@@ -127,7 +133,7 @@ export class RunRecord {
     if (this.#abortedAt === undefined) this.#checkInTime(this.#machine.trueNow());
   }
 
-  #gaveUp(): boolean {
+  get hasTimedOut(): boolean {
     return this.#timedOut || abortOf(this.#job) instanceof JobTimeoutError;
   }
 

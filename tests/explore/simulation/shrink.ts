@@ -56,6 +56,7 @@ function* smallerPlans(plan: Plan): Generator<Plan> {
       jobs: replaced(plan.jobs, index, { ...job, ...part }),
     });
     if (job.does.kind !== "instant") yield change({ does: { kind: "instant" } });
+    if (job.count !== undefined && job.count > 1) yield change({ count: job.count >> 1 });
     if (job.atMs > 0) yield change({ atMs: 0 });
     if (job.delayMs > 0) yield change({ delayMs: 0 });
     if (job.priority !== "normal") yield change({ priority: "normal" });
@@ -64,6 +65,8 @@ function* smallerPlans(plan: Plan): Generator<Plan> {
     if (job.unique !== undefined) yield change({ unique: undefined });
     if (job.key !== undefined) yield change({ key: undefined });
   }
+  if (plan.cron?.freeze) yield { ...plan, cron: { ...plan.cron, freeze: undefined } };
+  if (plan.cron?.thawsAfterMs) yield { ...plan, cron: { ...plan.cron, thawsAfterMs: undefined } };
   for (const [index, fault] of plan.faults.entries()) {
     if (fault.chance < 1) yield { ...plan, faults: replaced(plan.faults, index, { ...fault, chance: 1 }) };
   }
@@ -102,6 +105,7 @@ function* oneQueue(plan: Plan): Generator<Plan> {
       queues: [queue],
       workers: plan.workers.map(only),
       drains: plan.drains.map(only),
+      cron: plan.cron && only(plan.cron),
       tending: plan.tending.filter((one) => one.queue === index).map((one) => ({ ...one, queue: 0 })),
       jobs: plan.jobs.filter((job) => job.queue === index).map((job) => ({ ...job, queue: 0 })),
     };
@@ -121,6 +125,8 @@ function* simplerQueues(queue: QueuePlan): Generator<QueuePlan> {
   if (queue.concurrency > 1) yield { ...queue, concurrency: 1 };
   if (queue.prefetch !== 1 && queue.batchSize === 1) yield { ...queue, prefetch: 1 };
   if (queue.timeoutMs !== undefined) yield { ...queue, timeoutMs: undefined };
+  if (queue.maxDead !== undefined) yield { ...queue, maxDead: undefined };
+  if (queue.cleanUpMs !== undefined) yield { ...queue, cleanUpMs: undefined };
   if (queue.claimAhead) yield { ...queue, claimAhead: false };
   if (queue.settleWithinMs > 0) yield { ...queue, settleWithinMs: 0 };
   const { running, rate, perKey } = queue.rules ?? {};

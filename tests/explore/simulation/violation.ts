@@ -5,7 +5,7 @@
  */
 
 /** The promises, by name. */
-const PROMISES = {
+export const PROMISES = {
   // The broker's.
   wrongAnswer: "a verb returns what the contract says",
   twoHolders: "a job never has two live holders by the broker's clock",
@@ -55,6 +55,18 @@ const PROMISES = {
   requestAfterEnd: "nothing is sent after a stop or a drain has resolved",
   overBudget: "a drain keeps to its budget",
   wrongReport: "a drain's report is correct",
+  leaseNotRenewed: "a handler's lease is renewed while its broker answers and its host runs",
+  attemptLost: "without faults, no drain lets a lease expire",
+  chargedUnjustly: "a job that fits a drain's whole budget loses no attempt to a budget",
+  stuckPrefetch: "a prefetched job that has no slot after about a second is released",
+  earlyRelease: "a prefetched job is not released before that second",
+  reclaimedBusy: "after such a release, nothing is claimed until a slot is free",
+  successRejected: "a handler's success is acked, however long its clean-up takes",
+  succeededButDead: "a job whose handler succeeded is not left as a dead letter",
+  lateRetry: "a job that timed out is retried when its handler ends",
+  upkeepBehind: "drains delete dead letters as fast as jobs die",
+  deletedUnjustly: "a dead letter is deleted only if `keepDead` says so, or its handler succeeded",
+  waitsForBlocked: "a drain does not wait for a blocked run",
   unhandledRejection: "no rejection is unhandled",
   threw: "nothing throws unexpectedly",
   // The world's.

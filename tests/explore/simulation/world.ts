@@ -8,11 +8,15 @@ import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import type { Broker, QueueRules } from "../../../src/broker.ts";
 import type { Job } from "../../../src/define/job.ts";
+import { CronMember } from "./cron.ts";
+import { fitsOneDrain } from "./fitting.ts";
 import { Door, type Tamper } from "./door.ts";
-import { checkFollowUps, checkResults } from "./end_checks.ts";
+import { checkFollowUps, checkResults, checkSuccesses } from "./end_checks.ts";
 import { fittedTo } from "./generate_jobs.ts";
 import { withoutLimits } from "./generate_limits.ts";
+import { FIRST_WORKLOAD_SEED } from "./generate_workloads.ts";
 import { type HandlerWorld, nameOf, type SimBody, StepRecord } from "./handlers.ts";
+import type { LoopFault } from "./loop_fault.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 import type { Machine } from "./machine.ts";
 import { DrainMember, type Member, WorkerMember } from "./members.ts";
@@ -28,6 +32,8 @@ export const DEDUPE_WINDOW_MS = 86_400_000;
 const MAX_IDLE_MS = 3_000;
 /** A failed request may take a timeout, and is followed by a pause. */
 const MAX_PAUSE_MS = 10_000 + 10_000;
+/** A cron may need this many drains after the last job has come. */
+const MAX_CRON_DRAINS = 250;
 
 export interface PlayOptions {
   /** Receives each event as a line. */
@@ -35,6 +41,7 @@ export interface PlayOptions {
   readonly tamper?: Tamper | undefined;
   /** Returns the rules that a faulty broker keeps instead of the given ones. */
   readonly keptRules?: ((rules: QueueRules) => QueueRules) | undefined;
+  readonly loopFault?: LoopFault | undefined;
   /** Creates the broker on this clock. Default: the memory broker. */
   readonly engine?: ((base: SimulatedPlatform) => Broker) | undefined;
 }
@@ -62,6 +69,9 @@ export class World implements HandlerWorld {
   readonly late = { count: 0 };
   /** True if the world has no faults, so that stricter promises apply. */
   readonly isCalm: boolean;
+  /** True if the world has a cron and no faults. Drains may interrupt jobs, but that costs no attempt. */
+  readonly isCalmCron: boolean;
+  readonly loopFault: LoopFault;
   readonly #trace: ((line: string) => void) | undefined;
   readonly steps: StepRecord;
   readonly #starts = new Map<string, number>();
@@ -78,22 +88,25 @@ export class World implements HandlerWorld {
     this.plan = withoutLimits(engine.capabilities, fittedTo(engine.capabilities, plan));
     this.#trace = options.trace;
     this.steps = new StepRecord((promised, what) => this.fail(promised, what));
-    this.isCalm = plan.calmMs === 0 && plan.drains.length === 0;
+    this.isCalm = plan.calmMs === 0 && plan.drains.length === 0 && plan.cron === undefined;
+    this.isCalmCron = plan.calmMs === 0 && plan.cron !== undefined;
+    this.loopFault = options.loopFault ?? {};
     this.#failed = new Promise((_, reject) => {
       this.#reject = reject;
     });
     this.#failed.catch(() => {});
     for (const queue of this.plan.queues) {
-      this.models.set(
-        queue.name,
-        new QueueModel(queue.name, queue.leaseMs, DEDUPE_WINDOW_MS, this.fail, this.models, queue.rules),
-      );
+      const { name, leaseMs, rules, maxDead = Number.POSITIVE_INFINITY } = queue;
+      const model = new QueueModel(name, leaseMs, DEDUPE_WINDOW_MS, this.fail, this.models, rules);
+      model.mayDelete = (job) => job.hasSucceeded === true || model.deadLetters.length > maxDead;
+      this.models.set(name, model);
     }
     this.door = new Door(engine, base, this.models, options.tamper, options.keptRules);
     this.calm = base.sleep(plan.calmMs);
     this.members = [
       ...plan.workers.map((one, index) => new WorkerMember(this, one, `worker${index}`)),
       ...plan.drains.map((one, index) => new DrainMember(this, one, `drain${index}`)),
+      ...(plan.cron === undefined ? [] : [new CronMember(this, plan.cron)]),
     ];
   }
 
@@ -152,7 +165,7 @@ export class World implements HandlerWorld {
       await this.#end(production);
     };
     try {
-      await this.base.run(Promise.race([this.#failed, script()]), 24 * 3_600_000);
+      await this.base.run(Promise.race([this.#failed, script()]), DEDUPE_WINDOW_MS);
     } catch (error) {
       if (!(error instanceof Violation)) this.#blame(error);
     }
@@ -241,17 +254,27 @@ export class World implements HandlerWorld {
         );
       }
       for (const [index, queue] of this.plan.queues.entries())
-        if (queue.rules !== undefined) this.#checkAwake(queue, index);
-      await this.base.sleep(this.base.now() - from > 5_000 ? 50 : 5);
+        if (queue.rules !== undefined || this.isCalm) this.#checkAwake(queue, index);
+      await this.base.sleep(this.#pauseMs(this.base.now() - from));
     }
   }
 
-  /** Workers must not sleep while the rules of a queue allow a job. */
+  /** Returns how long to wait for the next look at a world that has been calm for this time. */
+  #pauseMs(calmForMs: number): number {
+    const { cron, seed } = this.plan;
+    if (cron !== undefined) return cron.everyMs / 2;
+    if (seed >= FIRST_WORKLOAD_SEED) return 500;
+    return calmForMs > 5_000 ? 50 : 5;
+  }
+
+  /** Workers must not sleep while a job of the queue could run. Without faults and rules, not even one. */
   #checkAwake(queue: QueuePlan, index: number): void {
     const now = this.base.now();
     const model = this.models.get(queue.name) as QueueModel;
     const workers = this.#workersOf(index);
-    const sleeps = workers.every(({ settled }) => settled) && model.claimable(now);
+    const idle = workers.filter(({ settled }) => settled);
+    const needed = queue.rules === undefined ? 1 : workers.length;
+    const sleeps = workers.length > 0 && idle.length >= needed && model.claimable(now);
     const before = this.#asleep.get(queue);
     // Deliveries of any queue count, because last chances of one hold up the others.
     const deliveries = [...this.models.values()].reduce((sum, one) => sum + one.deliveries, 0);
@@ -261,8 +284,11 @@ export class World implements HandlerWorld {
     }
     // The safety poll finds jobs whose news was lost, and retries that a drain or a stopped worker left.
     const safeMs = this.isCalm ? 0 : queue.safetyPollMs;
-    if (now - before.since <= safeMs + this.#soonMs(queue, workers, before.since)) return;
-    this.fail("slowStart", `a job of ${queue.name} could run since ${before.since}, and all workers sleep`);
+    if (now - before.since <= safeMs + this.#soonMs(queue, idle, before.since)) return;
+    this.fail(
+      "slowStart",
+      `a job of ${queue.name} could run since ${before.since}, and ${idle.length} workers sleep`,
+    );
   }
 
   #workersOf(queue: number): WorkerMember[] {
@@ -283,7 +309,8 @@ export class World implements HandlerWorld {
 
   /** The time limit after the faults: every attempt in turn, each after its lease. */
   #boundMs(): number {
-    const { queues, jobs, workers, tending } = this.plan;
+    const { queues, jobs, workers, tending, cron } = this.plan;
+    if (cron !== undefined) return MAX_CRON_DRAINS * cron.everyMs;
     const rounds = tending.some((one) => one.kind === "redrive") ? 3 : 1;
     const down = 3_000 + Math.max(...workers.flatMap((one) => one.events.map((event) => event.atMs)), 0);
     let bound = 45_000 + down;
@@ -291,7 +318,8 @@ export class World implements HandlerWorld {
       const queue = queues[job.queue] as QueuePlan;
       const each = (job.does.kind === "kills" ? queue.leaseMs + 3_000 : 0) + timeOf(job.does);
       const pause = (job.does.kind === "retries" ? (job.does.delayMs ?? 0) : 0) + queue.backoffMs * 4;
-      bound += rounds * queue.maxAttempts * (each + pause + queue.pollMs[1] + 500) + job.delayMs;
+      const attempts = rounds * queue.maxAttempts * (job.count ?? 1);
+      bound += attempts * (each + (queue.cleanUpMs ?? 0) + pause + queue.pollMs[1] + 500) + job.delayMs;
       bound += atRatesMs(queue, rounds * queue.maxAttempts);
       for (const does of [...(job.follows?.does ?? []), { kind: "instant" } as const])
         if (job.follows !== undefined)
@@ -302,6 +330,7 @@ export class World implements HandlerWorld {
 
   /** A job that comes while all workers are idle must start soon. */
   async #probe(production: Production): Promise<void> {
+    if (this.plan.workers.length === 0) return;
     for (const [index, queue] of this.plan.queues.entries()) {
       await this.base.sleep(production.dice.pick([0, 1, 10, 100, MAX_IDLE_MS]));
       const { pausedUntil } = this.models.get(queue.name) as QueueModel;
@@ -310,7 +339,7 @@ export class World implements HandlerWorld {
       const eachMs = 4 * this.plan.latencyMs[1] + 20 + queue.settleWithinMs;
       const othersMs =
         queue.rules === undefined ? 0 : PROBES.length * eachMs + atRatesMs(queue, PROBES.length);
-      const allMs = this.#soonMs(queue, this.#workersOf(index), from) + othersMs;
+      const allMs = this.#soonMs(queue, this.#workersOf(index), from) + othersMs + (queue.cleanUpMs ?? 0);
       await production.probe(queue, index);
       while (this.open > 0) {
         if (this.base.now() - from > allMs) {
@@ -326,13 +355,14 @@ export class World implements HandlerWorld {
     await checkResults(this.plan, this.models, production, this.fail);
     for (const member of this.members) for (const watch of member.watches) watch.checkRuns();
     checkFollowUps(this.plan, this.models, this.fail);
+    checkSuccesses(this.models, this.fail);
     for (const queue of this.plan.queues) {
       const model = this.models.get(queue.name) as QueueModel;
       const { ready, delayed, held, dead } = await (await this.doorQueue(queue)).sizes();
       if (held > 0) this.fail("heldAtEnd", `${held} jobs of ${queue.name} are held`);
       if (ready + delayed > 0) this.fail("lostJob", `${ready + delayed} jobs of ${queue.name} are left`);
-      if (dead !== model.count("dead"))
-        this.fail("deadUnjustly", `${dead} dead letters, ${model.count("dead")} expected`);
+      if (dead !== model.deadLetters.length)
+        this.fail("deadUnjustly", `${dead} dead letters, ${model.deadLetters.length} expected`);
       for (const job of model.jobs.values()) this.#checkEnd(queue, job);
     }
   }
@@ -341,7 +371,10 @@ export class World implements HandlerWorld {
   #checkEnd(queue: QueuePlan, job: JobView): void {
     const { does } = this.planOf(bodyOf(job));
     const { id, state, reason } = job;
-    if (!this.isCalm || queue.batchSize > 1 || does.kind !== "instant") return;
+    const mustEndDone = this.isCalm
+      ? queue.batchSize === 1 && does.kind === "instant"
+      : this.isCalmCron && fitsOneDrain(this.plan, queue, does);
+    if (!mustEndDone) return;
     if (state !== "acked") this.fail("deadUnjustly", `job ${id} is dead although nothing fails: ${reason}`);
   }
 }
@@ -349,6 +382,7 @@ export class World implements HandlerWorld {
 /** Returns how long a handler works, in milliseconds. */
 function timeOf(does: Behaviour): number {
   if (does.kind === "steps") return does.steps * (does.ms + 1_000);
+  if (does.kind === "computes") return does.ms + (does.afterMs ?? 0);
   return "ms" in does ? does.ms : 0;
 }
 
