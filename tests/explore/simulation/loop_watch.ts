@@ -68,7 +68,7 @@ export class LoopWatch {
         lastGot: 0,
         lastStarted: -1,
         order: 0,
-        slots: { fullSince: undefined, freedAt: 0, endedAt: 0, isBehindSlow: false },
+        slots: { fullSince: undefined, freedAt: 0, endedAt: Number.NEGATIVE_INFINITY, isBehindSlow: false },
       });
     }
   }
