@@ -16,6 +16,7 @@ export interface Received {
   readonly delivery: Delivery;
   /** When the loop got it, on the world's clock. */
   readonly arrivedAt: number;
+  releasedAt?: number;
   readonly order: number;
   /** When it arrived, counted in starts and replies to claims. */
   readonly at: number;

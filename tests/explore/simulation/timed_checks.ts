@@ -109,10 +109,12 @@ export class TimedChecks {
     const isCharged = "error" in verdict && verdict.error?.includes("does not fit into one drain");
     if (isCharged && this.#around.isCalmCron && this.#around.fitsOneDrain(plan, delivery))
       this.#fail("chargedUnjustly", `job ${delivery.id} was failed with "${verdict.error}"`);
+    if (verdict.kind === "release") known.releasedAt ??= this.#now;
     if (verdict.kind !== "release" || !waits || this.mayRelease || this.#loop.stopCalled) return;
     const waitedMs = this.#now - arrivedAt;
+    const isEarly = waitedMs < PREFETCH_MS.least && !this.#isBehindStuck(queue, known);
     // A drain also releases the jobs that its budget has no room for.
-    if (waitedMs < PREFETCH_MS.least && !this.#options.isDrain && !this.#around.hadFaults(0, this.#now))
+    if (isEarly && !this.#options.isDrain && !this.#around.hadFaults(0, this.#now))
       this.#fail("earlyRelease", `released job ${delivery.id} after ${waitedMs} ms`);
     const isStuck = running.size >= plan.concurrency && slots.freedAt < arrivedAt + PREFETCH_MS.least;
     if (isStuck && waitedMs >= PREFETCH_MS.least) slots.isBehindSlow = true;
@@ -122,6 +124,16 @@ export class TimedChecks {
     if (run?.running !== true || this.#loop.stopCalled) return;
     if (this.#wasDisturbed(this.#now - plan.leaseMs - SLACK_MS)) return;
     this.#fail("leaseNotRenewed", `gave up lease ${delivery.leaseId} while job ${delivery.id} ran`);
+  }
+
+  /** True if a job waited behind one that is due for its release. It must go too, or it would overtake. */
+  #isBehindStuck({ received }: QueueWatch, { order, arrivedAt }: Received): boolean {
+    for (const other of received.values()) {
+      if (other.order >= order || other.run !== undefined) continue;
+      const isOverdue = this.#now - other.arrivedAt >= PREFETCH_MS.least;
+      if (isOverdue && (other.waits || (other.releasedAt ?? 0) >= arrivedAt)) return true;
+    }
+    return false;
   }
 
   /** The broker must not end a lease that holds a job which has started. */
