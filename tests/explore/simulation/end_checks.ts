@@ -20,7 +20,11 @@ export function checkFollowUps({ jobs: plans }: Plan, models: Models, fail: Fail
     const { job: index, child } = bodyOf(job);
     const follows = plans[index]?.follows;
     if (job.state !== "acked" || child !== undefined || follows === undefined) continue;
-    const attempt = `${job.lease?.id} ${job.id}`;
+    // A delivery that did not run may bring the ack of an earlier one that succeeded.
+    const { lease, succeededIn = [] } = job;
+    const earlier = succeededIn.includes(lease?.id ?? "") ? [] : succeededIn;
+    const attempt =
+      [lease?.id, ...earlier].map((id) => `${id} ${job.id}`).find((one) => children.has(one)) ?? "";
     const own = children.get(attempt) ?? [];
     children.delete(attempt);
     const last = own.filter((one) => bodyOf(one).child === "last");

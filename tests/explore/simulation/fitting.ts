@@ -15,7 +15,7 @@ const REQUESTS = { perQueue: 4, perJob: 6 } as const;
 /** True if a job's handler succeeds when it has a whole drain for itself. */
 export function fitsOneDrain(plan: Plan, queue: QueuePlan, does: Behaviour): boolean {
   const { cron, latencyMs, isSocket } = plan;
-  if (cron === undefined) return false;
+  if (cron === undefined || queue.batchSize > 1) return false;
   if (does.kind !== "instant" && does.kind !== "works" && does.kind !== "fetches") return false;
   const fetches = does.kind === "fetches" ? does.requests : 0;
   const handlerMs = (does.kind === "instant" ? 0 : does.ms) + fetches * FETCH_MS;

@@ -41,7 +41,11 @@ export function generateWorkload(seed: number): Plan {
     [3, 2],
     [2, 3],
   ]);
-  const queues = Array.from({ length: count }, (_, index) => queuePlan(dice, `q${index}`));
+  const more = new Dice(seed, "more queues");
+  const queues = [
+    ...Array.from({ length: count }, (_, index) => queuePlan(dice, `q${index}`)),
+    ...Array.from({ length: more.chance(0.06) ? 3 : 0 }, (_, index) => batchQueuePlan(more, `b${index}`)),
+  ];
   const all = queues.map((_, index) => index);
   const plan: Plan = {
     seed,
@@ -96,6 +100,10 @@ function queuePlan(dice: Dice, name: string): QueuePlan {
     pollMs: [50, 5_000],
     safetyPollMs: 40_000,
   };
+}
+
+function batchQueuePlan(dice: Dice, name: string): QueuePlan {
+  return { ...queuePlan(dice, name), prefetch: "auto", batchSize: dice.pick([1, 4]) };
 }
 
 /** A later worker is idle at first, or starts when the first one has claimed. */
@@ -227,7 +235,22 @@ function blocking(dice: Dice, plan: Plan): Plan {
   const { leaseMs } = plan.queues[0] as QueuePlan;
   const ms = Math.round(leaseMs * dice.pick([1.1, 1.7, 2.5, 6]));
   const blocks = jobs(0, { kind: "computes", ms, afterMs: dice.pick([0, 20]) }, dice.whole(1, 2));
-  return { ...amidQuick(dice, plan, [blocks], 10), calmMs: 1 };
+  const blocked = { ...amidQuick(dice, plan, [blocks], 10), calmMs: 1 };
+  if (dice.chance(0.6)) return blocked;
+  // The late success must leave other jobs alone: those of its key, and those with its id.
+  const link: Partial<JobPlan> = dice.pick([{ key: "a" }, { unique: { id: "u", until: "untilStarted" } }]);
+  const others = [
+    jobs(0, { kind: "deadLetters", ms: 0 }, 1),
+    jobs(0, { kind: "works", ms: 2_000, heeds: false }, 1),
+  ];
+  const linked = [blocks, ...others].map((one, index) => ({
+    ...one,
+    ...link,
+    count: undefined,
+    atMs: index * 2_000,
+  }));
+  const rules = link.key === undefined ? {} : { rules: { perKey: { ordered: true } } };
+  return { ...withFirstQueue(blocked, rules), jobs: linked };
 }
 
 /** A host is frozen while it runs jobs, for less than a lease or for much longer. */

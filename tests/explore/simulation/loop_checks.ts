@@ -7,6 +7,7 @@
 import type { ClaimReply, ClaimRequest, Delivery, Verdict } from "../../../src/broker.ts";
 import { JobTimeoutError } from "../../../src/errors.ts";
 import type { QueueModel } from "./model.ts";
+import type { Slot } from "./model_views.ts";
 import type { QueuePlan } from "./plan.ts";
 import type { Run, RunRecord } from "./run_record.ts";
 import type { Fail } from "./violation.ts";
@@ -71,6 +72,11 @@ export interface QueueWatch {
 /** Returns a delivery's name. */
 export const key = (leaseId: string, jobId: string) => `${leaseId} ${jobId}`;
 
+/** Returns the broker's view of a delivery. */
+export function slotOf({ model }: QueueWatch, { delivery }: Received): Slot | undefined {
+  return model.leases.get(delivery.leaseId)?.slots.get(delivery.token);
+}
+
 /** True if a claim may be sent: with a free slot, or for the one batch ahead. */
 export function checkRoom(queue: QueueWatch, request: ClaimRequest, isDrain: boolean, fail: Fail): void {
   const { plan, waiting, running, lastAsked, lastGot } = queue;
@@ -124,7 +130,13 @@ export function checkJust(
   }
   switch (verdict.kind) {
     case "ack":
-      if (run?.outcome !== "returned" || run.mustRepeat) unjust();
+      // A job need not run again if a handler has succeeded with an earlier delivery of it.
+      if (
+        run === undefined
+          ? !slotOf(queue, known)?.job.succeededIn
+          : run.outcome !== "returned" || run.mustRepeat
+      )
+        unjust();
       break;
     case "release":
       if (run !== undefined && !run.interrupted) unjust();

@@ -35,8 +35,8 @@ export interface JobView {
   lease: LeaseView | undefined;
   /** The reason if it is a dead letter. */
   reason: string | undefined;
-  /** True if a handler has succeeded with it. */
-  hasSucceeded?: boolean;
+  /** The leases under which a handler has succeeded with it, if there are any. */
+  succeededIn?: readonly string[];
   /** The machine on which that happened, if it could tell the broker afterwards. */
   succeededOn?: string;
 }

@@ -5,9 +5,8 @@
  * @module
  */
 import type { Delivery, Verdict } from "../../../src/broker.ts";
-import { key, type QueueWatch, type Received } from "./loop_checks.ts";
+import { key, type QueueWatch, type Received, slotOf } from "./loop_checks.ts";
 import type { Machine } from "./machine.ts";
-import type { Slot } from "./model_views.ts";
 import type { QueuePlan } from "./plan.ts";
 import type { RunRecord } from "./run_record.ts";
 import type { Fail } from "./violation.ts";
@@ -43,7 +42,6 @@ interface Watched {
 
 interface TimedOptions {
   readonly isDrain: boolean;
-  readonly isFenced: boolean;
   readonly surroundings: Surroundings;
 }
 
@@ -174,12 +172,12 @@ export class TimedChecks {
     if (job === undefined || known.lost || known.cancelled) return;
     const endedAt = this.#now;
     const attempt = known.delivery.attempt;
-    const dueAt = endedAt + (plan.cleanUpMs ?? 0) + plan.settleWithinMs + this.#newsMs;
+    const backoffMs = this.#around.maxRetryMs(plan, known.delivery);
+    const dueAt = endedAt + (plan.cleanUpMs ?? 0) + backoffMs + plan.settleWithinMs + this.#newsMs;
     this.#whileRunning(dueAt, () => {
       if (this.#loop.stopCalled || !this.#around.hasSpareRequest()) return;
       if (this.#wasDisturbed(known.arrivedAt - MAX_BACKOFF_MS) || job.charged !== attempt) return;
-      const isLate =
-        job.state === "delayed" && job.dueAt > dueAt + this.#around.maxRetryMs(plan, known.delivery);
+      const isLate = job.state === "delayed" && job.dueAt > dueAt;
       if (isLate || slotOf(queue, known)?.state === "held")
         this.#fail("lateRetry", `the handler of job ${job.id} ended at ${endedAt}, and it is ${job.state}`);
     });
@@ -189,11 +187,10 @@ export class TimedChecks {
   #succeeded(queue: QueueWatch, known: Received): void {
     const job = slotOf(queue, known)?.job;
     if (job === undefined) return;
-    job.hasSucceeded = true;
+    job.succeededIn = [...(job.succeededIn ?? []), known.delivery.leaseId];
     const { machine } = this.#loop;
     const endedAt = this.#now;
-    // A broker that stores no leases cannot tell whose job a late ack means.
-    if (!this.#options.isFenced || this.#loop.ended || this.#loop.stopCalled) return;
+    if (this.#loop.ended || this.#loop.stopCalled) return;
     // Most jobs are acked within their lease, and need no timer.
     if (!known.lost && machine.pausedBetween(known.arrivedAt, endedAt + 1) === 0) return;
     const toldAt = endedAt + (queue.plan.cleanUpMs ?? 0) + queue.plan.settleWithinMs + 2 * this.#newsMs;
@@ -223,10 +220,6 @@ export class TimedChecks {
   get #now(): number {
     return this.#loop.machine.trueNow();
   }
-}
-
-function slotOf({ model }: QueueWatch, { delivery }: Received): Slot | undefined {
-  return model.leases.get(delivery.leaseId)?.slots.get(delivery.token);
 }
 
 /** Returns the deliveries of a lease that the broker still holds. */
