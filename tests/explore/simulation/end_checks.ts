@@ -47,10 +47,16 @@ export function checkFollowUps({ jobs: plans }: Plan, models: Models, fail: Fail
     fail("wrongFollowUps", `job ${first?.id} exists, but ${attempt} was not acked`);
 }
 
-/** No job is a dead letter whose handler succeeded. */
+/**
+ * No job is a dead letter whose handler succeeded. The broker cannot tell a job with `unique` from its twins,
+ * so for such a job a report to `onError` is enough.
+ */
 export function checkSuccesses(models: Models, fail: Fail): void {
   for (const model of models.values()) {
-    const job = model.deadLetters.find(({ succeededOn }) => succeededOn !== undefined);
+    const job = model.deadLetters.find(
+      ({ id, unique, succeededOn }) =>
+        succeededOn !== undefined && !(unique && model.reportedSuccesses.has(id)),
+    );
     if (job !== undefined)
       fail("succeededButDead", `job ${job.id} succeeded on ${job.succeededOn}, and is dead: ${job.reason}`);
   }

@@ -22,7 +22,7 @@ const HOST = {
 
 type BrokerPlan = Pick<Plan, "lacks" | "waits" | "isSocket">;
 
-const REDIS_OVER_HTTP: BrokerPlan = { lacks: ["wake"], waits: false };
+const OVER_HTTP: BrokerPlan = { lacks: ["wake"], waits: false };
 const NATS_OVER_WEBSOCKET: BrokerPlan = { lacks: ["fenced", "memo"], waits: true, isSocket: true };
 const DATABASE: BrokerPlan = { lacks: [], waits: false, isSocket: true };
 
@@ -41,7 +41,7 @@ export function generateWorkload(seed: number): Plan {
     [3, 2],
     [2, 3],
   ]);
-  const more = new Dice(seed, "more queues");
+  const more = new Dice(seed, "more");
   const queues = [
     ...Array.from({ length: count }, (_, index) => queuePlan(dice, `q${index}`)),
     ...Array.from({ length: more.chance(0.06) ? 3 : 0 }, (_, index) => batchQueuePlan(more, `b${index}`)),
@@ -49,8 +49,9 @@ export function generateWorkload(seed: number): Plan {
   const all = queues.map((_, index) => index);
   const plan: Plan = {
     seed,
+    sharesDeletions: more.chance(0.6),
     ...dice.weighted([
-      [hasCron ? 6 : 3, REDIS_OVER_HTTP],
+      [hasCron ? 6 : 3, OVER_HTTP],
       [2, NATS_OVER_WEBSOCKET],
       [hasCron ? 1 : 3, DATABASE],
     ]),
@@ -204,7 +205,7 @@ function fetching(dice: Dice, plan: Plan): Plan {
 /** Up to 45 jobs die between two drains, in a queue with `keepDead`. */
 function dying(dice: Dice, plan: Plan): Plan {
   const count = dice.pick([5, 45, 45]);
-  const waves = Array.from({ length: dice.whole(3, 5) }, (_, index) => ({
+  const waves = Array.from({ length: dice.pick([3, 4, 10]) }, (_, index) => ({
     ...jobs(0, { kind: "deadLetters", ms: 0 }, count),
     atMs: index * (plan.cron as CronPlan).everyMs,
   }));
@@ -249,8 +250,9 @@ function blocking(dice: Dice, plan: Plan): Plan {
     count: undefined,
     atMs: index * 2_000,
   }));
-  const rules = link.key === undefined ? {} : { rules: { perKey: { ordered: true } } };
-  return { ...withFirstQueue(blocked, rules), jobs: linked };
+  // The checks tell jobs apart by their lease and id, so no lease may have two with the same id.
+  const change = link.unique ? { concurrency: 1, prefetch: 1 } : { rules: { perKey: { ordered: true } } };
+  return { ...withFirstQueue(blocked, change), jobs: linked };
 }
 
 /** A host is frozen while it runs jobs, for less than a lease or for much longer. */

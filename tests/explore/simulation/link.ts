@@ -57,6 +57,9 @@ export class SimulatedLink implements Broker {
   readonly #dice: Dice;
   readonly #watches = new Map<() => void, string>();
   #sent = 0;
+  /** The calls that travelled in the request of another. */
+  #shared = 0;
+  #isDeleting = false;
 
   constructor(options: LinkOptions) {
     this.options = options;
@@ -77,7 +80,7 @@ export class SimulatedLink implements Broker {
   }
 
   get requests(): number {
-    return this.options.plan.isSocket ? Math.min(1, this.#sent) : this.#sent;
+    return this.options.plan.isSocket ? Math.min(1, this.#sent) : this.#sent - this.#shared;
   }
 
   queue(name: string, settings: QueueSettings): BrokerQueue {
@@ -128,6 +131,11 @@ export class SimulatedLink implements Broker {
     const { machine, watch, base, trace } = this.options;
     if (!machine.alive) return never();
     this.#sent += 1;
+    const isShareable = verb === "deleteDead" && this.options.plan.sharesDeletions === true;
+    if (isShareable && this.#isDeleting) this.#shared += 1;
+    this.#isDeleting = isShareable;
+    // Only the calls of one turn are sent together.
+    if (isShareable) queueMicrotask(() => (this.#isDeleting = false));
     watch?.sent(verb);
     const nth = this.#sent;
     const fault = this.#strikes(verb);

@@ -7,6 +7,7 @@
 
 import type { ClaimReply, ClaimRequest, Delivery, Settlement } from "../../../src/broker.ts";
 import type { Job } from "../../../src/define/job.ts";
+import type { OnError } from "../../../src/define/on_error.ts";
 import { attemptOf } from "../../../src/job/saved.ts";
 import type { EddyEvent } from "../../../src/worker/events.ts";
 import { checkHeld, checkJust, checkRoom, key, type QueueWatch, type Received } from "./loop_checks.ts";
@@ -220,6 +221,11 @@ export class LoopWatch {
         for (const record of run.values()) record.left();
       }
     }
+  };
+
+  readonly onError: OnError = (error, { queue, id }) => {
+    if (queue === undefined || id === undefined || !/handler .*succeeded/.test(String(error))) return;
+    this.#queue(queue).model.reportedSuccesses.add(id);
   };
 
   // --- events of handlers ---

@@ -10,6 +10,7 @@ import { startWorker } from "../../../src/compat/start_worker.ts";
 import type { WorkerDefinition } from "../../../src/define/worker.ts";
 import { InvalidOptionError } from "../../../src/errors.ts";
 import { type DrainReport, drain } from "../../../src/worker/drain/drain.ts";
+import type { WithListeners } from "../../../src/worker/listeners.ts";
 import type { RunningWorker } from "../../../src/worker/worker.ts";
 import { simulatedHandler, withCleanUps } from "./handlers.ts";
 import { SimulatedLink } from "./link.ts";
@@ -103,7 +104,7 @@ class Lives {
       abortWaitMs,
       settleWaitMs,
     });
-    const definition = withCleanUps(defined, served, machine);
+    const definition: WithListeners = { ...withCleanUps(defined, served, machine), onError: watch.onError };
     const broker = withLoopFault(link, world.loopFault);
     this.watches.push(watch);
     trace(() => `${machine.label} is there`);

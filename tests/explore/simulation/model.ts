@@ -62,6 +62,8 @@ export class QueueModel {
   /** Jobs that still have to run. */
   open = 0;
   deliveries = 0;
+  /** The ids of which `onError` has heard that their handler succeeded too late. */
+  readonly reportedSuccesses = new Set<string>();
   /** True if a worker may delete this dead letter now. */
   mayDelete: (job: JobView) => boolean = () => false;
   /** How often each event happened. */
