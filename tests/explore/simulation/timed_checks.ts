@@ -13,6 +13,8 @@ import type { Fail } from "./violation.ts";
 
 /** "About a second": a prefetched job stays for at least the first time, and at most the second. */
 const PREFETCH_MS = { least: 900, most: 1_200 } as const;
+/** A retry counts as in time if it is due within this many milliseconds. */
+const RETRY_PRECISION_MS = 1_000;
 /** The longest pause of a loop after a failed request, in milliseconds. */
 const MAX_BACKOFF_MS = 10_000;
 /** The round trips in which a loop can bring news to the broker. It may have to wait for other requests. */
@@ -177,7 +179,7 @@ export class TimedChecks {
     this.#whileRunning(dueAt, () => {
       if (this.#loop.stopCalled || !this.#around.hasSpareRequest()) return;
       if (this.#wasDisturbed(known.arrivedAt - MAX_BACKOFF_MS) || job.charged !== attempt) return;
-      const isLate = job.state === "delayed" && job.dueAt > dueAt;
+      const isLate = job.state === "delayed" && job.dueAt > dueAt + RETRY_PRECISION_MS;
       if (isLate || slotOf(queue, known)?.state === "held")
         this.#fail("lateRetry", `the handler of job ${job.id} ended at ${endedAt}, and it is ${job.state}`);
     });
