@@ -48,15 +48,14 @@ export function checkFollowUps({ jobs: plans }: Plan, models: Models, fail: Fail
 }
 
 /**
- * No job is a dead letter whose handler succeeded. The broker cannot tell a job with `unique` from its twins,
- * so for such a job a report to `onError` is enough.
+ * No job is a dead letter whose handler succeeded. A report to `onError` is enough where the broker cannot
+ * tell whose job a late ack means: if it stores no leases, or if the job has `unique` and so may have twins.
  */
-export function checkSuccesses(models: Models, fail: Fail): void {
-  for (const model of models.values()) {
-    const job = model.deadLetters.find(
-      ({ id, unique, succeededOn }) =>
-        succeededOn !== undefined && !(unique && model.reportedSuccesses.has(id)),
-    );
+export function checkSuccesses({ lacks }: Plan, models: Models, fail: Fail): void {
+  for (const { deadLetters, reportedSuccesses } of models.values()) {
+    const isExcused = ({ id, unique }: JobView) =>
+      (unique !== undefined || lacks.includes("fenced")) && reportedSuccesses.has(id);
+    const job = deadLetters.find((one) => one.succeededOn !== undefined && !isExcused(one));
     if (job !== undefined)
       fail("succeededButDead", `job ${job.id} succeeded on ${job.succeededOn}, and is dead: ${job.reason}`);
   }

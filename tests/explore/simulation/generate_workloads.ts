@@ -205,12 +205,15 @@ function fetching(dice: Dice, plan: Plan): Plan {
 /** Up to 45 jobs die between two drains, in a queue with `keepDead`. */
 function dying(dice: Dice, plan: Plan): Plan {
   const count = dice.pick([5, 45, 45]);
-  const waves = Array.from({ length: dice.pick([3, 4, 10]) }, (_, index) => ({
+  const waves = Array.from({ length: dice.pick([3, 10]) }, (_, index) => ({
     ...jobs(0, { kind: "deadLetters", ms: 0 }, count),
     atMs: index * (plan.cron as CronPlan).everyMs,
   }));
   const beside = plan.queues.slice(1).map((_, index) => quick(dice, index + 1, 20));
-  return { ...withFirstQueue(plan, { maxDead: dice.pick([0, 10, 10]) }), jobs: [...waves, ...beside] };
+  return {
+    ...withFirstQueue(plan, { maxDead: dice.pick([0, 10, 10]), concurrency: dice.pick([1, 2, 5]) }),
+    jobs: [...waves, ...beside],
+  };
 }
 
 /** The clean-up of a `context` outlasts the job's timeout, or its lease. */

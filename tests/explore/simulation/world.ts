@@ -355,7 +355,7 @@ export class World implements HandlerWorld {
     await checkResults(this.plan, this.models, production, this.fail);
     for (const member of this.members) for (const watch of member.watches) watch.checkRuns();
     checkFollowUps(this.plan, this.models, this.fail);
-    checkSuccesses(this.models, this.fail);
+    checkSuccesses(this.plan, this.models, this.fail);
     for (const queue of this.plan.queues) {
       const model = this.models.get(queue.name) as QueueModel;
       const { ready, delayed, held, dead } = await (await this.doorQueue(queue)).sizes();
