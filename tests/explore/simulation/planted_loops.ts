@@ -114,10 +114,18 @@ export const PLANTED_LOOPS: readonly PlantedLoop[] = [
     requests: judging(({ kind }) => (kind === "ack" ? { kind: "retry", delayMs: 0 } : undefined)),
   },
   {
-    name: "keeps a late success to itself",
+    name: "does not recognise a job that succeeded too late",
     breaks: "succeededButDead",
     showsIn: ({ jobs, workers }) => workers.length > 1 && jobs.some(({ does }) => does.kind === "computes"),
-    requests: (queue) => wrapQueue(queue, () => ({ deleteDead: async () => false })),
+    requests: (queue) =>
+      wrapQueue(queue, (original) => ({
+        find: async () => undefined,
+        exchange: async (request) => {
+          const { claimed, ...reply } = await original.exchange(request);
+          const deliveries = claimed?.deliveries.map((one) => ({ ...one, enqueuedAt: one.attempt })) ?? [];
+          return { ...reply, claimed: claimed && { ...claimed, deliveries } };
+        },
+      })),
   },
   {
     name: "lets a job that timed out wait for a minute",
