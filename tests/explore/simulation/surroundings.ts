@@ -4,6 +4,7 @@
  * @module
  */
 import { fitsOneDrain } from "./fitting.ts";
+import type { SimBody } from "./handlers.ts";
 import type { Machine } from "./machine.ts";
 import { bodyOf } from "./model_views.ts";
 import type { DrainPlan, WorkerPlan } from "./plan.ts";
@@ -50,6 +51,7 @@ export function surroundingsOf(
       const { does } = world.planOf(bodyOf(job));
       return Math.max(4 * backoffMs, does.kind === "retries" ? (does.delayMs ?? 0) : 0);
     },
+    hasSteps: ({ body }) => world.planOf(body as SimBody).does.kind === "steps",
     fitsOneDrain: (queue, job) => fitsOneDrain(plan, queue, world.planOf(bodyOf(job)).does),
   };
 }
