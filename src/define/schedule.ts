@@ -99,7 +99,7 @@ export interface ScheduleKeeper {
   readonly isDone: boolean;
   /** Takes a claimed schedule that is stored as a job. Call `claimed` next. Unset without schedules. */
   adopt?(job: Delivery, settle: (verdict: Verdict) => void): void;
-  /** Lets it go on after it was cut short. Call when jobs have added to its work. */
+  /** @internal Lets it go on after it was cut short. Call when jobs have added to its work. */
   resume?(): void;
   /** Call after each claim. Returns in how many milliseconds it needs another one, or `Infinity`. */
   claimed(records: RecordSummary | undefined, host: ScheduleHost): number;
@@ -115,7 +115,7 @@ export interface ScheduleHost {
    * more have to go.
    */
   trimDead?(queue: RecordQueue, send: Send, due: readonly QueueRecord[]): Promise<boolean>;
-  /** True if a call of this many requests goes before new jobs, also beyond the share of a drain's budget. */
+  /** @internal True if a call of this many requests goes before new jobs, also beyond upkeep's share. */
   goesFirst?(requests: number): boolean;
   isStopping(): boolean;
   hasJobs(): boolean;

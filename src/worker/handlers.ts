@@ -4,7 +4,7 @@
  * @module
  */
 
-import { PARENT_HEADER, type BrokerQueue, type Verdict } from "../broker.ts";
+import { type BrokerQueue, PARENT_HEADER, type Verdict } from "../broker.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { isSchedule, type TakeSchedule } from "../define/schedule.ts";
@@ -29,14 +29,23 @@ import type { Platform } from "../platform.ts";
 import { ignoreRejection, isPromise } from "../util/async.ts";
 import { ActiveCall } from "./active_call.ts";
 import { ActiveJob } from "./active_job.ts";
-import { RETURNED, callHandler, outcomeOf } from "./call_handler.ts";
+import { callHandler, outcomeOf, RETURNED } from "./call_handler.ts";
 import type { QueueEvent, QueueEvents } from "./events.ts";
 import { EarlyRetries } from "./late_ends/early_retries.ts";
 import { Errands } from "./late_ends/errands.ts";
 import { LateSuccesses } from "./late_ends/late_successes.ts";
-import { lackedResource, outcomeAfterCutoff, type Cutoff } from "./out_of_budget.ts";
+import { type Cutoff, lackedResource, outcomeAfterCutoff } from "./out_of_budget.ts";
 import { UNKNOWN_SCHEDULE } from "./record_keeper.ts";
-import { ACK, errorOf, verdictForChild, verdictForOtherHandler, verdictOf, verdictUnrun, verdictUnwanted, withWork } from "./verdicts.ts";
+import {
+  ACK,
+  errorOf,
+  verdictForChild,
+  verdictForOtherHandler,
+  verdictOf,
+  verdictUnrun,
+  verdictUnwanted,
+  withWork,
+} from "./verdicts.ts";
 
 /** A handler that keeps the event loop busy for this long computes, in milliseconds. */
 const COMPUTES_MS = 20;
@@ -148,8 +157,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const { context } = this.#deps;
     const { delivery } = job;
     job.ack = this.lateSuccesses.takeAck(delivery);
-    const untouched =
-      job.ack ?? verdictForOtherHandler(delivery, context) ?? verdictForChild(delivery);
+    const untouched = job.ack ?? verdictForOtherHandler(delivery, context) ?? verdictForChild(delivery);
     const verdict =
       untouched ??
       verdictUnwanted(delivery, context.isWorkflow) ??

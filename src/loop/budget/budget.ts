@@ -10,14 +10,26 @@
  * @module
  */
 
-import { supports, type Broker, type BrokerQueue, type Delivery } from "../../broker.ts";
+import { type Broker, type BrokerQueue, type Delivery, supports } from "../../broker.ts";
 import { Semaphore } from "../../util/async.ts";
 import type { Measured } from "../claim_size.ts";
 import { FIRST_RENEWAL_SHARE } from "../lease_times.ts";
-import { NEAR_MS, awaitedAt, freePollAt, isNear, pollGapMs } from "../polling.ts";
+import { awaitedAt, freePollAt, isNear, NEAR_MS, pollGapMs } from "../polling.ts";
 import type { HandlerCall, HeldJob } from "../records.ts";
-import { NEVER, type Budget, type CutShort, type QueueState, type RequestKind } from "../state.ts";
-import { jobsThatFit, leastRequests, renewalsFor, requestTime, reserveFor, startRefused, type BudgetEnd, type BudgetLimits, type BudgetReserve, type Resource, type Spending } from "./planning.ts";
+import { type Budget, type CutShort, NEVER, type QueueState, type RequestKind } from "../state.ts";
+import {
+  type BudgetEnd,
+  type BudgetLimits,
+  type BudgetReserve,
+  jobsThatFit,
+  leastRequests,
+  type Resource,
+  renewalsFor,
+  requestTime,
+  reserveFor,
+  type Spending,
+  startRefused,
+} from "./planning.ts";
 import { RenewedLimits, type RenewingPlatform } from "./renewed_limits.ts";
 import { RequestCosts } from "./request_costs.ts";
 import { WholeBudget } from "./whole_budget.ts";

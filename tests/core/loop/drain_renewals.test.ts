@@ -1,7 +1,7 @@
 /** A drain with few requests keeps the leases of long jobs, or gives those jobs back without a lost attempt. */
 import { describe, expect, test } from "bun:test";
-import { queue } from "../../../src/define/queue.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
+import { queue } from "../../../src/define/queue.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 

@@ -395,8 +395,8 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "redis-request-deadline",
     loses: "every request ends",
     file: "adapters/redis/http_client.ts",
-    search: "const timer = setTimeout(() => deadline.abort(), this.timeoutMs);",
-    replace: "const timer = setTimeout(() => {}, this.timeoutMs);",
+    search: "timer = setTimeout(() => deadline.abort(), this.timeoutMs - stalledMs);",
+    replace: "",
     tests: ["tests/brokers/redis/requests.test.ts"],
   },
   {
@@ -411,7 +411,7 @@ export const ADAPTERS: readonly Mutant[] = [
     name: "redis-sends-once",
     loses: "the client sends nothing twice by itself",
     file: "adapters/redis/http_client.ts",
-    search: "const response = await fetch(url + path, {",
+    search: "const response = await this.#pool.fetch(url + path, {",
     replace:
       "const send = (to: string, init: RequestInit) => fetch(to, init).catch(() => fetch(to, init)); const response = await send(url + path, {",
     tests: ["tests/brokers/redis/once.test.ts"],

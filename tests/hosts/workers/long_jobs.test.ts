@@ -40,7 +40,10 @@ test.concurrent.each(["redis", "nats"])(
 
     const left = async () => {
       const counts = await Promise.all(Object.keys(all).map((one) => jobs.counts(queue(one))));
-      return counts.reduce((sum, { ready, delayed, running, failed }) => sum + ready + delayed + running + failed, 0);
+      return counts.reduce(
+        (sum, { ready, delayed, running, failed }) => sum + ready + delayed + running + failed,
+        0,
+      );
     };
     let crons = 0;
     for (; crons < 30 && (await left()) > 0; crons++) expect(await workerd.scheduled()).toBe("ok");
