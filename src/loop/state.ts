@@ -214,6 +214,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   readonly can: Pick<QueueStateOptions, "exchanges" | "waits" | "abandons" | "fenced" | "saves">;
   readonly maxBytes: number;
   upkeep: Upkeep | undefined;
+  /** True once a job has added to the upkeep, by writing a record with a due time. */
+  addsUpkeep = false;
 
   // --- jobs in hand ---
   readonly leases: Lease[] = [];
@@ -471,6 +473,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   }
 
   addVerdict(job: HeldJob, verdict: Verdict, now: number): void {
+    if (verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) this.addsUpkeep = true;
     this.verdicts.push({ delivery: job.delivery, verdict, size: verdictSize(verdict), job, since: now });
   }
 

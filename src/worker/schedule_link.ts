@@ -32,8 +32,6 @@ export class ScheduleLink implements ScheduleHost {
   readonly #keeper: ScheduleKeeper | undefined;
   /** True until the queue's record of `keepDead` was compared with that option. */
   #mayLackTrim: boolean;
-  /** True once a job of this drain has written a record with a due time. */
-  #hasAddedUpkeep = false;
   /** The number of jobs that have died in this drain since `keepDead` was last carried out. */
   #died = 0;
   readonly keepDoneMs: number | undefined;
@@ -61,14 +59,14 @@ export class ScheduleLink implements ScheduleHost {
   answered({ verdicts, saves }: Request): void {
     for (const { verdict } of [...verdicts, ...saves.map(({ save }) => save)]) {
       if (!verdict.writes?.some(({ dueInMs }) => dueInMs !== undefined)) continue;
-      this.#hasAddedUpkeep = true;
+      this.#deps.state.addsUpkeep = true;
       this.#keeper?.resume?.();
       if (verdict.writes.some(({ name }) => name === TRIM_RECORD)) this.#died += 1;
     }
   }
 
   goesFirst(requests: number): boolean {
-    return this.#hasAddedUpkeep && (this.#deps.budget?.unplannedRequests ?? 0) >= requests;
+    return this.#deps.state.addsUpkeep && (this.#deps.budget?.unplannedRequests ?? 0) >= requests;
   }
 
   /** Call after each claim. Returns in how many milliseconds the schedules need another one. */

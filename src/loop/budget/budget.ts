@@ -624,6 +624,8 @@ export class DrainBudget implements Budget {
     const costs = this.costsOf(queue);
     // The time of a job that was cut short may be unknown. The next drain has to learn of it all the same.
     if (!this.hasMemo || (averageMs === undefined && !costs.needsWholeBudget)) return undefined;
-    return costs.memo({ averageMs: averageMs ?? 0, prefetch });
+    // The next drain's first claim comes before its upkeep. A large one would put that further behind.
+    const isBehind = this.isRemote && queue.addsUpkeep && (queue.upkeep?.isBusy || queue.upkeep?.isCutShort);
+    return costs.memo({ averageMs: averageMs ?? 0, prefetch: isBehind ? 1 : prefetch });
   }
 }

@@ -72,6 +72,17 @@ test("a backlog of failing jobs waits for the deletion of its dead letters", asy
   expect(died).toBeGreaterThan(12 * 20);
 });
 
+test.each([2, 5])("large first claims for %d slots do not outrun keepDead", async (concurrency) => {
+  const { cron, left } = begin();
+  const failing = work.handle((job) => job.deadLetter("no"), { concurrency, keepDead: { most: 10 } });
+  const dead: number[] = [];
+  for (let n = 0; n < 15; n += 1) {
+    await cron(failing, 45);
+    dead.push((await left()).dead);
+  }
+  expect(Math.max(...dead)).toBeLessThanOrEqual(10 + 2 * 45);
+});
+
 test("old dead letters leave healthy jobs a part of each drain", async () => {
   const { cron, left } = begin();
   await cron(
