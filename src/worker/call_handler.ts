@@ -9,10 +9,10 @@ import type { Job } from "../define/job.ts";
 import type { Around } from "../define/options.ts";
 import type { QueueHandler } from "../define/queue.ts";
 import { JobCancelledError, WorkerStoppedError } from "../errors.ts";
+import type { JobContext } from "../job/running/job_context.ts";
 import type { Outcome } from "../job/running/outcome.ts";
 import { isPermanent } from "../job/running/permanent_errors.ts";
 import { readSaved } from "../job/saved.ts";
-import type { Platform } from "../platform.ts";
 import { isPromise } from "../util/async.ts";
 import type { ActiveCall } from "./active_call.ts";
 import type { ActiveJob } from "./active_job.ts";
@@ -127,10 +127,15 @@ function threw(error: unknown): Outcome {
 }
 
 /** Returns how one job of a call ended, given how the call did. */
-export function outcomeOf(call: ActiveCall, index: number, ended: Outcome, platform: Platform): Outcome {
+export function outcomeOf(
+  call: ActiveCall,
+  index: number,
+  ended: Outcome,
+  context: JobContext<ActiveJob>,
+): Outcome {
   const job = call.jobs[index] as ActiveJob;
   const fault = call.faults[index];
-  if (fault !== undefined) return outcomeOfInvalid(job, fault, platform.wallNow());
+  if (fault !== undefined) return outcomeOfInvalid(job, fault, context);
   const { decision, abortReason, engine } = job;
   const imposed = engine?.outcome
     ? engine.outcome(ended, () => outcomeAfterAbort(call, job, ended))
@@ -163,18 +168,32 @@ const OTHER_SCHEMA =
   "If this worker has the newer schema, change it to accept old bodies too";
 
 /**
- * Decides about a job whose body this worker cannot use. `now` is in Unix milliseconds.
+ * Decides about a job whose body this worker cannot use.
  *
  * The worker cannot tell whether its schema is older or newer than the producer's. So the job waits in both
  * cases, and its one report names both.
  */
-function outcomeOfInvalid(job: ActiveJob, { code, reason }: BodyFault, now: number): Outcome {
+function outcomeOfInvalid(
+  job: ActiveJob,
+  { code, reason }: BodyFault,
+  { platform, budget }: JobContext<ActiveJob>,
+): Outcome {
+  const now = platform.wallNow();
   const ageMs = now - job.enqueuedAt;
   const passedProducer = code === "mismatch" && CHECKED_HEADER in job.delivery.headers;
   if (!passedProducer || ageMs >= DEPLOY_MS) return { kind: "dead", reason };
-  const delayMs = Math.ceil(Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2)));
+  const delayMs = Math.ceil(
+    Math.min(MAX_DELAY_MS, Math.max(LEAST_DELAY_MS, ageMs / 2, budget?.unawaitedDelayMs ?? 0)),
+  );
   const message = `${reason}. ${OTHER_SCHEMA}`;
-  const retry = { kind: "retry", delayMs, reason: message, isFree: true, isFailure: true } as const;
+  const retry = {
+    kind: "retry",
+    delayMs,
+    reason: message,
+    isFree: true,
+    isFailure: true,
+    needsDeploy: true,
+  } as const;
   if (readSaved(job.delivery.saved).failure?.message === message) return { ...retry, isReported: true };
   job.work.setFailure({ message, attempt: job.attempt, at: now });
   return retry;

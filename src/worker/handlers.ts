@@ -242,7 +242,7 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const cutoff = state.worker.budget && this.#chargeBudget(state.worker.budget, call, ended, now);
     const lateEnd = ended.kind === "ignored" ? new Promise<void>((end) => (call.onLateEnd = end)) : undefined;
     for (const [index, held] of call.held.entries()) {
-      const own = outcomeOf(call, index, ended, this.#deps.platform);
+      const own = outcomeOf(call, index, ended, this.#deps.context);
       const outcome = cutoff ? outcomeAfterCutoff(call, index, own, cutoff, state.can.saves) : own;
       // A handler that ignored the worker's stop says nothing about how long a job takes.
       if (outcome.kind !== "ignored" || outcome.timeout !== undefined) state.claimSize.ran(ranMs, now);
@@ -340,7 +340,9 @@ export class HandlerRunner implements Runner<ActiveCall> {
     const isKept = context.options.keepDone !== undefined && !this.#deps.budget?.isRemote;
     const isAwaited = isKept || PARENT_HEADER in delivery.headers;
     const isUrgent = context.isWorkflow || (isAwaited && state.waiting.length === 0);
-    if (waitsForDeploy(verdict) || (outcome?.kind === "waiting" && outcome.isBlocked)) job.needsPerson = true;
+    const isHeldUp =
+      outcome?.kind === "waiting" ? outcome.isBlocked : outcome?.kind === "retry" && outcome.needsDeploy;
+    if (isHeldUp || waitsForDeploy(verdict)) job.needsPerson = true;
     const trims = verdict.kind === "dead" && context.options.keepDead !== undefined;
     const sent = trims ? withTrim(verdict, this.#deps.platform.randomId()) : verdict;
     state.addVerdict(job, sent, isUrgent ? now - state.options.settleWithinMs : now);

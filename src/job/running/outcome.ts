@@ -34,6 +34,8 @@ export type Outcome =
       readonly isFree?: boolean;
       /** True if Eddy has decided this after a failure, and not the handler. */
       readonly isFailure?: boolean;
+      /** True if only a deploy can help the job. */
+      readonly needsDeploy?: true;
       /** True if an earlier delivery has reported the same failure. */
       readonly isReported?: true;
     }

@@ -1,5 +1,6 @@
 /** A drain does not wait for what only a person can change. */
 import { expect, test } from "bun:test";
+import * as v from "valibot";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
@@ -71,6 +72,14 @@ test.each([
   await platform.pass(3_000);
   const report = await run(handled(), { maxMs: 900_000 }, options);
   expect(report).toMatchObject({ acked: 0, leftDelayed: 1 });
+  expect(report.ms).toBeLessThan(1_500);
+});
+
+test("a body from another schema", async () => {
+  const { jobs, run } = begin();
+  await jobs.enqueue(queue("work", { body: v.number() }), 1);
+  const report = await run(queue("work", { body: v.string() }).handle(() => {}));
+  expect(report).toMatchObject({ retried: 1, leftDelayed: 1 });
   expect(report.ms).toBeLessThan(1_500);
 });
 
