@@ -50,14 +50,16 @@ export function checkFollowUps({ jobs: plans }: Plan, models: Models, fail: Fail
 /**
  * No job is a dead letter whose handler succeeded. A report to `onError` is enough where the broker cannot
  * tell whose job a late ack means: if it stores no leases, or if the job has `unique` and so may have twins.
+ * The same holds if the worker had ended when the job died elsewhere. After a crash, nobody knows of it.
  */
 export function checkSuccesses({ lacks }: Plan, models: Models, fail: Fail): void {
   for (const { deadLetters, reportedSuccesses } of models.values()) {
-    const isExcused = ({ id, unique }: JobView) =>
-      (unique !== undefined || lacks.includes("fenced")) && reportedSuccesses.has(id);
-    const job = deadLetters.find((one) => one.succeededOn !== undefined && !isExcused(one));
-    if (job !== undefined)
-      fail("succeededButDead", `job ${job.id} succeeded on ${job.succeededOn}, and is dead: ${job.reason}`);
+    for (const { id, unique, succeededOn, fateAtDeath, reason } of deadLetters) {
+      if (succeededOn === undefined || fateAtDeath === "crashed") continue;
+      const cannotTell = unique !== undefined || lacks.includes("fenced") || fateAtDeath === "ended";
+      if (cannotTell && reportedSuccesses.has(id)) continue;
+      fail("succeededButDead", `job ${id} succeeded on ${succeededOn.label}, and is dead: ${reason}`);
+    }
   }
 }
 

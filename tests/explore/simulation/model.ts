@@ -575,6 +575,7 @@ export class QueueModel {
     job.reason = reason;
     if (state === "dead") {
       this.#dead.add(job);
+      job.fateAtDeath = job.succeededOn?.fate();
       job.lease = undefined;
     }
     this.open -= 1;

@@ -7,6 +7,9 @@ import type { ClaimReply, ClaimRequest, Delivery, NewJob } from "../../../src/br
 import type { SimBody } from "./handlers.ts";
 import type { Fail } from "./violation.ts";
 
+/** The state of a worker or drain. */
+export type Fate = "runs" | "ended" | "crashed";
+
 export interface JobView {
   readonly id: string;
   readonly body: NewJob["body"];
@@ -38,7 +41,9 @@ export interface JobView {
   /** The leases under which a handler has succeeded with it, if there are any. */
   succeededIn?: readonly string[];
   /** The machine on which that happened, if it could tell the broker afterwards. */
-  succeededOn?: string;
+  succeededOn?: { readonly label: string; fate(): Fate };
+  /** The fate of that machine when the job became a dead letter. */
+  fateAtDeath?: Fate | undefined;
 }
 
 export interface Slot {

@@ -202,7 +202,10 @@ export class TimedChecks {
     this.#around.at(toldAt, () => {
       if (!machine.alive && !this.#loop.ended) return;
       if (this.#loop.stopCalled || this.#around.hadFaults(endedAt - MAX_BACKOFF_MS, toldAt)) return;
-      if (this.#around.hasSpareRequest()) job.succeededOn = machine.label;
+      if (!this.#around.hasSpareRequest()) return;
+      const fate = () => (this.#loop.ended ? "ended" : machine.alive ? "runs" : "crashed");
+      job.succeededOn = { label: machine.label, fate };
+      job.fateAtDeath = undefined;
     });
   }
 

@@ -46,6 +46,13 @@ for (let from = 0; from < SEEDS; from += SEEDS_PER_TEST) {
   });
 }
 
+/** A claim beside the release of stuck jobs, upkeep that pays for each deletion, and a drain that is gone. */
+const RARE_SEEDS = [1_000_355, 1_001_754, 1_000_137, 1_000_969, 1_001_806];
+
+test.each(RARE_SEEDS)("the rare workload %d breaks no promise", async (seed) => {
+  expect((await play(generateWorkload(seed))).violation?.message).toBeUndefined();
+});
+
 test("no drain waits for a blocked run", async () => {
   for (let seed = 1; seed <= sized(20, 200); seed += 1) {
     const violation = await playBlockedRuns(seed);
