@@ -117,6 +117,8 @@ export interface ScheduleHost {
   trimDead?(queue: RecordQueue, send: Send, due: readonly QueueRecord[]): Promise<boolean>;
   /** @internal True if a call of this many requests goes before new jobs, also beyond upkeep's share. */
   goesFirst?(requests: number): boolean;
+  /** @internal Calls `work` when no other queue of a drain does its upkeep. */
+  inTurn?<T>(work: () => Promise<T>): Promise<T>;
   isStopping(): boolean;
   hasJobs(): boolean;
   /** True if all slots are taken, so that the next claim may be far off. */

@@ -184,7 +184,10 @@ function planUnsticking(queue: QueueState, now: number): Action | undefined {
 
 /** Returns when the first job without a slot has waited too long. A fixed `prefetch` lets jobs wait. */
 function stuckAt({ waiting, options, freeSlots }: QueueState): number {
-  const first = options.prefetch === "auto" ? waiting[freeSlots * options.batchSize] : undefined;
+  // A handler of batches claims one by default, and the next one ahead.
+  const isEstimated =
+    options.prefetch === "auto" || (options.batchSize > 1 && options.prefetch === options.batchSize);
+  const first = isEstimated ? waiting[freeSlots * options.batchSize] : undefined;
   return first === undefined ? NEVER : first.lease.receivedAt + MAX_WAIT_FOR_SLOT_MS;
 }
 
@@ -279,7 +282,8 @@ function planClaim(queue: QueueState, now: number): Action | undefined {
   if (held > 0 && heldBytes >= queue.maxBytes) return undefined;
   // Without a free slot, the claim is for the time when the running handlers have ended.
   const slots = isForLastChance ? 1 : queue.freeSlots || queue.options.concurrency;
-  const wantedHere = isForLastChance ? 1 : claimSize.wanted(slots);
+  // One slow job would shrink the claims to one job. A drain has too few requests to let them grow again.
+  const wantedHere = isForLastChance ? 1 : queue.toRetake || claimSize.wanted(slots);
   const missing = queue.isFillingBatch(now) ? Math.max(1, wantedHere - queue.waiting.length) : wantedHere;
   const wanted = Math.min(missing, limits.maxBatch, limits.maxInFlight - held);
   if (wanted < 1) return undefined;

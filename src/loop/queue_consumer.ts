@@ -101,7 +101,7 @@ export class QueueConsumer<Call extends HandlerCall = HandlerCall> {
         this.#interrupt(action.expiring, now);
         break;
       case "release":
-        state.wasStuck ||= action.areStuck === true;
+        if (action.areStuck) state.noteStuck(action.jobs.length);
         state.release(action.jobs, now);
         break;
       case "start":

@@ -252,6 +252,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
 
   /** True from when jobs were released for lack of a slot, until the next claim. That waits for a slot. */
   wasStuck = false;
+  /** How many of them a drain claims again at once. Undefined after such a claim, so it does so only once. */
+  toRetake: number | undefined = 0;
   /** Until when waiting jobs wait for a full batch. */
   batchWaitsUntil = AT_ONCE;
 
@@ -488,6 +490,12 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     }
   }
 
+  /** Call when jobs are released for lack of a slot. */
+  noteStuck(jobs: number): void {
+    this.wasStuck = true;
+    if (this.worker.isDrain && this.toRetake !== undefined) this.toRetake += jobs;
+  }
+
   /** Returns the jobs with this id that are in hand, not cancelled, and have no verdict yet. */
   findUnfinished(id: string): HeldJob[] {
     const running = this.calls.all().flatMap(({ held }) => held);
@@ -597,6 +605,7 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.lateClaimAt = NEVER;
     this.expectsWake = false;
     this.wasStuck = false;
+    this.toRetake = this.toRetake ? undefined : 0;
     this.foundEmpty = false;
     if (this.retryAt <= sentAt) this.retryAt = NEVER;
   }

@@ -102,7 +102,10 @@ export class RecordKeeper implements ScheduleKeeper {
    * Handles the due records that are no schedules. Returns false after a conflict. A drain repeats this while
    * some stay due, because a single claim can bring more work than one sweep does.
    */
-  protected readonly sweep = async (first: RecordPage): Promise<boolean> => {
+  protected readonly sweep = (first: RecordPage): Promise<boolean> =>
+    this.#host?.inTurn?.(() => this.#sweep(first)) ?? this.#sweep(first);
+
+  async #sweep(first: RecordPage): Promise<boolean> {
     const { platform, log, budget } = this.context;
     const [queue, send, keepDoneMs] = [this.#queue, this.send, this.#host?.keepDoneMs];
     for (let [due, sweeps] = [first, 1]; ; sweeps += 1) {
@@ -114,7 +117,7 @@ export class RecordKeeper implements ScheduleKeeper {
       if (budget === undefined || !mayHaveMore || sweeps === MAX_DRAIN_SWEEPS) return true;
       due = await send("readRecords", () => queue.readRecords({ kind: "due" }));
     }
-  };
+  }
 
   protected readonly send: Send = async (verb, call, requests = 1) => {
     const { platform, broker, budget } = this.context;

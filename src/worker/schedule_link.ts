@@ -65,6 +65,11 @@ export class ScheduleLink implements ScheduleHost {
     }
   }
 
+  inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const { budget } = this.#deps;
+    return budget?.isRemote ? budget.upkeepTurns.run(work, undefined, false) : work();
+  }
+
   goesFirst(requests: number): boolean {
     return this.#deps.state.addsUpkeep && (this.#deps.budget?.unplannedRequests ?? 0) >= requests;
   }

@@ -112,7 +112,7 @@ describe("imports", () => {
     expect(circlesIn(imports)).toEqual([]);
   });
 
-  test("between the folders of src go one way, also for types", () => {
+  test("between the folders of src follow the order in how-eddy-works.md, also for types", () => {
     // The files directly in src count as one folder. Only the two doors import from everywhere.
     const doors = ["src/mod.ts", "src/internal.ts"];
     const folderOf = (path: string): string => dirname(path).split("/").slice(0, 2).join("/");
@@ -126,7 +126,18 @@ describe("imports", () => {
       imports.set(own, [...new Set([...(imports.get(own) ?? []), ...folders.filter((one) => one !== own)])]);
     }
     expect(imports.get("src/worker")).toContain("src/job");
-    expect(circlesIn(imports)).toEqual([]);
+    const order =
+      "src port util loop define job workflow worker schedules producer partitions move compat http".split(
+        " ",
+      );
+    const rankOf = (folder: string): number => order.indexOf(folder.replace("src/", ""));
+    const upwards = [...imports].flatMap(([from, all]) =>
+      all
+        .filter((to) => to.startsWith("src") && !(rankOf(to) >= 0 && rankOf(to) < rankOf(from)))
+        .map((to) => `${from} > ${to}`),
+    );
+    // The contract with brokers passes on its optional parts.
+    expect(upwards).toEqual(["src > src/port"]);
   });
 
   test("of packages match the dependencies", () => {

@@ -116,6 +116,11 @@ export class DrainBudget implements Budget {
   #renewed: RenewedLimits | undefined;
   /** The number of jobs that had started, and of requests, at the last renewal. */
   #atRenewal = { started: 0, requests: 0 };
+  /**
+   * Queues take turns with their upkeep. Side by side, each could use up its share before it achieves
+   * anything.
+   */
+  readonly upkeepTurns = new Semaphore(1);
   /** The connections that handlers may use at a time. */
   readonly connections: Semaphore;
 

@@ -1,5 +1,6 @@
 /** Prefetched jobs do not wait behind a slow one. */
 import { expect, test } from "bun:test";
+import { defineWorker, queue } from "../../../src/mod.ts";
 import { drain } from "../../../src/worker/drain/drain.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
@@ -48,6 +49,25 @@ test.each([0, 40])(
     );
   },
 );
+
+test("a batch that was claimed ahead does not wait behind a slow one", async () => {
+  const { world, verdicts } = await mixed(60_000, { roundTripMs: 20 });
+  const handler = (jobs) => world.platform.sleep(Math.max(...jobs.map(({ body }) => body)));
+  const definition = defineWorker({ queues: [queue("work").handleBatch(handler)] });
+  await world.startDefinition(definition);
+  await world.platform.pass(500);
+  await world.startDefinition(definition);
+  await world.platform.pass(5_000);
+  expect(verdicts("ack")).toHaveLength(141 - 16);
+});
+
+test("a slow job costs a drain three requests, and not those for claims that grow again", async () => {
+  const requestsWith = async (slowMs) => {
+    const { world, handler } = await mixed(slowMs);
+    return (await drained(world, define(handler), { budget: { maxRequests: 50 } })).requests;
+  };
+  expect((await requestsWith(1_500)) - (await requestsWith(900))).toBeLessThanOrEqual(3);
+});
 
 test("jobs that have all become slow go back, even if they keep the event loop busy", async () => {
   const world = new World();

@@ -24,8 +24,14 @@ function begin() {
   const stored = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
   const jobs = new Producer({ broker: stored, platform });
   /** Enqueues jobs, drains, and lets time pass until the next cron. */
-  async function cron(handled: HandledQueue, count: number, budget: BudgetOptions = {}, gapMs = 60_000) {
-    await platform.run(jobs.enqueueMany(handled, Array(count).fill({ body: 1 })));
+  async function cron(
+    handled: HandledQueue | HandledQueue[],
+    count: number,
+    budget: BudgetOptions = {},
+    gapMs = 60_000,
+  ) {
+    const queues = [handled].flat();
+    for (const one of queues) await platform.run(jobs.enqueueMany(one, Array(count).fill({ body: 1 })));
     let requests = 0;
     const broker = wrapBroker(stored, (opened) =>
       wrapQueue(
@@ -39,7 +45,7 @@ function begin() {
         },
       ),
     );
-    const worker = defineWorker({ queues: [handled], log() {} });
+    const worker = defineWorker({ queues, log() {} });
     const report = await platform.run(
       drain(worker, { broker, platform, budget: { maxRequests: 50, ...budget } }),
     );
@@ -47,8 +53,8 @@ function begin() {
     await platform.pass(gapMs);
     return report;
   }
-  async function left() {
-    const opened = stored.queue(work.name, defaultSettings(work));
+  async function left({ name } = work) {
+    const opened = stored.queue(name, defaultSettings(work));
     await opened.open();
     const count = async (after: string) =>
       (await opened.readRecords!({ kind: "range", after, before: `${after}~` })).records.length;
@@ -116,4 +122,12 @@ test("the pages of expired runs are deleted as fast as runs write them", async (
   }
   expect(owners[0]).toBe(6);
   expect(Math.max(...owners)).toBeLessThanOrEqual(18);
+});
+
+test("the upkeep of six queues gets done, although none has enough requests side by side", async () => {
+  const { cron, left } = begin();
+  const options = { keepDead: { most: 2 }, maxAttempts: 1 };
+  const queues = [..."abcdef"].map((name) => queue(name).workflow((run) => run.step("fail", fail), options));
+  for (let n = 0; n < 60; n += 1) await cron(queues, n < 4 ? 5 : 0);
+  for (const one of queues) expect(await left(one)).toMatchObject({ ready: 0, dead: 2 });
 });

@@ -71,7 +71,10 @@ export class TimedChecks {
     const { id, leaseId, suspect } = delivery;
     this.mayRelease ||= suspect;
     if (suspect && this.#around.isCalmCron) this.#fail("attemptLost", `job ${id} came as a suspect`);
-    if (queue.plan.prefetch !== "auto" || this.#claims.has(leaseId)) return;
+    // One batch is the default of a handler of batches, and no choice of the user.
+    const { prefetch, batchSize } = queue.plan;
+    const isChosen = prefetch !== "auto" && (batchSize === 1 || prefetch !== batchSize);
+    if (isChosen || this.#claims.has(leaseId)) return;
     this.#claims.add(leaseId);
     this.#watchWaiting(queue, leaseId, arrivedAt + PREFETCH_MS.most);
   }
