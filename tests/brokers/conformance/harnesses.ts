@@ -15,11 +15,11 @@ import { NATS_LACKS } from "./nats_engine.ts";
 
 /** The number of cases for each adapter, on every runtime. */
 export const EXPECTED = {
-  memory: 346,
-  sqlite: 360,
-  redis: 360,
-  postgres: 360,
-  nats: 252,
+  memory: 347,
+  sqlite: 361,
+  redis: 361,
+  postgres: 361,
+  nats: 253,
   rabbitmq: 97,
 } as const;
 

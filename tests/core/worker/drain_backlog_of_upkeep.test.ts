@@ -128,6 +128,6 @@ test("the upkeep of six queues gets done, although none has enough requests side
   const { cron, left } = begin();
   const options = { keepDead: { most: 2 }, maxAttempts: 1 };
   const queues = [..."abcdef"].map((name) => queue(name).workflow((run) => run.step("fail", fail), options));
-  for (let n = 0; n < 60; n += 1) await cron(queues, n < 4 ? 5 : 0);
+  for (let n = 0; n < 30; n += 1) await cron(queues, n < 6 ? 5 : 0);
   for (const one of queues) expect(await left(one)).toMatchObject({ ready: 0, dead: 2 });
 });
