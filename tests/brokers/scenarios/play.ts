@@ -33,7 +33,7 @@ export async function play(
 ) {
   const recorded: unknown[] = [];
   const app = scenario.app({ record: (value) => void recorded.push(value), echoUrl });
-  const { start, ...options } = app;
+  const { start, budget: _, ...options } = app;
   const definition = defineWorker({ log: () => {}, ...options });
   const worker = mode === "drains" ? undefined : await startWorker(definition, deps);
   try {

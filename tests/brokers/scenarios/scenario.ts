@@ -7,7 +7,7 @@
 import type { Capability } from "../../../src/broker.ts";
 import { PARENT_HEADER } from "../../../src/broker.ts";
 import { defaultSettings } from "../../../src/define/queue.ts";
-import type { Broker, Producer, QueueHandler, WorkerOptions } from "../../../src/mod.ts";
+import type { Broker, BudgetOptions, Producer, QueueHandler, WorkerOptions } from "../../../src/mod.ts";
 
 export interface Outcome {
   /** The values that were passed to `record`, in order. */
@@ -28,6 +28,7 @@ export interface World {
 /** A user's program. No two scenarios have a queue of the same name. */
 export interface App extends Pick<WorkerOptions, "schedules" | "log"> {
   readonly queues: readonly QueueHandler[];
+  readonly budget?: BudgetOptions;
   readonly start: (producer: Producer) => Promise<unknown>;
 }
 
@@ -44,7 +45,7 @@ export interface Scenario {
 
 /** A schedule of one second would keep a drain going for its whole budget. */
 export function drainOptionsOf(app: App) {
-  return app.schedules === undefined ? {} : { budget: { maxJobs: 2 } };
+  return app.schedules === undefined ? { budget: app.budget } : { budget: { maxJobs: 2 } };
 }
 
 /** The outcome so far, with the number of jobs that have not ended. */

@@ -31,7 +31,7 @@ const broker = ({ REDIS_URL: url, REDIS_TOKEN: token, EDDY_QUEUE: namespace }: E
 function load(scenario: Scenario, env: Env) {
   const recorded: unknown[] = [];
   const app = scenario.app({ record: (value) => void recorded.push(value), echoUrl: env.ECHO_URL });
-  const { start: _, ...worker } = app;
+  const { start: _, budget: _budget, ...worker } = app;
   return {
     app,
     recorded,

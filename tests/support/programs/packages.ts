@@ -6,7 +6,7 @@
 import { realpathSync } from "node:fs";
 
 export interface Package {
-  /** What a test file must declare to use it. See `tests/support/runner/needs.ts`. */
+  /** The need that a test file must declare to use it. See `tests/support/runner/needs.ts`. */
   readonly need: string;
   /** The programs by their names, each with the pattern of its path on Debian. */
   readonly programs: Readonly<Record<string, string>>;

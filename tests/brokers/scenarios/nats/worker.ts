@@ -27,7 +27,7 @@ function load(index: number, env: Env) {
   const scenario = NATS_SCENARIOS[index] as Scenario;
   const recorded: unknown[] = [];
   const app = scenario.app({ record: (value) => void recorded.push(value), echoUrl: env.ECHO_URL });
-  const { start: _, log = () => {}, ...worker } = app;
+  const { start: _, budget: _budget, log = () => {}, ...worker } = app;
   const options = {
     definition: defineWorker(worker),
     broker: () => new NatsBroker({ url: env.NATS_URL, ...(scenario.needsIndex && { index: true }) }),
