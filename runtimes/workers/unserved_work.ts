@@ -9,8 +9,8 @@
 import type { LogSink } from "../../src/log.ts";
 import type { AlarmStorage } from "./types.ts";
 
-/** Each pause is as long as the wait so far, within these limits, in milliseconds. */
-const PAUSE_MS = { least: 5_000, most: 300_000 } as const;
+/** Each pause is as long as the wait so far, within these milliseconds. Even the first lets it hibernate. */
+const PAUSE_MS = { least: 30_000, most: 300_000 } as const;
 /** After this time, work without a handler counts as a new problem, in milliseconds. */
 const FORGET_MS = 86_400_000;
 

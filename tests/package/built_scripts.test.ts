@@ -1,4 +1,4 @@
-/** Tests that the build removes the comments of Lua and SQL, and changes nothing else. */
+/** Tests that the build removes the comments of Lua and SQL, and changes nothing else but imports. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -61,7 +61,8 @@ test("Postgres accepts that SQL", async () => {
   }
 }, 120_000);
 
-test("all other code is the output of tsc", () => {
+test("all other code is the output of tsc, once the doors are resolved", async () => {
+  await Bun.$`${process.execPath} tools/resolve_doors.ts ${plain}`.cwd(ROOT);
   const modulesIn = (root: string): string[] =>
     [...new Bun.Glob("{src,adapters,runtimes}/**").scanSync(root)].sort();
   expect(modulesIn(built)).toEqual(modulesIn(plain));

@@ -58,7 +58,7 @@ test("without the handler, the pauses grow to five minutes, and a new instance d
   await (await app.deploy(true)).json("/", { method: "POST", body: String(HOUR) });
   const broken = await app.deploy(false);
   const alarmAfter = (ms: number) => broken.json<{ pauseMs: number; warnings: string[] }>(`/?after=${ms}`);
-  expect(await alarmAfter(HOUR)).toEqual({ pauseMs: 5_000, warnings: [WARNING] });
+  expect(await alarmAfter(HOUR)).toEqual({ pauseMs: 30_000, warnings: [WARNING] });
   expect((await alarmAfter(HOUR + 60_000)).pauseMs).toBeGreaterThanOrEqual(60_000);
   await broken.restart();
   expect(await alarmAfter(2 * HOUR)).toEqual({ pauseMs: 300_000, warnings: [] });
