@@ -23,7 +23,9 @@ export interface LoginOptions {
   readonly credentials?: string | undefined;
 }
 
-/** White space is usually the end of a file's last line. The server would only say that the login is wrong. */
+/**
+ * White space is usually the end of a file's last line. The server would only say that the login is wrong.
+ */
 const isTrimmed = (text: string): boolean => text === text.trim();
 const TRIMMED = "without white space at its beginning or end";
 const WORD = textThat((text) => text !== "" && isTrimmed(text), `a text that is not empty, ${TRIMMED}`);

@@ -1,8 +1,8 @@
 /**
  * A pool of `postgres` that Eddy has made from a URL, and can therefore replace.
  *
- * A gateway may silently forget all connections, as while a serverless host has frozen the process. Each would
- * then cost a statement its whole timeout, and stay in the pool afterwards.
+ * A gateway may silently forget all connections, as while a serverless host has frozen the process. Each
+ * would then cost a statement its whole timeout, and stay in the pool afterwards.
  *
  * @module
  */
@@ -61,8 +61,8 @@ export class OwnPool {
   };
 
   /**
-   * Replaces the pool after a timeout, if it had worked before the statement was sent. So a server that is down
-   * or locked gets one new pool, and not one for each timeout.
+   * Replaces the pool after a timeout, if it had worked before the statement was sent. So a server that is
+   * down or locked gets one new pool, and not one for each timeout.
    */
   timedOut(sentAt: number): void {
     if (this.#isEnded || this.#worksSince === undefined || this.#worksSince > sentAt) return;

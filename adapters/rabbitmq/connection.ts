@@ -65,8 +65,9 @@ export class RabbitMqConnection {
   }
 
   /**
-   * Like `withinTimeout`. Also drops the connection if the server has sent nothing meanwhile, because a gateway
-   * may have forgotten it. That would end all leases, so it is only for the connection that publishes.
+   * Like `withinTimeout`. Also drops the connection if the server has sent nothing meanwhile, because a
+   * gateway may have forgotten it. That would end all leases, so it is only for the connection that
+   * publishes.
    */
   async orDrop<T>(verb: string, timeoutMs: number, work: Promise<T>): Promise<T> {
     const client = this.#connected;

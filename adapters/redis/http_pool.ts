@@ -1,8 +1,9 @@
 /**
  * The connections that the runtime's `fetch` keeps open to one origin.
  *
- * A gateway may silently forget all of them, as while a serverless host has frozen the process. Each would then
- * cost a request its whole timeout. `fetch` cannot close them, so a stalled request gets rid of them like this:
+ * A gateway may silently forget all of them, as while a serverless host has frozen the process. Each would
+ * then cost a request its whole timeout. `fetch` cannot close them, so a stalled request gets rid of them
+ * like this:
  * - Deno can make another pool. That also works for HTTP/2, where all requests share one connection.
  * - Bun and Node close a connection whose request is aborted. So each idle one gets a probe.
  * - Cloudflare Workers keep no connections of their own, and have no requests to spare.

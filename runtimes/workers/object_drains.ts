@@ -21,8 +21,8 @@ interface ObjectDrainsOptions {
   /** Unix milliseconds. */
   readonly wallNow: () => number;
   /**
-   * Returns how many milliseconds after `now` each queue is due. Queues without jobs are left out. `isWoken` is
-   * true at the start of a round.
+   * Returns how many milliseconds after `now` each queue is due. Queues without jobs are left out. `isWoken`
+   * is true at the start of a round.
    */
   readonly dueMs: (now: number, isWoken?: boolean) => ReadonlyMap<string, number>;
   /** Drains the named queues. */
@@ -139,8 +139,8 @@ export class ObjectDrains {
   }
 
   /**
-   * Drains once, because an alarm has time for one drain. Returns the Unix time at which the next event has to
-   * continue, if at all.
+   * Drains once, because an alarm has time for one drain. Returns the Unix time at which the next event has
+   * to continue, if at all.
    *
    * @param expected is a queue to drain although it is not due yet.
    */

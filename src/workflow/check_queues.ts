@@ -30,7 +30,10 @@ const OLD_STEPS: Misfit = {
 
 export interface StoredRun {
   readonly id: string;
-  /** Returns `"job.step"` for a job that has begun with that, and undefined if it has saved no work or is gone. */
+  /**
+   * Returns `"job.step"` for a job that has begun with that, and undefined if it has saved no work or is
+   * gone.
+   */
   read(): Promise<SavedJournal | "job.step" | undefined>;
 }
 

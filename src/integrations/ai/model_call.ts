@@ -212,7 +212,9 @@ function isRetryable(error: unknown): boolean {
   return Object(error).isRetryable !== false;
 }
 
-/** True if a smaller prompt may be accepted. OpenAI replies with 404 to the id of an item that has expired. */
+/**
+ * True if a smaller prompt may be accepted. OpenAI replies with 404 to the id of an item that has expired.
+ */
 function blamesPrompt(error: unknown): boolean {
   const { statusCode, name } = Object(error);
   return (
@@ -220,7 +222,9 @@ function blamesPrompt(error: unknown): boolean {
   );
 }
 
-/** Returns the pause that the provider has asked for. The gateway's errors have the response as their cause. */
+/**
+ * Returns the pause that the provider has asked for. The gateway's errors have the response as their cause.
+ */
 function retryAfterMs(error: unknown): number | undefined {
   const { responseHeaders, cause } = Object(error);
   const { "retry-after-ms": exact, "retry-after": after } = responseHeaders ?? cause?.responseHeaders ?? {};

@@ -70,7 +70,9 @@ export class ContextScope {
     else this.#endWait = undefined;
   }
 
-  /** Ends the wait for the disposer, which goes on by itself. Returns false if the job does not wait for it. */
+  /**
+   * Ends the wait for the disposer, which goes on by itself. Returns false if the job does not wait for it.
+   */
   cutShort(): boolean {
     this.#endWait?.();
     this.wasCutShort = this.#endWait !== undefined;
