@@ -9,7 +9,7 @@
 import type { LogSink } from "../../src/log.ts";
 import type { AlarmStorage } from "./types.ts";
 
-/** Each pause is as long as the wait so far, within these milliseconds. Even the first lets it hibernate. */
+/** The limits of a pause, in milliseconds. The shortest is long enough for the object to hibernate. */
 const PAUSE_MS = { least: 30_000, most: 300_000 } as const;
 /** After this time, work without a handler counts as a new problem, in milliseconds. */
 const FORGET_MS = 86_400_000;
@@ -40,6 +40,7 @@ export class UnservedWork {
         { queue },
       );
     }
+    // Each pause is as long as the wait so far.
     return Math.max(dueMs, PAUSE_MS.least, Math.min(now - (since ?? now), PAUSE_MS.most));
   }
 

@@ -250,9 +250,12 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
   /** No deadline, renewal or timeout is due before this time. May be too early, never too late. */
   attentionAt = AT_ONCE;
 
-  /** True from when jobs were released for lack of a slot, until the next claim. That waits for a slot. */
+  /** True if jobs were released for lack of a slot. The next claim then waits for a free slot. */
   wasStuck = false;
-  /** How many of them a drain claims again at once. Undefined after such a claim, so it does so only once. */
+  /**
+   * The number of those jobs, which a drain asks for in its next claim. Undefined after that claim, so that
+   * the drain does not pass them back and forth.
+   */
   toRetake: number | undefined = 0;
   /** Until when waiting jobs wait for a full batch. */
   batchWaitsUntil = AT_ONCE;

@@ -231,7 +231,7 @@ interface Totals {
   readonly ids: string[];
   /** The last line of standard input whose result is known. */
   lastLine: number;
-  /** What messages call one job of standard input. */
+  /** The word that messages use for one job of standard input. */
   unit: "line" | "element";
 }
 
