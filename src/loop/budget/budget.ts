@@ -217,6 +217,14 @@ export class DrainBudget implements Budget {
     );
   }
 
+  /**
+   * True if other users of the broker have taken the count beyond the budget, on a host that does not enforce
+   * it. Giving up the running jobs would then save nothing.
+   */
+  get #isOverrun(): boolean {
+    return this.requests > this.#limits.maxRequests && this.#platform.limits.requests === NEVER;
+  }
+
   /** Returns the requests that a request of this kind has to leave. */
   #keptFrom(kind: RequestKind, claiming?: QueueState): number {
     if (kind === "verdicts") return 0;
@@ -352,6 +360,7 @@ export class DrainBudget implements Budget {
 
   affords(request: RequestKind, queue: QueueState): boolean {
     if (request === "renewal" && !this.#paysForCalls) return !this.#isBrokerCutOff;
+    if (this.#isOverrun && request !== "claim" && request !== "optional") return true;
     const costs = request === "claim" ? this.#claimCosts(queue) : this.isRemote ? 1 : 0;
     return this.hasRequests(costs + this.#keptFrom(request));
   }

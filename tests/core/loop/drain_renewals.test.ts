@@ -2,6 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { queue } from "../../../src/define/queue.ts";
+import { drain } from "../../../src/worker/drain/drain.ts";
 import { define, drained } from "../../support/draining.ts";
 import { noStrayRejections, World } from "../../support/world.ts";
 
@@ -89,4 +90,21 @@ test("a job of four leases keeps its lease beside a queue that is busy all the w
   const queues = ["long", "short"].map((name) => queue(name).handle(handlerOf(world, ends), { lease: "3s" }));
   await crons(world, defineWorker({ queues }));
   expect(ends).toEqual([1]);
+});
+
+test("a job keeps its lease while other users of the broker take the count beyond the budget", async () => {
+  const world = new World();
+  const ends = [];
+  await world.add(1, { body: "45000" });
+  await world.add(1, { body: "1" });
+  const other = world.broker.queue("other", { leaseMs: 30_000, requestTimeoutMs: 5_000, dedupeWindowMs: 0 });
+  world.platform.setTimer(500, async () => {
+    await other.open();
+    for (let count = 0; count < 60; count++) void other.sizes();
+  });
+  const { broker, platform } = world;
+  const definition = define(handlerOf(world, ends, true), { concurrency: 1 });
+  const report = await platform.run(drain(definition, { broker, platform, ...FREE_PLAN }));
+  expect({ ends, ...report }).toMatchObject({ ends: [1], acked: 1, stopped: "requests" });
+  expect(await world.sizes()).toMatchObject({ ready: 1, held: 0 });
 });
