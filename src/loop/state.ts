@@ -407,6 +407,8 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
       isLost: false,
       blockedMs: 0,
     };
+    // The claim may have been in flight during a block.
+    this.#askIfExpired(lease, now);
     this.leases.push(lease);
     this.attendAt(Math.min(lease.renewAt, lease.deadline));
     this.heldCount += jobs;
@@ -543,13 +545,15 @@ export class QueueState<Call extends HandlerCall = HandlerCall> {
     this.attentionAt = AT_ONCE;
     for (const request of this.requests) request.deadline += ms;
     for (const lease of this.leases) lease.blockedMs = Math.max(lease.blockedMs, ms);
-    if (!this.can.fenced || ms < leaseMarginMs(this.limits.leaseMs)) return;
-    for (const lease of this.leases) {
-      if (now < lease.deadline || !this.options.renew) continue;
-      lease.isLate = true;
-      lease.deadline = now + this.options.settings.requestTimeoutMs;
-      if (!lease.isRenewing) lease.renewAt = now;
-    }
+    if (ms >= leaseMarginMs(this.limits.leaseMs))
+      for (const lease of this.leases) this.#askIfExpired(lease, now);
+  }
+
+  #askIfExpired(lease: Lease, now: number): void {
+    if (now < lease.deadline || !this.can.fenced || !this.options.renew) return;
+    lease.isLate = true;
+    lease.deadline = now + this.options.settings.requestTimeoutMs;
+    if (!lease.isRenewing) lease.renewAt = now;
   }
 
   /** Call when the broker has renewed a lease, by a request that was sent at `sentAt`. */

@@ -2,14 +2,14 @@
  * Remembers the successes whose lease was lost before the broker had their ack.
  *
  * - If such a job is delivered to this worker again, it gets that ack under the new lease, and does not run.
- * - If it becomes a dead letter elsewhere, that is deleted, provided that the ack would have done no more.
+ * - If it becomes a dead letter elsewhere, it is redriven with that ack, unless its failure was passed on.
  * - Otherwise, and if the broker cannot tell, `onError` is called.
  *
  * A job that waits or runs elsewhere is never changed. So its key keeps its order.
  *
  * @module
  */
-import { type Delivery, type JobState, offers, type Verdict } from "../../broker.ts";
+import { type Delivery, type JobState, offers, PARENT_HEADER, type Verdict } from "../../broker.ts";
 import { namedError } from "../../define/on_error.ts";
 import { attemptOf, hasWaited } from "../../job/saved.ts";
 import { FIRST_RENEWAL_SHARE } from "../../loop/lease_times.ts";
@@ -17,6 +17,7 @@ import type { HeldJob } from "../../loop/records.ts";
 import { shownId } from "../../names.ts";
 import { onTime } from "../verdicts.ts";
 import { type ErrandDeps, type Errands, isSameJob } from "./errands.ts";
+import { ackSignal, storedAck } from "./stored_acks.ts";
 
 /** A success is looked up at once, and then after these numbers of leases. After that it is forgotten. */
 const GAPS_IN_LEASES = [1, 1, 2, 4, 8];
@@ -48,7 +49,7 @@ export class LateSuccesses {
     job.ack = undefined;
     if (context.isWorkflow) {
       // Another worker may have added to the run's journal, so nothing of this delivery can be stored.
-      if (job.isStarted && !job.isOver && this.#wasBlocked(job))
+      if (job.isStarted && !job.isOver)
         this.#report(
           job,
           `Run ${shownId(delivery.id)} lost its lease, so steps that succeeded may repeat or fail`,
@@ -65,16 +66,32 @@ export class LateSuccesses {
     this.#errands.after(0, () => this.#follow(success, GAPS_IN_LEASES));
   }
 
-  /** Returns the ack of an earlier delivery of this job, if its handler succeeded here. */
+  /** Returns the ack of an earlier delivery of this job, if its handler has succeeded. */
   takeAck(delivery: Delivery): Verdict | undefined {
+    const ack = storedAck(delivery) ?? this.#takeOwnAck(delivery);
+    return ack?.enqueue ? { ...ack, enqueue: onTime(ack.enqueue, this.#deps.platform.wallNow()) } : ack;
+  }
+
+  #takeOwnAck(delivery: Delivery): Verdict | undefined {
     const success = this.#byId.size > 0 ? this.#byId.get(delivery.id) : undefined;
-    if (success === undefined) return undefined;
-    const { job, ack } = success;
+    const job = success?.job ?? (delivery.suspect ? this.#unconfirmed(delivery.id) : undefined);
+    if (job === undefined) return undefined;
     // A redrive starts the count again, and asks for another attempt. A wait has sent follow-ups itself.
     if (delivery.attempt <= job.delivery.attempt || hasWaited(delivery)) return undefined;
     if (!isSameJob(job.delivery, delivery)) return undefined;
+    const ack = success?.ack ?? job.ack;
+    job.ack = undefined;
     this.#byId.delete(delivery.id);
-    return ack.enqueue ? { ...ack, enqueue: onTime(ack.enqueue, this.#deps.platform.wallNow()) } : ack;
+    return ack;
+  }
+
+  /** Finds a success whose ack is on its way. A claim that was in flight during a block can overtake that. */
+  #unconfirmed(id: string): HeldJob | undefined {
+    const { state, context } = this.#deps;
+    const outgoing = [...state.verdicts, ...state.requests.flatMap(({ verdicts }) => verdicts)];
+    return context.isWorkflow
+      ? undefined
+      : outgoing.find(({ job }) => job.ack && job.delivery.id === id)?.job;
   }
 
   close(): void {
@@ -97,22 +114,33 @@ export class LateSuccesses {
     else this.#errands.after(gap * this.#deps.state.limits.leaseMs, () => this.#follow(success, gaps));
   }
 
-  /** Finds out what has become of the job, and deletes or reports its dead letter. */
-  async #lookUp({ job, ack }: LateSuccess): Promise<"ended" | "unfinished" | "unknown"> {
+  /** Finds out what has become of the job, and redrives or reports its dead letter. */
+  async #lookUp(success: LateSuccess): Promise<"ended" | "unfinished" | "unknown"> {
     const { queue, context } = this.#deps;
-    const { id } = job.delivery;
+    const { job } = success;
     if (!offers(queue, "find")) return "unknown";
-    const found = await this.#errands.send("find", () => queue.find(id, NOT_DONE));
+    const found = await this.#errands.send("find", () => queue.find(job.delivery.id, NOT_DONE));
     if (found === undefined) return "ended";
-    // This job may hide ours. Of several dead letters, `find` and `deleteDead` both take the oldest.
+    // This job may hide ours. The calls that follow reach the same job as `find`.
     if (!isSameJob(job.delivery, found)) return "unknown";
     if (found.state !== "dead") return "unfinished";
-    // Follow-ups, a result, a group and a parent need a lease. A failure job cannot be taken back.
-    const owesMore = Object.keys(ack).length > 1 || context.options.onFailure !== undefined;
-    if (!owesMore && offers(queue, "deleteDead"))
-      await this.#errands.send("deleteDead", () => queue.deleteDead(id));
-    else this.#report(job, `${succeeded(job)}, and the job is a dead letter. A redrive runs it again`, true);
+    // A failure job or a parent may have acted on the failure already.
+    const isPassedOn = context.options.onFailure !== undefined || PARENT_HEADER in found.headers;
+    if (isPassedOn || hasWaited(found) || !(await this.#redrive(success)))
+      this.#report(job, `${succeeded(job)}, and the job is a dead letter. A redrive runs it again`, true);
     return "ended";
+  }
+
+  /** Makes the dead letter ready, with its ack. Returns false if the broker cannot store that. */
+  async #redrive({ job: { delivery }, ack }: LateSuccess): Promise<boolean> {
+    const { queue, state } = this.#deps;
+    if (!offers(queue, "signal") || !offers(queue, "runNow")) return false;
+    const signal = ackSignal(delivery, ack);
+    if ((await this.#errands.send("signal", () => queue.signal(delivery.id, ...signal))) === "full")
+      return false;
+    await this.#errands.send("runNow", () => queue.runNow(delivery.id));
+    state.worker.pollAgain(state.name);
+    return true;
   }
 
   #cannotTell(success: LateSuccess): void {

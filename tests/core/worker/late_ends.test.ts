@@ -3,7 +3,14 @@ import { describe, expect, test } from "bun:test";
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
 import { MemoryBroker } from "../../../adapters/memory.ts";
 import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
-import type { Broker, Capability, Delivery, NewJob, Verdict } from "../../../src/broker.ts";
+import {
+  type Broker,
+  type Capability,
+  type Delivery,
+  type NewJob,
+  PARENT_HEADER,
+  type Verdict,
+} from "../../../src/broker.ts";
 import { defineWorker } from "../../../src/compat/define_worker.ts";
 import { UNIQUE_HEADER } from "../../../src/define/checked.ts";
 import type { ErrorSite } from "../../../src/define/on_error.ts";
@@ -134,6 +141,28 @@ describe("a success after a lost lease", () => {
     expect({ calls, reports: scene.reports }).toEqual({ calls: 1, reports: [] });
   });
 
+  test.each([undefined, "fenced"] as const)(
+    "counts if the worker's own claim takes the job back first (without: %p)",
+    async (lacks) => {
+      const scene = new Scene(lacks);
+      await scene.add();
+      let calls = 0;
+      const handler = work.handle(
+        async () => {
+          calls += 1;
+          // A second slot is claiming.
+          await scene.add({ id: "later", delayMs: 600_000 });
+          await scene.platform.sleep(5);
+          scene.platform.spend(5_000);
+        },
+        { leaseMs: 3_000, maxAttempts: 1, concurrency: 2, onFailure: queue("alerts") },
+      );
+      await scene.work(handler, 20_000);
+      const seen = { calls, left: await scene.left(), reports: scene.reports };
+      expect(seen).toEqual({ calls: 1, left: ["delayed later 1"], reports: [] });
+    },
+  );
+
   test("does not count if the handler could see the abort", async () => {
     const scene = new Scene();
     await scene.add();
@@ -153,6 +182,57 @@ describe("a success after a lost lease", () => {
       const delivery = await scene.block();
       scene.platform.setTimer(2_000, () => void scene.end(delivery, VANISHED));
     }, LEASE);
+    await scene.work(handler, 20_000);
+    expect({ left: await scene.left(), reports: scene.reports }).toEqual({ left: [], reports: [] });
+  });
+
+  test.each(["the same", "another"])("ends its dead letter whole, in %s worker", async (which) => {
+    const scene = new Scene();
+    await scene.add();
+    const ran: string[] = [];
+    const handler = work.handle(
+      async (job) => {
+        ran.push(job.id);
+        if (job.id === "b") return;
+        await job.enqueue(work, 2, { id: "b" });
+        await scene.block(VANISHED);
+        if (which === "another") await scene.direct.pause?.();
+        return "first";
+      },
+      { ...LEASE, keepDone: { forMs: 3_600_000 } },
+    );
+    await scene.work(handler, 20_000);
+    if (which === "another") expect(await scene.left()).toEqual(["ready a 1"]);
+    await scene.direct.resume?.();
+    await scene.work(handler, 1_000);
+    expect((await scene.left()).sort()).toEqual(["done a 1", "done b 2"]);
+    expect((await scene.direct.find?.("a"))?.result).toContain("first");
+    expect({ ran, reports: scene.reports }).toEqual({ ran: ["a", "b"], reports: [] });
+  });
+
+  test("is reported if its ack is too large to store", async () => {
+    const scene = new Scene();
+    await scene.add();
+    const handler = work.handle(async (job) => {
+      for (let count = 0; count < 4; count++) await job.enqueue(queue("other"), '"'.repeat(30_000));
+      await scene.block(VANISHED);
+    }, LEASE);
+    await scene.work(handler, 20_000);
+    expect(await scene.left()).toEqual(["dead a 1"]);
+    expect(scene.reports).toMatchObject([{ name: "LateSuccessError", isFinal: true }]);
+  });
+
+  test("does not bring back a job that was cancelled meanwhile, nor its follow-up", async () => {
+    const scene = new Scene();
+    await scene.add();
+    const handler = work.handle(
+      async (job) => {
+        await job.enqueue(work, 2, { id: "b" });
+        await scene.block(VANISHED);
+        await scene.direct.cancel?.("a");
+      },
+      { ...LEASE, keepDone: { forMs: 3_600_000 } },
+    );
     await scene.work(handler, 20_000);
     expect({ left: await scene.left(), reports: scene.reports }).toEqual({ left: [], reports: [] });
   });
@@ -215,7 +295,7 @@ describe("a success after a lost lease", () => {
   });
 
   test.each([
-    ["its result was to be kept", { keepDone: { forMs: 60_000 } }, {}, true],
+    ["its parent has heard of the failure", {}, { headers: { [PARENT_HEADER]: "work|parent" } }, true],
     ["onFailure was sent", { onFailure: queue("alerts") }, {}, true],
     ["its twins look alike", {}, { headers: { [UNIQUE_HEADER]: "1" } }, false],
   ])("is reported, and stays a dead letter, if %s", async (_, options, job, isFinal) => {
@@ -253,6 +333,21 @@ describe("a success after a lost lease", () => {
     expect(scene.reports).toMatchObject([{ id: "a", message: expect.stringContaining('lease to "12s"') }]);
   });
 
+  test("of a workflow's step is reported if the broker was out of reach", async () => {
+    const scene = new Scene();
+    await scene.add();
+    const cutOff = () => {
+      scene.failing.add("exchange").add("settle").add("renew");
+      scene.platform.setTimer(10_000, () => scene.failing.clear());
+    };
+    await scene.work(
+      work.workflow((run) => run.step("send", cutOff), { leaseMs: 3_000, maxAttempts: 1 }),
+      30_000,
+    );
+    expect(await scene.left()).toEqual(["dead a 1"]);
+    expect(scene.reports).toContainEqual(expect.objectContaining({ id: "a", name: "LateSuccessError" }));
+  });
+
   test.each([true, false])("is removed or reported within any budget (fenced: %p)", async (isFenced) => {
     const ends = new Set<string>();
     for (let maxRequests = 6; maxRequests <= 16; maxRequests++) {
@@ -261,6 +356,10 @@ describe("a success after a lost lease", () => {
       const definition = scene.define(work.handle(() => scene.block(VANISHED), LEASE));
       await scene.platform.run(drain(definition, { ...scene.deps, budget: { maxRequests } }));
       expect(scene.verbs.length).toBeLessThanOrEqual(maxRequests);
+      // The ack may be left to the next drain, which must not call the handler.
+      await scene.platform.run(
+        drain(scene.define(work.handle((job) => job.deadLetter("again"))), scene.deps),
+      );
       ends.add(`${(await scene.left()).length} dead, ${scene.reports.length} reported`);
     }
     expect([...ends]).toEqual(["1 dead, 1 reported", "0 dead, 0 reported"]);

@@ -107,12 +107,23 @@ describe.each(["sqlite", "redis", "postgres", "nats"])("%s", (name) => {
     expect(calls).toBe(1);
   });
 
-  test.concurrent("a late success removes its dead letter", async () => {
+  test.concurrent("a late success ends its dead letter, with its result and its follow-up", async () => {
     await using scene = await open("buried", LEASE_MS);
     await add(scene.rival, "1");
-    await scene.start(() => scene.whileCutOff(() => bury(scene.rival)), { maxAttempts: 1 });
+    const ran: unknown[] = [];
+    await scene.start(
+      async (job) => {
+        if (ran.push(job.body) > 1) return;
+        await job.enqueue(queue("buried"), "é\u0085😀");
+        await scene.whileCutOff(() => bury(scene.rival));
+        return "first";
+      },
+      { maxAttempts: 1, keepDone: { forMs: 60_000 } },
+    );
+    await until("the follow-up has run", () => ran.length > 1 || scene.errors.length > 0);
     await untilEmpty(scene.rival);
-    expect(scene.errors).toEqual([]);
+    expect((await scene.rival.find?.("a"))?.result).toContain("first");
+    expect({ ran, errors: scene.errors }).toEqual({ ran: [1, "é\u0085😀"], errors: [] });
   });
 
   test.concurrent("a late success leaves an older dead letter with its id, and is reported", async () => {

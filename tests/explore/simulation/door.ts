@@ -172,10 +172,11 @@ class DoorQueue {
   async runNow(id: string): ReturnType<Full["runNow"]> {
     const now = this.#base.now();
     const state = await this.#queue.runNow(id);
-    this.#model.ranNow(id, now);
+    this.#model.ranNow(id, state, now);
     return state;
   }
 
+  readonly signal: Full["signal"] = (...signal) => this.#queue.signal(...signal);
   readonly peek: Full["peek"] = (...query) => this.#queue.peek(...query);
   readonly readRecords: Full["readRecords"] = (query) => this.#queue.readRecords(query);
   readonly writeRecords: Full["writeRecords"] = (...writes) => this.#queue.writeRecords(...writes);

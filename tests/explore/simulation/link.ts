@@ -245,6 +245,7 @@ class LinkQueue implements BrokerQueue {
   readonly peek = this.#passing("peek");
   readonly deleteDead = this.#passing("deleteDead");
   readonly runNow = this.#passing("runNow");
+  readonly signal = this.#passing("signal");
   readonly readRecords = this.#passing("readRecords");
   readonly writeRecords = this.#passing("writeRecords");
 

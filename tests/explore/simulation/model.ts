@@ -64,8 +64,8 @@ export class QueueModel {
   deliveries = 0;
   /** The ids of which `onError` has heard that their handler succeeded too late. */
   readonly reportedSuccesses = new Set<string>();
-  /** True if a worker may delete this dead letter now. */
-  mayDelete: (job: JobView) => boolean = () => false;
+  /** True if a worker may delete a dead letter now. */
+  mayDelete: () => boolean = () => false;
   /** How often each event happened. */
   readonly tally = new Map<string, number>();
 
@@ -241,14 +241,18 @@ export class QueueModel {
     if (wasThere !== (job !== undefined))
       this.#fail("wrongAnswer", `deleting dead letter ${id} was answered ${wasThere}`);
     if (job === undefined) return;
-    if (!this.mayDelete(job))
+    if (!this.mayDelete())
       this.#fail("deletedUnjustly", `job ${id} was deleted as one of ${this.#dead.size} dead letters`);
     this.#dead.delete(job);
     this.#count("deletedDead");
   }
 
-  /** A delayed job was made due. */
-  ranNow(id: string, now: number): void {
+  /** A delayed job was made due, or a dead letter was redriven. The broker said that it was in this state. */
+  ranNow(id: string, state: JobState | undefined, now: number): void {
+    const dead = state === "dead" ? this.deadLetters.find((one) => one.id === id) : undefined;
+    if (dead && !dead.succeededIn) this.#fail("deletedUnjustly", `job ${id} was redriven without a success`);
+    this.#joinEarliest(now);
+    if (dead) return this.#revive(dead);
     for (const [, job] of this.#waiting(id))
       if (job.state === "delayed") job.dueAt = Math.min(job.dueAt, now);
     this.#joinEarliest(now);
@@ -276,22 +280,24 @@ export class QueueModel {
 
   /** All dead letters were requeued at the end, with no attempt used. */
   redriven(count: number): void {
-    let dead = 0;
-    for (const job of [...this.#dead]) {
-      this.#dead.delete(job);
-      this.#count("redriven");
-      dead += 1;
-      this.#place += 1;
-      job.state = "ready";
-      this.#endedAt.delete(job.id);
-      job.charged = 0;
-      job.suspect = false;
-      job.reason = undefined;
-      job.line = { from: this.#place, to: this.#place };
-      this.#joins(job);
-      this.open += 1;
-    }
-    if (count !== dead) this.#fail("wrongAnswer", `redrive was answered ${count} for ${dead} dead letters`);
+    const dead = this.deadLetters;
+    for (const job of dead) this.#revive(job);
+    if (count !== dead.length)
+      this.#fail("wrongAnswer", `redrive was answered ${count} for ${dead.length} dead letters`);
+  }
+
+  #revive(job: JobView): void {
+    this.#dead.delete(job);
+    this.#count("redriven");
+    this.#place += 1;
+    job.state = "ready";
+    this.#endedAt.delete(job.id);
+    job.charged = 0;
+    job.suspect = false;
+    job.reason = undefined;
+    job.line = { from: this.#place, to: this.#place };
+    this.#joins(job);
+    this.open += 1;
     this.#changed();
   }
 

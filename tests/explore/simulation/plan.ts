@@ -197,6 +197,7 @@ export type LinkVerb =
   | "peek"
   | "deleteDead"
   | "runNow"
+  | "signal"
   | "readRecords"
   | "writeRecords";
 

@@ -65,7 +65,7 @@ export const PROMISES = {
   succeededButDead: "a job whose handler succeeded is not left as a dead letter",
   lateRetry: "a job that timed out is retried when its handler ends",
   upkeepBehind: "drains delete dead letters as fast as jobs die",
-  deletedUnjustly: "a dead letter is deleted only if `keepDead` says so, or its handler succeeded",
+  deletedUnjustly: "a worker deletes a dead letter only for `keepDead`, and redrives it only after a success",
   waitsForBlocked: "a drain does not wait for a blocked run",
   unhandledRejection: "no rejection is unhandled",
   threw: "nothing throws unexpectedly",

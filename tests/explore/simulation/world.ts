@@ -98,7 +98,7 @@ export class World implements HandlerWorld {
     for (const queue of this.plan.queues) {
       const { name, leaseMs, rules, maxDead = Number.POSITIVE_INFINITY } = queue;
       const model = new QueueModel(name, leaseMs, DEDUPE_WINDOW_MS, this.fail, this.models, rules);
-      model.mayDelete = (job) => job.succeededIn !== undefined || model.deadLetters.length > maxDead;
+      model.mayDelete = () => model.deadLetters.length > maxDead;
       this.models.set(name, model);
     }
     this.door = new Door(engine, base, this.models, options.tamper, options.keptRules);
