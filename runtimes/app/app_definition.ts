@@ -34,7 +34,7 @@ export function withApp(
       ...(onFailure && !spared.has(handler.queue.name) && { onFailure }),
       ...options,
       ...(createContext && { createContext }),
-      ...(headers && { inheritsHeaders: true }),
+      ...(headers && { inheritsHeaders: true, headersFrom: headers.from }),
     },
   }));
   const own = headers && { around: headers.around(definition.around), [DEFINITION_HEADERS]: headers };

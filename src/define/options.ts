@@ -154,6 +154,11 @@ export type Around = (run: () => Promise<unknown>, jobs: readonly [Job, ...Job[]
 /** Wrappers that set the same values in each delivery of a job. A worker may keep functions inside them. */
 export const LASTING_AROUNDS: WeakSet<Around> = new WeakSet();
 
+/** @internal A job whose handler creates another. */
+export interface CreatingJob extends Pick<Job, "log"> {
+  readonly inheritedHeaders: Readonly<Record<string, string>> | undefined;
+}
+
 const ATTEMPTS = whole(1, 1_000_000);
 const JOBS = whole(1, 100_000);
 const AUTO = v.strictObject({ auto: JOBS });
@@ -238,9 +243,11 @@ export interface ResolvedOptions {
   readonly keepDone: Required<KeepDoneOptions> | undefined;
   readonly keepDead?: { readonly forMs?: number | undefined; readonly most?: number | undefined };
   readonly onFailure?: QueueRef | undefined;
-  /** The next two are set by the options `context` and `headers` of `createJobs`. */
+  /** The next three are set by the options `context` and `headers` of `createJobs`. */
   readonly createContext?: CreateContext | undefined;
   readonly inheritsHeaders?: boolean | undefined;
+  /** @internal Returns the headers for a job that this job's handler creates. Call in the handler's context. */
+  readonly headersFrom?: ((job: CreatingJob) => Readonly<Record<string, string>>) | undefined;
   readonly claimAhead: boolean;
   readonly renew: boolean;
   readonly batchSize: number;

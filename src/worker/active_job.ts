@@ -130,6 +130,11 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return inheritedFrom(this.#delivery, this.#context.options);
   }
 
+  /** See {@linkcode RunJob.headersForNewJob}. */
+  headersForNewJob(): JobHeaders | undefined {
+    return this.#context.options.headersFrom?.(this) ?? this.inheritedHeaders;
+  }
+
   get context(): AppContext {
     return this.scope?.value as AppContext;
   }
@@ -286,17 +291,27 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     this.#calls ??= new JobCalls(this, {
       context: this.#context,
       followUps: this.#allFollowUps,
+      headersForNewJob: () => this.headersForNewJob(),
       store: () => this.#save(0),
       mayBeLost: () => this.#context.mayBeLost(this),
       leave: (error) => {
         this.#abort?.noteCall();
         // The handler never returns.
-        if (this.scope) this.#context.platform.keepAlive(this.scope.close());
+        if (this.scope) this.#context.platform.keepAlive(this.scope.close(this.steps?.stragglers));
         this.#context.leave(this, error);
       },
       hasEnded: () => this.#hasEnded || this.#isClosed,
     });
     return this.#calls;
+  }
+
+  /** Disposes the context. If steps have outlived the handler, that happens later, and nobody waits for it. */
+  closeContext(): Promise<void> | undefined {
+    const stragglers = this.steps?.stragglers;
+    const closing = this.scope?.close(stragglers);
+    if (closing === undefined || stragglers === undefined) return closing;
+    this.#context.platform.keepAlive(closing);
+    return undefined;
   }
 
   /** Call when the handler has ended, with the disposal of its call's contexts. */
@@ -429,7 +444,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
       broker,
       platform: { randomId: enqueuer.randomId, wallNow: () => platform.wallNow() },
       log,
-      inherited: this.inheritedHeaders,
+      inherited: this.headersForNewJob(),
     };
     const planned = await planFollowUps(target, queue, jobs, group);
     const name = planned.followUps[0]?.queue ?? queue.name;

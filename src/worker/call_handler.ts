@@ -103,7 +103,7 @@ async function callInContexts(
     hasReturned = true;
     return result;
   } finally {
-    const closing = Promise.all(jobs.map((job) => job.scope?.close()));
+    const closing = Promise.all(jobs.map((job) => job.closeContext()));
     await Promise.all(jobs.map((job) => job.cleanUp(closing, hasReturned)));
   }
 }

@@ -104,11 +104,11 @@ export async function misfitOf(
   const host = {
     context: () => context,
     queue: queue as QueueRef,
-    target: {
+    target: () => ({
       broker: { name: "replay", capabilities: ANY_OPTION },
       platform: { randomId: () => platform.randomId(), wallNow: now },
       log: ignore,
-    },
+    }),
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
     now,
     progress: ignore,
@@ -116,7 +116,9 @@ export async function misfitOf(
   };
   const delivery = { body: decodeValue(saved.body) as RawBody };
   await startFunction(workflow, journal, replay, { ...saved, body: undefined, delivery }, host, false);
-  await scope?.close();
+  const reads = replay.untilStopped();
+  const closing = scope?.close(reads);
+  if (reads === undefined) await closing;
   if (replay.blocked !== undefined) return { effect: "blocked", reason: replay.blocked };
   const situation = {
     now: at ?? now(),

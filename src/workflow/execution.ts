@@ -138,9 +138,10 @@ export class Execution implements RunEngine {
     return undefined;
   }
 
-  /** Waits only briefly for steps that ignore their signals. Their context is disposed when they return. */
+  /** Waits only briefly for reads, and for steps that ignore their signals. Their context is disposed when they return. */
   async #closeContext(scope: ContextScope): Promise<void> {
-    const { stragglers } = this.#attempts;
+    const [steps, reads] = [this.#attempts.stragglers, this.#replay.untilStopped()];
+    const stragglers = (steps ?? reads) && Promise.all([steps, reads]);
     const closing = scope.close(stragglers);
     this.#mustReplay ||= stragglers !== undefined;
     await scope.waitFor(this.#context.platform, closing, stragglers && PAUSE_MS);
@@ -245,7 +246,7 @@ export class Execution implements RunEngine {
         return value;
       },
       queue: queue as QueueRef,
-      target: { broker, platform, log, inherited: this.#job.inheritedHeaders },
+      target: () => ({ broker, platform, log, inherited: this.#job.headersForNewJob() }),
       now: () => this.#now,
       ...reporting(this.#job, this.#attempts, () => (this.#ending ? undefined : this.#run)),
     };

@@ -114,6 +114,9 @@ export class Replay implements FunctionState {
   /** The names of its steps and children, under `allowReads`. */
   readonly #names = new Set<string>();
   #endRead: (() => void) | undefined;
+  /** False before the function starts, and once it has ended or awaits a call that never resolves. */
+  #canGoOn = false;
+  #onStop: (() => void) | undefined;
   #interruption: Error | undefined;
   /** The number of turns so far. */
   turns = 0;
@@ -134,6 +137,17 @@ export class Replay implements FunctionState {
 
   get hasReturned(): boolean {
     return this.returned !== undefined && "value" in this.returned;
+  }
+
+  /** Resolves when the function's own code, such as a read, has ended. Undefined if it only awaits calls. */
+  untilStopped(): Promise<void> | undefined {
+    if (!this.#canGoOn || this.#open.size > 0) return undefined;
+    return new Promise((resolve) => (this.#onStop = resolve));
+  }
+
+  #stop(): void {
+    this.#canGoOn = false;
+    this.#onStop?.();
   }
 
   get #next(): ScriptLine | undefined {
@@ -193,10 +207,14 @@ export class Replay implements FunctionState {
   /** Calls the function, and gives it the journal's outcomes. */
   async start(fn: () => unknown, isFirstTime: boolean): Promise<void> {
     this.isRepeating = !isFirstTime;
+    this.#canGoOn = true;
     await this.#turn(() => {
       new Promise((resolve) => resolve(fn())).then(
         (value) => this.end({ value }),
-        (error) => this.#threw(error),
+        (error) => {
+          this.#stop();
+          this.#threw(error);
+        },
       );
     });
     for (let line = this.#next; line && this.blocked === undefined; line = this.#next) {
@@ -312,8 +330,14 @@ export class Replay implements FunctionState {
 
   // --- what the function does ---
 
-  /** Returns false if the function must not make this call, or any other. */
+  /** Returns false if the function must not make this call, or any other. The call must then never resolve. */
   allows(what: string): boolean {
+    if (this.#mayCall(what)) return true;
+    this.#stop();
+    return false;
+  }
+
+  #mayCall(what: string): boolean {
     if (this.#host.isInStep())
       throw new NotSupportedError(`Cannot call ${what} inside a step. Call it between steps`);
     return this.#isOnTime(`calls ${what}`);
@@ -323,8 +347,10 @@ export class Replay implements FunctionState {
     const pending = Promise.withResolvers<unknown>();
     // The function may await it later, or not at all. The failure is logged anyway.
     pending.promise.catch(noWork);
-    const call = this.allows(describe(asked)) ? this.#match(asked) : undefined;
-    if (call !== undefined) {
+    const call = this.#mayCall(describe(asked)) ? this.#match(asked) : undefined;
+    if (call === undefined) this.#stop();
+    else {
+      this.#canGoOn = !this.hasEnded;
       const oldest = this.#open.values().find(({ kind }) => kind !== "signal" && kind !== "message");
       if (oldest && this.#made.get(oldest)?.turn !== this.turns) this.unordered.add(call.name);
       this.#position += 1;
@@ -403,7 +429,7 @@ export class Replay implements FunctionState {
     Object.assign(this.#promiseOf(call), {
       constructor: undefined,
       // biome-ignore lint/suspicious/noThenProperty: the object is a promise
-      then: () => new Promise(() => {}),
+      then: () => new Promise(() => this.#stop()),
     });
   }
 
@@ -419,7 +445,7 @@ export class Replay implements FunctionState {
 
   changed(name: string): boolean {
     const journal = this.#journal;
-    const isAllowed = this.allows(`run.changed("${name}")`);
+    const isAllowed = this.#mayCall(`run.changed("${name}")`);
     const isNew = isAllowed && this.#next === undefined && journal.halt === undefined;
     const answer = this.#changes.get(name) ?? (journal.changes.has(name) || isNew);
     if (answer && !journal.changes.has(name)) journal.add({ type: "change", at: this.#host.now(), name });
@@ -428,6 +454,7 @@ export class Replay implements FunctionState {
   }
 
   end(returned: Returned): void {
+    this.#stop();
     if (!this.#isOnTime("returns") || this.returned !== undefined) return;
     this.returned = returned;
     for (const [call, { use }] of this.isRepeating ? [] : this.#made)

@@ -46,8 +46,8 @@ export type RunFields = Pick<
 export interface RunHost extends Pick<Run, "log" | "progress" | "write"> {
   context(): unknown;
   readonly queue: QueueRef;
-  /** Checks and encodes new jobs. */
-  readonly target: EnqueueTarget;
+  /** Returns the target of a new job. Its headers depend on the caller's async context. */
+  target(): EnqueueTarget;
   /** Unix milliseconds. */
   now(): number;
 }
@@ -78,7 +78,7 @@ export function createRun(fields: RunFields, workflow: Workflow, replay: Replay,
   };
   const planJob = (queue: QueueRef, body: unknown, options: EnqueueOptions): OutboxJob => {
     const given = [withBody(queue, body, options)];
-    const [job] = toNewJobs(host.target, queue, given, (value) => encodeBody(queue.codec, value, refuse));
+    const [job] = toNewJobs(host.target(), queue, given, (value) => encodeBody(queue.codec, value, refuse));
     return { queue, job } as OutboxJob;
   };
 

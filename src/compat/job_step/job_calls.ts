@@ -30,7 +30,7 @@ interface CallingJob {
 
 interface JobCallsDeps
   extends Pick<StepsDeps, "followUps" | "store" | "mayBeLost">,
-    Pick<WaitsDeps, "context" | "leave"> {
+    Pick<WaitsDeps, "context" | "leave" | "headersForNewJob"> {
   readonly hasEnded: () => boolean;
 }
 

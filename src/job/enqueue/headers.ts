@@ -26,8 +26,9 @@ export function inheritedFrom(
   const headers = sendersHeaders(job);
   const list = headers[INHERITED_HEADER];
   if (list === undefined && !inheritsHeaders) return undefined;
+  const names = list === undefined ? undefined : new Set(list.split(","));
   const passed = Object.entries(shownHeaders(headers)).filter(
-    ([name]) => list?.split(",").includes(name) ?? !name.startsWith("eddy-"),
+    ([name]) => names?.has(name) ?? !name.startsWith("eddy-"),
   );
   return Object.fromEntries(list === undefined ? passed : [...passed, [INHERITED_HEADER, list]]);
 }

@@ -44,19 +44,19 @@ export class ContextScope {
   }
 
   /**
-   * Disposes the value, but not its fields, which other jobs may share. Never rejects.
+   * Disposes the value once, but not its fields, which other jobs may share. Never rejects.
    *
    * @param inUse resolves when no code uses the value. A pool would give a released client to the next job.
    */
   async close(inUse?: Promise<unknown>): Promise<void> {
-    const { value } = this;
-    this.value = undefined;
     this.#isClosed = true;
     try {
-      const dispose = disposerOf(value);
+      const dispose = disposerOf(this.value);
       if (dispose === undefined) return;
       await inUse;
-      await dispose.call(value);
+      const { value } = this;
+      this.value = undefined;
+      if (value !== undefined) await dispose.call(value);
     } catch (error) {
       this.#job.log.error("Could not dispose the job's context", { error: describeThrown(error) });
     }

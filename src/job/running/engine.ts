@@ -76,9 +76,10 @@ export interface RunJob
   /** When the broker was asked for the delivery, in Unix milliseconds. */
   readonly claimedAt: number;
   readonly scope: ContextScope | undefined;
-  readonly inheritedHeaders: JobHeaders | undefined;
   readonly pauseKey: Step["pauseKey"];
   readonly spending: JobSpending | undefined;
+  /** Returns the app's headers for a job that the calling code creates. The job's own fill the gaps. */
+  headersForNewJob(): JobHeaders | undefined;
   /** Has the broker store the run's changes within this time. */
   save(withinMs: number, isForOnlookers: boolean): void;
   /** Brings the new end of the run's stream to its readers. */

@@ -44,6 +44,8 @@ export class Steps {
   readonly #handler: Scope;
   /** The scopes of the steps whose function runs. */
   readonly #running = new Set<Scope>();
+  /** Resolves when the functions of the steps that have begun have returned. */
+  #returning: Promise<unknown> | undefined;
   readonly #scopes = new WeakSet<Scope>();
   readonly #calledKeys = new Set<string>();
   /** True while the broker does not know that a failure was caught, or how a wait ended. */
@@ -101,6 +103,12 @@ export class Steps {
   /** The number of the handler's calls that have not returned. */
   get openCalls(): number {
     return this.#handler.calls.size;
+  }
+
+  /** Resolves when no step's function runs any more, or can begin. Undefined if no step is open. */
+  get stragglers(): Promise<unknown> | undefined {
+    if (this.openWork + this.#running.size === 0) return undefined;
+    return this.#untilStopped.promise.then(() => this.#returning);
   }
 
   get calledKeys(): ReadonlySet<string> {
@@ -251,7 +259,9 @@ export class Steps {
     }
     const scope = new Scope(key, followUps.enqueuerOf(key), work, platform);
     scope.hasSignal = outer.hasSignal;
-    const ended = await this.#callFunction(scope, call.run);
+    const calling = this.#callFunction(scope, call.run);
+    this.#returning = Promise.allSettled([this.#returning, calling]).then(() => {});
+    const ended = await calling;
     const counted = await namesakes;
     const together = this.#stopped ? 0 : counted;
     // An interruption is neither a failure nor a result of the step.

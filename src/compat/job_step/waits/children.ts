@@ -6,7 +6,7 @@
  */
 import { type Delivery, type NewJob, PARENT_HEADER } from "../../../broker.ts";
 import type { EnqueueOptions, QueueRef } from "../../../define/enqueue_options.ts";
-import { inheritedFrom } from "../../../job/enqueue/headers.ts";
+import type { JobHeaders } from "../../../job/enqueue/headers.ts";
 import { assertAllFit, encoderFor, mustSupport, toNewJobs, withBody } from "../../../job/enqueue/new_jobs.ts";
 import { withHeader } from "../../../job/groups/headers.ts";
 import { withEntry } from "../../../job/list/entries.ts";
@@ -25,6 +25,7 @@ export interface ChildrenDeps {
   readonly work: SavedWork;
   readonly followUps: StepFollowUps;
   readonly open: OpenWaits;
+  readonly headersForNewJob: () => JobHeaders | undefined;
 }
 
 interface PlannedChild {
@@ -63,7 +64,7 @@ export class Children {
         "a child gets a new id, and is enqueued only once. Leave it out",
       );
     const given = [withBody(queue, body, options)];
-    const inherited = inheritedFrom(this.#deps.delivery, context.options);
+    const inherited = this.#deps.headersForNewJob();
     const [job] = toNewJobs({ ...context, inherited }, queue, given, encoderFor(context, queue)) as [NewJob];
     if (queue.name !== context.queue.name)
       mustSupport(context.broker, "otherQueues", `queue ${queue.name}`, purpose);
