@@ -12,6 +12,7 @@ import { consoleLog } from "./console_log.ts";
 import { containRejections } from "./contain_rejections.ts";
 import { emptyContext } from "./empty_context.ts";
 import { LONGEST_TIMEOUT_MS, setTimer } from "./long_timer.ts";
+import { registerProxyCheck } from "./proxy_check.ts";
 import { shareVercelToken } from "./vercel_token.ts";
 
 /**
@@ -43,6 +44,7 @@ interface ProcessPlatformOptions {
  */
 export function processPlatform(options: ProcessPlatformOptions): Platform {
   registerBuffer();
+  registerProxyCheck();
   const stops = new StopSignals();
   const kept = new KeptAlive();
   const platform: Platform = Object.freeze<Platform>({

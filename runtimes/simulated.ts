@@ -8,6 +8,7 @@
 import type { CancelTimer, Platform, PlatformLimits } from "../src/platform.ts";
 import { asyncContext } from "./async_context.ts";
 import { registerBuffer } from "./buffer_class.ts";
+import { registerProxyCheck } from "./proxy_check.ts";
 
 /** Returns a generator of numbers in [0, 1). The algorithm is mulberry32. */
 export function seededRandom(seed: number): () => number {
@@ -70,6 +71,7 @@ export class SimulatedPlatform implements Platform {
 
   constructor(options: SimulatedOptions = {}) {
     registerBuffer();
+    registerProxyCheck();
     this.#random = seededRandom(options.seed ?? 1);
     this.#wallStart = options.wallStart ?? 1_800_000_000_000;
     this.#fetch =

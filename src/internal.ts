@@ -30,6 +30,7 @@ export {
 } from "./define/body.ts";
 export { isValueTooDeep, TOO_DEEP } from "./define/json.ts";
 export { jsonMistake, openBrackets } from "./define/json_mistakes.ts";
+export { shownResult } from "./define/shown_value.ts";
 
 // Enqueuing, and the schemas of its options
 
@@ -76,7 +77,6 @@ export { actOnPage, BULK_CURSOR } from "./producer/bulk.ts";
 export { PAGE_CURSOR } from "./producer/job_pages.ts";
 export { peekJobs } from "./producer/peek.ts";
 export {
-  asJson,
   type ListedJob,
   listedJob,
   listedPage,

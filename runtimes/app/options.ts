@@ -56,8 +56,8 @@ export interface JobsOptions extends WorkerOptions, PartitionOptions {
     | ((job: ContextRequest & { readonly env: OwnEnv }) => AppContext | Promise<AppContext>)
     | undefined;
   /**
-   * Returns headers for each enqueue, in the caller's async context. Undefined values are left out. Children,
-   * follow-ups and failure jobs inherit these headers.
+   * Returns headers for each new job, in the caller's async context. Undefined values are left out. In a
+   * handler, the running job's headers fill the gaps.
    */
   readonly headers?: HeadersOption | undefined;
   /** The `onFailure` of all other queues that have none of their own. */

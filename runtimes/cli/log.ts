@@ -5,7 +5,7 @@
  */
 
 import type { LogLevel, LogSink } from "../../src/mod.ts";
-import { jsonLine, jsonValue } from "../console_log.ts";
+import { fieldJson, jsonLine } from "../console_log.ts";
 import { printable } from "./printable.ts";
 import { isOwnFrame } from "./stack_trace.ts";
 
@@ -57,7 +57,7 @@ function stackLines(stack: unknown, error: unknown): string[] {
 function fieldText(value: unknown): string {
   if (typeof value === "string") return /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value);
   try {
-    return JSON.stringify(value, jsonValue) ?? String(value);
+    return fieldJson(value) ?? String(value);
   } catch {
     return `(${typeof value})`;
   }

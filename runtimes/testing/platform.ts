@@ -9,12 +9,14 @@ import { registerBuffer } from "../buffer_class.ts";
 import { containRejections } from "../contain_rejections.ts";
 import { emptyContext } from "../empty_context.ts";
 import { setTimer } from "../long_timer.ts";
+import { registerProxyCheck } from "../proxy_check.ts";
 
 /** Not every runtime has it. */
 const { setImmediate } = globalThis as { setImmediate?: (fn: () => void) => unknown };
 
 export function testPlatform(skippedMs: () => number, wallStart: number = Date.now()): Platform {
   registerBuffer();
+  registerProxyCheck();
   const endless = Number.POSITIVE_INFINITY;
   // The two clocks move together, so that differences between their times are exact.
   const startedAt = wallStart - performance.now();

@@ -8,6 +8,7 @@ import type { StreamingPlatform } from "../../src/job/streams/follow.ts";
 import type { Platform, PlatformLimits } from "../../src/platform.ts";
 import { registerBuffer } from "../buffer_class.ts";
 import { setTimer } from "../long_timer.ts";
+import { registerProxyCheck } from "../proxy_check.ts";
 import { consoleLog } from "./console_log.ts";
 import { envContext, onlyBindings } from "./env_context.ts";
 import { STREAM_MS, type WorkersPlan, type WorkersTrigger, workersLimits } from "./limits.ts";
@@ -35,6 +36,7 @@ export interface WorkersPlatformOptions {
  */
 export function workersPlatform(options: WorkersPlatformOptions): Platform {
   registerBuffer();
+  registerProxyCheck();
   const { ctx, plan = "free", trigger = "request" } = options;
   return Object.freeze<StreamingPlatform>({
     name: "workers",

@@ -10,7 +10,7 @@ import type { RawBody } from "../broker.ts";
 import type { BodyIssue } from "../errors.ts";
 import { isPromise } from "../util/async.ts";
 import { copyOfQueue } from "./handler_kinds.ts";
-import { isTextTooDeep, TOO_DEEP, whyNotJson } from "./json.ts";
+import { isTextTooDeep, jsonOf, MAX_REPEATED_IN_BODY, TOO_DEEP } from "./json.ts";
 import { checkJsonBody } from "./json_losses.ts";
 import { jsonMistake } from "./json_mistakes.ts";
 import { expectsDate, keyOf, messagesFor } from "./schema_messages.ts";
@@ -93,15 +93,9 @@ export function encodeBody(codec: Codec, value: unknown, warn?: (text: string) =
  * @throws {TypeError} when JSON cannot hold the value.
  */
 export function toJson(value: unknown): string {
-  let why: string;
-  try {
-    const text = JSON.stringify(value);
-    if (text !== undefined) return text;
-    why = `it is ${kind(value)}`;
-  } catch (error) {
-    why = whyNotJson(error);
-  }
-  throw new TypeError(`The body cannot be written as JSON: ${why}. Use plain data`);
+  const text = jsonOf("The body", value, MAX_REPEATED_IN_BODY);
+  if (text !== undefined) return text;
+  throw new TypeError(`The body cannot be written as JSON: it is ${kind(value)}. Use plain data`);
 }
 
 function withinDepth(json: string): string {

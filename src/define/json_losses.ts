@@ -28,7 +28,9 @@ export function isBytes(value: unknown): value is ArrayBufferLike | ArrayBufferV
 /** True for an object of a built-in class whose content JSON does not see. */
 export function isEmptied(value: unknown): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
-  return builtInClassOf(value) !== "Object" && JSON.stringify(value) === "{}";
+  if (builtInClassOf(value) === "Object" || Object.values(value).some((part) => typeof part === "object"))
+    return false;
+  return JSON.stringify(value) === "{}";
 }
 
 /** @param json the value as JSON. Most texts show that nothing was lost, so the value is not read again. */

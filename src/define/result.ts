@@ -7,7 +7,7 @@
 import { InvalidOptionError } from "../errors.ts";
 import { isRecord } from "../util/validate.ts";
 import type { Job } from "./job.ts";
-import { whyNotJson } from "./json.ts";
+import { boundedJson, whyNotJson } from "./json.ts";
 import { lossesOf } from "./json_losses.ts";
 import { hasRegisteredClasses, registeredNameOf } from "./value_classes.ts";
 import { decodeValue, type ValueUse } from "./values.ts";
@@ -47,7 +47,7 @@ export function lostResult(reason: string): string {
 /** Returns a value as JSON, or why JSON would lose it. */
 function keepableJson(value: unknown): { readonly json?: string | undefined; readonly why?: string } {
   try {
-    const json = JSON.stringify(value);
+    const json = boundedJson(value);
     const opaque = json?.includes("{}") || hasRegisteredClasses() ? opaqueClassIn(value) : undefined;
     return opaque === undefined
       ? { json }

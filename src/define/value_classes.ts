@@ -20,6 +20,13 @@ export interface StoredClass {
 
 const registered: Map<string, StoredClass> = new Map();
 
+/** True for a `Proxy`, if the runtime has offered a way to tell. The language has none. */
+export let isProxy: (value: object) => boolean = () => false;
+
+export function setProxyCheck(check: typeof isProxy): void {
+  isProxy = check;
+}
+
 /** @throws {InvalidOptionError} if a name already has other code. A reloaded module has the same. */
 export function registerClasses(classes: Readonly<Record<string, StoredClass>>): void {
   const codeOf = ({ type, encode, decode }: StoredClass): string => `${type.name} ${encode} ${decode}`;

@@ -6,7 +6,7 @@
 import { InvalidOptionError } from "../errors.ts";
 import { isSecretField } from "../util/secret_fields.ts";
 import { builtInClassOf } from "./json_losses.ts";
-import { classNamed, registeredNameOf } from "./value_classes.ts";
+import { classNamed, isProxy, registeredNameOf } from "./value_classes.ts";
 
 /** `fields` are the enumerable fields that were left out. `others` are methods, getters and hidden fields. */
 type Losses = [source: string, className: string, fields: string[], others: string[]];
@@ -18,6 +18,10 @@ type StoredInstance = [source: string, name: string, data?: unknown];
 const INSPECT: symbol = Symbol.for("nodejs.util.inspect.custom");
 /** Runtimes read these from any object. */
 const PROBED: readonly PropertyKey[] = ["constructor", Symbol.toStringTag, INSPECT];
+/** Stands among `others` for the fields that a `Proxy` may serve without listing them. */
+const ANY_FIELD = "*";
+/** The language asks any object for these, so they stay undefined unless the original has listed them. */
+const OPTIONAL = /^(then|toJSON|Symbol\(.*)$/;
 const KEPT_BY_DEVALUE =
   /^(Date|RegExp|URL|URLSearchParams|Number|String|Boolean|BigInt|ArrayBuffer|DataView|\w+\d(Clamped)?Array|Temporal\.\w+)$/;
 
@@ -28,6 +32,11 @@ const undecoded: WeakMap<object, StoredInstance> = new WeakMap();
 /** Returns devalue's reducers for one value. Without a `source` for its errors, they refuse to make a copy. */
 export function reducers(source: string | undefined): Record<string, (part: unknown) => unknown> {
   const inInstances = new Set<unknown>();
+  const withCode = new Map<unknown, boolean>();
+  const hasCodeOnce = (part: unknown): boolean => {
+    if (!withCode.has(part)) withCode.set(part, hasCode(part));
+    return withCode.get(part) as boolean;
+  };
   return {
     Instance(part): StoredInstance | undefined {
       if (!isObject(part)) return undefined;
@@ -38,7 +47,7 @@ export function reducers(source: string | undefined): Record<string, (part: unkn
     },
     Copy(part): StoredCopy | undefined {
       if (!isObject(part) || isBuiltIn(part)) return undefined;
-      const copy = storedCopy(part, source ?? "", inInstances);
+      const copy = storedCopy(part, source ?? "", inInstances, hasCodeOnce);
       if (copy !== undefined && source === undefined) throw new TypeError("it would not come back whole");
       return copy;
     },
@@ -50,7 +59,15 @@ export function revivers(isShown: boolean): {
   Copy(copy: StoredCopy): unknown;
   Instance(one: StoredInstance): unknown;
 } {
-  return { Copy: (copy) => revivedCopy(copy, isShown), Instance: (one) => revivedInstance(one, isShown) };
+  const parsed = new Map<string, Losses>();
+  const lossesIn = (json: string): Losses => {
+    if (!parsed.has(json)) parsed.set(json, JSON.parse(json));
+    return parsed.get(json) as Losses;
+  };
+  return {
+    Copy: (copy) => revivedCopy(copy, lossesIn(copy[1]), isShown),
+    Instance: (one) => revivedInstance(one, isShown),
+  };
 }
 
 /** Returns the data of a copy without the parts that throw, and any other value as it is. */
@@ -64,7 +81,12 @@ export function dataOf(value: unknown): unknown {
 }
 
 /** Returns undefined if devalue keeps the object as it is. */
-function storedCopy(part: object, source: string, inInstances: Set<unknown>): StoredCopy | undefined {
+function storedCopy(
+  part: object,
+  source: string,
+  inInstances: Set<unknown>,
+  hasCode: (part: unknown) => boolean,
+): StoredCopy | undefined {
   const shell = shellOf(part);
   const earlier = copies.get(part);
   const isInstance = !isPlain(part);
@@ -89,8 +111,7 @@ function storedCopy(part: object, source: string, inInstances: Set<unknown>): St
   return [shell, JSON.stringify(losses), [fields, entriesOf(part)]];
 }
 
-function revivedCopy(stored: StoredCopy, isShown: boolean): object {
-  const losses: Losses = JSON.parse(stored[1]);
+function revivedCopy(stored: StoredCopy, losses: Losses, isShown: boolean): object {
   const [source, className, lost, others] = losses;
   const refuse = (what: string): never => {
     const register = ["Object", "Function"].includes(className)
@@ -110,10 +131,12 @@ function revivedCopy(stored: StoredCopy, isShown: boolean): object {
     copy instanceof Map ? copy.set(key, value) : (copy as Set<unknown>).add(key);
   if (isShown) return copy;
   copies.set(copy, losses);
+  const base = Object.getPrototypeOf(copy);
   return guarded(
     copy,
     lost,
-    (name) => others.includes(name),
+    (name) =>
+      others.includes(name) || (others.includes(ANY_FIELD) && !(name in base) && !OPTIONAL.test(name)),
     (name) => refuse(`"${name}"`),
   );
 }
@@ -195,12 +218,13 @@ function fieldsOf(part: object): Record<string, unknown> {
 /** Returns the names of all that an object has beyond its shell. */
 function namesOf(part: object): string[] {
   const keys = Reflect.ownKeys(part).filter((key) => key !== "length" || !Array.isArray(part));
+  if (!isPlain(part) && !Array.isArray(part) && isProxy(part)) keys.push(ANY_FIELD);
   for (
     let from = Object.getPrototypeOf(part);
     !isBase(from) && from !== Error.prototype && from !== Function.prototype;
     from = Object.getPrototypeOf(from)
   )
-    keys.push(...Reflect.ownKeys(from));
+    keys.push(...Reflect.ownKeys(from), ...(isProxy(from) ? [ANY_FIELD] : []));
   return [...new Set(keys.map(String))];
 }
 

@@ -1,14 +1,14 @@
 /**
  * The values of a workflow as JSON. A value that JSON keeps exactly is stored as it is. Any other is stored in
- * devalue's form, as the only field of an object.
+ * devalue's form, as the only field of an object. That form has each shared part only once.
  *
  * @module
  */
 import { DevalueError, type StringifyOperations, stringify, unflatten } from "devalue";
 import { InvalidOptionError, TooLargeError } from "../errors.ts";
 import { byteLength } from "./body.ts";
-import { classNamed, registeredNameOf } from "./value_classes.ts";
-import { dataOf, reducers, revivers } from "./value_copies.ts";
+import { boundedJson, isStackOverflow, MAX_REPEATED_IN_BODY } from "./json.ts";
+import { reducers, revivers } from "./value_copies.ts";
 
 /** In a value that is only shown, the parts that were not stored are absent and do not throw. */
 export type ValueUse = "used" | "shown";
@@ -17,6 +17,10 @@ const TAG = "eddy:value";
 const MAX_VALUE_BYTES = 1024 * 1024;
 /** The bytes that quotes or a tag may add to the largest value. */
 const WRAPPING_BYTES = 100;
+export const NESTED_TOO_DEEPLY = "[nested too deeply]";
+const TOO_DEEP = "it is nested too deeply for this runtime";
+
+const storedLengths: WeakMap<object, number> = new WeakMap();
 
 /**
  * Returns a value as JSON.
@@ -32,9 +36,15 @@ export function encodeValue(
   mostBytes: number = MAX_VALUE_BYTES,
   source: string = what,
 ): string {
+  const tooLarge = (bytes: number | string): TooLargeError =>
+    new TooLargeError(
+      `${what} has ${bytes} bytes, and ${mostBytes} are allowed. Store the data elsewhere and return a reference to it`,
+    );
   let binaryBytes = 0;
   const count = (part: unknown): void => {
     if (part instanceof ArrayBuffer) binaryBytes += part.byteLength;
+    // Each view of a shared buffer is copied.
+    if (binaryBytes > mostBytes + MAX_REPEATED_IN_BODY) throw tooLarge(`at least ${binaryBytes}`);
   };
   let json = exactJson(value);
   try {
@@ -42,6 +52,9 @@ export function encodeValue(
     if (json === undefined && hasPromise(value)) throw new TypeError("it has a promise that was not awaited");
     json ??= taggedJson(value, { count, ...reducers(source) });
   } catch (error) {
+    if (error instanceof TooLargeError) throw error;
+    if (isStackOverflow(error))
+      throw new InvalidOptionError(`${what} cannot be stored: ${TOO_DEEP}. Flatten it`);
     const why = error instanceof DevalueError ? whyRefused(error) : (error as Error).message;
     throw new InvalidOptionError(
       `${what} cannot be stored: ${why}. Use plain objects, arrays, Date, BigInt, Map, Set and Uint8Array`,
@@ -50,9 +63,7 @@ export function encodeValue(
   // Bytes are stored in base 64.
   const bytes = json.length * 3 < MAX_VALUE_BYTES ? 0 : byteLength(json) - Math.floor(binaryBytes / 3);
   if (bytes <= mostBytes + WRAPPING_BYTES) return json;
-  throw new TooLargeError(
-    `${what} has ${bytes} bytes, and ${mostBytes} are allowed. Store the data elsewhere and return a reference to it`,
-  );
+  throw tooLarge(bytes);
 }
 
 /** Returns a value of any size as JSON, or undefined if it would not come back whole. */
@@ -68,29 +79,21 @@ export function encodeExactly(value: unknown): string | undefined {
  * The reverse of {@linkcode encodeValue}. Any other JSON is returned as it is parsed.
  */
 export function decodeValue(json: string, use: ValueUse = "used"): unknown {
-  const parsed = JSON.parse(json);
+  let value = JSON.parse(json);
   try {
-    return json.startsWith(`{"${TAG}":`) ? unflatten(parsed[TAG], revivers(use === "shown")) : parsed;
-  } catch {
-    // A plain job's result or a signal may have a field of that name.
-    return parsed;
+    if (json.startsWith(`{"${TAG}":`)) value = unflatten(value[TAG], revivers(use === "shown"));
+  } catch (error) {
+    // After any other error, it is a plain job's result or a signal that has a field of that name.
+    if (isStackOverflow(error) && use === "shown") return NESTED_TOO_DEEPLY;
+    if (isStackOverflow(error)) throw new InvalidOptionError(`A stored value cannot be read: ${TOO_DEEP}`);
   }
+  if (Object(value) === value) storedLengths.set(value, json.length);
+  return value;
 }
 
-/** Returns a copy of any value that `JSON.stringify` can write, for people to read. */
-export function shownValue(given: unknown, outer: readonly unknown[] = []): unknown {
-  if (outer.includes(given)) return "[circular]";
-  const shown = (part: unknown): unknown => shownValue(part, [...outer, given]);
-  const value = dataOf(given);
-  if (!Object.is(value, given)) return shown(value);
-  if (typeof value === "bigint" || value instanceof RegExp) return String(value);
-  if (value instanceof ArrayBuffer || ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`;
-  if (typeof value !== "object" || value === null) return value;
-  if ("toJSON" in value && typeof dataOf(value.toJSON) === "function") return value;
-  const registered = classNamed(registeredNameOf(value) ?? "");
-  if (registered !== undefined) return shown(registered.encode(value));
-  if (Symbol.iterator in value) return Array.from(value as Iterable<unknown>, shown);
-  return Object.fromEntries(Object.entries(value).map(([name, part]) => [name, shown(part)]));
+/** Returns the length of the JSON that {@linkcode decodeValue} has made a value of, or 0. */
+export function storedLengthOf(value: unknown): number {
+  return storedLengths.get(value as object) ?? 0;
 }
 
 function taggedJson(value: unknown, custom: ReturnType<typeof reducers>): string {
@@ -99,22 +102,23 @@ function taggedJson(value: unknown, custom: ReturnType<typeof reducers>): string
   });
 }
 
-/** Returns undefined if JSON would change the value. */
+/** Returns undefined if JSON would change the value, or repeat too much of it. */
 function exactJson(value: unknown): string | undefined {
   try {
-    return isJson(value, []) ? JSON.stringify(value) : undefined;
+    return isJson(value, new Map()) ? boundedJson(value) : undefined;
   } catch {
     return undefined;
   }
 }
 
-function isJson(part: unknown, outer: object[]): boolean {
+/** @param seen has the objects that were reached. Those that are still being checked have false. */
+function isJson(part: unknown, seen: Map<object, boolean>): boolean {
   if (typeof part === "number") return Number.isFinite(part) && !Object.is(part, -0);
   if (typeof part !== "object" || part === null)
     return part === null || typeof part === "string" || typeof part === "boolean";
+  if (seen.has(part)) return seen.get(part) as boolean;
   const isArray = Array.isArray(part);
-  if (Object.getPrototypeOf(part) !== (isArray ? Array : Object).prototype || outer.includes(part))
-    return false;
+  if (Object.getPrototypeOf(part) !== (isArray ? Array : Object).prototype) return false;
   const names = Object.keys(part);
   if (isArray && (names.length !== part.length || part.includes(undefined))) return false;
   if (
@@ -122,13 +126,13 @@ function isJson(part: unknown, outer: object[]): boolean {
     Object.getOwnPropertySymbols(part).length > 0
   )
     return false;
-  outer.push(part);
+  seen.set(part, false);
   const isExact = isArray
-    ? part.every((one) => isJson(one, outer))
+    ? part.every((one) => isJson(one, seen))
     : names.every(
-        (name) => !name.startsWith("eddy:") && isJson((part as Record<string, unknown>)[name], outer),
+        (name) => !name.startsWith("eddy:") && isJson((part as Record<string, unknown>)[name], seen),
       );
-  outer.pop();
+  seen.set(part, isExact);
   return isExact;
 }
 

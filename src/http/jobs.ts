@@ -9,7 +9,6 @@ import { Hono } from "hono/tiny";
 import * as v from "valibot";
 import { isJobId, type PeekedJob } from "../broker.ts";
 import {
-  asJson,
   type ChangedJob,
   type ControlTarget,
   cancelOrRefuse,
@@ -24,6 +23,7 @@ import {
   resumeRun,
   runJobNow,
   shownJob,
+  shownResult,
   shownWithBody,
 } from "../internal.ts";
 import { type JobDetails, storedId } from "../mod.ts";
@@ -84,7 +84,7 @@ export function jobRoutes({ registry, producer }: JobRouteOptions): Hono {
     const result = await producer.result(definition, id, { timeoutMs, signal }).catch((error) => {
       throw signal.aborted ? new Refusal(400, "cut-off", "The caller did not wait for the result") : error;
     });
-    return c.json({ queue, id, result: asJson(result) });
+    return c.json({ queue, id, result: shownResult(result) });
   });
   refuseOtherMethods(routes, `${path}/result`, READ_METHODS);
 

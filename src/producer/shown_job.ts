@@ -6,7 +6,7 @@
 
 import type { PeekedJob, RawBody } from "../broker.ts";
 import { toText } from "../define/body.ts";
-import { shownValue } from "../define/values.ts";
+import { shownValue } from "../define/shown_value.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { shownHeaders } from "../job/groups/headers.ts";
 import { readSaved, sendersHeaders } from "../job/saved.ts";
@@ -37,8 +37,10 @@ export async function shownJob(
   const steps = calls?.filter(({ kind, state }) => kind === "step" && state === "done");
   return {
     ...job,
-    ...(result !== undefined && { result: asJson(result) }),
-    ...(signals && { signals: asJson(signals) as typeof signals }),
+    ...(result !== undefined && { result: shownValue(result) }),
+    ...(signals && {
+      signals: Object.fromEntries(Object.entries(signals).map(([name, one]) => [name, shownValue(one)])),
+    }),
     ...(run && { run: { ...run, calls, inbox: run.inbox && withShownValues(run.inbox) } }),
     ...(steps && { steps: Object.fromEntries(steps.map(({ name, value = null }) => [name, value])) }),
   };
@@ -49,22 +51,12 @@ function withShownValues<T extends { readonly value?: unknown }>(items: readonly
   let left = MAX_VALUES_LENGTH;
   return items.map((item) => {
     if (item.value === undefined) return item;
-    const value = asJson(item.value);
+    const value = shownValue(item.value);
     const { length } = JSON.stringify(value);
     if (length > left) return { ...item, value: `[${length} characters]` };
     left -= length;
     return { ...item, value };
   });
-}
-
-/** Returns a value that `JSON.stringify` can write. */
-export function asJson(value: unknown = null): unknown {
-  try {
-    return shownValue(value);
-  } catch {
-    // JSON can be nested too deeply for a copy.
-    return value;
-  }
 }
 
 /** A job can wait for a thousand children. A list shows this many of its waits. */

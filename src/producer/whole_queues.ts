@@ -48,7 +48,7 @@ const PEEK = options({
   limit: v.optional(whole(1, 1_000), 50),
   cursor: PAGE_CURSOR,
 });
-const CLEAR = options({ state: v.unknown() });
+const CLEAR = options({ state: v.optional(v.unknown()) });
 const REDRIVE = options({ ids: v.optional(v.array(ID, "a list of ids")), limit: v.optional(whole(1)) });
 const PAUSE = options({ forMs: FOR_MS });
 

@@ -95,7 +95,8 @@ export function options<const Entries extends v.ObjectEntries>(
   const fields = v.strictObject(entries, ({ expected, input, path }) => {
     if (expected === "never") return didYouMean(String(input), names);
     const key = path?.[0]?.key;
-    return key === undefined ? "an object" : String((entries[String(key)] as { message?: unknown }).message);
+    if (key === undefined) return "an object";
+    return String((entries[String(key)] as { message?: unknown }).message ?? "a value, such as null");
   });
   return v.pipe(v.custom<Fields<Entries>>(isRecord, `an object of ${names.join(", ")}`), fields);
 }

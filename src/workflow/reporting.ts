@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { boundedJson, jsonOf } from "../define/json.ts";
 import { namedError } from "../define/on_error.ts";
 import type { Run } from "../define/run.ts";
 import { describeThrown } from "../errors.ts";
@@ -43,7 +44,7 @@ export function reporting(
   return {
     log: { debug: job.log.debug, info: logs("info"), warn: logs("warn"), error: logs("error") },
     progress(value: unknown): void {
-      const [run, json] = [live(), JSON.stringify(value) ?? "null"];
+      const [run, json] = [live(), jsonOf("The progress", value) ?? "null"];
       if (json.length > 64_000)
         throw invalid("value", value, "for run.progress", "expected at most 64,000 characters");
       if (run === undefined) return;
@@ -80,9 +81,9 @@ export function reportHalt({ context, delivery, journal }: RunState, halt: Halt,
   context.failed(own, { kind: "job", id: delivery.id, step, isFinal: true });
 }
 
-function asText(fields: unknown): string {
+function asText(fields: unknown): string | undefined {
   try {
-    return JSON.stringify(fields, (_, value) =>
+    return boundedJson(fields, (_, value) =>
       value instanceof Error ? describeThrown(value) : typeof value === "bigint" ? String(value) : value,
     );
   } catch {

@@ -9,7 +9,6 @@ import { QueueAbsentError } from "../../../src/errors.ts";
 import {
   actOnRuns,
   allGroups,
-  asJson,
   assertTakesMessages,
   type ControlTarget,
   cancelGroup,
@@ -37,6 +36,7 @@ import {
   SingleJobs,
   scheduleEditor,
   shownJob,
+  shownResult,
   shownWithBody,
   signalJob,
   troubledRuns,
@@ -166,7 +166,7 @@ export function managedQueue(
       return found && (shownWithBody(await shownJob(target, found, true), withBody) as ShownJob);
     },
     journal: (id) => single.journal(definition, id),
-    result: async (id, timeoutMs) => asJson(await single.result(definition, id, { timeoutMs })),
+    result: async (id, timeoutMs) => shownResult(await single.result(definition, id, { timeoutMs })),
     cancel: (id) => cancelOrRefuse(having("cancel", queue.cancel), id),
     runNow: (id) => runJobNow(having("run-now", queue.runNow), id),
     control(id, action, from) {

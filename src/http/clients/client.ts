@@ -6,7 +6,7 @@
  */
 
 import type { Enqueued, JobState } from "../../broker.ts";
-import { whyNotJson } from "../../define/json.ts";
+import { jsonOf, MAX_REPEATED_IN_BODY } from "../../define/json.ts";
 import { checkJsonBody } from "../../define/json_losses.ts";
 import type { JobFailure } from "../../errors.ts";
 import type {
@@ -282,7 +282,7 @@ export function createClient(
       (path, expects, body) =>
         call(path, {
           expects: expects as keyof Reply,
-          ...(body && { body: jsonOf("A body", body), retryForMs: 0 }),
+          ...(body && { body: checkedJson("A body", body), retryForMs: 0 }),
         }) as never,
       pathOf,
     ),
@@ -290,7 +290,7 @@ export function createClient(
       return (await client.enqueueMany(queue, [{ ...options, body }]))[0] as Enqueued;
     },
     async enqueueMany(queue, jobs) {
-      const body = jsonOf("A body", {
+      const body = checkedJson("A body", {
         requestId: crypto.randomUUID(),
         jobs: jobs.map(withDelay).map(withBase64),
       });
@@ -326,11 +326,11 @@ export function createClient(
     async signal(queue, id, name, value: unknown = true) {
       return post(queue, id, `signals/${idToSegment(name)}`, {
         expects: "outcome",
-        body: jsonOf("The signal's value", value),
+        body: checkedJson("The signal's value", value),
       });
     },
     async send(queue, id, name, value, options) {
-      const body = jsonOf("The message", {
+      const body = checkedJson("The message", {
         ...options,
         start: withDelay(options?.start),
         id: options?.id ?? crypto.randomUUID(),
@@ -413,13 +413,8 @@ function absent(error: unknown): undefined {
   if (!["unknown-job", "unknown-group"].includes((error as ClientError).code)) throw error;
 }
 
-function jsonOf(what: string, value: unknown): string {
-  let json: string;
-  try {
-    json = JSON.stringify(value);
-  } catch (error) {
-    throw new TypeError(`${what} cannot be written as JSON: ${whyNotJson(error)}. Use plain data`);
-  }
+function checkedJson(what: string, value: unknown): string {
+  const json = jsonOf(what, value, MAX_REPEATED_IN_BODY) as string;
   const warning = checkJsonBody(value, json);
   if (warning) console.warn(warning);
   return json;

@@ -3,6 +3,7 @@
  *
  * @module
  */
+
 import {
   asSchema,
   getToolTimeoutMs,
@@ -11,6 +12,7 @@ import {
   type ToolResultPart,
   type UIMessageChunk,
 } from "ai";
+import { jsonOf } from "../../define/json.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
 import { MAX_OUTPUT, storedForm } from "../../internal.ts";
 import type { Step } from "../../mod.ts";
@@ -84,9 +86,12 @@ export async function callTool(
     result = undefined;
     for await (result of outputs) onPreliminary(result);
   }
-  const shown = JSON.parse(JSON.stringify(result) ?? "null");
+  const shown = JSON.parse(jsonOf(`Tool ${toolName} has run, but its result`, result) ?? "null");
   if (storedForm(chunkOf(call, { shown }), "run.write").length > MAX_OUTPUT)
     throw new TooLargeError(`Tool ${toolName} has run, but its result has over ${MAX_OUTPUT} characters`);
   const output = await tool.toModelOutput?.({ toolCallId, input, output: result });
-  return { shown, ...(output && { output: JSON.parse(JSON.stringify(output)) }) };
+  return {
+    shown,
+    ...(output && { output: JSON.parse(jsonOf(`The output of tool ${toolName}`, output) as string) }),
+  };
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { jsonOf } from "../../define/json.ts";
 import { type JobFailure, TooLargeError } from "../../errors.ts";
 import type { Chunk, JobNote, Saved, StepRecord } from "../saved.ts";
 import type { Output } from "../streams/output.ts";
@@ -227,7 +228,7 @@ export class SavedWork implements Work {
   }
 
   setProgress(progress: unknown): void {
-    const json = JSON.stringify(progress) ?? "null";
+    const json = jsonOf("The progress", progress) ?? "null";
     this.#size?.add("the progress", this.#text, progress, this.#saved.progress);
     this.#makeRoom("the progress", { progress: json.length });
     this.#add({ progress: JSON.parse(json) });

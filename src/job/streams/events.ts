@@ -8,7 +8,7 @@
  */
 import type { PeekedJob } from "../../broker.ts";
 import { readResult } from "../../define/result.ts";
-import { shownValue } from "../../define/values.ts";
+import { shownResult } from "../../define/shown_value.ts";
 import { readSaved } from "../saved.ts";
 import { partsOf } from "./parts.ts";
 import type { StreamText } from "./reading.ts";
@@ -138,7 +138,7 @@ export function lastEvent(job: PeekedJob | undefined): string | undefined {
   if (readSaved(job.saved).status === "cancelled")
     return message(LAST_ID, "failed", { code: "job-cancelled", message: "The run was cancelled" });
   const { result = null, resultLost } = readResult(job.result ?? "null");
-  if (resultLost === undefined) return message(LAST_ID, "done", shownValue(result));
+  if (resultLost === undefined) return message(LAST_ID, "done", shownResult(result));
   return message(LAST_ID, "failed", { code: "result-lost", message: resultLost });
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { shownValue } from "../../../src/define/shown_value.ts";
 import { registerClasses } from "../../../src/define/value_classes.ts";
-import { shownValue } from "../../../src/define/values.ts";
 import { type Around, defineWorker, drain, PermanentError, queue, type Run } from "../../../src/mod.ts";
 import { app, fail, HOSTS, type Tools } from "./app.ts";
 

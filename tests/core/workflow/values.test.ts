@@ -2,7 +2,8 @@ import { expect, test } from "bun:test";
 import { inspect } from "node:util";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { registerBuffer } from "../../../runtimes/buffer_class.ts";
-import { decodeValue, encodeExactly, encodeValue, shownValue } from "../../../src/define/values.ts";
+import { shownValue } from "../../../src/define/shown_value.ts";
+import { decodeValue, encodeExactly, encodeValue } from "../../../src/define/values.ts";
 import { plainError } from "../../../src/util/plain_error.ts";
 import { app } from "./app.ts";
 
@@ -111,6 +112,36 @@ test("an undo gets the copy, and the failure names the step", async () => {
   );
   expect((await one.after()).failure?.message).toMatch(/step "quote".*Price.*classes/i);
   expect(one.seen).toEqual([5]);
+});
+
+test("a copy in a body is refused with the copy's own error", async () => {
+  const prices = queue("prices").handle(() => {});
+  const one = await app("worker", async (run) =>
+    run.enqueue(prices, await run.step("quote", () => ({ price: new Price() }))),
+  );
+  expect((await one.after()).failure?.message).toMatch(/step "quote" has a copy of/);
+});
+
+test("the fields that an instance serves through a Proxy throw, and its own ones stay", async () => {
+  class Model {
+    id = 1;
+  }
+  const serving = <T extends object>(target: T) =>
+    new Proxy(target, {
+      get: (own, name, self) => (name === "title" ? "Hello" : Reflect.get(own, name, self)),
+    });
+  class Inheriting extends Model {}
+  Object.setPrototypeOf(Inheriting.prototype, serving(Model.prototype));
+  for (const model of [serving(new Model()), new Inheriting()]) {
+    const one = await app("worker", async (run, { see }) => {
+      see(Object(await run.step("plain", () => new Model())).title);
+      const post = await run.step("load", () => model);
+      see(JSON.stringify(post));
+      see(Object(await run.step("again", () => post)).title);
+    });
+    expect((await one.after()).failure?.message).toMatch(/step "load".*"title" was not stored.*classes/);
+    expect(one.seen).toEqual([undefined, '{"id":1}']);
+  }
 });
 
 test("an error keeps fields that only look secret", () => {

@@ -144,6 +144,22 @@ test("values and signals that JSON cannot hold are shown, and no result is null"
   expect(await client.result("runs", "r")).toBeNull();
 });
 
+test("the page and the result of a run with rows that refer to each other are cut", async () => {
+  const linked = () => {
+    const rows = (kind: string) =>
+      Array.from({ length: 20 }, (_, n) => ({ name: `${kind} ${n}`, links: [] }));
+    const [posts, tags] = [rows("post"), rows("tag")];
+    for (const post of posts) Object.assign(post.links, tags);
+    for (const tag of tags) Object.assign(tag.links, posts);
+    return posts;
+  };
+  const { api, client } = await served({}, (run) => run.step("load", linked));
+  for (const shown of [(await ask(api, PATH)).json.steps.load, await client.result("runs", "r")]) {
+    const text = JSON.stringify(shown);
+    expect([new Set(text.match(/(post|tag) \d+/g)).size, text.includes("[repeated]")]).toEqual([40, true]);
+  }
+});
+
 test("the read token sees no values, no fields of errors and no journal", async () => {
   const { api, read } = await served({ fails: true });
   expect((await ask(api, PATH)).text).toMatch(/"secret":"hush".*"driver":"hush"/);

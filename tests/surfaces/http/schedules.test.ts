@@ -40,3 +40,10 @@ test("schedules are shown, paused, resumed, triggered and removed", async () => 
   expectRefusal(await post(app, `${path}/refresh/pause`), 404, "unknown-schedule");
   expectRefusal(await ask(app, `${path}/refresh/pause`), 405, "wrong-method");
 });
+
+test("a schedule without a body is told what to send", async () => {
+  const definition = defineWorker({ queues: [queue("feeds").handle(() => {})], schedules: schedules() });
+  const app = openApp({ broker: memoryBroker(), definition });
+  const reply = await post(app, "/v1/queues/feeds/schedules/refresh/set", JSON.stringify({ every: "1h" }));
+  expect(reply.json.error).toMatch(/^Missing body.*: expected a value, such as null/);
+});

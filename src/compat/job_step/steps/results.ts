@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { boundedJson } from "../../../define/json.ts";
 import { builtInClassOf, isBytes, isEmptied } from "../../../define/json_losses.ts";
 import { PermanentError } from "../../../errors.ts";
 import type { EncodedResult } from "../../../job/running/saved_work.ts";
@@ -19,11 +20,11 @@ export interface Encoding {
   emptied?: string | undefined;
 }
 
-/** @throws {TypeError} if the value holds a BigInt or a cycle. */
+/** @throws {TypeError} if the value holds a BigInt, a cycle or too many repeats. */
 export function encodeResult(result: unknown, encoding: Encoding): EncodedResult {
   // Each collection has one stand-in, so that `JSON.stringify` notices a cycle.
   const standIns = new Map<unknown, unknown>();
-  const json = JSON.stringify(result, function (this: Record<string, unknown>, name: string, part: unknown) {
+  const json = boundedJson(result, function (this: Record<string, unknown>, name: string, part: unknown) {
     // The `toJSON` of a Buffer has run by now.
     const value = isBytes(this[name]) ? this[name] : part;
     const standIn = standIns.get(value) ?? tagged(value, encoding);

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { whyNotJson } from "../../../define/json.ts";
 import { PermanentError, TooLargeError } from "../../../errors.ts";
 import type { CallPromise } from "../../../job/running/call_promise.ts";
 import type { Outcome } from "../../../job/running/outcome.ts";
@@ -326,7 +327,7 @@ export class Steps {
     } catch (cause) {
       // Another attempt would repeat the step's work, and fail in the same way.
       if (cause instanceof TooLargeError) throw this.fail(cause);
-      const why = "JSON cannot hold a BigInt, a cycle or very deep nesting. Return plain data";
+      const why = `${whyNotJson(cause)}. Return plain data`;
       throw this.fail(new PermanentError(`Cannot save the result of step ${key}: ${why}`, { cause }));
     }
     outer.order.add(key);

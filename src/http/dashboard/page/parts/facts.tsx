@@ -9,7 +9,7 @@ import { useCanChange } from "../access.ts";
 import { type Job, queuePath, usePolled } from "../api.ts";
 import { duration, firstLine, fromNow, visible } from "../format.ts";
 import { Tags } from "./status.tsx";
-import { Hidden, Json, LongText } from "./text.tsx";
+import { Hidden, Json, jsonText, LongText } from "./text.tsx";
 import { JobLink } from "./waits.tsx";
 
 export function Facts(job: Job): JSX.Element {
@@ -111,7 +111,7 @@ function pretty(body: string | undefined): string | undefined {
   if (body === undefined || body.length > MAX_PRETTY) return body;
   try {
     const value: unknown = JSON.parse(body);
-    return JSON.stringify(value) === body ? JSON.stringify(value, null, 2) : body;
+    return JSON.stringify(value) === body ? jsonText(value) : body;
   } catch {
     return body;
   }

@@ -5,6 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { isValueTooDeep } from "../../../../define/json.ts";
 import { counted, visible } from "../format.ts";
 import { foldStack } from "../stack.ts";
 
@@ -76,10 +77,13 @@ export function Hidden({ label, value }: { readonly label: string; readonly valu
   );
 }
 
+/** Each level makes all lines within it longer, so deeper values stay on one line. */
+const MAX_INDENTED_LEVELS = 20;
+
 /** Browsers read JSON that is nested more deeply than they can write it. */
-function jsonText(value: unknown): string {
+export function jsonText(value: unknown): string {
   try {
-    return JSON.stringify(value, null, 2);
+    return JSON.stringify(value, null, isValueTooDeep(value, MAX_INDENTED_LEVELS) ? 0 : 2);
   } catch {
     return "This is nested too deeply to be shown.";
   }
