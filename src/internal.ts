@@ -28,7 +28,7 @@ export {
   toText,
   withoutSchema,
 } from "./define/body.ts";
-export { isValueTooDeep, TOO_DEEP } from "./define/json.ts";
+export { isValueTooDeep, jsonOf, TOO_DEEP } from "./define/json.ts";
 export { jsonMistake, openBrackets } from "./define/json_mistakes.ts";
 export { shownResult } from "./define/shown_value.ts";
 

@@ -6,8 +6,8 @@
  */
 
 /**
- * The most arrays and objects that a new body may have inside each other. Runtimes and schemas run out of stack
- * at different depths, so one producer could enqueue a body that another worker cannot check.
+ * The most arrays and objects that a new body may have inside each other. Runtimes and schemas run out of
+ * stack at different depths, so one producer could enqueue a body that another worker cannot check.
  */
 export const MAX_LEVELS = 1_000;
 /** The most characters that repeats may add. Only a body can be longer and still be stored. */

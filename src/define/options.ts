@@ -154,7 +154,7 @@ export type Around = (run: () => Promise<unknown>, jobs: readonly [Job, ...Job[]
 /** Wrappers that set the same values in each delivery of a job. A worker may keep functions inside them. */
 export const LASTING_AROUNDS: WeakSet<Around> = new WeakSet();
 
-/** @internal A job whose handler creates another. */
+/** A job whose handler creates another. */
 export interface CreatingJob extends Pick<Job, "log"> {
   readonly inheritedHeaders: Readonly<Record<string, string>> | undefined;
 }
@@ -246,7 +246,7 @@ export interface ResolvedOptions {
   /** The next three are set by the options `context` and `headers` of `createJobs`. */
   readonly createContext?: CreateContext | undefined;
   readonly inheritsHeaders?: boolean | undefined;
-  /** @internal Returns the headers for a job that this job's handler creates. Call in the handler's context. */
+  /** @internal Returns the headers for a job that a handler creates. Call in the handler's context. */
   readonly headersFrom?: ((job: CreatingJob) => Readonly<Record<string, string>>) | undefined;
   readonly claimAhead: boolean;
   readonly renew: boolean;

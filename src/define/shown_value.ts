@@ -15,7 +15,7 @@ const PART_LENGTH = 10;
 /** A text up to this length is always repeated. */
 const SHORT_TEXT = 40;
 
-/** Programs read a result too, so it may repeat as much as a plain job's result. */
+/** Programs read results too, so a result may repeat more than a page's values. */
 export function shownResult(result: unknown = null): unknown {
   return shownValue(result, MAX_REPEATED);
 }

@@ -305,7 +305,7 @@ export class ActiveJob implements Job<unknown>, RunsWorkflows {
     return this.#calls;
   }
 
-  /** Disposes the context. If steps have outlived the handler, that happens later, and nobody waits for it. */
+  /** Disposes the context. If steps outlive the handler, that happens later, and nobody waits for it. */
   closeContext(): Promise<void> | undefined {
     const stragglers = this.steps?.stragglers;
     const closing = this.scope?.close(stragglers);

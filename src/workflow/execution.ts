@@ -138,7 +138,7 @@ export class Execution implements RunEngine {
     return undefined;
   }
 
-  /** Waits only briefly for reads, and for steps that ignore their signals. Their context is disposed when they return. */
+  /** Waits only briefly for reads and steps that go on. Their context is disposed when they return. */
   async #closeContext(scope: ContextScope): Promise<void> {
     const [steps, reads] = [this.#attempts.stragglers, this.#replay.untilStopped()];
     const stragglers = (steps ?? reads) && Promise.all([steps, reads]);

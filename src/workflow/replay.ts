@@ -330,7 +330,7 @@ export class Replay implements FunctionState {
 
   // --- what the function does ---
 
-  /** Returns false if the function must not make this call, or any other. The call must then never resolve. */
+  /** Returns false if the function must not make this call, or any other. It must then never resolve. */
   allows(what: string): boolean {
     if (this.#mayCall(what)) return true;
     this.#stop();

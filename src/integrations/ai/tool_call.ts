@@ -12,9 +12,8 @@ import {
   type ToolResultPart,
   type UIMessageChunk,
 } from "ai";
-import { jsonOf } from "../../define/json.ts";
 import { InvalidOptionError, NotSupportedError, TooLargeError } from "../../errors.ts";
-import { MAX_OUTPUT, storedForm } from "../../internal.ts";
+import { jsonOf, MAX_OUTPUT, storedForm } from "../../internal.ts";
 import type { Step } from "../../mod.ts";
 import type { SdkOptions } from "./options.ts";
 

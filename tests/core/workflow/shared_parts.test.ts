@@ -1,4 +1,4 @@
-/** No value makes Eddy work longer than in proportion to its stored size. The tests count, and use no clock. */
+/** No value makes Eddy work longer than in proportion to its stored size. The tests use no clock. */
 import { describe, expect, test } from "bun:test";
 import { createJobs, queue } from "../../../runtimes/app/mod.ts";
 import { fieldJson, jsonLine } from "../../../runtimes/console_log.ts";
@@ -34,7 +34,7 @@ describe("at ten times the stored size, the work is at most twelve times as much
     "errors with cycles": { make: () => Object.assign(new Error("no"), { stack: "" }), hasCycles: true },
   };
 
-  /** Stores and shows rows that link to each other at random. Counts each read of a row, and each shown part. */
+  /** Stores and shows rows with random links. Counts each read of a row, and each shown part. */
   function measure(shape: keyof typeof SHAPES, seed: number, count: number) {
     const { make, hasCycles } = SHAPES[shape];
     let draws = 0;

@@ -15,7 +15,7 @@ describe("headers()", () => {
   const headers = () => ({ tenant: tenant.getStore() });
   const WAYS = ["job.enqueue", "member", "whenDone", "job.step", "job.invoke", "run.enqueue", "run.invoke"];
 
-  /** A job of the tenant "office" creates jobs in each way, within `inside`. Returns what their successors see. */
+  /** A job of the tenant "office" creates jobs in each way, within `inside`. Returns what later jobs see. */
   async function fanOut(option: () => unknown, inside: <T>(create: () => T) => T) {
     const seen: Record<string, unknown>[] = [];
     const logs: string[] = [];

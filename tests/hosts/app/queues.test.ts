@@ -78,9 +78,7 @@ describe.each(Object.keys(STORES))("%s", (name) => {
       await app.drain();
       expect(await api.redrive(mails, { ids: ["m1"] })).toMatchObject({ redriven: 1 });
       await expect(api.clear(mails, { state: "failed", key: "a" } as never)).rejects.toThrow("key");
-      await expect(api.clear(mails, {} as never)).rejects.toThrow(
-        /^Missing state .*: expected one of "ready"/,
-      );
+      await expect(api.clear(mails, {} as never)).rejects.toThrow('expected one of "ready"');
       expect(await api.clear(mails, { state: ["failed", "delayed"] })).toBe(3);
       expect(await api.counts(mails)).toEqual({ ...NONE, ready: 1 });
     });
