@@ -79,8 +79,8 @@ export const CORE: readonly Mutant[] = [
     name: "blocked-leases-are-asked-for",
     loses: "a lease that expired while the event loop was blocked is not given up unasked",
     file: "src/loop/state.ts",
-    search: "if (!this.can.fenced || ms < leaseMarginMs(this.limits.leaseMs)) return;",
-    replace: "if (ms > 0) return;",
+    search: "if (ms >= leaseMarginMs(this.limits.leaseMs))",
+    replace: "if (ms < 0)",
     tests: ["tests/core/loop/leases_lost.test.ts"],
   },
   {
