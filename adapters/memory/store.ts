@@ -20,6 +20,7 @@ import type {
 import { hasRate, searchFor } from "../kit/core.ts";
 import { messagesOfNew } from "../kit/groups.ts";
 import { isEnd, JobListeners } from "../kit/job_listeners.ts";
+import { lacksSave } from "../kit/lost_saves.ts";
 import { hasUnseen, isUrgent } from "../kit/messages.ts";
 import { overdueOf } from "../kit/overdue.ts";
 import { type RecentDeliveries, roomFor, underNewRate, withDeliveries } from "../kit/rate.ts";
@@ -663,6 +664,10 @@ export class QueueStore {
     }
     const job = lease.jobs[slot];
     if (job === undefined) return slot < lease.jobs.length ? "done" : "lost";
+    if (lacksSave(verdict, job.saved)) {
+      this.abandon(delivery.leaseId, now);
+      return "lost";
+    }
     const result = hasUnseen(verdict, job.signals) ? "unseen" : "done";
     if (result === "unseen" && verdict.kind !== "save") return result;
     const { saved } = verdict;

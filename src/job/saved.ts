@@ -207,6 +207,11 @@ export function changeSaved({ version = FIRST_VERSION, ...rest }: Saved, change:
   return { version: version + 1, ...rest, ...change };
 }
 
+/** Returns how the line with this version begins. */
+export function lineStart(version: number): string {
+  return `{"version":${version}`;
+}
+
 /** Returns the job's note that it outlasted a drain, with a release that removes the note. */
 export function overrunOf({ saved: text }: Delivery): JobTraits["overrun"] {
   const saved = text?.includes('"overranAfterMs":') ? readSaved(text) : {};

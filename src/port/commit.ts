@@ -41,4 +41,12 @@ export interface Commit<FollowUp> {
    * The check and the verdict are one step, so `signal` never returns `delivered` in between.
    */
   readonly seen?: number | undefined;
+  /**
+   * The beginning of the last line that was saved under this lease, or "" before the first. If no line of the
+   * held job's text sorts at or after it, a failover has lost that save. The result is then `lost`, and the
+   * engine ends the lease as `abandon` does, or lets it expire.
+   *
+   * An engine that cannot lose a save while it keeps the lease may ignore this field.
+   */
+  readonly continues?: string | undefined;
 }

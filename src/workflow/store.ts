@@ -7,7 +7,7 @@ import { type Delivery, type JobState, supports, type Verdict } from "../broker.
 import { byteLength } from "../define/body.ts";
 import type { Ending, PendingSave, RunJob, Work } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
-import { readSaved } from "../job/saved.ts";
+import { lineStart, readSaved } from "../job/saved.ts";
 import type { Status } from "../job/status.ts";
 import { runOf } from "./journal/details.ts";
 import { mayLag, RUNNING_AFTER_MS, relisted } from "./list/commits.ts";
@@ -125,6 +125,7 @@ export class RunStore implements Work {
       ...this.text.changes(),
       ...this.outbox.contents(true),
       ...this.#seen,
+      continues: this.#continues,
     } as const;
     this.#sent = this.text.version;
     return { verdict, version: this.#sent };
@@ -143,6 +144,11 @@ export class RunStore implements Work {
   /** Lets the steps begin whose starts are stored. Call when the run has acted on all its signals. */
   admit(): void {
     while ((this.#waiting[0]?.version ?? Infinity) <= this.#confirmed) this.#waiting.shift()?.resolve();
+  }
+
+  /** A change holds only what is new, and may rely on the pages and jobs of any earlier save. */
+  get #continues(): string {
+    return this.#confirmed > 0 ? lineStart(this.#confirmed) : "";
   }
 
   get #seen(): Pick<Verdict, "seen"> {
@@ -176,6 +182,7 @@ export class RunStore implements Work {
     const { enqueue = [], messages = [] } = this.outbox.contents(false);
     return {
       ...verdict,
+      continues: this.#continues,
       ...(this.text.hasChanges && this.text.changes()),
       ...(enqueue.length > 0 && { enqueue: [...enqueue, ...(verdict.enqueue ?? [])] }),
       ...(messages.length > 0 && { messages: [...messages, ...(verdict.messages ?? [])] }),

@@ -12,6 +12,7 @@ import {
 } from "../../../src/broker.ts";
 import { readSaved, type Saved } from "../../kit/core.ts";
 import { messagesOf } from "../../kit/groups.ts";
+import { lacksSave } from "../../kit/lost_saves.ts";
 import { hasUnseen, isOverAlready } from "../../kit/messages.ts";
 import type { JetStreamApi } from "../api.ts";
 import { destinationOf } from "../destination.ts";
@@ -148,6 +149,7 @@ export class Holding {
       const isFirst = hold.entry === undefined && !isTracked(stored);
       const record = isFirst ? takenOver(stored, hold, message) : stored;
       if (record?.holder !== holder || record.state !== "held") return undefined;
+      if (lacksSave(verdict, record.saved)) return undefined;
       // A first write still has to take the record over.
       if (verdict.kind !== "save" && hasUnseen(verdict, record.signals)) return isFirst ? record : undefined;
       isNew = true;
@@ -162,7 +164,9 @@ export class Holding {
     if (entry === undefined) return { result: "lost", mustAck: false };
     const isOurs = entry.value.holder === holder;
     if (isOurs) this.#saw(message, hold, entry);
-    const isUnseen = isOurs && entry.value.state === "held" && hasUnseen(verdict, entry.value.signals);
+    const isHeld = isOurs && entry.value.state === "held";
+    if (isHeld && lacksSave(verdict, entry.value.saved)) return { result: "lost", mustAck: false };
+    const isUnseen = isHeld && hasUnseen(verdict, entry.value.signals);
     if (verdict.kind === "save" && (isOurs || hold.hasCommitted)) {
       if (isNew && entry.value.outbox !== undefined) await this.#records.finish(api, entry);
       return { result: isUnseen ? "unseen" : "done", mustAck: false };
