@@ -25,7 +25,7 @@ function commits({ writes, enqueue, messages }: Commit<FollowUp>): boolean {
 export function addAck(acks: Acks[], { delivery, verdict }: Settlement, position: number): boolean {
   if (verdict.kind !== "ack" || verdict.keep !== undefined || commits(verdict)) return false;
   if (verdict.member !== undefined && verdict.member !== "done") return false;
-  if ((verdict.keepIdMs ?? verdict.seen) !== undefined) return false;
+  if ((verdict.keepIdMs ?? verdict.seen) !== undefined || verdict.continues) return false;
   const { leaseId, token } = delivery;
   let group = acks.at(-1);
   if (group?.leaseId !== leaseId) group = acks.find((one) => one.leaseId === leaseId);
@@ -50,6 +50,7 @@ export function appendsOf({ settle, renew, claim, remember, history }: ExchangeR
       verdict.saved,
       delivery.leaseId,
       verdict.seen,
+      verdict.continues || undefined,
     ]),
   };
 }
@@ -64,7 +65,9 @@ export function seenOf({ verdict }: Settlement): object | undefined {
 export function verdictArgumentOf({ delivery, verdict }: Settlement, bodies: Bodies): object {
   const { kind, saved, writes, messages } = verdict;
   const enqueue = verdict.enqueue?.map((next) => followUpOf(next, bodies));
-  const common = { lease: delivery.leaseId, place: delivery.token, kind, saved, writes, enqueue, messages };
+  const { leaseId: lease, token: place } = delivery;
+  const continues = verdict.continues || undefined;
+  const common = { lease, place, kind, saved, continues, writes, enqueue, messages };
   switch (verdict.kind) {
     case "ack":
       return {

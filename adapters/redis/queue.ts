@@ -76,7 +76,7 @@ import {
 } from "./scripts/mod.ts";
 import { searchById } from "./search.ts";
 import type { ResolvedRedisOptions } from "./settings.ts";
-import { HOLDS_ID, planSettlements, tokensOf } from "./settlements.ts";
+import { HOLDS_ID, type ListLengths, planSettlements, tokensOf } from "./settlements.ts";
 import { readOverdue, readSizes } from "./sizes.ts";
 import { type RedisSource, sourceArgs } from "./sources.ts";
 import { watchSource } from "./watch.ts";
@@ -114,6 +114,7 @@ export class RedisQueue implements BrokerQueue {
   /** The primary that has counted those evictions. */
   #countedBy: string | undefined;
   #verifiedAt = 0;
+  readonly #listLengths: ListLengths = new Map();
   /** The calls of `deleteDead` that wait for their request. */
   #deleting: { readonly ids: string[]; readonly existed: Promise<readonly unknown[]> } | undefined;
 
@@ -447,7 +448,7 @@ export class RedisQueue implements BrokerQueue {
     if ((claim ?? remember ?? history) === undefined && settle.length + renew.length === 0) {
       return { settled: [], renewed: [] };
     }
-    const plan = planSettlements(settle);
+    const plan = planSettlements(settle, this.#listLengths);
     const { maxReplyBytes, maxRequestBytes, verifyEveryMs } = this.#connection.options;
     if (exceedsRequest(plan.args, maxRequestBytes)) return this.#exchangeInParts(verb, request);
     const verify = performance.now() - this.#verifiedAt >= verifyEveryMs;

@@ -29,6 +29,13 @@ export function tokensOf(slots: number): readonly string[] {
   return tokens;
 }
 
+/**
+ * The lengths that the last saves of leases have returned, oldest first. See `scripts/saves.ts`. A save whose
+ * lease is missing here costs one more command.
+ */
+export type ListLengths = Map<string, number>;
+const MAX_LIST_LENGTHS = 1_000;
+
 /** Settlements of one lease that are sent together. */
 interface Group {
   readonly leaseId: string;
@@ -50,7 +57,10 @@ interface SettlementPlan {
  * it has. Other verdicts take effect in the request's order: retried jobs join the end of the queue one by
  * one.
  */
-export function planSettlements(settlements: readonly Settlement[]): SettlementPlan {
+export function planSettlements(
+  settlements: readonly Settlement[],
+  lengths: ListLengths = new Map(),
+): SettlementPlan {
   const groups = groupByLease(settlements);
   const args = [String(groups.length)];
   for (const group of groups) {
@@ -64,11 +74,12 @@ export function planSettlements(settlements: readonly Settlement[]): SettlementP
       args.push(group.leaseId, String(members.length), String(names.length), ...names);
     } else {
       args.push(group.leaseId, "0", String(members.length));
+      const length = lengths.get(group.leaseId);
       // With many children, they are too many for one call.
-      for (const arg of members.flatMap(verdictArgs)) args.push(arg);
+      for (const arg of members.flatMap((one) => verdictArgs(one, length))) args.push(arg);
     }
   }
-  return { args, results: (reply) => readResults(groups, settlements, reply) };
+  return { args, results: (reply) => readResults(groups, settlements, reply, lengths) };
 }
 
 /**
@@ -113,13 +124,13 @@ function acksWholeLease(members: readonly Settlement[]): boolean {
 }
 
 function isPlainAck({ verdict, delivery }: Settlement): boolean {
-  if (verdict.kind !== "ack" || verdict.seen !== undefined) return false;
+  if (verdict.kind !== "ack" || verdict.seen !== undefined || verdict.continues) return false;
   const { keep, keepIdMs, enqueue, member, messages, writes } = verdict;
   return (keep ?? keepIdMs ?? enqueue ?? member ?? messages ?? writes ?? delivery.signals) === undefined;
 }
 
 /** Returns a verdict as the script's arguments, which `scripts/settle.ts` describes. */
-function verdictArgs(settlement: Settlement): string[] {
+function verdictArgs(settlement: Settlement, listLength: number | undefined): string[] {
   const { verdict, delivery } = settlement;
   const args = argsOf(verdict, delivery);
   // An acked job that is not kept needs no text.
@@ -129,7 +140,10 @@ function verdictArgs(settlement: Settlement): string[] {
   const marks = `${followUps.length > 0 ? `*${followUps.length}` : ""}${isSaved ? textMark : ""}`;
   const keepId = "keepIdMs" in verdict && verdict.keepIdMs ? `#${wholeMs(verdict.keepIdMs)}` : "";
   const seen = seenBy(verdict) === undefined ? "" : `@${verdict.seen}`;
-  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${seen}${isTied(verdict) ? "!" : ""}${marks}`;
+  const { continues } = verdict;
+  const after = continues === undefined ? "" : `${continues && "="}^${listLength ?? 0}`;
+  args[0] = `${slotOf(settlement)}${args[0]}${keepId}${seen}${after}${isTied(verdict) ? "!" : ""}${marks}`;
+  if (continues) args.push(JSON.stringify(continues));
   return args.concat(followUps.flat(), isSaved ? JSON.stringify(verdict.saved) : []);
 }
 
@@ -195,17 +209,20 @@ function followUpArgs({ queue, job, dedupeWindowMs, group }: FollowUp): string[]
 
 const RESULTS: Readonly<Record<string, SettleResult>> = { D: "done", K: "done", d: "done", u: "unseen" };
 
-/** Reads one text for each group: a letter for each settlement, or a capital for all of them. */
+/** Reads one text for each group: a letter for each settlement, or a capital for all, and maybe a length. */
 function readResults(
   groups: readonly Group[],
   settlements: readonly Settlement[],
   reply: unknown,
+  lengths: ListLengths,
 ): SettleResult[] | undefined {
   if (!Array.isArray(reply) || reply.length !== groups.length) return undefined;
   const results = new Array<SettleResult>(settlements.length);
-  for (const [index, { positions, acksLease }] of groups.entries()) {
-    const letters: unknown = reply[index];
-    if (typeof letters !== "string") return undefined;
+  for (const [index, { leaseId, positions, acksLease }] of groups.entries()) {
+    const text: unknown = reply[index];
+    if (typeof text !== "string") return undefined;
+    const [letters = "", length] = text.length === 1 ? [text] : text.split(/(\d+)/);
+    if (length) noteLength(lengths, leaseId, Number(length));
     const isSame = letters === "D" || letters === "K" || letters === "L";
     if (!isSame && letters.length !== positions.length) return undefined;
     for (const [nth, position] of positions.entries()) {
@@ -216,4 +233,10 @@ function readResults(
     }
   }
   return results;
+}
+
+function noteLength(lengths: ListLengths, leaseId: string, length: number): void {
+  lengths.delete(leaseId);
+  lengths.set(leaseId, length);
+  if (lengths.size > MAX_LIST_LENGTHS) lengths.delete(lengths.keys().next().value as string);
 }

@@ -18,6 +18,16 @@ begin
     from eddy.appends where place = _place);
 end $$;
 
+-- True if the job is held, and its text lacks the save that a verdict continues. The last append usually decides.
+create or replace function eddy.lacks_save(_place bigint, _lease bigint, _continues text) returns boolean
+language plpgsql stable as $$
+begin
+  return (select true from eddy.appends where place = _place and substr(part, 2) collate "C" >= _continues
+      order by n desc limit 1) is null
+    and exists (select from eddy.jobs where place = _place and lease = _lease and state = 'held' and not exists (
+      select from unnest(string_to_array(saved, chr(10))) line where line collate "C" >= _continues));
+end $$;
+
 -- Saves a text for each of these jobs. Those in _appended add it to their text.
 create or replace function eddy.save_all(_lease eddy.leases, _places bigint[], _texts text[], _appended bigint[])
 returns void language plpgsql as $$
@@ -58,6 +68,9 @@ begin
   if cardinality(_ids) is distinct from jsonb_array_length(_args->'leases') then return; end if;
   if exists (select from jsonb_array_elements(_args->'parts') p where p->>3 is not null
     and (select jsonb_array_length(signals::jsonb) from eddy.jobs where place = (p->>0)::bigint) > (p->>3)::int)
+  then return; end if;
+  if exists (select from jsonb_array_elements(_args->'parts') p where p->>4 is not null
+    and eddy.lacks_save((p->>0)::bigint, _leases[array_position(_ids, p->>2)], p->>4))
   then return; end if;
   ${COMMIT_DURABLY}
   insert into eddy.appends (place, n, part)

@@ -294,6 +294,12 @@ begin
   if _is_durable then ${COMMIT_DURABLY}
   else perform set_config('synchronous_commit', 'off', true);
   end if;
+  -- After a failover that has lost a save, all verdicts of its lease are lost.
+  if _verdicts @? '$[*].continues' then
+    perform eddy.abandon(_name, jsonb_build_array(v->'lease')) from jsonb_array_elements(_verdicts) v
+    where v ? 'continues' and eddy.lacks_save((v->>'place')::bigint, (select n from eddy.leases
+      where queue = (select n from eddy.queues where name = _name) and id = v->>'lease'), v->>'continues');
+  end if;
   -- Saves do not hold the queue's lock while they wait for the disk.
   if _only_saves and _request - '{settle,leaseMs}'::text[] = '{}' and cardinality(_leases) = 1 then
     select * into strict _queue from eddy.queues where name = _name;

@@ -6,6 +6,9 @@
  * the JSON of a text. A slot alone drops the texts before it. Scripts only look for such lists once the
  * queue's field `appends` is set.
  *
+ * Reading the list for `Commit.continues` would cost each save a command. So a save returns the list's length,
+ * and the next one of that lease brings it back. A shorter list has lost writes.
+ *
  * @module
  */
 import { lua } from "./lua.ts";
@@ -60,22 +63,49 @@ local function with_last_text(lease, record, verdict)
   return record
 end
 
--- Carries out a save or an append. Returns the record that the lease holds afterwards.
+-- True if a job's text lacks the save that its verdict continues.
+local function lacks_save(lease, record, verdict)
+  local _, text = split_saved(record)
+  if not text or text >= verdict.continues then return false end
+  with_appended(lease, {}, 1)
+  for _, added in ipairs(state.appends and state.appended[whole(verdict.slot)] or {}) do
+    -- It begins with an escaped line break.
+    if string.sub(added, 3) >= verdict.continues then return false end
+  end
+  return true
+end
+
+-- Adds an entry to a lease's list. Returns the new length, or nil if the list has lost writes.
+local function add_entry(lease, entry, known_length)
+  local key = PREFIX .. 'appended:' .. lease
+  local length = must({'RPUSH', key, entry})
+  if length > known_length then
+    on_undo({'RPOP', key})
+    return length
+  end
+  must({'RPOP', key})
+end
+
+-- Carries out a save or an append. Returns the record that the lease holds afterwards, and the length of its
+-- list if that has grown. Returns nothing if the list has lost writes.
 local function save_text(lease, record, verdict)
-  local key, slot = PREFIX .. 'appended:' .. lease, whole(verdict.slot)
+  local slot, length = whole(verdict.slot), nil
   state.appended = nil
   if verdict.kind == 'p' then
     if not state.appends then set_field(state, 'appends', '1') end
-    push(key, {slot .. verdict.saved})
-    return record
+    length = add_entry(lease, slot .. verdict.saved, verdict.known_length)
+    return length and record, length
   end
   local head, text = split_saved(record)
   -- A late copy of a save changes nothing.
   if not head or text ~= '' and text >= string.sub(verdict.saved, 2, -2) then return record end
   local changed = with_last_text(lease, record, verdict)
-  if state.appends then push(key, {slot}) end
+  if state.appends then
+    length = add_entry(lease, slot, verdict.known_length)
+    if not length then return end
+  end
   must({'LSET', lease_key(lease), slot, changed})
   on_undo({'LSET', lease_key(lease), slot, record})
-  return changed
+  return changed, length
 end
 `;

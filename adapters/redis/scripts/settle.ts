@@ -25,6 +25,8 @@ import { lua } from "./lua.ts";
  *   forget. The children are `=` if they stay.
  * - `#` and a number, without an argument: the job's id stays taken for at least so many milliseconds.
  * - `@` and a number, without an argument: `Commit.seen`.
+ * - `=`: the JSON of `Commit.continues`.
+ * - `^` and a number, without an argument: the length that the lease's last save has returned. See `saves.ts`.
  * - `>`, without an argument: the job of a retry keeps its key's turn.
  * - `!`, without an argument: the text is only saved if the follow-ups can be added.
  * - `*` and a number: so many follow-ups. Each has five arguments: its queue, the dedupe window there,
@@ -32,7 +34,7 @@ import { lua } from "./lua.ts";
  * - `+`: the JSON of the text to save with the job. After `&`, it is appended.
  *
  * The result has a letter for each verdict, `d` done, `l` lost or `u` unseen, or one capital letter for all.
- * `K` is a `D` for which this call has kept all jobs.
+ * `K` is a `D` for which this call has kept all jobs. After saves, the length of the lease's list follows.
  */
 export const SETTLE = lua`
 local function read_verdict()
@@ -44,6 +46,8 @@ local function read_verdict()
   if contains(text, '?') then
     verdict.wait = {names = arg(), children = arg(), seen = tonumber(arg()), forgets = arg()}
   end
+  if contains(text, '=') then verdict.continues = string.sub(arg(), 2, -2) end
+  verdict.known_length = tonumber(string.match(text, '%^(%d+)') or 0)
   verdict.id_ms = string.match(text, '#(%d+)')
   verdict.seen = string.match(text, '@(%d+)')
   verdict.keeps_turn = contains(text, '>')
@@ -184,28 +188,38 @@ local function settle_each(id, open, records, verdicts)
   local key = lease_key(id)
   if #verdicts >= open and not records[1] then records = call('LRANGE', key, 1, -1) end
   local letters, slots, finished, follow_ups, has_stopped = '', {}, {}, {}, false
+  local is_behind, length = false, nil
   if state.keys then load(state, keys_of(records)) end
   for _, verdict in ipairs(verdicts) do
     local slot = verdict.slot
     local record = slot > 0 and (records[slot] or call('LINDEX', key, slot))
     local is_save = verdict.kind == 's' or verdict.kind == 'p'
+    local is_held = record and record ~= SETTLED
+    if is_held and verdict.continues and not (is_save and state.appends and verdict.known_length > 0) then
+      is_behind = is_behind or lacks_save(id, record, verdict)
+    end
+    if is_held and is_behind then record = nil end
     -- A save whose follow-ups can never be added makes a dead letter. It is lost, so that the handler stops.
     local is_fatal = is_save and record ~= SETTLED and why_unreachable(verdict.follow_ups)
     local has_unseen = verdict.seen and record and contains(record, '\r') and
       #signal_names(split_waits(record).signals) > tonumber(verdict.seen)
-    letters = letters .. (record and not is_fatal and (has_unseen and 'u' or 'd') or 'l')
+    local letter = record and not is_fatal and (has_unseen and 'u' or 'd') or 'l'
     if has_unseen and not is_save then record = nil end
     if state.watched and record then report(record, contains('akd', verdict.kind)) end
     if record == SETTLED then
       has_stopped = not is_save and stopped(id, slot) or has_stopped
     elseif record and is_save and not is_fatal then
-      records[slot] = save_text(id, record, verdict)
-      note_follow_ups(verdict, follow_ups)
+      local changed, grown = save_text(id, record, verdict)
+      records[slot] = changed
+      length = grown or length
+      is_behind = not changed
+      if changed then note_follow_ups(verdict, follow_ups) else letter = 'l' end
     elseif record then
       records[slot] = SETTLED
       slots[#slots + 1] = slot
       carry_out(with_last_text(id, record, verdict), verdict, finished, follow_ups)
     end
+    letters = letters .. letter
   end
   if #slots > 0 or has_stopped then free_slots(id, slots, open) end
   if #finished > 0 then keep_all(finished) end
@@ -213,7 +227,12 @@ local function settle_each(id, open, records, verdicts)
   commit()
   local surplus = #finished > 0 and call('ZCARD', DONE) - finished[#finished].keep.most or 0
   if surplus > 0 then drop_done(surplus) end
-  return #finished == #verdicts and 'K' or letters
+  if is_behind then
+    take_back(id, false)
+    state.news = true
+    commit()
+  end
+  return #finished == #verdicts and 'K' or letters .. (length and whole(length) or '')
 end
 
 -- Acks all jobs of a lease without reading them.
