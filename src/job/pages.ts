@@ -21,6 +21,7 @@ import {
 } from "../broker.ts";
 import { byteLength } from "../define/body.ts";
 import type { Send } from "../util/async.ts";
+import { assertReadable, parseEntry } from "./journal_faults.ts";
 import type { JournalEntry, SavedRun } from "./saved_run.ts";
 
 export type Write = NonNullable<Commit<never>["writes"]>[number];
@@ -100,7 +101,7 @@ export function toPages(run: string, first: number, text: string): Write[] {
 /** The first pages of a journal. */
 export interface ReadPages {
   readonly count: number;
-  readonly entries: readonly JournalEntry[];
+  readonly entries: readonly (JournalEntry | null)[];
   /** The text of the last page, and the line that it leaves incomplete. */
   readonly last: string;
   readonly rest: string;
@@ -114,21 +115,20 @@ export interface StoredJournal {
   readonly pages: ReadPages;
 }
 
-export class JournalLostError extends Error {}
-
 const NO_PAGES: ReadPages = { count: 0, entries: [], last: "", rest: "", bytes: 0, partBytes: 0 };
 
 /**
  * Returns all entries of a run. Makes a request for each part of its pages.
  *
  * @param known the result of an earlier read. Only its last page is read again, in case the store has lost it.
+ * @throws {UnreadableJournalError}
  */
 export async function readJournal(
   saved: SavedRun,
   read: (query: RecordQuery) => Promise<RecordPage>,
   known: ReadPages = NO_PAGES,
 ): Promise<StoredJournal> {
-  const { run = "", journal, pages: count = 0, parts = [], tail = "" } = saved;
+  const { run = "", journal, pages: count = 0, parts = [0], tail = "" } = saved;
   if (known.count > count) return readJournal(saved, read);
   const paged = [...known.entries];
   let { last, rest, bytes, partBytes } = known;
@@ -142,18 +142,19 @@ export async function readJournal(
     if (first >= known.count) partBytes = 0;
     else if (values.get(names.shift() as string) !== last) return readJournal(saved, read);
     for (const name of names) {
-      const value = values.get(name);
-      if (value === undefined) throw new JournalLostError(`The store lacks the journal's record ${name}`);
+      // A missing page reads as a line that is no entry.
+      const value = values.get(name) ?? "?\n";
       const lines = (rest + value).split("\n");
       [last, rest] = [value, lines.pop() as string];
-      for (const line of lines) paged.push(JSON.parse(line));
+      for (const line of lines) paged.push(parseEntry(line));
       const size = byteLength(value);
       partBytes += size;
       bytes += size;
     }
   }
   const entries = [...(journal?.entries ?? []), ...paged];
-  for (const line of tail.split("\n").slice(0, -1)) entries.push(JSON.parse(line));
+  for (const line of tail.split("\n").slice(0, -1)) entries.push(parseEntry(line));
+  assertReadable(entries);
   return { entries, pages: { count, entries: paged, last, rest, bytes, partBytes } };
 }
 

@@ -123,9 +123,11 @@ export function readSaved(text: string | undefined): Saved {
   const edits = lines.flatMap(({ output }) => output ?? []);
   const fields: Saved = Object.assign({}, ...lines, edits.length > 0 && { output: joinEdits(edits) });
   if (fields.journal !== undefined) {
-    const entries: JournalEntry[] = [];
-    for (const { at, entries: added } of lines.flatMap(({ journal }) => journal ?? []))
+    const entries: (JournalEntry | null)[] = [];
+    for (const { at, entries: added } of lines.flatMap(({ journal }) => journal ?? [])) {
+      if (at > entries.length) entries.push(null);
       entries.splice(at, Infinity, ...added);
+    }
     Object.assign(fields, { journal: { at: 0, entries } });
   }
   if (fields.records === undefined) return fields;

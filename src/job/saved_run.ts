@@ -161,7 +161,8 @@ export type JournalEntry =
 /** These entries replace everything behind the first `at` entries. */
 interface JournalEdit {
   readonly at: number;
-  readonly entries: readonly JournalEntry[];
+  /** Null stands for entries that the broker has lost. */
+  readonly entries: readonly (JournalEntry | null)[];
 }
 
 /** A call that has not ended, or a step in its backoff. */

@@ -7,10 +7,10 @@ import type { Broker, BrokerQueue, JobRef, MovedJob, RecordPage } from "../broke
 import type { WorkerDefinition } from "../define/worker.ts";
 import { notSupported } from "../errors.ts";
 import type { MovingQueue } from "../job/groups/moving.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
 import {
   deletePages,
   FIRST_SWEEP_MS,
-  JournalLostError,
   type Owner,
   ownerName,
   ownerWrite,
@@ -71,7 +71,7 @@ export async function childrenOfRun(queue: BrokerQueue, job: SavedJob): Promise<
     if (saved.pages) knownChildren.set(key, children);
     return children;
   } catch (error) {
-    if (error instanceof JournalLostError) return undefined;
+    if (error instanceof UnreadableJournalError) return undefined;
     throw error;
   }
 }

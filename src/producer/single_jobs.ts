@@ -23,9 +23,9 @@ import {
 } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { type GroupTies, shownHeaders, tiesOf } from "../job/groups/headers.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { tagsOf } from "../job/list/entries.ts";
 import { localWorkerOf } from "../job/local_workers.ts";
-import { JournalLostError } from "../job/pages.ts";
 import { hasJobSteps, type JobNote, readSaved, sendersHeaders } from "../job/saved.ts";
 import type { JournalEntry } from "../job/saved_run.ts";
 import { type WaitDetails, waitDetailsOf } from "../job/waits/details.ts";
@@ -52,7 +52,6 @@ import {
 } from "../workflow/control.ts";
 import {
   entriesOf,
-  JOURNAL_LOST,
   looseEndsOf,
   type RunDetails,
   type RunStatus,
@@ -291,9 +290,10 @@ export async function wholeDetailsOf(
   try {
     entries = await entriesOf(queue, saved);
   } catch (error) {
-    if (!(error instanceof JournalLostError)) throw error;
-    const lost = brief.resultLost && { resultLost: "The store has lost it" };
-    return { ...details, ...lost, run: { ...run, reason: run.reason ?? JOURNAL_LOST } };
+    if (!(error instanceof UnreadableJournalError)) throw error;
+    const lost = brief.resultLost && { resultLost: error.message };
+    const reason = job.state === "done" ? error.message : error.reason;
+    return { ...details, ...lost, run: { ...run, reason } };
   }
   const journal = new Journal(entries);
   const timeline = timelineOf(entries, journal);

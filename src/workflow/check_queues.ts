@@ -7,8 +7,8 @@
 import { type Broker, type BrokerQueue, type JobState, supports } from "../broker.ts";
 import type { WorkerDefinition, WorkerQueue } from "../define/worker.ts";
 import { notSupported } from "../errors.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { offered } from "../job/offered.ts";
-import { JournalLostError } from "../job/pages.ts";
 import { hasJobSteps, isRun } from "../job/saved.ts";
 import { shownId } from "../names.ts";
 import type { Platform } from "../platform.ts";
@@ -122,7 +122,7 @@ async function judge(
       (await misfitOf(own.handler, saved, platform, platform.wallNow(), own.options.createContext)) ?? FITS
     );
   } catch (error) {
-    if (error instanceof JournalLostError) return { effect: "blocked", reason: error.message };
+    if (error instanceof UnreadableJournalError) return { effect: "blocked", reason: error.reason };
     throw error;
   }
 }

@@ -16,7 +16,7 @@ import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } fr
 import type { ControlTarget } from "../job/control_target.ts";
 import { EXPIRES_HEADER } from "../job/enqueue/new_jobs.ts";
 import { withoutTies } from "../job/groups/headers.ts";
-import { JournalLostError } from "../job/pages.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
 import { statusOf } from "../job/status.ts";
@@ -24,7 +24,7 @@ import { type Signalled, sendSignal } from "../job/waits/signal.ts";
 import { newest } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
-import { entriesOf, JOURNAL_LOST, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
+import { entriesOf, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
 import { controlsIn, controlValue } from "./journal/signals.ts";
 import { listAsReady, listRequested } from "./list/outside_changes.ts";
@@ -188,7 +188,9 @@ export async function deleteJob(target: ControlTarget, id: string): Promise<bool
 /** Returns an error handler for a call that needs all of a run's journal. */
 export function refuseLost(id: string, verb: string): (error: unknown) => never {
   return (error) => {
-    throw error instanceof JournalLostError ? new RunRefusedError(id, verb, JOURNAL_LOST) : error;
+    if (!(error instanceof UnreadableJournalError)) throw error;
+    const why = error.message.replace(/^./, (first) => first.toLowerCase());
+    throw new RunRefusedError(id, verb, why);
   };
 }
 

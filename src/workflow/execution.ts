@@ -10,7 +10,8 @@ import { decodeValue } from "../define/values.ts";
 import { MAX_CRASHES, type Workflow } from "../define/workflow.ts";
 import { describeThrown } from "../errors.ts";
 import { hasExpired } from "../job/enqueue/new_jobs.ts";
-import { JournalLostError, type ReadPages, readJournal } from "../job/pages.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
+import { type ReadPages, readJournal } from "../job/pages.ts";
 import type { ContextScope } from "../job/running/app_context.ts";
 import type { Ending, RunEngine, RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
@@ -52,6 +53,7 @@ import {
   suspended,
   waiting,
 } from "./suspension.ts";
+import { unreadable } from "./unreadable.ts";
 
 const RELEASED: Conclusion = { verdict: () => ({ kind: "release" }), outcome: { kind: "interrupted" } };
 
@@ -189,7 +191,11 @@ export class Execution implements RunEngine {
       if (kept) text.loaded(kept.text.pageSizes);
       this.#journal = kept?.journal ?? (await this.#load(saved, pages));
     } catch (error) {
-      if (error instanceof JournalLostError) return this.#putOff(error.message);
+      if (error instanceof UnreadableJournalError) {
+        this.#pages = undefined;
+        this.#ending = unreadable(this.#run, error);
+        return;
+      }
       this.#job.spending?.noticeLimit(error);
       if (this.#interruption === undefined) {
         this.#job.log.warn("Could not read the journal", { error: describeThrown(error) });

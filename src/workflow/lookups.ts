@@ -7,7 +7,7 @@
 import { type Signal, supports } from "../broker.ts";
 import { readResult } from "../define/result.ts";
 import { BrokerRefusedError } from "../errors.ts";
-import { JournalLostError } from "../job/pages.ts";
+import { UnreadableJournalError } from "../job/journal_faults.ts";
 import type { RunJob } from "../job/running/engine.ts";
 import type { JobContext } from "../job/running/job_context.ts";
 import { isRun, readSaved } from "../job/saved.ts";
@@ -102,7 +102,7 @@ export class Lookups {
         const value = last?.type === "finish" ? last.value : isLarge ? undefined : job?.result;
         return value === undefined ? { ...outcome, left } : { value, left };
       } catch (error) {
-        if (error instanceof BrokerRefusedError || error instanceof JournalLostError) return outcome;
+        if (error instanceof BrokerRefusedError || error instanceof UnreadableJournalError) return outcome;
         throw error;
       }
     });

@@ -24,6 +24,7 @@ import {
   UnknownJobError,
 } from "../errors.ts";
 import { withAppHeaders } from "../job/enqueue/new_jobs.ts";
+import { intactEntries } from "../job/journal_faults.ts";
 import { entryOf } from "../job/list/entries.ts";
 import { changeSaved, readSaved } from "../job/saved.ts";
 import { MAX_SIGNAL_LENGTH, signalUnlessOver, storedName } from "../job/waits/signal.ts";
@@ -237,7 +238,7 @@ class Sending {
         return result === "delivered" || result === "repeated" ? "delivered" : undefined;
       }
       if (job !== undefined && job.state !== "done") return undefined;
-      const last = new Journal(await entriesOf(queue, saved));
+      const last = new Journal(await entriesOf(queue, saved).catch(intactEntries));
       if (last.received.has(this.#signal[0])) return "delivered";
       const result = await this.start(planned, last, unreadIn(last, saved.early ?? []), job?.doneAt);
       // The message is stored, so the caller must not hear of a failure. The entry also expires by itself.

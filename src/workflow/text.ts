@@ -241,8 +241,18 @@ export class RunText {
       {},
       { run, progress, listing, early, hasTakenKept, stream, nextHeaders, ...(group && { group }) },
     );
-    [this.#inline, this.#inlineLength, this.#unpaged, this.#pageBytes, this.bytes] = [[], 0, "", 0, 0];
     this.#confirmed = 0;
+    this.#emptyJournal();
+  }
+
+  /** Empties the journal, but keeps its name, so new pages replace the old. Call only just before a verdict. */
+  truncate(): void {
+    this.#change({ pages: undefined, parts: undefined, tail: undefined, pageBytes: undefined });
+    this.#emptyJournal();
+  }
+
+  #emptyJournal(): void {
+    [this.#inline, this.#inlineLength, this.#unpaged, this.#pageBytes, this.bytes] = [[], 0, "", 0, 0];
     this.#mustRewrite = true;
   }
 

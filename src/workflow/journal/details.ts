@@ -104,8 +104,6 @@ const EVENTS = {
   now: "woken",
 } as const;
 
-export const JOURNAL_LOST = "the store has lost a part of its journal";
-
 /** Returns undefined for a job that no workflow has had. */
 export function runOf({ state }: Pick<PeekedJob, "state">, saved: Saved): RunDetails | undefined {
   const { run, status: stored, reason } = saved;
