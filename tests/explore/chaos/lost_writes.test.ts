@@ -14,18 +14,21 @@ const LAG_MS = 400;
 const FATES = ["ships", "fails", "waits", "hasty"] as const;
 const ENDS = { ships: "done", fails: "failed", waits: "cancelled", hasty: "cancelled" };
 
-test("every run that the broker still has ends, and its work is undone or named", async () => {
+test("every run that the broker still has ends, and all work that it knows of is undone or named", async () => {
   await using redis = await startLaggingSentinel(LAG_MS);
   /** The keys under which each step of each order was booked, and those that were refunded. */
   const ledger = new Map<string, { booked: Set<string>; refunded: Set<string> }>();
   const account = (name: string) =>
     ledger.get(name) ?? ledger.set(name, { booked: new Set(), refunded: new Set() }).get(name)!;
+  /** When each of them last began. */
+  const begunAt = new Map<string, number>();
   const counts = { repeatedSteps: 0, lostEnqueues: 0, named: 0, cancelledBeforeRepeat: 0 };
   const book = (run: Run, id: string, step: string, size = 0) => {
     const { booked, refunded } = account(`${id} ${step}`);
     const work = async ({ idempotencyKey: key }) => {
       if (booked.has(key)) counts.repeatedSteps += 1;
       booked.add(key);
+      begunAt.set(`${id} ${step}`, Date.now());
       await Bun.sleep(Math.random() * 600);
       return { key, filler: "x".repeat(size) };
     };
@@ -105,9 +108,10 @@ test("every run that the broker still has ends, and its work is undone or named"
       if (booked.size - refunded.size === (fate === "ships" ? 1 : 0)) continue;
       const call = run.calls?.find(({ name }) => name === step);
       const own = call?.child ? (await jobs.find(labels, call.child.id))?.run?.calls?.[0] : call;
+      // The broker has lost each start of the step that led to an attempt. `docs/runs.md` states this limit.
+      const isUnknown = !own?.history?.some(({ at }) => at <= begunAt.get(`${id} ${step}`)!);
       if (run.notUndone?.some((one) => one.step === step)) counts.named += 1;
-      // No server knows that this step has begun. See "What it can lose" in the manual's page on Redis.
-      else if (fate === "hasty" && !own?.history?.length) counts.cancelledBeforeRepeat += 1;
+      else if (fate === "hasty" && booked.size > 0 && isUnknown) counts.cancelledBeforeRepeat += 1;
       else problems.push(`${id} (${fate}) has not balanced ${step}: ${JSON.stringify(own)}`);
     }
   }
