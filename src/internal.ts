@@ -71,7 +71,7 @@ export {
 // Lists of jobs and runs, and how both are shown
 
 export { describeNotUndone } from "./define/failed_job.ts";
-export { ACTS_ON, FAILING, groupFailures } from "./job/list/types.ts";
+export { ACTS_ON, FAILING, groupFailures, isStop, withPage } from "./job/list/types.ts";
 export { STATUSES } from "./job/status.ts";
 export { actOnPage, BULK_CURSOR } from "./producer/bulk.ts";
 export { PAGE_CURSOR } from "./producer/job_pages.ts";
@@ -84,7 +84,6 @@ export {
   shownWithBody,
 } from "./producer/shown_job.ts";
 export { firstLines } from "./root_cause.ts";
-export { actOnRuns } from "./workflow/list/bulk_actions.ts";
 export { allQueueNames, assertHasWorkflows, CURSOR, FILTER, listRuns } from "./workflow/list/list.ts";
 
 // Whole queues, with their keys, groups and schedules

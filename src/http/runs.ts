@@ -5,7 +5,7 @@
  */
 import { Hono } from "hono/tiny";
 import * as v from "valibot";
-import { ACTS_ON, actOnPage, actOnRuns, BULK_CURSOR, CURSOR, FILTER, listRuns } from "../internal.ts";
+import { ACTS_ON, actOnPage, BULK_CURSOR, CURSOR, FILTER, listRuns } from "../internal.ts";
 import type { BulkAction, RunFilter } from "../mod.ts";
 import { oneOf, options, wholeText } from "../util/validate.ts";
 import type { QueueRegistry } from "./registry.ts";
@@ -45,8 +45,10 @@ export function runRoutes(registry: QueueRegistry): Hono {
       const { cursor, ...filter } = await jsonOptionsOf(c.req.raw, RUN_ACTION_OPTIONS);
       const targets = await registry.workflows(filter.queue);
       // The dashboard confirms an action by the runs that it lists. So plain jobs need their queue's name.
-      const act = filter.queue === undefined ? actOnRuns : actOnPage;
-      return c.json(await act(targets, action, filter, { limit: 50, cursor }, true).catch(refuseOption));
+      const scope = filter.queue === undefined ? "runs" : "named";
+      return c.json(
+        await actOnPage(targets, action, filter, { limit: 50, cursor }, scope).catch(refuseOption),
+      );
     });
     refuseOtherMethods(routes, `/runs/${action}`, CHANGE_METHODS);
   }

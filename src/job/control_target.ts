@@ -9,7 +9,7 @@ import type { Platform } from "../platform.ts";
 export interface ControlTarget {
   readonly broker: Broker;
   readonly queue: BrokerQueue;
-  readonly platform: Pick<Platform, "randomId" | "wallNow" | "limits">;
+  readonly platform: Pick<Platform, "randomId" | "wallNow" | "setTimer" | "limits">;
   /**
    * Undefined if the caller does not know the queue's handler. A job then is a run if it has begun, or is
    * marked.

@@ -10,83 +10,119 @@ import { InvalidOptionError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { allGroups, cancelGroup } from "../job/groups/lookup.ts";
-import type { BulkAction, BulkPage, BulkRefusal, BulkResult, RunFilter } from "../job/list/types.ts";
+import {
+  type BulkAction,
+  type BulkPage,
+  type BulkRefusal,
+  type BulkResult,
+  isStop,
+  type RunFilter,
+} from "../job/list/types.ts";
 import { isRun } from "../job/saved.ts";
 import { shownId, storedId } from "../names.ts";
+import { Cancellation } from "../workflow/cancellation.ts";
 import { cancelJob } from "../workflow/control.ts";
 import { actOnRuns } from "../workflow/list/bulk_actions.ts";
 import type { PageRequest } from "../workflow/list/list.ts";
 import { firstJobs } from "./job_pages.ts";
 import { able, JOB_STATES } from "./queue_control.ts";
+import { STOP_STATE, stopPage } from "./stop.ts";
 
 const SHARES_ID = "a job of another key has the same id";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /**
- * A place in the list of runs, or `QUEUE.SEARCH.NOTE` in the backlogs. A redrive notes when the queue's
- * newest dead letter died. A cancel notes twice its passes so far, plus one if this pass has found a job.
+ * A place in the list of runs, or `QUEUE.SEARCH.TIME` in the backlogs. A search of dead letters notes when the
+ * newest one died. A stop adds its own state.
  */
+const PLACE = "[\\da-z]{13,30}|[\\w-]+\\.\\d\\.\\d*";
 export const BULK_CURSOR = v.optional(
-  v.pipe(v.string(CURSOR_HELP), v.regex(/^([\da-z]{13,30}|[\w-]+\.\d\.\d*)$/, CURSOR_HELP)),
+  v.pipe(
+    v.string(CURSOR_HELP),
+    v.regex(new RegExp(`^(${PLACE}|(${PLACE}|\\d*)${STOP_STATE})$`), CURSOR_HELP),
+  ),
 );
 
-/** Jobs may enqueue more into a queue that was searched. So a cancel makes up to this many passes. */
-const MAX_PASSES = 5;
-
-/** In this order, one change of state cannot hide a job, and a key's line goes before its first job. */
+/** A job that a stop holds may come due, be claimed and be delayed again. In this order, it is still found. */
 const SEARCHES: Partial<Record<BulkAction, readonly JobState[]>> = {
-  cancel: ["ready", "held", "delayed", "ready"],
+  cancel: ["delayed", "ready", "held", "delayed"],
   redrive: ["dead"],
+  delete: ["dead"],
 };
 
-/** @param isNamed is true if the caller has named these queues, so that none may be passed over. */
+/**
+ * - `runs`: leaves out plain jobs.
+ * - `all`: also takes the plain jobs of a key, where a queue can be searched for them.
+ * - `named`: the same, but the caller has named the queues, so that none may be passed over.
+ */
+type BulkScope = "runs" | "all" | "named";
+
 export async function actOnPage(
-  targets: readonly ControlTarget[],
+  given: readonly ControlTarget[],
   action: BulkAction,
   filter: RunFilter,
   page: PageRequest,
-  isNamed: boolean,
+  scope: BulkScope,
 ): Promise<BulkPage> {
-  const states = searchedStates(action, filter);
-  const named = isNamed ? targets.find(({ isWorkflow }) => isWorkflow === false) : undefined;
-  if (named && states.length === 0)
+  const states = scope === "runs" ? [] : searchedStates(action, filter);
+  const plain = scope === "named" ? given.find(({ isWorkflow }) => isWorkflow === false) : undefined;
+  if (plain && states.length === 0)
     throw new InvalidOptionError(
-      `Cannot ${action} these jobs: queue ${named.queue.name} has a plain handler, whose jobs can only be cancelled or redriven by their key`,
+      `Cannot ${action} these jobs: queue ${plain.queue.name} has a plain handler, whose jobs can only be cancelled, redriven or deleted by their key`,
     );
-  if (named) mustSupport(named.broker, "keys", "key", "for a search");
-  // Some runs are not listed before they begin, so a cancel searches the backlogs of workflows too.
-  const searched = targets
-    .filter(
-      ({ broker, isWorkflow }) =>
-        states[0] && (action === "cancel" || !isWorkflow) && supports(broker, "keys"),
-    )
+  if (plain) mustSupport(plain.broker, "keys", "key", "for a search");
+  const targets = given
+    .filter(({ queue }) => queue.name === (filter.queue ?? queue.name))
+    .filter(({ isWorkflow }) => isWorkflow !== false || states.length > 0)
     .sort((a, b) => (a.queue.name < b.queue.name ? -1 : 1));
-  const cursorAt = (index: number, search: number, note: number): Pick<BulkPage, "cursor"> =>
-    searched[index] ? { cursor: `${searched[index].queue.name}.${search}.${note}` } : {};
+  const search = (cursor: string | undefined, cancellation: Cancellation): Promise<BulkPage> =>
+    searchPage({ targets, action, filter, states, cancellation }, { ...page, cursor });
+  if (!isStop(action, filter)) return search(page.cursor, new Cancellation());
+  const held = targets.filter(({ broker }) => filter.key === undefined || supports(broker, "keys"));
+  return stopPage(held, filter, page.cursor, search);
+}
+
+interface Search {
+  readonly targets: readonly ControlTarget[];
+  readonly action: BulkAction;
+  readonly filter: RunFilter;
+  /** The states to search in each backlog, in order. */
+  readonly states: readonly JobState[];
+  readonly cancellation: Cancellation;
+}
+
+async function searchPage(search: Search, page: PageRequest): Promise<BulkPage> {
+  const { targets, action, filter, states, cancellation } = search;
+  // Some runs are not listed before they begin, so a cancel searches the backlogs of workflows too.
+  const searched = targets.filter(
+    ({ broker, isWorkflow }) => states[0] && (action === "cancel" || !isWorkflow) && supports(broker, "keys"),
+  );
+  const cursorAt = (index: number, step = 0, diedBy = 0): Pick<BulkPage, "cursor"> =>
+    searched[index] ? { cursor: `${searched[index].queue.name}.${step}.${diedBy}` } : {};
   const [name, ...numbers] = page.cursor?.split(".") ?? [];
-  const [search, noted = 0] = numbers.map(Number);
-  if (search === undefined)
-    return { ...cursorAt(0, 0, 0), ...(await actOnRuns(targets, action, filter, page)) };
+  const [step, noted = 0] = numbers.map(Number);
+  if (page.cursor?.includes("~")) throw foreignCursor();
+  if (step === undefined)
+    return { ...cursorAt(0), ...(await actOnRuns(targets, action, filter, page, cancellation)) };
 
   const index = searched.findIndex(({ queue }) => queue.name === name);
-  const [target, state] = [searched[index], states[search]];
-  if (target === undefined || state === undefined)
-    throw new InvalidOptionError("The cursor belongs to another action or filter. Begin again without it");
+  const [target, state] = [searched[index], states[step]];
+  if (target === undefined || state === undefined) throw foreignCursor();
   // A job that fails again meanwhile is not redriven twice.
   const diedBy = state === "dead" ? noted || (await lastDeath(target)) : 0;
   const limit = Math.ceil(Math.min(page.limit, target.platform.limits.requests / 4));
   // Before the ready jobs, which those of groups may join meanwhile.
-  const ofGroups = action === "cancel" && search === 0 ? await cancelWhenDone(target, searched, filter) : 0;
-  const own = await actOnFirst(target, state, filter, limit, diedBy);
-  const result = { ...own, changed: own.changed + ofGroups };
-  const found = own.changed + own.refused.length;
-  const hasMoved = found > result.refused.filter(({ reason }) => reason === SHARES_ID).length;
-  const note = state === "dead" ? diedBy : noted | Number(hasMoved);
-  const next = search + (found === limit && hasMoved ? 0 : 1);
-  if (next < states.length) return { ...result, ...cursorAt(index, next, note) };
-  if (state === "dead") return { ...result, ...cursorAt(index + 1, 0, 0) };
-  const repeats = index + 1 === searched.length && note % 2 === 1 && note < 2 * MAX_PASSES - 1;
-  return { ...result, ...(repeats ? cursorAt(0, 0, note + 1) : cursorAt(index + 1, 0, note)) };
+  const ofGroups = action === "cancel" && step === 0 ? await cancelWhenDone(target, searched, filter) : 0;
+  const { changed, refused } = await actOnFirst(search, target, state, limit, diedBy);
+  const found = changed + refused.length;
+  const hasMore = found === limit && found > refused.filter(({ reason }) => reason === SHARES_ID).length;
+  const next = hasMore ? step : step + 1;
+  const cursor = next < states.length ? cursorAt(index, next, diedBy) : cursorAt(index + 1);
+  return { changed: changed + ofGroups, refused, ...cursor };
+}
+
+function foreignCursor(): InvalidOptionError {
+  return new InvalidOptionError("The cursor belongs to another action or filter. Begin again without it");
 }
 
 /** Cancels the jobs that wait for a group of this queue. They are in no backlog yet. Returns how many. */
@@ -106,12 +142,13 @@ async function cancelWhenDone(
 }
 
 async function actOnFirst(
+  search: Search,
   target: ControlTarget,
   state: JobState,
-  { key, since = 0, until = Infinity }: RunFilter,
   limit: number,
   diedBy: number,
 ): Promise<BulkResult> {
+  const { key, since = 0, until = Infinity } = search.filter;
   const isWanted = (job: PeekedJob): boolean =>
     !isListed(target, job) &&
     job.enqueuedAt >= since &&
@@ -121,7 +158,7 @@ async function actOnFirst(
   const refused: BulkRefusal[] = [];
   // Cancelling the first job of a key would let the second one run.
   for (const job of state === "dead" ? jobs : jobs.reverse()) {
-    const reason = await change(target, job);
+    const reason = await change(search, target, job);
     if (reason !== undefined) refused.push({ queue: target.queue.name, id: shownId(job.id), reason });
   }
   return { changed: jobs.length - refused.length, refused };
@@ -140,9 +177,10 @@ export function searchedStates(
   { key, tag, step, error, notUndone, state }: Omit<RunFilter, "queue" | "since" | "until">,
 ): JobState[] {
   if (key === undefined || (tag ?? step ?? error ?? notUndone) !== undefined) return [];
-  return (SEARCHES[action] ?? []).filter(
-    (one) => state === undefined || one === Reflect.get(JOB_STATES, state),
-  );
+  const all = SEARCHES[action] ?? [];
+  return state === undefined
+    ? [...all]
+    : [...new Set(all)].filter((one) => one === Reflect.get(JOB_STATES, state));
 }
 
 async function lastDeath(target: ControlTarget): Promise<number> {
@@ -150,8 +188,9 @@ async function lastDeath(target: ControlTarget): Promise<number> {
   return Math.ceil(newest?.diedAt ?? 0);
 }
 
-/** Redrives a dead letter, and cancels any other job. Returns why it could not. */
+/** Redrives or deletes a dead letter, and cancels any other job. Returns why it could not. */
 async function change(
+  { action, cancellation }: Search,
   target: ControlTarget,
   { id, key, state, headers }: PeekedJob,
 ): Promise<string | undefined> {
@@ -161,11 +200,13 @@ async function change(
     (isDead || UNIQUE_HEADER in headers) &&
     (await able(target, "find").find(id, isDead ? [state] : undefined));
   if (first && first.key !== key) return SHARES_ID;
+  if (action === "delete")
+    return (await able(target, "deleteDead").deleteDead(id)) ? undefined : "it is gone";
   if (isDead)
     return (await able(target, "redrive").redrive({ ids: [id], limit: 1 })) > 0 ? undefined : "it is gone";
   if (target.isWorkflow ?? RUN_HEADER in headers) {
     // No step begins after this. So a run that still has no journal can be deleted like a plain job.
-    await cancelJob(target, shownId(id));
+    await cancelJob(target, shownId(id), cancellation);
     const job = await able(target, "find").find(id);
     if (job === undefined || isRun(job)) return undefined;
   }

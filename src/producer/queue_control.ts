@@ -8,6 +8,7 @@ import { notSupported } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import { mustSupport } from "../job/enqueue/new_jobs.ts";
 import { rescueSchedules } from "../schedules/adopt.ts";
+import { queuesOfChildren, unlistChildren } from "../workflow/list/cleared_children.ts";
 import { afterClear } from "../workflow/sweep.ts";
 
 export interface QueueCounts {
@@ -40,7 +41,7 @@ export const JOB_STATES: Readonly<Record<CountedState, JobState>> = {
   done: "done",
 };
 
-type Method = "sizes" | "peek" | "clear" | "redrive" | "pause" | "resume" | "cancel" | "find";
+type Method = "sizes" | "peek" | "clear" | "redrive" | "pause" | "resume" | "cancel" | "find" | "deleteDead";
 
 /** @throws {NotSupportedError} if the queue lacks this method. */
 export function able<Name extends Method>(
@@ -60,8 +61,10 @@ export async function countJobs(target: ControlTarget): Promise<QueueCounts> {
 export async function clearQueue(target: ControlTarget, states: readonly ClearedState[]): Promise<number> {
   const queue = able(target, "clear");
   await rescueSchedules(target.queue, target.platform, states);
+  const others = await queuesOfChildren(target, states);
   const cleared = await queue.clear(states);
   if (cleared > 0) await afterClear(target, states);
+  await unlistChildren(target, others);
   return cleared;
 }
 

@@ -14,6 +14,7 @@ import {
   type BulkResult,
   type RunFilter,
   type RunPage,
+  withPage,
 } from "../job/list/types.ts";
 import { callable, invalid, oneOf, options, validate, validateValue, whole } from "../util/validate.ts";
 import { CURSOR, FILTER, hasNoRuns, listRuns } from "../workflow/list/list.ts";
@@ -85,8 +86,8 @@ export async function actOnAll(
   const targets = await open(queue && [queue].flat());
   let all: BulkResult = { changed: 0, refused: [] };
   do {
-    const page = await actOnPage(targets, action, filter, { limit: 200, cursor }, queue !== undefined);
-    all = { changed: all.changed + page.changed, refused: [...all.refused, ...page.refused] };
+    const page = await actOnPage(targets, action, filter, { limit: 200, cursor }, queue ? "named" : "all");
+    all = withPage(all, page);
     cursor = page.cursor;
     onProgress?.({ ...all, cursor });
   } while (cursor !== undefined);

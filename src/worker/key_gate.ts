@@ -1,17 +1,21 @@
 /**
- * Keeps the jobs of paused keys from starting in one queue of a worker.
+ * Keeps the jobs of paused keys, and those that a cancel holds, from starting in one queue of a worker.
  *
  * @module
  */
-import type { BrokerQueue, ClaimReply, RecordQueue, Verdict } from "../broker.ts";
+import type { BrokerQueue, ClaimReply, Delivery, RecordQueue, Verdict } from "../broker.ts";
 import type { PauseKeyOptions } from "../define/job.ts";
 import { type KnownPauses, pauseKey } from "../job/paused_keys/changes.ts";
-import { type Blocker, markOf, PAUSES, readPauses, stampOf } from "../job/paused_keys/store.ts";
+import { holdNamesOf } from "../job/paused_keys/holds.ts";
+import { type Blocker, endOfHolds, markOf, PAUSES, readPauses, stampOf } from "../job/paused_keys/store.ts";
 import { type Send, withDeadline } from "../util/async.ts";
+import { hasCancel } from "../workflow/journal/signals.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
-const NONE: KnownPauses = { mark: "", ends: new Map() };
+const NONE: KnownPauses = { mark: "", ends: new Map(), holds: [] };
 const BACK_IN_LINE: Verdict = { kind: "retry", delayMs: 0, isFree: true, keepsTurn: false };
+/** Nothing wakes a job that is held for its tag or its parent, so it returns after a few seconds. */
+const HELD: Verdict = { kind: "retry", delayMs: 5_000, isFree: true };
 
 type KeyGateDeps = HandlerRunnerDeps & { readonly queue: BrokerQueue };
 
@@ -28,11 +32,11 @@ export class KeyGate {
     const { queue, platform, state } = this.#deps;
     const mark = markOf(records?.version);
     if (mark === "") this.#known = NONE;
-    if (mark === this.#known.mark || deliveries.every(({ key }) => key === undefined)) return undefined;
+    if (mark === this.#known.mark || !deliveries.some(mayHaveToWait)) return undefined;
     const store = { queue: queue as RecordQueue, platform, send: this.#send };
     if (state.worker.canAfford("optional", state))
-      return readPauses(store).then(({ main, ends }) => {
-        this.#known = { mark: markOf(main?.version), ends };
+      return readPauses(store).then(({ main, ends, holds }) => {
+        this.#known = { mark: markOf(main?.version), ends, holds };
       });
     // The drain releases the jobs.
     state.stoppedTaking = "requests";
@@ -52,23 +56,34 @@ export class KeyGate {
   }
 
   /**
-   * Returns the jobs of paused keys that have not started. The first of each key becomes a blocker. The
+   * Returns the paused and held jobs that have not started. The first of each key becomes a blocker. The
    * others join their key's line, so that a resume has few jobs to wake.
    */
   putBack(now: number): void {
-    const { ends } = this.#known;
-    if (ends.size === 0) return;
+    const { ends, holds } = this.#known;
+    if (ends.size + holds.length === 0) return;
     const { platform, state } = this.#deps;
     const wallNow = platform.wallNow();
+    // A cancelled job only ends, and its undos must not wait.
+    const heldUntil = ({ signals = [] }: Delivery, names: readonly string[]): number =>
+      hasCancel(signals) ? 0 : endOfHolds(holds, names);
+    const keyEnd = (delivery: Delivery): number =>
+      delivery.key === undefined
+        ? 0
+        : Math.max(ends.get(delivery.key) ?? 0, heldUntil(delivery, [`key ${delivery.key}`]));
     const jobs = [...state.lastChances, ...state.waiting].filter(
-      ({ delivery }) => (ends.get(delivery.key ?? "") ?? 0) > wallNow,
+      ({ delivery }) => Math.max(keyEnd(delivery), heldUntil(delivery, holdNamesOf(delivery))) > wallNow,
     );
     state.unqueue(jobs);
     state.taken -= jobs.length;
     const blocked = new Set<string>();
     for (const job of jobs) {
       const { id, key = "", attempt } = job.delivery;
-      const blocker = { id, key, until: ends.get(key) as number, stamp: stampOf(job.delivery, attempt - 1) };
+      const blocker = { id, key, until: keyEnd(job.delivery), stamp: stampOf(job.delivery, attempt - 1) };
+      if (blocker.until <= wallNow) {
+        state.addVerdict(job, HELD, now);
+        continue;
+      }
       state.addVerdict(
         job,
         blocked.has(key) ? BACK_IN_LINE : blocking(blocker, platform.randomId(), wallNow),
@@ -82,6 +97,10 @@ export class KeyGate {
     const { platform, context, state } = this.#deps;
     return withDeadline(platform, state.options.settings.requestTimeoutMs, context.broker.name, verb, call());
   };
+}
+
+function mayHaveToWait(delivery: Delivery): boolean {
+  return delivery.key !== undefined || holdNamesOf(delivery).length > 0;
 }
 
 function blocking(blocker: Blocker, version: string, wallNow: number): Verdict {

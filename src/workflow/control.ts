@@ -3,14 +3,7 @@
  *
  * @module
  */
-import {
-  type BrokerQueue,
-  type JobState,
-  MOST_SIGNALS_LENGTH,
-  offers,
-  type PeekedJob,
-  supports,
-} from "../broker.ts";
+import { MOST_SIGNALS_LENGTH, offers, supports, type BrokerQueue, type JobState, type PeekedJob } from "../broker.ts";
 import { CHILD_HEADER, RUN_HEADER } from "../define/checked.ts";
 import { NotSupportedError, RunRefusedError, TooLargeError, UnknownJobError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
@@ -20,13 +13,14 @@ import { UnreadableJournalError } from "../job/journal_faults.ts";
 import { changeSaved, hasJobSteps, readSaved, type Saved } from "../job/saved.ts";
 import type { Control, ControlAction } from "../job/saved_run.ts";
 import { statusOf } from "../job/status.ts";
-import { type Signalled, sendSignal } from "../job/waits/signal.ts";
+import { sendSignal, type Signalled } from "../job/waits/signal.ts";
 import { newest } from "../job/waits/wait_for_end.ts";
 import { storedId } from "../names.ts";
 import { didYouMean, isPlain } from "../util/validate.ts";
-import { entriesOf, type RunDetails, type RunStatus, runOf } from "./journal/details.ts";
+import { Cancellation, progressOf } from "./cancellation.ts";
+import { entriesOf, runOf, type RunDetails, type RunStatus } from "./journal/details.ts";
 import { Journal } from "./journal/journal.ts";
-import { controlsIn, controlValue } from "./journal/signals.ts";
+import { controlValue, controlsIn } from "./journal/signals.ts";
 import { listAsReady, listRequested } from "./list/outside_changes.ts";
 import { withItsRecords } from "./list/removal.ts";
 
@@ -51,24 +45,42 @@ export interface ChangedJob {
 /** A sleeping run is ready for a moment after each signal. */
 const WAITING: readonly RunStatus[] = ["ready", "sleeping", "waiting", "retrying"];
 
-/** Deletes a plain job, and asks a run to end. A run that has ended stays as it is. */
-export async function cancelJob(target: ControlTarget, id: string): Promise<ChangedJob> {
+/**
+ * Deletes a plain job, and asks a run and its descendants to end. A run that has ended stays as it is. In a
+ * repeated search, a run that has its cancel already is returned as `cancelled`.
+ */
+export async function cancelJob(
+  target: ControlTarget,
+  id: string,
+  cancellation: Cancellation = new Cancellation(),
+): Promise<ChangedJob> {
+  const { queue } = target;
   const run = target.isWorkflow === false ? undefined : await findRun(target, id);
   if (run !== undefined) {
     const changed = { was: run.job.state, run: run.status };
     if (changed.was === "done" || changed.was === "dead") return changed;
+    const known = cancellation.isRepeat ? await progressOf(queue, run.job) : undefined;
+    if (known?.isCancelled) {
+      await cancellation.passOn(target, known);
+      return { ...changed, run: "cancelled" };
+    }
     const result = await request(target, id, "cancel", run.saved.version ?? 0);
     if (result === "ended") return { was: "done" };
     if (result === "dead") return { was: "dead", run: "failed" };
     // No signal ends the delay that a run was enqueued with.
     if (result === "delivered" && !hasBegun(run) && changed.was === "delayed")
-      await target.queue.runNow?.(run.job.id);
-    if (result === "delivered") return changed;
+      await queue.runNow?.(run.job.id);
+    if (result === "delivered") {
+      // Its worker may have started children since the first lookup.
+      const job = changed.was === "held" ? await queue.find?.(run.job.id) : run.job;
+      if (job && job.state !== "done") await cancellation.passOn(target, await progressOf(queue, job));
+      return changed;
+    }
     // The run has left this store meanwhile.
     if (hasBegun(run)) return { was: undefined };
   }
   // A run that waits for its group takes no signal, and has nothing to undo.
-  return { was: await target.queue.cancel?.(storedId(id)) };
+  return { was: await queue.cancel?.(storedId(id)) };
 }
 
 export async function runJobNow(target: ControlTarget, id: string): Promise<ChangedJob> {

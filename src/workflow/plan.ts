@@ -260,8 +260,9 @@ function planOutcomes(journal: Journal, situation: PlanSituation): PlanCommand[]
 function planHalted(journal: Journal, situation: PlanSituation, idle: Idle): PlanCommand[] {
   const { now, fn, running } = situation;
   const open = [...journal.open];
-  // A job that the function has asked for is still enqueued.
-  const isUnsent = ({ kind, outcome }: Call): boolean => kind === "enqueue" && !outcome && !fn.blocked;
+  // A job that the function has asked for is still enqueued, unless the run is cancelled.
+  const mayEnqueue = !fn.blocked && journal.halt?.reason !== "cancelled";
+  const isUnsent = ({ kind, outcome }: Call): boolean => kind === "enqueue" && !outcome && mayEnqueue;
   const closing = close(
     fn,
     open.filter((call) => call.kind !== "undo" && !isUnsent(call)),

@@ -577,6 +577,9 @@ export const RUNS = shape<RunPage>({
 export const CHANGED_RUNS = shape<BulkPage>({
   changed: count,
   refused: v.array(shape<BulkRefusal>({ queue: text, id: text, reason: text })),
+  isIncomplete: v.optional(
+    described(v.literal(true), "Present on the last page of a cancel by key or tag, if work may be left"),
+  ),
   cursor: runCursor,
 });
 export const DELETED_JOB = v.object({ queue: text, id: text, deleted: v.literal(true) });

@@ -37,7 +37,10 @@ export default defineCommand({
 with its zone, or Unix milliseconds.
 
 --action changes nothing without --yes. It prints how many runs it would change, and the command that does so.`,
-  exits: { 0: "success", 1: `the action was refused for a run, or the command ${FAILED_HELP}` },
+  exits: {
+    0: "success",
+    1: `the action was refused for a run, a cancel may have left work, or the command ${FAILED_HELP}`,
+  },
   flags: FLAGS,
   inEveryPartition: ({ flags }) => flags.cursor === undefined,
   async run(context, { flags, positionals: queues }) {

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { ACTS_ON } from "../../../src/internal.ts";
-import type { BulkAction, BulkPage, BulkRefusal, RunFilter } from "../../../src/mod.ts";
+import { ACTS_ON, isStop, withPage } from "../../../src/internal.ts";
+import type { BulkAction, BulkPage, BulkResult, RunFilter } from "../../../src/mod.ts";
 import { counted } from "../../../src/util/counted.ts";
 import { FAILED } from "../command.ts";
 import { printable, printableJson } from "../printable.ts";
@@ -15,7 +15,7 @@ interface CountedRuns {
   readonly count: number;
   /** The queues of the counted runs. */
   readonly queues: ReadonlySet<string>;
-  /** The filter without runs that are newer than the counted ones. */
+  /** The filter without runs that are newer than the counted ones. A stop takes those too. */
   readonly filter: RunFilter;
 }
 
@@ -35,7 +35,11 @@ export async function countRuns(
     }
     io.progress(`Counted ${counted(count, "run")}`);
   }
-  return { count, queues, filter: { ...filter, until: Math.floor(newest) + 1 } };
+  return {
+    count,
+    queues,
+    filter: isStop(action, filter) ? filter : { ...filter, until: Math.floor(newest) + 1 },
+  };
 }
 
 /** @param command the command line that carries the action out. */
@@ -52,6 +56,7 @@ const DONE: Readonly<Record<BulkAction, string>> = {
   resume: "Asked to resume",
   redrive: "Requeued",
   restart: "Restarted",
+  delete: "Deleted",
 };
 
 /** Returns the exit code. Prints the result so far also if a request fails. */
@@ -61,25 +66,26 @@ export async function act(
   { count, queues, filter }: CountedRuns,
 ): Promise<number> {
   if (!json) io.out(`${counted(count, "run")} to ${action}`);
-  let changed = 0;
-  const refused: BulkRefusal[] = [];
+  let all: BulkResult = { changed: 0, refused: [] };
   try {
-    for (const queue of queues) {
+    // A successor may be in a queue that had no run when they were counted.
+    for (const queue of isStop(action, filter) ? store.wholeQueues : queues) {
       let page: BulkPage | undefined;
       do {
         page = await store.act(action, { ...filter, queue }, page?.cursor);
-        changed += page.changed;
-        refused.push(...page.refused);
-        io.progress(progressBar(changed + refused.length, count, "runs"));
+        all = withPage(all, page);
+        io.progress(progressBar(Math.min(count, all.changed + all.refused.length), count, "runs"));
       } while (page.cursor !== undefined);
     }
   } catch (error) {
     io.err("The action has stopped before its end. It is safe to repeat the command");
     throw error;
   } finally {
+    const { changed, refused, isIncomplete } = all;
     const text = `${DONE[action]} ${counted(changed, "run")}, ${refused.length} refused`;
-    io.out(json ? printableJson({ action, count, changed, refused }) : text);
+    io.out(json ? printableJson({ action, count, ...all }) : text);
     for (const { queue, id, reason } of refused) io.err(printable(`${queue} ${id}: ${reason}`));
+    if (isIncomplete) io.err("Work may be left. Check that a worker is running, and repeat the command");
   }
-  return refused.length > 0 ? FAILED : 0;
+  return all.refused.length > 0 || all.isIncomplete ? FAILED : 0;
 }

@@ -45,6 +45,7 @@ async function apiRuns(api: Api, named: readonly string[]): Promise<ManagedRuns>
   // The API filters by one queue only. Several are checked and picked here.
   if (named.length > 1) await queueReports(api, named);
   return {
+    wholeQueues: named.length > 0 ? named : [undefined],
     async list(filter, page) {
       const fields = Object.entries({ ...filter, ...page, queue: named.length === 1 ? named[0] : undefined });
       const query = new URLSearchParams(

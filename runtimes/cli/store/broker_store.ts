@@ -7,7 +7,7 @@
 import type { Broker, BrokerQueue } from "../../../src/broker.ts";
 import { QueueAbsentError } from "../../../src/errors.ts";
 import {
-  actOnRuns,
+  actOnPage,
   allGroups,
   assertTakesMessages,
   type ControlTarget,
@@ -91,9 +91,10 @@ export function brokerStore({ broker, spec, worker, named }: AtBroker, { io, pla
       );
       const targets = opened.flat();
       return {
+        wholeQueues: [undefined],
         list: (filter, page) => listRuns(targets, filter, page),
         act: (action, filter, cursor) =>
-          actOnRuns(targets, action, filter, { limit: RUNS_PER_ACTION, cursor }),
+          actOnPage(targets, action, filter, { limit: RUNS_PER_ACTION, cursor }, "runs"),
       };
     },
     sizes: () =>

@@ -34,13 +34,11 @@ export interface Store {
 
 /** The runs in the store's queues. */
 export interface ManagedRuns {
+  /** The values of `queue` with which `act` covers all these queues, in as few calls as possible. */
+  readonly wholeQueues: readonly (string | undefined)[];
   list(filter: RunFilter, page: { limit: number; cursor?: string | undefined }): Promise<RunPage>;
   /** Acts on one page of the runs that match. */
-  act(
-    action: BulkAction,
-    filter: RunFilter & { queue: string },
-    cursor: string | undefined,
-  ): Promise<BulkPage>;
+  act(action: BulkAction, filter: RunFilter, cursor: string | undefined): Promise<BulkPage>;
 }
 
 interface Listed {

@@ -5,6 +5,7 @@
  */
 
 import type { ListedJob, Redriven } from "../../internal.ts";
+import { withPage } from "../../job/list/types.ts";
 import type {
   BulkAction,
   BulkOptions,
@@ -71,7 +72,7 @@ export function queueClient(ask: Ask, pathOf: (queue: AnyQueue) => string): Queu
       let all: BulkResult = { changed: 0, refused: [] };
       do {
         const page: BulkPage = await ask<BulkPage>(`/v1/runs/${action}`, "changed", { ...query, cursor });
-        all = { changed: all.changed + page.changed, refused: [...all.refused, ...page.refused] };
+        all = withPage(all, page);
         cursor = page.cursor;
         onProgress?.({ ...all, cursor });
       } while (cursor);

@@ -62,9 +62,18 @@ export const ACTS_ON: Readonly<Record<BulkAction, readonly Status[]>> = {
   resume: ["paused", "blocked", "failed"],
   redrive: ["failed"],
   restart: ["blocked", "done", "failed", "cancelled"],
+  delete: ["failed"],
 };
 
-export type BulkAction = "cancel" | "pause" | "resume" | "redrive" | "restart";
+export type BulkAction = "cancel" | "pause" | "resume" | "redrive" | "restart" | "delete";
+
+/** True for a cancel of all work of a key or a tag, in whatever state. It also ends their successors. */
+export function isStop(action: BulkAction, filter: Omit<RunFilter, "queue" | "since" | "until">): boolean {
+  const { key, tag, state, step, error, notUndone } = filter;
+  return (
+    action === "cancel" && (key ?? tag) !== undefined && (state ?? step ?? error ?? notUndone) === undefined
+  );
+}
 
 export interface BulkRefusal {
   readonly queue: string;
@@ -76,11 +85,25 @@ export interface BulkResult {
   /** The number of runs that were changed, or were asked to change. */
   readonly changed: number;
   readonly refused: readonly BulkRefusal[];
+  /** Set if a cancel by key or tag has ended, and work may be left. Repeat the call. */
+  readonly isIncomplete?: true | undefined;
 }
 
 export interface BulkPage extends BulkResult {
   /** Set if more runs may match. Pass it on with the same filter. */
   readonly cursor?: string | undefined;
+}
+
+/** Adds a page to the result of the pages before it. */
+export function withPage(
+  all: BulkResult,
+  { changed, refused, isIncomplete = all.isIncomplete }: BulkResult,
+): BulkResult {
+  return {
+    changed: all.changed + changed,
+    refused: [...all.refused, ...refused],
+    ...(isIncomplete && { isIncomplete }),
+  };
 }
 
 /** Runs with the same state, step and error. These fields of a group are also the filter that finds them. */

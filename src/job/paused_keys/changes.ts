@@ -11,7 +11,7 @@ import { shownId, storedId } from "../../names.ts";
 import { inMilliseconds } from "../../util/duration.ts";
 import { options, validate, validateValue, whole } from "../../util/validate.ts";
 import { ID } from "../enqueue/new_jobs.ts";
-import { ENDLESS, type PauseStore, readPauses, writePauses } from "./store.ts";
+import { ENDLESS, type PauseStore, type Pauses, readPauses, writePauses } from "./store.ts";
 
 export interface PausedKey {
   readonly key: string;
@@ -25,7 +25,7 @@ interface KeyTarget extends Pick<PauseStore, "platform">, Partial<Pick<PauseStor
 }
 
 /** The pauses as a worker knows them. */
-export interface KnownPauses {
+export interface KnownPauses extends Pick<Pauses, "holds"> {
   readonly mark: string;
   readonly ends: ReadonlyMap<string, number>;
 }
@@ -33,7 +33,7 @@ export interface KnownPauses {
 interface Change {
   readonly store: PauseStore;
   /** Is called again after each conflict. */
-  readonly edit: (ends: Map<string, number>) => unknown;
+  readonly edit: (pauses: Pauses) => unknown;
   readonly resolve: (known: KnownPauses) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -75,17 +75,21 @@ export async function pausedKeys(target: KeyTarget): Promise<PausedKey[]> {
   return [...ends].map(([key, until]) => ({ key: shownId(key), ...(until < ENDLESS && { until }) }));
 }
 
-function change(
+async function change(
   target: KeyTarget,
   key: string,
   edit: (ends: Map<string, number>, storedKey: string) => unknown,
 ): Promise<KnownPauses> {
+  const store = storeOf(target);
+  const stored = storedId(validateValue("key", ID, key, `for a pause in queue ${target.queue.name}`));
+  return await changePauses(store, ({ ends }) => edit(ends, stored));
+}
+
+export function changePauses(store: PauseStore, edit: Change["edit"]): Promise<KnownPauses> {
   return new Promise((resolve, reject) => {
-    const store = storeOf(target);
-    const stored = storedId(validateValue("key", ID, key, `for a pause in queue ${target.queue.name}`));
     const line = lines.get(store.queue) ?? [];
     lines.set(store.queue, line);
-    if (line.push({ store, edit: (ends) => edit(ends, stored), resolve, reject }) === 1) void writeAll(line);
+    if (line.push({ store, edit, resolve, reject }) === 1) void writeAll(line);
   });
 }
 
@@ -97,10 +101,9 @@ async function writeAll(line: Change[]): Promise<void> {
     try {
       const pauses = await readPauses(store);
       count = line.length;
-      for (const { edit } of line) edit(pauses.ends);
+      for (const { edit } of line) edit(pauses);
       const mark = await writePauses(store, pauses);
-      if (mark !== undefined)
-        for (const { resolve } of line.splice(0, count)) resolve({ mark, ends: pauses.ends });
+      if (mark !== undefined) for (const { resolve } of line.splice(0, count)) resolve({ ...pauses, mark });
     } catch (error) {
       // Any other error concerns only the first caller, such as a job without requests left.
       for (const { reject } of line.splice(0, error instanceof BrokerError ? count : 1)) reject(error);

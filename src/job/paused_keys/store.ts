@@ -1,6 +1,7 @@
 /**
- * Stores the paused keys of a queue in one record. While there are any, the version of the main record ends
- * with a mark that names this record's version. Claims report the mark, so workers know when to read again.
+ * Stores the paused keys and the holds of a queue in one record. While there are any, the version of the main
+ * record ends with a mark that names this record's version. Claims report the mark, so workers know when to
+ * read again.
  *
  * @module
  */
@@ -32,11 +33,20 @@ export interface Blocker {
   hiddenUntil?: number | undefined;
 }
 
+/** Keeps the jobs of a key, a tag or a parent from starting. See `holds.ts`. */
+export interface Hold {
+  readonly of: `${"key" | "tag" | "parent"} ${string}`;
+  readonly until: number;
+  /** Names the caller that will release it. */
+  readonly by?: string;
+}
+
 /** Keys and ids are in their stored form. Times are Unix milliseconds. */
-interface Pauses {
+export interface Pauses {
   /** The end of each key's pause. */
   readonly ends: Map<string, number>;
   blockers: Blocker[];
+  holds: readonly Hold[];
 }
 
 export interface PauseStore {
@@ -50,7 +60,7 @@ interface StoredPauses extends Pauses {
   readonly version: string | undefined;
 }
 
-/** Returns the mark in a version of the main record, or "" if no key is paused. */
+/** Returns the mark in a version of the main record, or "" if nothing is paused or held. */
 export function markOf(version: string = ""): string {
   return /@.*/.exec(version)?.[0] ?? "";
 }
@@ -69,8 +79,13 @@ export function stampOf(
 }
 
 /** Returns when to wake a blocker: never, unless its pause was cut short. */
-export function wakeAt({ ends }: Pauses, { key, until, hiddenUntil = 0 }: Blocker): number {
-  return (ends.get(key) ?? 0) < until ? hiddenUntil : Infinity;
+export function wakeAt({ ends, holds }: Pauses, { key, until, hiddenUntil = 0 }: Blocker): number {
+  return Math.max(ends.get(key) ?? 0, endOfHolds(holds, [`key ${key}`])) < until ? hiddenUntil : Infinity;
+}
+
+/** Returns when the last hold with one of these names ends, or 0. */
+export function endOfHolds(holds: readonly Hold[], names: readonly string[]): number {
+  return holds.reduce((end, { of, until }) => (names.includes(of) ? Math.max(end, until) : end), 0);
 }
 
 /** Returns the pauses that have not ended. */
@@ -78,9 +93,11 @@ export async function readPauses({ queue, platform, send }: PauseStore): Promise
   const query = { kind: "named", names: [MAIN_RECORD, PAUSES] } as const;
   const { records } = await send("readRecords", () => queue.readRecords(query));
   const [main, own] = query.names.map((name) => records.find((record) => record.name === name));
-  const [ends, blockers]: [[string, number][], Blocker[]] = JSON.parse(own?.value ?? "[[],[]]");
+  const [ends, blockers, holds = []]: [[string, number][], Blocker[], Hold[]?] = JSON.parse(
+    own?.value ?? "[[],[]]",
+  );
   const now = platform.wallNow();
-  return { main, version: own?.version, blockers, ends: new Map(ends.filter(([, end]) => end > now)) };
+  return { main, version: own?.version, blockers, holds, ends: new Map(ends.filter(([, end]) => end > now)) };
 }
 
 /**
@@ -95,13 +112,16 @@ export async function writePauses(
   const { main, ends } = pauses;
   const now = platform.wallNow();
   const blockers = pauses.blockers.filter(({ until }) => until > now);
+  const holds = pauses.holds.filter(({ until }) => until > now);
+  const allEnds = [...ends.values(), ...holds.map(({ until }) => until)];
   // After the last timed pause, the record is due to be tidied up.
-  const lastEnd = Math.max(0, ...[...ends.values()].filter((end) => end < ENDLESS)) || Infinity;
+  const lastEnd = Math.max(0, ...allEnds.filter((end) => end < ENDLESS)) || Infinity;
   const dueAt = blockers.reduce((at, blocker) => Math.min(at, wakeAt(pauses, blocker)), lastEnd);
   const version = platform.randomId();
-  const value = ends.size + blockers.length > 0 ? JSON.stringify([[...ends], blockers]) : undefined;
+  const value =
+    allEnds.length + blockers.length > 0 ? JSON.stringify([[...ends], blockers, holds]) : undefined;
   const dueInMs = dueAt < Infinity ? Math.max(0, Math.ceil(dueAt - now)) : undefined;
-  const mark = ends.size > 0 ? `@${version}` : "";
+  const mark = allEnds.length > 0 ? `@${version}` : "";
   const marked = (main?.version.replace(markOf(main.version), "") ?? "") + mark;
   const writes: RecordWrite[] = [
     ...others,

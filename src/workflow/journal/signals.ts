@@ -29,7 +29,12 @@ export function controlsIn(signals: readonly Signal[]): Control[] {
   );
 }
 
-/** Returns those that the run has not carried out. */
+/** True if a cancel is among a job's signals. Never throws for a damaged one. */
+export function hasCancel(signals: readonly Signal[]): boolean {
+  return signals.some(([, text]) => text.startsWith(URGENT) && text !== ALARM);
+}
+
+/** Returns the controls that the run has not carried out. */
 export function newControls(journal: Journal, signals: readonly Signal[]): Control[] {
   return controlsIn(signals).filter(({ id }) => !journal.controls.has(id));
 }

@@ -1,5 +1,5 @@
 /**
- * Cancels, pauses, resumes or restarts the runs that match a filter, a page at a time.
+ * Cancels, pauses, resumes, restarts or deletes the runs that match a filter, a page at a time.
  *
  * @module
  */
@@ -15,11 +15,13 @@ import {
   type RunFilter,
 } from "../../job/list/types.ts";
 import { readSaved } from "../../job/saved.ts";
+import { storedId } from "../../names.ts";
+import type { Cancellation } from "../cancellation.ts";
 import { cancelJob, pauseRun, restartRun, resumeRun } from "../control.ts";
 import { mayLag } from "./commits.ts";
 import { type FoundRuns, findRuns, matches, type PageRequest } from "./list.ts";
-import { placeOf, unlist } from "./outside_changes.ts";
-import { REQUESTS_PER_RUN } from "./removal.ts";
+import { directly, placeOf, unlist } from "./outside_changes.ts";
+import { deleteDeadLetters, REQUESTS_PER_RUN } from "./removal.ts";
 
 /** How far the clocks of a caller and of the producers may differ, in milliseconds. */
 const CLOCK_SLACK_MS = 60_000;
@@ -32,6 +34,7 @@ export async function actOnRuns(
   action: BulkAction,
   filter: RunFilter,
   page: PageRequest,
+  cancellation: Cancellation,
 ): Promise<BulkPage> {
   const { state, until } = filter;
   const states = ACTS_ON[action];
@@ -52,12 +55,14 @@ export async function actOnRuns(
   const isWanted = ({ state }: FoundRuns["entry"]): boolean => states.includes(state);
   const { found, cursor } = await findRuns(targets, filter, { ...page, limit }, isWanted);
   const refused: BulkRefusal[] = [];
+  let changed = 0;
   for (let from = 0; from < found.length; from += AT_ONCE) {
     const some = found.slice(from, from + AT_ONCE);
-    const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run)));
+    const outcomes = await Promise.allSettled(some.map((run) => act(action, filter, run, cancellation)));
     for (const [index, outcome] of outcomes.entries()) {
       const { target, entry } = some[index] as FoundRuns;
-      if (outcome.status === "rejected")
+      if (outcome.status === "fulfilled") changed += Number(outcome.value);
+      else
         refused.push({
           queue: target.queue.name,
           id: entry.id,
@@ -65,14 +70,16 @@ export async function actOnRuns(
         });
     }
   }
-  return { changed: found.length - refused.length, refused, ...(cursor && { cursor }) };
+  return { changed, refused, ...(cursor && { cursor }) };
 }
 
+/** Returns false if an earlier search has cancelled the run. */
 async function act(
   action: BulkAction,
   filter: RunFilter,
   { target: given, entry }: FoundRuns,
-): Promise<void> {
+  cancellation: Cancellation,
+): Promise<boolean> {
   const { id, key, tags, place, version } = entry;
   const refusal = (why: string): Error => new RunRefusedError(id, action, why);
   const assertMeant = (job: PeekedJob): void => {
@@ -91,11 +98,19 @@ async function act(
   // Its parent may be restarted too, and then starts a new child.
   if (action === "restart" && entry.isChild)
     throw refusal("it is a child. Restart its parent, or this run alone");
-  if (action === "restart") return void (await restartRun(target, id, {}, filter.until));
-  if (action !== "cancel") return void (await (action === "pause" ? pauseRun : resumeRun)(target, id));
-  const { was } = await cancelJob(target, id);
-  if (was === undefined) throw new UnknownJobError(target.queue.name, id);
-  if (was === "done" || was === "dead") throw new RunRefusedError(id, action, "it has ended");
+  if (action === "cancel") {
+    const { was, run } = await cancelJob(target, id, cancellation);
+    if (run === "cancelled" && cancellation.isRepeat) return false;
+    if (was === undefined) throw new UnknownJobError(target.queue.name, id);
+    if (was === "done" || was === "dead") throw refusal("it has ended");
+  } else if (action === "delete") {
+    const job = await target.queue.find?.(storedId(id), ["dead"]);
+    if (job === undefined) throw refusal("it has changed meanwhile");
+    assertMeant(job);
+    await deleteDeadLetters(target, [job], directly, () => 1);
+  } else if (action === "restart") await restartRun(target, id, {}, filter.until);
+  else await (action === "pause" ? pauseRun : resumeRun)(target, id);
+  return true;
 }
 
 /** Returns why a run was refused. Rethrows any other error, such as a failure of the broker. */

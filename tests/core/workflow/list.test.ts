@@ -443,7 +443,7 @@ test("bad tags, filters and actions are refused", async () => {
     [jobs.list({ tags: ["x"] } as never), 'Did you mean "tag"?'],
     [jobs.list({ cursor: "next" }), "the cursor of the page before"],
     [jobs.list({ since: new Date(Number.NaN) }), "Invalid since"],
-    [jobs.bulk("delete" as never, { tag: "x" }), "Invalid action"],
+    [jobs.bulk("purge" as never, { tag: "x" }), "Invalid action"],
     [jobs.bulk("cancel", { queue: runs }), "the filter selects all runs"],
     [jobs.bulk("cancel", { state: "sleeping", tag: undefined }), "Missing tag"],
     [jobs.bulk("redrive", { state: "paused" }), "their state must be one of failed"],

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ACTS_ON } from "../../../../job/list/types.ts";
+import { ACTS_ON, isStop, withPage } from "../../../../job/list/types.ts";
 import type { BulkPage, RunFilter } from "../../../../mod.ts";
 import { call, refresh } from "../api.ts";
 import { count, counted, visible } from "../format.ts";
@@ -77,18 +77,18 @@ function useBulk(action: Action, filter: RunFilter) {
   }
 
   async function act(): Promise<void> {
-    const bounded = { ...filter, until: tally.current.until };
+    // A stop also takes the successors of the counted runs.
+    const bounded = isStop(action, filter) ? { ...filter } : { ...filter, until: tally.current.until };
     // The address keeps `until` until the end, so a new try after a reload has it too.
     replaceSearch(["runs"], bounded);
     update({ phase: "acting", error: undefined });
     try {
       while (tally.current.phase === "acting") {
-        const { cursor, changed, refused } = tally.current;
+        const { cursor } = tally.current;
         const page = await call<BulkPage>("POST", `v1/runs/${action}`, { ...bounded, cursor });
         update({
           cursor: page.cursor,
-          changed: changed + page.changed,
-          refused: [...refused, ...page.refused],
+          ...withPage(tally.current, page),
           ...(page.cursor === undefined && { phase: "ended" }),
         });
       }
@@ -113,9 +113,9 @@ function useBulk(action: Action, filter: RunFilter) {
 }
 
 function Bulk({ action, filter, close }: BulkProps) {
-  const { phase, total, changed, refused, error, act, stop } = useBulk(action, filter);
+  const { phase, total, changed, refused, isIncomplete, error, act, stop } = useBulk(action, filter);
   const [verb, , done, effect] = ACTIONS[action];
-  const runs = counted(total, "run");
+  const runs = counted(Math.max(total, changed), "run");
   const states = filter.state ?? new Intl.ListFormat("en", { type: "disjunction" }).format(ACTS_ON[action]);
   const hasBegun = phase !== "counting" && phase !== "counted";
   const isBusy = phase === "acting" || phase === "stopping";
@@ -142,6 +142,11 @@ function Bulk({ action, filter, close }: BulkProps) {
           </p>
         )}
         {phase === "stopped" && <p>It has stopped. You can continue safely.</p>}
+        {isIncomplete && (
+          <p class="error" role="alert">
+            Work may be left. Check that a worker is running, and cancel again.
+          </p>
+        )}
         {phase === "ended" && changed + refused.length < total && <p>The others no longer matched.</p>}
         {refused.length > 0 && (
           <section>

@@ -1,0 +1,119 @@
+/**
+ * Cancels all work of a key or a tag, also work that enqueues its successor. No search is fast enough for such
+ * a chain, so the jobs are held first. Searches then repeat until one proves that nothing is left.
+ *
+ * Each call does one page. The cursor carries the state, so that another invocation can go on.
+ *
+ * @module
+ */
+import { offers } from "../broker.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import type { BulkPage, RunFilter } from "../job/list/types.ts";
+import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
+import { storedId } from "../names.ts";
+import { hashOf } from "../util/hash.ts";
+import { Cancellation } from "../workflow/cancellation.ts";
+
+/** A stop gives up after this many searches, as when the app keeps enqueueing for the key. */
+const MAX_SEARCHES = 10;
+/** The pause that lets workers notice their cancels, in milliseconds. It doubles with each search. */
+const PAUSE_MS = { first: 100, most: 2_000 } as const;
+/** A change of a hold takes two requests, and may meet a conflict. Others are needed to open the queues. */
+const REQUESTS_PER_HOLD = 8;
+
+const PHASES = ["hold", "search", "release"] as const;
+/** Matches the end of a stop's cursor. */
+export const STOP_STATE = `~(?:${PHASES.join("|")})~\\w+(?:~\\d+){3}`;
+
+interface Stop {
+  /** The cursor of a search, or the number of queues whose hold is changed. Empty when a phase begins. */
+  readonly place: string;
+  readonly phase: (typeof PHASES)[number];
+  /** Tells its holds from those of other stops. */
+  readonly id: string;
+  readonly heldUntil: number;
+  /** The number of searches that have ended. */
+  readonly searched: number;
+  /** Nothing is left once this many have ended, unless one of them finds more. */
+  readonly needed: number;
+}
+
+type SearchPage = (cursor: string | undefined, cancellation: Cancellation) => Promise<BulkPage>;
+
+/** @param targets are the queues that `search` looks at, in the same order for each page. */
+export async function stopPage(
+  targets: readonly ControlTarget[],
+  filter: RunFilter,
+  cursor: string | undefined,
+  search: SearchPage,
+): Promise<BulkPage> {
+  const platform = targets[0]?.platform;
+  if (platform === undefined) return search(cursor, new Cancellation());
+  const stop = readCursor(cursor) ?? {
+    place: "",
+    phase: "hold",
+    id: hashOf(platform.randomId()),
+    heldUntil: Math.floor(platform.wallNow()) + HOLD_MS,
+    searched: 0,
+    // A job that runs during the first search may enqueue into a queue that was searched already.
+    needed: 2,
+  };
+  if (stop.phase !== "search") return changeHolds(targets, platform, filter, stop);
+
+  const { searched } = stop;
+  const cancellation = new Cancellation(searched > 0);
+  const { changed, refused, cursor: place } = await search(stop.place || undefined, cancellation);
+  const hasFound = changed + refused.length > 0;
+  const isHeld = platform.wallNow() < stop.heldUntil;
+  const further = cancellation.mayGoOn || !isHeld ? 2 : hasFound ? 1 : 0;
+  const needed = Math.max(stop.needed, searched + 1 + further);
+  // Later searches would repeat the refusals.
+  const result = { changed, refused: searched === 0 ? refused : [] };
+  if (place !== undefined) return { ...result, cursor: cursorOf({ ...stop, place, needed }) };
+  return { ...result, cursor: cursorOf(await afterSearch(platform, { ...stop, needed })) };
+}
+
+async function afterSearch(platform: ControlTarget["platform"], stop: Stop): Promise<Stop> {
+  const next = { ...stop, place: "", searched: stop.searched + 1 };
+  // If a check outlasts its hold, so will the next one.
+  const isTooSlow = stop.searched > 0 && platform.wallNow() >= stop.heldUntil;
+  if (next.searched >= Math.min(stop.needed, MAX_SEARCHES) || isTooSlow) return { ...next, phase: "release" };
+  if (stop.needed > next.searched + 1) {
+    const pauseMs = Math.min(PAUSE_MS.first * 2 ** stop.searched, PAUSE_MS.most);
+    await new Promise<void>((resolve) => platform.setTimer(pauseMs, resolve));
+  }
+  const now = Math.floor(platform.wallNow());
+  return stop.heldUntil - now > HOLD_MS / 2 ? next : { ...next, phase: "hold", heldUntil: now + HOLD_MS };
+}
+
+/** Sets or releases the holds of the next queues. */
+async function changeHolds(
+  targets: readonly ControlTarget[],
+  platform: ControlTarget["platform"],
+  { key, tag = "" }: RunFilter,
+  stop: Stop,
+): Promise<BulkPage> {
+  const { phase, id, heldUntil, searched, needed } = stop;
+  const of = key === undefined ? `tag ${storedId(tag)}` : `key ${storedId(key)}`;
+  const hold = { of, by: id, until: phase === "hold" ? heldUntil : 0 };
+  const from = Number(stop.place);
+  const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);
+  await Promise.all(targets.slice(from, to).map((target) => setHold(target, hold)));
+  const none = { changed: 0, refused: [] };
+  if (to < targets.length) return { ...none, cursor: cursorOf({ ...stop, place: String(to) }) };
+  if (phase === "hold") return { ...none, cursor: cursorOf({ ...stop, place: "", phase: "search" }) };
+  const isComplete = searched >= needed && targets.every(({ queue }) => offers(queue, "records"));
+  return isComplete ? none : { ...none, isIncomplete: true };
+}
+
+function cursorOf({ place, phase, id, heldUntil, searched, needed }: Stop): string {
+  return [place, phase, id, heldUntil, searched, needed].join("~");
+}
+
+/** Returns undefined for the cursor of an earlier release. The stop then begins again. */
+function readCursor(cursor = ""): Stop | undefined {
+  const [place = "", name, id = "", ...numbers] = cursor.split("~");
+  const [heldUntil = 0, searched = 0, needed = 0] = numbers.map(Number);
+  const phase = PHASES.find((one) => one === name);
+  return phase && { place, phase, id, heldUntil, searched, needed };
+}

@@ -1,0 +1,123 @@
+/**
+ * Passes a cancel on to a run's descendants, so that none begins before the run gets a worker. They get the
+ * signal that their parent would send, and the parent still waits for them and undoes their work.
+ *
+ * @module
+ */
+import type { BrokerQueue, JobRef, PeekedJob } from "../broker.ts";
+import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
+import { BrokerRefusedError } from "../errors.ts";
+import type { ControlTarget } from "../job/control_target.ts";
+import { JournalLostError } from "../job/pages.ts";
+import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
+import { readSaved } from "../job/saved.ts";
+import { entriesOf } from "./journal/details.ts";
+import { Journal } from "./journal/journal.ts";
+import { controlValue, hasCancel } from "./journal/signals.ts";
+
+/** If a run has more children in one queue, they are held instead. That takes two requests for all. */
+const MAX_SIGNALLED = 500;
+const REQUESTS_PER_CHILD = 2;
+/** The number of children that are signalled at the same time. */
+const AT_ONCE = 25;
+
+/** How far a cancel has come in one unfinished job. */
+interface CancelProgress {
+  readonly job: PeekedJob;
+  /** True if it has the signal, or its worker has stored the cancel. */
+  readonly isCancelled: boolean;
+  /** True if a worker has it, and has stored no cancel. It may then still enqueue jobs. */
+  readonly isUnaware: boolean;
+  readonly children: readonly JobRef[];
+}
+
+export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<CancelProgress> {
+  const journal = await journalOf(queue, job);
+  const hasHalted = journal.halt?.reason === "cancelled" && !journal.isFinished;
+  return {
+    job,
+    isCancelled: hasHalted || hasCancel(job.signals ?? []),
+    isUnaware: job.state === "held" && !hasHalted,
+    children: journal.children.map(({ queue = "", id = "" }) => ({ queue, id })),
+  };
+}
+
+/** Returns an empty journal if the stored one is lost, or would show neither children nor a cancel. */
+async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Journal> {
+  const saved = readSaved(job.saved);
+  const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
+  try {
+    return new Journal(kind === "sleep" || kind === "signal" ? [] : await entriesOf(queue, saved));
+  } catch (error) {
+    if (error instanceof JournalLostError) return new Journal([]);
+    throw error;
+  }
+}
+
+/** The cancels of one call or one page. They share their requests. */
+export class Cancellation {
+  /** True if the runs were searched before. Those that are cancelled already then get no further signal. */
+  readonly isRepeat: boolean;
+  /** True once it has met a job that may still start or enqueue others. */
+  mayGoOn = false;
+  #spentRequests = 0;
+  readonly #opened = new Map<string, Promise<BrokerQueue | undefined>>();
+
+  constructor(isRepeat = false) {
+    this.isRepeat = isRepeat;
+  }
+
+  /** Call when a run has its cancel. */
+  async passOn(target: ControlTarget, { job, isUnaware, children }: CancelProgress): Promise<void> {
+    const { queue: own, platform } = target;
+    this.mayGoOn ||= isUnaware;
+    for (const [name, some] of Map.groupBy(children, ({ queue }) => queue)) {
+      const queue = name === own.name ? own : await this.#open(target, name);
+      if (queue === undefined) continue;
+      const theirs = { ...target, queue };
+      const requests = this.#spentRequests + some.length * REQUESTS_PER_CHILD;
+      // Most of an invocation's requests are left to the caller.
+      if (some.length <= MAX_SIGNALLED && requests <= platform.limits.requests / 4) {
+        this.#spentRequests = requests;
+        while (some.length > 0)
+          await Promise.all(some.splice(0, AT_ONCE).map(({ id }) => this.#cancelChild(theirs, id)));
+      } else {
+        // The hold may end before the run gets a worker, and does not reach grandchildren.
+        this.mayGoOn = true;
+        await setHold(theirs, { of: `parent ${own.name}|${job.id}`, until: platform.wallNow() + HOLD_MS });
+      }
+    }
+  }
+
+  async #cancelChild(target: ControlTarget, id: string): Promise<void> {
+    const { queue, platform } = target;
+    const job = await queue.find?.(id);
+    if (job === undefined || job.state === "done" || job.state === "dead") return;
+    const progress = await progressOf(queue, job);
+    if (!progress.isCancelled) {
+      const signal = controlValue({ action: "cancel" });
+      const result = await queue.signal?.(id, `~${platform.randomId()}`, signal, undefined, true);
+      if (result === "full") this.mayGoOn = true;
+      else if (result !== "delivered" && result !== "repeated") return;
+    }
+    await this.passOn(target, progress);
+  }
+
+  /** Resolves to undefined if the queue is gone, or the caller has no right to it. */
+  #open({ broker }: ControlTarget, name: string): Promise<BrokerQueue | undefined> {
+    const open = async (): Promise<BrokerQueue | undefined> => {
+      const queue = broker.queue(name, { ...defaultSettings(defineQueue(name)), create: false });
+      try {
+        await queue.open();
+        return queue;
+      } catch (error) {
+        if (!(error instanceof BrokerRefusedError)) throw error;
+        this.mayGoOn = true;
+        return undefined;
+      }
+    };
+    const opening = this.#opened.get(name) ?? open();
+    this.#opened.set(name, opening);
+    return opening;
+  }
+}

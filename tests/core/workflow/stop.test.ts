@@ -1,0 +1,259 @@
+/** Once a cancel has returned, no child or successor begins, or the result says that work may be left. */
+import { describe, expect, test } from "bun:test";
+import { MemoryBroker } from "../../../adapters/memory.ts";
+import { SimulatedPlatform } from "../../../runtimes/simulated.ts";
+import { createClient } from "../../../src/http/clients/client.ts";
+import { createApp } from "../../../src/http/mod.ts";
+import { HOLD_MS } from "../../../src/job/paused_keys/holds.ts";
+import {
+  type BulkResult,
+  defineWorker,
+  type HandledQueue,
+  Producer,
+  queue,
+  type RunQuery,
+  startWorker,
+} from "../../../src/mod.ts";
+import { fail } from "./app.ts";
+import { chains, family, intercepted } from "./stop_scenes.ts";
+
+const NONE = { ready: 0, delayed: 0, running: 0, failed: 0 };
+
+function world() {
+  const platform = new SimulatedPlatform();
+  const broker = new MemoryBroker({ now: () => platform.now(), wallNow: () => platform.wallNow() });
+  const jobs = new Producer({ broker, platform });
+  const producer = (before: (verb: string) => unknown) =>
+    new Producer({ broker: intercepted(broker, before), platform });
+  const far = producer(() => platform.sleep(40));
+  const start = (...queues: HandledQueue[]) =>
+    platform.run(startWorker(defineWorker({ queues, log() {} }), { broker: broker.connect(), platform }));
+  const work = async (ms: number, ...queues: HandledQueue[]) => {
+    const worker = await start(...queues);
+    await platform.pass(ms);
+    await platform.run(worker.stop());
+  };
+  /** Returns the producer of one invocation on the free plan. */
+  const invocation = () => {
+    let requests = 0;
+    Object.assign(platform.limits, { requests: 50 });
+    return producer(() => (++requests > 50 ? fail("Too many subrequests") : platform.sleep(40)));
+  };
+  const cancelOnFreePlan = async (query: RunQuery, gapMs = 0): Promise<BulkResult> => {
+    let cursor: string | undefined;
+    for (let n = 0; n < 100; n += 1) {
+      const call = invocation().bulk("cancel", query, { cursor, onProgress: (page) => ({ cursor } = page) });
+      const result = await platform.run(
+        call.catch((error) => void expect(error.message).toContain("Too many")),
+      );
+      if (result) return result;
+      await platform.pass(gapMs);
+    }
+    return fail("The cancel makes no progress");
+  };
+  /** Starts a cancel whose caller dies once the jobs are held. Returns its cursor. */
+  const cutOff = (query: RunQuery): Promise<string> =>
+    jobs.bulk("cancel", query, { onProgress: (page) => fail("died", page) }).catch(({ cursor }) => cursor);
+  return { platform, broker, jobs, far, start, work, invocation, cancelOnFreePlan, cutOff };
+}
+
+describe.each([
+  ["jobs", "key"],
+  ["runs", "key"],
+  ["runs", "tag"],
+] as const)("chains of %s by %s", (kind, by) => {
+  test.each(["one call", "the free plan"])("end with %s, and another customer's goes on", async (way) => {
+    const { platform, jobs, far, start, cancelOnFreePlan } = world();
+    const scene = chains(platform, kind, by);
+    const { begun, query } = scene;
+    await start(...scene.queues);
+    await scene.start(jobs);
+    while (begun.ada! <= 60 && platform.now() < 1_000) await platform.pass(3);
+    expect(begun.ada).toBeGreaterThan(60);
+    const result = await (way === "one call"
+      ? platform.run(far.bulk("cancel", query))
+      : cancelOnFreePlan(query));
+    const { ada, bob } = begun;
+    expect([result.isIncomplete, bob! > platform.now() / 250]).toEqual([undefined, true]);
+    await platform.run(jobs.bulk("cancel", { ...query, [by]: "bob" }));
+    await platform.pass(HOLD_MS + 10_000);
+    expect(begun.ada).toBe(ada!);
+  });
+
+  test("go on by themselves if the caller dies", async () => {
+    const { platform, jobs, start, cutOff } = world();
+    const scene = chains(platform, kind, by);
+    await start(...scene.queues);
+    await cutOff(scene.query);
+    await cutOff({ ...scene.query, [by]: "bob" });
+    await scene.start(jobs, 1);
+    await platform.pass(HOLD_MS - 1);
+    expect(scene.begun.ada).toBe(0);
+    for (let ms = 0; ms < 6_000 && scene.begun.ada === 0; ms += 100) await platform.pass(100);
+    expect(scene.begun.ada).toBeGreaterThan(0);
+  });
+});
+
+describe("a hold", () => {
+  const ran: string[] = [];
+  const mails = queue<string>("mails").handle(({ body }) => void ran.push(body));
+  const query = { queue: mails, key: "ada" };
+
+  test.each(["before", "during"])("keeps a pause that a user has set %s it", async (when) => {
+    const { platform, jobs, cutOff } = world();
+    const pause = () => jobs.pauseKey(mails, "ada", { for: "10s" });
+    await jobs.counts(mails);
+    if (when === "before") await pause();
+    const cursor = await cutOff(query);
+    if (when === "during") await pause();
+    await jobs.bulk("cancel", query, { cursor });
+    expect(await jobs.pausedKeys(mails)).toEqual([{ key: "ada", until: platform.wallNow() + 10_000 }]);
+  });
+
+  test("outlasts a resume, and then frees the jobs that the cancel has not selected", async () => {
+    const { platform, jobs, start, cutOff } = world();
+    await start(mails);
+    const older = { ...query, until: platform.wallNow() };
+    const cursor = await cutOff(older);
+    await jobs.resumeKey(mails, "ada");
+    await jobs.enqueue(mails, "newer", { key: "ada" });
+    await platform.pass(1_000);
+    expect([ran, await jobs.pausedKeys(mails)]).toEqual([[], []]);
+    expect(await jobs.bulk("cancel", older, { cursor })).toEqual({ changed: 0, refused: [] });
+    await platform.pass(1_000);
+    expect(ran).toEqual(["newer"]);
+  });
+});
+
+describe("work may be left", () => {
+  const mails = queue("mails").handle(() => {});
+
+  test("if the app keeps enqueueing, and the route says so too", async () => {
+    const { platform, broker, jobs } = world();
+    const busy = intercepted(broker, (verb) => verb === "peek" && jobs.enqueue(mails, 0, { key: "ada" }));
+    const definition = defineWorker({ queues: [mails] });
+    const api = createApp({ broker: busy, platform, definition, requireToken: false });
+    const fetch = async (...request: Parameters<typeof api.request>) => api.request(...request);
+    for (const caller of [
+      new Producer({ broker: busy, platform }),
+      createClient({ url: "http://localhost", fetch }),
+    ])
+      expect((await caller.bulk("cancel", { queue: mails, key: "ada" })).isIncomplete).toBe(true);
+  });
+
+  test("if a worker has a run and does not answer", async () => {
+    const { platform, broker, jobs } = world();
+    const runs = queue("runs").workflow(() => {});
+    await jobs.enqueue(runs, null, { tags: ["ada"] });
+    const settings = { leaseMs: 60_000, requestTimeoutMs: 1_000, dedupeWindowMs: 0 };
+    const opened = broker.queue("runs", settings);
+    await opened.open();
+    await opened.claim({ leaseId: "frozen", max: 1, waitMs: 0 });
+    const result = await platform.run(jobs.bulk("cancel", { queue: runs, tag: "ada" }));
+    expect(result).toEqual({ changed: 1, refused: [], isIncomplete: true });
+  });
+
+  test("if each search outlasts its hold", async () => {
+    const { platform, jobs, cancelOnFreePlan } = world();
+    const runs = queue("runs").workflow(() => {});
+    await jobs.enqueueMany(runs, Array(60).fill({ body: null, tags: ["ada"] }));
+    expect((await cancelOnFreePlan({ queue: runs, tag: "ada" }, HOLD_MS)).isIncomplete).toBe(true);
+    expect(platform.now()).toBeLessThan(10 * HOLD_MS);
+  });
+});
+
+test("a cancelled run does not enqueue the job that its function begins with", async () => {
+  const { jobs, work } = world();
+  const mails = queue("mails");
+  const runs = queue("runs").workflow((run) => run.enqueue(mails, null));
+  await jobs.enqueue(runs, null, { id: "r" });
+  await jobs.cancel(runs, "r");
+  await work(1_000, runs);
+  expect([(await jobs.find(runs, "r"))?.run?.status, await jobs.counts(mails)]).toEqual(["cancelled", NONE]);
+});
+
+describe("the queued descendants of a cancelled run", () => {
+  async function waiting(mailCount: number) {
+    const one = world();
+    const scene = family(mailCount);
+    await one.jobs.enqueue(scene.parents, "", { id: "p", key: "ada", tags: ["ada"] });
+    await one.work(1_000, scene.parents, scene.children);
+    expect((await one.jobs.counts(scene.mails)).ready).toBe(mailCount);
+    return { ...one, ...scene };
+  }
+
+  test.each(["id", "key", "tag"])("do not begin after a cancel by %s, and the undos run", async (by) => {
+    const { jobs, work, seen, mails, children, parents } = await waiting(20);
+    if (by === "id") await jobs.cancel(parents, "p");
+    else
+      expect(await jobs.bulk("cancel", { queue: parents, [by]: "ada" })).toEqual({ changed: 1, refused: [] });
+    await work(2 * HOLD_MS, mails);
+    await work(5_000, parents, children);
+    expect(seen).toEqual(["seat", "draft", "undo draft", "undo seat"]);
+    const { status, notUndone } = (await jobs.find(parents, "p"))!.run!;
+    expect([status, notUndone]).toEqual(["cancelled", undefined]);
+  });
+
+  test("are held if the requests do not suffice for each", async () => {
+    const { platform, jobs, work, invocation, seen, mails, children, parents } = await waiting(200);
+    await platform.run(invocation().cancel(parents, "p"));
+    await work(60_000, mails);
+    await work(20_000, mails, children, parents);
+    expect(seen).toEqual(["seat", "draft", "undo draft", "undo seat"]);
+    expect([(await jobs.find(parents, "p"))?.run?.status, await jobs.counts(mails)]).toEqual([
+      "cancelled",
+      NONE,
+    ]);
+  });
+
+  test("do not wait with their undos for the end of that hold", async () => {
+    const { platform, jobs, work, invocation } = world();
+    const undone: string[] = [];
+    const children = queue("children").workflow(async (run) => {
+      const undo = () => undone.push(run.id) <= 20 && fail("busy");
+      await run.step("draft", () => {}, { undo, backoff: () => 1_000 });
+      await run.waitFor("never");
+    });
+    const parents = queue("parents").workflow((run) =>
+      Promise.all(Array.from({ length: 20 }, () => run.invoke("child", children, null))),
+    );
+    await jobs.enqueue(parents, null, { id: "p" });
+    await work(1_000, parents, children);
+    await platform.run(invocation().cancel(parents, "p"));
+    await work(20_000, parents, children);
+    expect([undone.length, (await jobs.find(parents, "p"))?.run?.status]).toEqual([40, "cancelled"]);
+  });
+
+  test("count as work that may be left while they are only held", async () => {
+    const { cancelOnFreePlan, work, seen, mails, parents } = await waiting(20);
+    expect((await cancelOnFreePlan({ queue: parents, key: "ada" })).isIncomplete).toBe(true);
+    await work(60_000, mails);
+    expect(seen.filter((one) => one === "mail").length).toBe(0);
+  });
+});
+
+test("a clear takes the children of its runs out of the list", async () => {
+  const { jobs, work } = world();
+  const children = queue("children").workflow((run) => run.sleep("rest", "9 days"));
+  const parents = queue("parents").workflow((run) => run.invoke("child", children, null));
+  await jobs.enqueue(parents, null);
+  await jobs.enqueue(children, null, { id: "alone" });
+  await work(1_000, parents, children);
+  await jobs.clear(parents, { state: "delayed" });
+  expect((await jobs.list()).runs).toMatchObject([{ id: "alone" }]);
+});
+
+test("bulk deletes the dead letters of one key, and nothing else", async () => {
+  const { jobs, work } = world();
+  const mails = queue("mails").handle(() => fail(), { maxAttempts: 1 });
+  const runs = queue("runs").workflow(() => fail());
+  const some = [{ key: "ada" }, { key: "ada" }, { key: "bob" }, { key: "ada", delay: "1d" as const }];
+  for (const one of [mails, runs]) for (const options of some) await jobs.enqueue(one, null, options);
+  await work(1_000, mails, runs);
+  expect(await jobs.bulk("delete", { queue: [mails, runs], key: "ada" })).toEqual({
+    changed: 4,
+    refused: [],
+  });
+  for (const one of [mails, runs]) expect(await jobs.counts(one)).toEqual({ ...NONE, delayed: 1, failed: 1 });
+  expect((await jobs.list({ state: "failed" })).runs).toMatchObject([{ key: "bob" }]);
+});

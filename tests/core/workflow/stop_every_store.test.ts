@@ -1,0 +1,80 @@
+// needs: redis, postgres, nats
+/** On real brokers, nothing begins after a cancel has returned. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { bunPlatform } from "../../../runtimes/bun/platform.ts";
+import { type Broker, defineWorker, type HandledQueue, Producer, startWorker } from "../../../src/mod.ts";
+import { startRedisOverHttp } from "../../support/gateway.ts";
+import { until } from "../../support/until.ts";
+import { STORES, type Store } from "../../support/workflow_stores.ts";
+import { chains, family, intercepted } from "./stop_scenes.ts";
+
+const platform = bunPlatform();
+const { sqlite, postgres, nats } = STORES;
+
+describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOverHttp() }))(
+  "%s",
+  (name, start) => {
+    let store: Store;
+    let broker: Broker;
+    let jobs: Producer;
+    beforeAll(async () => {
+      store = await start!();
+      broker = store.connect();
+      jobs = new Producer({ broker, platform });
+    });
+    afterAll(() => broker.close().then(() => store.stop()));
+
+    async function working(...queues: HandledQueue[]) {
+      const own = store.connect();
+      const worker = await startWorker(defineWorker({ queues, log() {} }), { broker: own, platform });
+      return { [Symbol.asyncDispose]: () => worker.stop().then(() => own.close()) };
+    }
+    async function unfinished(...queues: HandledQueue[]) {
+      const counts = await Promise.all(queues.map((one) => jobs.counts(one)));
+      return counts.reduce((sum, { ready, delayed, running }) => sum + ready + delayed + running, 0);
+    }
+
+    const byKey =
+      name === "nats"
+        ? []
+        : ([
+            ["jobs", "key"],
+            ["runs", "key"],
+          ] as const);
+    test.each([...byKey, ["runs", "tag"] as const])(
+      "one cancel ends 30 chains of %s by %s",
+      async (kind, by) => {
+        const { begun, queues, start, query } = chains(platform, kind, by);
+        await using _ = await working(...queues);
+        await start(jobs);
+        await until("the chains run", () => begun.ada! > 60);
+        const far = new Producer({ broker: intercepted(broker, () => Bun.sleep(40)), platform });
+        expect((await far.bulk("cancel", query)).isIncomplete).toBeUndefined();
+        const { ada, bob } = begun;
+        await until(
+          "only the other chain goes on",
+          async () => begun.bob! > bob! + 3 && (await unfinished(...queues)) <= 1,
+        );
+        expect(begun.ada).toBe(ada!);
+      },
+    );
+
+    test("no child or grandchild begins before the cancelled parent has a worker", async () => {
+      const { seen, mails, children, parents } = family(20);
+      await jobs.counts(mails);
+      await jobs.enqueue(parents, "", { id: "p" });
+      {
+        await using _ = await working(parents, children);
+        await until("20 mails wait", async () => (await jobs.counts(mails)).ready === 20);
+      }
+      await jobs.cancel(parents, "p");
+      await using _mails = await working(mails);
+      await until("no mail is left", async () => (await unfinished(mails)) === 0);
+      await using _runs = await working(parents, children);
+      await until("the parent has ended", async () => (await unfinished(parents)) === 0);
+      expect(seen).toEqual(["seat", "draft", "undo draft", "undo seat"]);
+      const { status, notUndone } = (await jobs.find(parents, "p"))!.run!;
+      expect([status, notUndone]).toEqual(["cancelled", undefined]);
+    });
+  },
+);
