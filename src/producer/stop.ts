@@ -10,6 +10,7 @@ import { offers } from "../broker.ts";
 import type { ControlTarget } from "../job/control_target.ts";
 import type { BulkPage, RunFilter } from "../job/list/types.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
+import type { Hold } from "../job/paused_keys/store.ts";
 import { storedId } from "../names.ts";
 import { hashOf } from "../util/hash.ts";
 import { Cancellation } from "../workflow/cancellation.ts";
@@ -94,7 +95,7 @@ async function changeHolds(
   stop: Stop,
 ): Promise<BulkPage> {
   const { phase, id, heldUntil, searched, needed } = stop;
-  const of = key === undefined ? `tag ${storedId(tag)}` : `key ${storedId(key)}`;
+  const of: Hold["of"] = key === undefined ? `tag ${storedId(tag)}` : `key ${storedId(key)}`;
   const hold = { of, by: id, until: phase === "hold" ? heldUntil : 0 };
   const from = Number(stop.place);
   const to = from + Math.ceil(platform.limits.requests / REQUESTS_PER_HOLD);

@@ -14,8 +14,8 @@ import type { HandlerRunnerDeps } from "./handlers.ts";
 
 const NONE: KnownPauses = { mark: "", ends: new Map(), holds: [] };
 const BACK_IN_LINE: Verdict = { kind: "retry", delayMs: 0, isFree: true, keepsTurn: false };
-/** Nothing wakes a job that is held for its tag or its parent, so it returns after a few seconds. */
-const HELD: Verdict = { kind: "retry", delayMs: 5_000, isFree: true };
+/** Nothing wakes a job that is held for its tag or its parent, so it returns after this many milliseconds. */
+const HELD_DELAY_MS = 5_000;
 
 type KeyGateDeps = HandlerRunnerDeps & { readonly queue: BrokerQueue };
 
@@ -62,7 +62,7 @@ export class KeyGate {
   putBack(now: number): void {
     const { ends, holds } = this.#known;
     if (ends.size + holds.length === 0) return;
-    const { platform, state } = this.#deps;
+    const { platform, state, context } = this.#deps;
     const wallNow = platform.wallNow();
     // A cancelled job only ends, and its undos must not wait.
     const heldUntil = ({ signals = [] }: Delivery, names: readonly string[]): number =>
@@ -81,7 +81,9 @@ export class KeyGate {
       const { id, key = "", attempt } = job.delivery;
       const blocker = { id, key, until: keyEnd(job.delivery), stamp: stampOf(job.delivery, attempt - 1) };
       if (blocker.until <= wallNow) {
-        state.addVerdict(job, HELD, now);
+        // A drain must not spend its requests on waiting for it.
+        const delayMs = Math.max(HELD_DELAY_MS, context.budget?.unawaitedDelayMs ?? 0);
+        state.addVerdict(job, { kind: "retry", delayMs, isFree: true }, now);
         continue;
       }
       state.addVerdict(

@@ -666,4 +666,12 @@ export const CORE: readonly Mutant[] = [
     replace: "(sizes[index] as number) + 0 * jobSize(job)",
     tests: [SINGLE_JOBS],
   },
+  {
+    name: "a-stop-holds-its-jobs",
+    loses: "a cancel by key or tag ends chains",
+    file: "src/producer/stop.ts",
+    search: 'until: phase === "hold" ? heldUntil : 0',
+    replace: "until: 0 * heldUntil",
+    tests: ["tests/core/workflow/stop.test.ts"],
+  },
 ];

@@ -44,6 +44,33 @@ describe.each(["objects", "redis"])("%s", (store) => {
     expect([reply.ended, requests > 1]).toEqual([true, store === "redis"]);
   });
 
+  const counts = (path: string) => workerd.json<Record<string, number>>(path);
+  const drained = async (path: string) => {
+    if (store === "redis") expect(await workerd.scheduled()).toBe("ok");
+    return await counts(path);
+  };
+
+  test("one cancel ends 30 chains", async () => {
+    await workerd.json("/chains");
+    const draining = drained("/links");
+    let reply: { ended: boolean; cursor?: string } = { ended: false };
+    do reply = await workerd.json(`/cancel/${reply.cursor ?? ""}`);
+    while (reply.cursor !== undefined);
+    await draining;
+    expect([reply.ended, await drained("/links")]).toEqual([true, { ready: 0, delayed: 0, running: 0, failed: 0 }]);
+  });
+
+  test("none of 20 queued children begins after their parent's cancel", async () => {
+    await workerd.json("/parent");
+    await until("the children wait", async () => (await drained("/children")).ready === 20);
+    await workerd.json("/cancelParent");
+    await until("a worker has seen them", async () => {
+      const { ready, running } = await drained("/children");
+      return ready! + running! === 0;
+    });
+    expect((await counts("/children")).failed).toBe(0);
+  });
+
   test("keepDead removes failed runs, also after the queue has gone idle", async () => {
     expect(await workerd.json<unknown[]>("/fail")).toHaveLength(12);
     await until("no run is left", async () => {

@@ -1,11 +1,21 @@
-/** A Worker that fills a queue, cancels one key, and lets jobs fail. */
+/** A Worker that fills a queue, cancels keys and a parent, and lets jobs fail. */
 import { createJobs, queue } from "../../../runtimes/app/workers.ts";
 
 const mails = queue("mails").handle(() => {});
 const broken = queue("broken").workflow(() => Promise.reject(new Error("no")), {
   keepDead: { most: 2, for: "3s" },
 });
-const jobs = createJobs({ queues: [mails, broken], log() {} });
+const links = queue("links");
+const chain = links.handle(async (job) => {
+  await new Promise((resolve) => setTimeout(resolve, 5));
+  await job.enqueue(links, null, { key: "4" });
+});
+/** One that begins is left as a dead letter. */
+const children = queue("children").handle(() => Promise.reject(new Error("begun")), { maxAttempts: 1 });
+const parents = queue("parents").workflow((run) =>
+  Promise.all(Array.from({ length: 20 }, () => run.invoke("mail", children, null))),
+);
+const jobs = createJobs({ queues: [mails, broken, chain, children, parents], log() {} });
 
 export const { QueueObject } = jobs;
 
@@ -24,7 +34,7 @@ const ROUTES: Record<string, (value: string) => Promise<unknown>> = {
     const ended = await jobs
       .bulk("cancel", { key: "4" }, { cursor, onProgress: (page) => (cursor = page.cursor) })
       .then(
-        () => true,
+        ({ isIncomplete }) => !isIncomplete,
         () => false,
       );
     return { ended, cursor };
@@ -36,13 +46,23 @@ const ROUTES: Record<string, (value: string) => Promise<unknown>> = {
       (await jobs.peek(mails, { state: "delayed", key: "4" })).jobs,
     ].flat(),
   }),
+  chains: () => jobs.enqueueMany(links, Array(30).fill({ body: null, key: "4" })),
+  links: () => jobs.counts(links),
+  parent: () => jobs.pauseQueue(children).then(() => jobs.enqueue(parents, null, { id: "p" })),
+  async cancelParent() {
+    await jobs.pauseQueue(parents);
+    await jobs.cancel(parents, "p");
+    await jobs.resumeQueue(children);
+    return null;
+  },
+  children: () => jobs.counts(children),
   fail: () =>
     jobs.enqueueMany(
       broken,
       Array.from({ length: 12 }, (_, body) => ({ body })),
     ),
   failed: async () =>
-    (await jobs.list()).runs.length + Object.values(await jobs.counts(broken)).reduce((a, b) => a + b),
+    (await jobs.list({ queue: broken })).runs.length + Object.values(await jobs.counts(broken)).reduce((a, b) => a + b),
 };
 
 export default {

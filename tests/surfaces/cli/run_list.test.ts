@@ -128,6 +128,12 @@ describe.each(["a broker", "the API"])("through %s", (way) => {
     await reaches(1, "--state=cancelled");
     expect(await ids("--state=sleeping")).toEqual(["other"]);
   });
+
+  test("a cancel by tag goes through all its pages", async () => {
+    await run("enqueue", "others", "1", "--tag=gone");
+    const { code, out } = await run("runs", "--tag=gone", "--action=cancel", "--yes", "--json");
+    expect([code, JSON.parse(out)]).toEqual([0, { action: "cancel", count: 1, changed: 1, refused: [] }]);
+  });
 });
 
 test("enqueue refuses too many tags, and tags for plain jobs", async () => {
@@ -136,6 +142,26 @@ test("enqueue refuses too many tags, and tags for plain jobs", async () => {
   const many = Array.from({ length: 11 }, (_, n) => `--tag=${n}`);
   expect(await refusal("asks", "1", ...many)).toContain("at most 10");
   expect(await refusal("plain", "1", "--tag=a")).toContain("only runs have tags");
+});
+
+test("a cancel by tag takes newer runs in all queues, and fails if work may be left", async () => {
+  const filters: unknown[] = [];
+  using server = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    async fetch(request) {
+      if (request.method === "GET")
+        return Response.json({ runs: [{ queue: "q", id: "a", state: "ready", enqueuedAt: 1e12, tags: [] }] });
+      filters.push(await request.json());
+      return Response.json({ changed: 2, refused: [], isIncomplete: true });
+    },
+  });
+  expect(await eddy(["runs", "--tag=ada", "--action=cancel", "--yes", `--url=${server.url}`])).toEqual({
+    code: 1,
+    out: "1 run to cancel\nAsked to cancel 2 runs, 0 refused\n",
+    err: expect.stringContaining("Work may be left"),
+  });
+  expect(filters).toEqual([{ tag: "ada" }]);
 });
 
 test("goes on after empty pages, and reports an action that fails half-way", async () => {

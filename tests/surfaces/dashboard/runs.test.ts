@@ -264,6 +264,24 @@ test("an action that is stopped, cut off and reloaded restarts each counted run 
   );
 });
 
+test("a cancel by tag takes newer runs too, and says if work may be left", async () => {
+  await served.producer.enqueue(checks, {}, { tags: ["autumn"], delay: "1d" });
+  const { page } = await open("#/runs?tag=autumn");
+  await click(page, "Cancel all");
+  await sees(page, "Cancel 1 run?");
+  await page.setRequestInterception(true);
+  const filters: unknown[] = [];
+  const body = JSON.stringify({ changed: 3, refused: [], isIncomplete: true });
+  page.on("request", (request) =>
+    request.method() === "POST" && filters.push(JSON.parse(request.postData()!))
+      ? request.respond({ contentType: "application/json", body })
+      : request.continue(),
+  );
+  await click(page, "Cancel 1 run");
+  await sees(page, "Work may be left", "dialog");
+  expect(filters).toEqual([{ tag: "autumn" }]);
+});
+
 test("the search at the top finds runs by key", async () => {
   const { page } = await open("");
   await search(page, "ada");
