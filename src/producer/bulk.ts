@@ -32,8 +32,8 @@ const SHARES_ID = "a job of another key has the same id";
 
 const CURSOR_HELP = "the cursor of an earlier page";
 /**
- * A place in the list of runs, or `QUEUE.SEARCH.TIME` in the backlogs. A search of dead letters notes when the
- * newest one died. A stop adds its own state.
+ * A place in the list of runs, or `QUEUE.SEARCH.TIME` in the backlogs. A search of dead letters notes when
+ * the newest one died. A stop adds its own state.
  */
 const PLACE = "[\\da-z]{13,30}|[\\w-]+\\.\\d\\.\\d*";
 export const BULK_CURSOR = v.optional(
@@ -43,7 +43,7 @@ export const BULK_CURSOR = v.optional(
   ),
 );
 
-/** A job that a stop holds may come due, be claimed and be delayed again. In this order, it is still found. */
+/** A job that a stop holds may come due, be claimed and be delayed again. This order still finds it. */
 const SEARCHES: Partial<Record<BulkAction, readonly JobState[]>> = {
   cancel: ["delayed", "ready", "held", "delayed"],
   redrive: ["dead"],

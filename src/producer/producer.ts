@@ -327,10 +327,10 @@ export class Producer {
 
   /**
    * Cancels, pauses, resumes, redrives or restarts all runs that match, as far as their state allows it.
-   * `delete` takes the failed ones. If the call is interrupted, repeat it. A restart needs `until`, so that no
-   * run is restarted twice.
+   * `delete` takes the failed ones. If the call is interrupted, repeat it. A restart needs `until`, so that
+   * no run is restarted twice.
    *
-   * A cancel by key or tag also ends the successors of those jobs. If work may be left, `isIncomplete` is set.
+   * A cancel by key or tag also ends their successors. If work may be left, `isIncomplete` is set.
    *
    * @throws {InvalidOptionError} when the query selects all runs, or has a field that is undefined.
    */

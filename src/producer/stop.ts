@@ -1,6 +1,6 @@
 /**
- * Cancels all work of a key or a tag, also work that enqueues its successor. No search is fast enough for such
- * a chain, so the jobs are held first. Searches then repeat until one proves that nothing is left.
+ * Cancels all work of a key or a tag, also work that enqueues its successor. No search is fast enough for
+ * such a chain, so the jobs are held first. Searches then repeat until one proves that nothing is left.
  *
  * Each call does one page. The cursor carries the state, so that another invocation can go on.
  *

@@ -6,9 +6,8 @@
  */
 import type { BrokerQueue, JobRef, PeekedJob } from "../broker.ts";
 import { defaultSettings, queue as defineQueue } from "../define/queue.ts";
-import { BrokerRefusedError } from "../errors.ts";
+import { BrokerError, BrokerRefusedError } from "../errors.ts";
 import type { ControlTarget } from "../job/control_target.ts";
-import { JournalLostError } from "../job/pages.ts";
 import { HOLD_MS, setHold } from "../job/paused_keys/holds.ts";
 import { readSaved } from "../job/saved.ts";
 import { entriesOf } from "./journal/details.ts";
@@ -42,15 +41,15 @@ export async function progressOf(queue: BrokerQueue, job: PeekedJob): Promise<Ca
   };
 }
 
-/** Returns an empty journal if the stored one is lost, or would show neither children nor a cancel. */
+/** Returns an empty journal if the stored one is damaged, or would show neither children nor a cancel. */
 async function journalOf(queue: BrokerQueue, job: PeekedJob): Promise<Journal> {
   const saved = readSaved(job.saved);
   const kind = job.state === "delayed" && !saved.listed && saved.awaits?.[0]?.kind;
   try {
     return new Journal(kind === "sleep" || kind === "signal" ? [] : await entriesOf(queue, saved));
   } catch (error) {
-    if (error instanceof JournalLostError) return new Journal([]);
-    throw error;
+    if (error instanceof BrokerError) throw error;
+    return new Journal([]);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Holds keep jobs from starting while a cancel looks for them. They are stored beside the paused keys, so they
- * never change a user's pause. Each ends by itself, because its caller may die.
+ * Holds keep jobs from starting while a cancel looks for them. They are stored beside the paused keys, so
+ * they never change a user's pause. Each ends by itself, because its caller may die.
  *
  * @module
  */

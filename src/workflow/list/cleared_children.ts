@@ -1,6 +1,6 @@
 /**
- * Takes the children of cleared runs out of the list. The broker deletes them with their parents, also in other
- * queues.
+ * Takes the children of cleared runs out of the list. The broker deletes them with their parents, also in
+ * other queues.
  *
  * @module
  */

@@ -125,7 +125,7 @@ test("a cancel aborts a step at once, also while a unique job waits for that ste
   const cancel = () => one.platform.sleep(500).then(() => one.jobs.cancel(one.runs, "r"));
   const { run } = await one.work(20_000, cancel);
   expect(run?.status).toBe("cancelled");
-  expect(run?.calls?.at(-1)).toMatchObject({ state: "done", value: "once" });
+  expect(run?.calls?.at(-1)).toMatchObject({ kind: "enqueue", state: "closed" });
   expect(run!.calls!.at(-1)!.endedAt! - run!.calls![0]!.at).toBeLessThan(10_000);
 });
 

@@ -2,7 +2,14 @@
 /** On real brokers, nothing begins after a cancel has returned. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { bunPlatform } from "../../../runtimes/bun/platform.ts";
-import { type Broker, defineWorker, type HandledQueue, Producer, startWorker } from "../../../src/mod.ts";
+import {
+  type Broker,
+  defineWorker,
+  type HandledQueue,
+  Producer,
+  queue,
+  startWorker,
+} from "../../../src/mod.ts";
 import { startRedisOverHttp } from "../../support/gateway.ts";
 import { until } from "../../support/until.ts";
 import { STORES, type Store } from "../../support/workflow_stores.ts";
@@ -58,6 +65,20 @@ describe.each(Object.entries({ sqlite, postgres, nats, redis: () => startRedisOv
         expect(begun.ada).toBe(ada!);
       },
     );
+
+    test("a clear takes the children of its runs out of the list", async () => {
+      const children = queue("children").workflow((run) => run.sleep("rest", "9 days"));
+      const parents = queue("parents").workflow((run) => run.invoke("child", children, null));
+      const states = async () =>
+        (await jobs.list({ queue: [parents, children] })).runs.map(({ state }) => state);
+      await jobs.enqueue(parents, null);
+      {
+        await using _ = await working(parents, children);
+        await until("both wait", async () => `${(await states()).sort()}` === "sleeping,waiting");
+      }
+      await jobs.clear(parents, { state: "delayed" });
+      expect(await states()).toEqual([]);
+    });
 
     test("no child or grandchild begins before the cancelled parent has a worker", async () => {
       const { seen, mails, children, parents } = family(20);

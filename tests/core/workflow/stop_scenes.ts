@@ -4,7 +4,14 @@
  * @module
  */
 import { wrapQueue } from "../../../adapters/kit/wrap_queue.ts";
-import { type Broker, type HandledQueue, type Platform, type Producer, queue } from "../../../src/mod.ts";
+import {
+  type Broker,
+  type HandledQueue,
+  type Platform,
+  type Producer,
+  queue,
+  type Run,
+} from "../../../src/mod.ts";
 import { sleep } from "../../../src/util/async.ts";
 import { wrapBroker } from "../schedules/station.ts";
 
@@ -52,7 +59,7 @@ export function family(mailCount: number, options = {}) {
   const seen: string[] = [];
   const undo = (what: string) => ({ undo: () => void seen.push(`undo ${what}`) });
   const mails = fresh().handle(() => void seen.push("mail"));
-  const send = (run: { invoke: (...args: any[]) => Promise<unknown> }) =>
+  const send = (run: Run<string>) =>
     Array.from({ length: mailCount / 2 }, (_, n) => run.invoke("mail", mails, "", n % 2 ? undo("mail") : {}));
   const children = fresh().workflow(async (run) => {
     await run.step("draft", () => void seen.push("draft"), undo("draft"));

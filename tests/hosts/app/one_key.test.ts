@@ -57,7 +57,10 @@ describe.each(["objects", "redis"])("%s", (store) => {
     do reply = await workerd.json(`/cancel/${reply.cursor ?? ""}`);
     while (reply.cursor !== undefined);
     await draining;
-    expect([reply.ended, await drained("/links")]).toEqual([true, { ready: 0, delayed: 0, running: 0, failed: 0 }]);
+    expect([reply.ended, await drained("/links")]).toEqual([
+      true,
+      { ready: 0, delayed: 0, running: 0, failed: 0 },
+    ]);
   });
 
   test("none of 20 queued children begins after their parent's cancel", async () => {

@@ -62,7 +62,8 @@ const ROUTES: Record<string, (value: string) => Promise<unknown>> = {
       Array.from({ length: 12 }, (_, body) => ({ body })),
     ),
   failed: async () =>
-    (await jobs.list({ queue: broken })).runs.length + Object.values(await jobs.counts(broken)).reduce((a, b) => a + b),
+    (await jobs.list({ queue: broken })).runs.length +
+    Object.values(await jobs.counts(broken)).reduce((a, b) => a + b),
 };
 
 export default {
