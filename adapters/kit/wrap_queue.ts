@@ -65,6 +65,7 @@ export function wrapQueue(
   const fields = {
     name: queue.name,
     opensOnEnqueue: queue.opensOnEnqueue === true,
+    peeksSignals: queue.peeksSignals === true,
     get limits() {
       return queue.limits;
     },

@@ -49,6 +49,7 @@ export interface MemoryConnection {
 export class MemoryQueue implements BrokerQueue {
   readonly name: string;
   readonly limits: BrokerLimits;
+  readonly peeksSignals = true;
   readonly #store: QueueStore;
   readonly #connection: MemoryConnection;
   readonly #windowMs: number;

@@ -108,6 +108,7 @@ export class RedisQueue implements BrokerQueue {
   #memo: string | undefined;
   /** The first enqueue checks what {@linkcode open} checks, in the same request. */
   readonly opensOnEnqueue = true;
+  readonly peeksSignals = true;
   #isOpen = false;
   #isChecked = false;
   #evictedBefore = 0;

@@ -11,12 +11,13 @@ export type ErrorSite = {
    * - `step` and `undo`: one attempt of these.
    * - `blocked`: a run's code does not fit its journal, or has broken a rule.
    * - `notUndone`: a run has ended, and the work of `step` may remain.
-   * - `unread`: a run has succeeded without reading a signal that it had accepted.
+   * - `unread`: a run has succeeded without reading a signal or a message that it had accepted.
+   * - `dropped`: `keepDead` has deleted a job that other work depended on, or kept messages have expired.
    * - `schedule`: the schedule `id` cannot be carried out.
    * - `store`: a request of a worker or a drain has failed.
    * - `wake`: the option `wake` has thrown, or taken too long.
    */
-  readonly kind: "job" | RunErrorKind | "unread" | "schedule" | "store" | "wake";
+  readonly kind: "job" | RunErrorKind | "unread" | "dropped" | "schedule" | "store" | "wake";
   /** Unset if the store has failed for all queues. */
   readonly queue?: string | undefined;
   readonly id?: string | undefined;

@@ -115,6 +115,8 @@ export interface ScheduleHost {
    * more have to go.
    */
   trimDead?(queue: RecordQueue, send: Send, due: readonly QueueRecord[]): Promise<boolean>;
+  /** @internal Reports that accepted work was deleted. Takes the stored id of its job. */
+  dropped?(id: string, message: string): void;
   /** @internal True if a call of this many requests goes before new jobs, also beyond upkeep's share. */
   goesFirst?(requests: number): boolean;
   /** @internal Calls `work` when no other queue of a drain does its upkeep. */

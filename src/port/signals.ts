@@ -85,6 +85,9 @@ export type JobMessage = JobRef &
 export type SignalResult = "delivered" | "repeated" | "full" | "ended" | "dead" | "unknown";
 
 export interface SignalMethods {
+  /** True if `peek` shows the signals of dead letters, also without bodies. */
+  readonly peeksSignals?: boolean | undefined;
+
   /**
    * Adds a signal to the job that `find` would return. Wakes the queue's watches if that makes the job ready.
    * It should not scan the queue.

@@ -108,8 +108,9 @@ export class RecordKeeper implements ScheduleKeeper {
   async #sweep(first: RecordPage): Promise<boolean> {
     const { platform, log, budget } = this.context;
     const [queue, send, keepDoneMs] = [this.#queue, this.send, this.#host?.keepDoneMs];
+    const dropped = (id: string, message: string): void => this.#host?.dropped?.(id, message);
     for (let [due, sweeps] = [first, 1]; ; sweeps += 1) {
-      const deps = { queue, send, platform, now: platform.wallNow(), keepDoneMs, log };
+      const deps = { queue, send, platform, now: platform.wallNow(), keepDoneMs, log, dropped };
       if (!(await tendBlockers(deps, due.records))) return false;
       const hasMoreDead = await this.#host?.trimDead?.(queue, send, due.records);
       if (!(await sweepDue(deps, due))) return false;

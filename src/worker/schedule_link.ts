@@ -15,13 +15,16 @@ import {
   type RecordQueue,
   supports,
 } from "../broker.ts";
+import { namedError } from "../define/on_error.ts";
 import { isSchedule, type ScheduleHost, type ScheduleKeeper } from "../define/schedule.ts";
 import { TRIM_PAGE, TRIM_RECORD, trimDead } from "../job/dead_letters.ts";
 import type { HeldJob, Request } from "../loop/records.ts";
 import { NEVER } from "../loop/state.ts";
+import { shownId } from "../names.ts";
 import { hasRate } from "../port/rules.ts";
-import type { Send } from "../util/async.ts";
-import { deleteDeadLetters } from "../workflow/list/removal.ts";
+import { ignoreRejection, type Send } from "../util/async.ts";
+import { Losses } from "../workflow/list/losses.ts";
+import { deleteDeadLetters, REQUESTS_PER_RUN } from "../workflow/list/removal.ts";
 import type { HandlerRunnerDeps } from "./handlers.ts";
 
 /** A drain that is not near its end deletes at least this many dead letters together. */
@@ -85,8 +88,10 @@ export class ScheduleLink implements ScheduleHost {
     const inMs =
       this.#keeper?.claimed(looks ? { version: undefined, ...records, dueInMs: 0 } : records, this) ?? NEVER;
     // Under a rate, a record stands for a run's deadline, which cannot wait for the next poll.
+    // Nor should a worker keep a dead letter that long.
     const hasAlarms = context.isWorkflow && hasRate(state.options.settings.rules);
-    return hasAlarms ? Math.min(inMs, records?.dueInMs || NEVER) : inMs;
+    const trims = context.options.keepDead !== undefined && !state.worker.isDrain;
+    return hasAlarms || trims ? Math.min(inMs, records?.dueInMs || NEVER) : inMs;
   }
 
   async trimDead(queue: RecordQueue, send: Send, records: readonly QueueRecord[]): Promise<boolean> {
@@ -94,14 +99,20 @@ export class ScheduleLink implements ScheduleHost {
     if (due === undefined && !this.#mayLackTrim) return false;
     const { platform, context, budget } = this.#deps;
     this.#died = 0;
-    const target = { broker: context.broker as Broker, queue, platform, isWorkflow: context.isWorkflow };
-    // Each deletion may be a request of its own. Half of the unplanned ones leave room for running handlers.
-    const atOnce = (): number =>
-      budget?.isRemote
-        ? Math.max(budget.hasRequests(4 * FEW) ? FEW : 1, Math.floor(budget.unplannedRequests / 2))
-        : 1;
+    const { isWorkflow, openToRead } = context;
+    const target = { broker: context.broker as Broker, queue, platform, isWorkflow };
+    const atOnce = (): number => {
+      if (!budget?.isRemote) return 1;
+      // Each deletion may be a request of its own. Half of the unplanned ones leave room for running
+      // handlers. Runs also need requests for their list, after those for one more lookup.
+      const unplanned = budget.unplannedRequests;
+      const fitting = Math.min(unplanned / 2, isWorkflow ? unplanned - REQUESTS_PER_RUN - 2 : Infinity);
+      return Math.max(budget.hasRequests(4 * FEW) ? FEW : 1, Math.floor(fitting));
+    };
+    const trustsPeek = budget?.isRemote === true && queue.peeksSignals === true;
+    const losses = new Losses({ queue, send, trustsPeek, openToRead, report: this.dropped });
     const remove = (jobs: readonly PeekedJob[]): Promise<void> =>
-      deleteDeadLetters(target, jobs, send, atOnce);
+      deleteDeadLetters(target, jobs, send, atOnce, losses);
     const isAtomic = supports(context.broker, "atomic");
     const hasMore = await trimDead(
       { queue, send, keepDead: context.options.keepDead, isAtomic, now: platform.wallNow(), remove },
@@ -110,6 +121,12 @@ export class ScheduleLink implements ScheduleHost {
     this.#mayLackTrim = false;
     return hasMore;
   }
+
+  readonly dropped = (id: string, message: string): void => {
+    const { context } = this.#deps;
+    ignoreRejection(context.log?.("warn", message, { queue: context.queue.name, job: shownId(id) }));
+    context.failed(namedError("DroppedWorkError", message), { kind: "dropped", id, isFinal: true });
+  };
 
   isStopping(): boolean {
     const { worker, isRefused } = this.#deps.state;

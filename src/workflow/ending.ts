@@ -188,8 +188,11 @@ function nextRun(run: RunState): Verdict | undefined {
 
 /** Returns the verdict of a run whose function has returned this JSON. */
 function done(run: RunState, json: string): Verdict {
-  const unread = reportLooseEnds(run).unreadSignals?.join(", ");
-  // No alert follows, and the signal's sender has heard "delivered".
+  const { unreadSignals: signals = [] } = reportLooseEnds(run);
+  // A next run inherits the messages.
+  const messages = starterOf(run) ? [] : unreadOf(run).map((one) => shownId(readMessage(one).name));
+  const unread = [...new Set([...signals, ...messages])].slice(0, MAX_NAMED).join(", ");
+  // No alert follows, and the sender has heard "delivered".
   if (unread) {
     const error = namedError("UnreadSignalError", `The run has ended without reading: ${unread}`);
     run.context.failed(error, { kind: "unread", id: run.delivery.id, isFinal: true });

@@ -30,9 +30,7 @@ import {
 } from "../job/pages.ts";
 import { PAUSES } from "../job/paused_keys/store.ts";
 import { readSaved } from "../job/saved.ts";
-import type { LogSink } from "../log.ts";
-import { shownId } from "../names.ts";
-import { asError, ignoreRejection, type Send } from "../util/async.ts";
+import { asError, type Send } from "../util/async.ts";
 import { ALARM_PREFIX, ring } from "./alarm.ts";
 import { KEPT_PREFIX, keptIn } from "./journal/kept_messages.ts";
 import { LIST_DUE_PREFIX } from "./list/due.ts";
@@ -54,7 +52,8 @@ interface SweepDeps {
   readonly now: number;
   /** How long the queue keeps done jobs, in milliseconds. Undefined if that is unknown. */
   readonly keepDoneMs: number | undefined;
-  readonly log?: LogSink | undefined;
+  /** Reports that accepted work was deleted. */
+  dropped(id: string, message: string): void;
 }
 
 /** True for a due record that belongs to runs or to paused keys, and not to a schedule. */
@@ -141,16 +140,14 @@ async function writeAll(
 }
 
 /** Deletes kept messages, unless their run has come and may yet take them. Returns false after a conflict. */
-async function dropKept({ queue, send, now, log }: SweepDeps, record: QueueRecord): Promise<boolean> {
+async function dropKept({ queue, send, now, dropped }: SweepDeps, record: QueueRecord): Promise<boolean> {
   const { id, messages } = keptIn(record);
   const job = messages.length > 0 ? await send("find", () => queue.find(id)) : undefined;
   const isKept = job !== undefined && job.state !== "done";
   const change = isKept ? { dueInMs: LONGEST_GAP_MS } : { value: undefined };
   const write = { ...record, ifVersion: record.version, version: String(now), ...change };
   if (!(await send("writeRecords", () => queue.writeRecords([write], [])))) return false;
-  const fields = { queue: queue.name, job: shownId(id), messages: messages.length };
-  if (messages.length > 0 && !isKept)
-    ignoreRejection(log?.("warn", "No run has taken these messages, so they are dropped", fields));
+  if (messages.length > 0 && !isKept) dropped(id, "No run has taken these messages, so they are dropped");
   return true;
 }
 

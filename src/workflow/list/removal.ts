@@ -16,6 +16,7 @@ import { waitingFor } from "../../job/waits/details.ts";
 import type { Send } from "../../util/async.ts";
 import { LIST_DUE_PREFIX, type ListCheck, UNSURE_RUNS_CHECK } from "./due.ts";
 import { entriesAt, scan } from "./list.ts";
+import type { Losses } from "./losses.ts";
 import { directly, placeOf, unlist } from "./outside_changes.ts";
 import { sweepList } from "./sweep.ts";
 
@@ -111,20 +112,35 @@ export const REQUESTS_PER_RUN = 7;
  * flight together, so that an adapter can send them in one request.
  *
  * @param atOnce returns how many that may be now.
+ * @param losses reports the work that goes with them.
  */
 export async function deleteDeadLetters(
   target: ControlTarget,
   jobs: readonly PeekedJob[],
   send: Send,
   atOnce: () => number,
+  losses?: Losses,
 ): Promise<void> {
   const { queue, isWorkflow } = target;
   for (const left = [...jobs]; left.length > 0; ) {
-    // Two calls with one id could both find the same dead letter.
-    const repeat = left.findIndex(({ id }, index) => left.findIndex((one) => one.id === id) < index);
-    const some = left.splice(0, Math.max(1, Math.min(atOnce(), repeat < 0 ? left.length : repeat)));
+    const reports = new Map<string, (() => void) | undefined>();
+    for (const job of left) {
+      // Two calls with one id could both find the same dead letter.
+      if (reports.has(job.id) || reports.size >= Math.max(1, atOnce())) break;
+      reports.set(job.id, await losses?.prepareReport(job));
+    }
+    const some = left.splice(0, reports.size);
+    const deleteOne = async (id: string): Promise<boolean | undefined> => {
+      const existed = await queue.deleteDead?.(id).catch((error) => {
+        // Only the reply may have been lost.
+        reports.get(id)?.();
+        throw error;
+      });
+      if (existed) reports.get(id)?.();
+      return existed;
+    };
     const remove = async (): Promise<PeekedJob[]> => {
-      const found = await Promise.all(some.map(({ id }) => queue.deleteDead?.(id)));
+      const found = await Promise.all(some.map(({ id }) => deleteOne(id)));
       return some.filter((_, index) => found[index]);
     };
     const requests = some.length + (isWorkflow ? REQUESTS_PER_RUN - 1 : 0);

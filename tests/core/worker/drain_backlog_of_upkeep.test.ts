@@ -131,3 +131,15 @@ test("the upkeep of six queues gets done, although none has enough requests side
   for (let n = 0; n < 30; n += 1) await cron(queues, n < 6 ? 5 : 0);
   for (const one of queues) expect(await left(one)).toMatchObject({ ready: 0, dead: 2 });
 });
+
+test("dead children are deleted, although each has a parent to look up", async () => {
+  const { cron, left } = begin();
+  const children = queue("children");
+  const parents = work.workflow((run) => run.invoke("child", children, 1), { concurrency: 40 });
+  const failing = (options = {}) =>
+    children.workflow((run) => run.step("fail", fail), { ...options, maxAttempts: 1, concurrency: 40 });
+  await cron([parents, failing()], 40, { maxRequests: 1_000 });
+  expect((await left(children)).dead).toBe(80);
+  for (let n = 0; n < 20; n += 1) await cron(failing({ keepDead: { most: 0 } }), n === 0 ? 1 : 0);
+  expect((await left(children)).dead).toBe(0);
+});
