@@ -369,7 +369,9 @@ export class HandlerRunner implements Runner<ActiveCall> {
       event.mayBeBusy = outcome.mayBeBusy;
     if (outcome?.kind === "waiting" && outcome.blocked) event.blocked = outcome.blocked;
     if (outcome?.kind === "waiting" && outcome.isBlocked) this.#deps.events.countBlocked();
-    if (outcome?.kind === "waiting") event.waiting = true;
+    // A run that has ended waits too, if a message begins the next one.
+    if (outcome?.kind === "waiting" || (outcome?.kind === "returned" && "wait" in verdict))
+      event.waiting = true;
     else if (verdict.kind === "retry" || verdict.kind === "dead") {
       const error = outcome && errorOf(outcome);
       if (error !== undefined) event.error = error;
