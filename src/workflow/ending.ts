@@ -331,12 +331,6 @@ function withAnswer(
 function leftoverOf(journal: Journal): Leftover {
   if (journal.failedUndos.length > 0) return "failed-undo";
   if (journal.notUndone(false).length > 0) return "undos";
-  const hasWork = journal.entries.some(
-    (entry) =>
-      entry.type === "start" &&
-      !journal.calls[entry.call]?.hasUndo &&
-      journal.calls[entry.call]?.kind !== "undo",
-  );
   // Earlier journals, from before a `run.continue`, may have had steps too.
-  return hasWork || journal.body !== undefined ? "work" : "nothing";
+  return journal.hasWorkWithoutUndo || journal.body !== undefined ? "work" : "nothing";
 }

@@ -94,6 +94,7 @@ export class Journal {
   logLength = 0;
   #counts = new Map<string, number>();
   #waits = 0;
+  #hadWorkWithoutUndo = false;
   /** Receives each new entry, to store it. */
   onAdd: (entry: JournalEntry) => void;
 
@@ -127,6 +128,21 @@ export class Journal {
     return [...this.open, ...this.stopping].filter(
       ({ id, outcome, isClosed }) => id && (isClosed || !outcome),
     );
+  }
+
+  /** True if a step or a child without an undo may have acted, also before a `rewind`. */
+  get hasWorkWithoutUndo(): boolean {
+    const attempts = new Map<Call, number>();
+    for (const entry of this.entries) {
+      const call = "call" in entry ? this.calls[entry.call] : undefined;
+      if (call === undefined || call.hasUndo || call.kind === "undo") continue;
+      const count = attempts.get(call) ?? 0;
+      const wasWithdrawn = entry.type === "stop" && isStep(call) && !entry.isCut && entry.error === undefined;
+      if (entry.type === "start") attempts.set(call, count + 1);
+      else if (wasWithdrawn) attempts.set(call, count - 1);
+      else if ("left" in entry && entry.left === "nothing") attempts.delete(call);
+    }
+    return this.#hadWorkWithoutUndo || [...attempts.values()].some((count) => count > 0);
   }
 
   /** Returns the work that remains if the run ends now. With `losersOnly`, the rest is wanted. */
@@ -378,6 +394,7 @@ export class Journal {
   #rewind(from: number | undefined, at: number): void {
     const kept = from === undefined ? this.#reopened(at) : this.#before(from);
     const inherited = from === undefined ? this.inherited : this.leftByRestart(from);
+    this.#hadWorkWithoutUndo = this.hasWorkWithoutUndo;
     Object.assign(this, {
       entries: [],
       calls: [],

@@ -163,6 +163,40 @@ describe.each([...HOSTS])("in a %s", (host) => {
     expect((await one.after()).run?.notUndone).toEqual([{ step: "pay", reason: "unfinished" }]);
   });
 
+  test("a child is not named for a child of its own that has undone everything", async () => {
+    const one = await app(
+      host,
+      (run) => run.invoke("pay", kids, "outer", { undo() {} }),
+      withKids((run, tools) =>
+        run.body === "outer"
+          ? run.invoke("inner", kids, "inner")
+          : book(run, tools, "debit").then(() => run.waitFor("never")),
+      ),
+    );
+    await one.after();
+    await one.jobs.cancel(one.runs, "r");
+    expect([(await one.after()).run?.notUndone, one.seen]).toEqual([undefined, ["+debit", "-debit"]]);
+  });
+
+  test("a child stays named if it is resumed, and cancelled before its step runs again", async () => {
+    const one = await app(
+      host,
+      (run) => run.invoke("pay", kids, "", { undo() {} }),
+      withKids((run) => run.step("pay", () => fail())),
+    );
+    await one.after();
+    await one.jobs.pauseQueue(kids);
+    await one.jobs.resume(one.runs, "r");
+    await one.after();
+    await one.jobs.cancel(one.runs, "r");
+    await one.after();
+    await one.jobs.resumeQueue(kids);
+    expect((await one.after("1h")).run).toMatchObject({
+      status: "cancelled",
+      notUndone: [{ step: "pay", reason: "unfinished" }],
+    });
+  });
+
   test("a running plain child with an undo may finish, and is undone", async () => {
     const plain = queue("plain");
     const one = await app(host, (run, { see }) => run.invoke("pay", plain, 1, { undo: see }), {
