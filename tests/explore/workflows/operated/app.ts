@@ -5,13 +5,17 @@
  */
 import {
   defineWorker,
+  type ErrorSite,
   type FailedJob,
   PermanentError,
   queue,
   type Run,
   type Step,
 } from "../../../../src/mod.ts";
-import type { Books, Replay } from "./books.ts";
+import type { Replay } from "./books.ts";
+import { chainQueues } from "./chains.ts";
+import { retentionQueues } from "./retention.ts";
+import type { Process, Setup } from "./setup.ts";
 import { type Call, callsIn, type Part, QUEUES, type Story, withDescendants } from "./story.ts";
 
 export interface Body {
@@ -21,41 +25,38 @@ export interface Body {
   readonly call?: string;
 }
 
-export interface Process {
-  readonly isDead: boolean;
-  /** Takes this long, unless the process dies. Rejects if the signal is aborted. */
-  io(ms: number, signal?: AbortSignal): Promise<void>;
-}
-
-export interface Setup {
-  /** The books of each seed. */
-  readonly library: ReadonlyMap<number, Books>;
-  readonly queues: readonly Story["queue"][];
-  /** A step that hangs throws after this time. */
-  readonly hangMs: number;
-  readonly leaseMs: number;
-  readonly requestTimeoutMs: number;
-}
-
 const TIMEOUT_MS = 150;
 const children = queue<Body>("children");
 
 export function workerOf(process: Process, setup: Setup) {
-  const { library, queues, leaseMs, requestTimeoutMs } = setup;
-  const shared = { leaseMs, requestTimeoutMs, maxAttempts: 20, backoff: () => 20, concurrency: 40 };
+  const { library, stories, shared } = setup;
   const onFailure = queue<FailedJob>("alerts").handle(({ body }) => {
     for (const [seed, books] of library)
       if (body.id === `r${seed}` || books.replays.has(body.id))
         books.alerts.push({ ...body, at: books.now() });
   }, shared);
-  const workflows = queues.map((name) =>
+  const names = stories.flatMap(({ queue, body }): Story["queue"][] =>
+    body.length === 0 ? [] : callsIn(body).some((call) => call.body) ? [queue, "children"] : [queue],
+  );
+  const workflows = [...new Set(names)].map((name) =>
     queue<Body>(name).workflow((run) => perform(run, process, setup), {
       ...shared,
       ...QUEUES[name],
       onFailure,
     }),
   );
-  return defineWorker({ queues: [...workflows, onFailure], graceMs: 0, history: false, log: () => {} });
+  const queues = [
+    ...(workflows.length > 0 ? [...workflows, onFailure] : []),
+    ...(stories.some(({ chain }) => chain) ? chainQueues(process, setup) : []),
+    ...(stories.some(({ retention }) => retention) ? retentionQueues(process, setup) : []),
+  ];
+  const onError = (error: unknown, { kind, id }: ErrorSite): void => {
+    if (process.isDead || (kind !== "dropped" && kind !== "unread")) return;
+    const books = [...library.values()].find(({ doomedId }) => doomedId === id);
+    books?.reports.push(String(error));
+    books?.note(`onError ${error}`);
+  };
+  return { ...defineWorker({ queues, graceMs: 0, history: false, log: () => {} }), onError };
 }
 
 async function perform(run: Run<Body>, process: Process, { library, hangMs }: Setup): Promise<string> {

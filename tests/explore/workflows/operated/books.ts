@@ -28,6 +28,15 @@ export const SENTENCES = {
   ended: "B: the sender to a run that cannot be resumed hears ended",
   again: "B: send with again loses nothing",
   oneRun: "B: an id has one live run, also after a restart",
+  unfinished: "A: a child is named as unfinished only if a step without an undo has begun",
+  dropped: "B: if retention deletes accepted work, onError hears of that",
+  needless: "B: onError hears of no work that took effect",
+  retained: "B: keepDead deletes a dead letter when its time is up",
+  descendant: "C: after a cancel has returned, no child begins a step that it was not about to",
+  stops: "C: a cancel by key or tag ends runs and chains, or says that work is left",
+  released: "C: a cancel leaves no key or tag held",
+  bystander: "C: a cancel touches no other key or tag",
+  damaged: "D: a broker that loses writes damages no run",
   ends: "8: every run ends as done, failed or cancelled, and leaves a record",
 } as const;
 
@@ -69,6 +78,11 @@ export class Books {
   readonly diary: string[] = [];
   readonly violations = new Set<string>();
   readonly covered = new Set<string>();
+  /** The links of chains that have begun, by the names of their accounts. */
+  readonly links = new Map<string, { lane: string; index: number; queue: string; id: string }>();
+  /** The id of the run that retention will delete, and the reports of its unread or dropped work. */
+  doomedId: string | undefined;
+  readonly reports: string[] = [];
   alerts: Alert[] = [];
   /** Until then, an attempt may still act. */
   busyUntil = 0;
@@ -78,9 +92,13 @@ export class Books {
   isRepaired = false;
   hasNextRun = false;
   hasFailedOver = false;
+  /** True once the story is judged. Its chains then end. */
+  isOver = false;
   readonly now: () => number;
   readonly #seed: number;
   readonly #start: number;
+  /** The broker may not know of an attempt that began by this time. */
+  #lostUntil = -Infinity;
   readonly #owners = new Map<string, Account>();
 
   constructor(seed: number, now: () => number) {
@@ -94,7 +112,8 @@ export class Books {
   }
 
   violate(sentence: keyof typeof SENTENCES, detail: string): void {
-    this.violations.add(`${SENTENCES[sentence]} | seed ${this.#seed}: ${detail}`);
+    const broken = sentence === "ends" && this.hasFailedOver ? "damaged" : sentence;
+    this.violations.add(`${SENTENCES[broken]} | seed ${this.#seed}: ${detail}`);
   }
 
   /** Returns the account of a call that presents this key. */
@@ -104,6 +123,7 @@ export class Books {
     const account = known?.key === key ? known : { key, touchedAt: 0 };
     if ((this.#owners.get(key) ?? account) !== account) this.violate("ownKey", `${name} reuses ${key}`);
     account.touchedAt = this.now();
+    if (account.touchedAt <= this.#lostUntil) account.isLost = true;
     this.#owners.set(key, account);
     this.accounts.set(name, account);
     this.note(`${name} begins with ${key}`);
@@ -113,7 +133,7 @@ export class Books {
   act(name: string, account: Account): void {
     this.note(`${name} ${account.hasActed ? "has acted before" : "acts"}`);
     account.hasActed = true;
-    if (account.undoBegan === undefined) account.isLost = false;
+    if (account.undoBegan === undefined && account.touchedAt > this.#lostUntil) account.isLost = false;
   }
 
   /** Begins new accounts for calls that are repeated on purpose. */
@@ -122,11 +142,16 @@ export class Books {
     for (const name of names.flatMap((one) => [one, `undo ${one}`])) this.accounts.delete(name);
   }
 
-  /** The store has gone back to this time. */
-  failOver(to: number): void {
+  /**
+   * The store has gone back to this time.
+   *
+   * @param replyMs is set if a worker lives on. Replies that confirm lost writes reach it within this time.
+   */
+  failOver(to: number, replyMs?: number): void {
+    if (replyMs !== undefined) this.#lostUntil = this.now() + replyMs;
     this.note(`the store loses ${this.now() - to} ms`);
     this.hasFailedOver = true;
     this.alerts = this.alerts.filter(({ at }) => at <= to);
-    for (const account of this.accounts.values()) account.isLost = account.touchedAt >= to;
+    for (const account of this.accounts.values()) account.isLost ||= account.touchedAt >= to;
   }
 }

@@ -3,36 +3,35 @@
  *
  * @module
  */
-import type { Producer } from "../../../../src/mod.ts";
-import type { Setup } from "./app.ts";
+import type { Broker } from "../../../../src/mod.ts";
+import type { Platform } from "../../../../src/platform.ts";
 import { Books } from "./books.ts";
 import { play } from "./operator.ts";
 import type { Played } from "./report.ts";
-import { QUEUES, type Story } from "./story.ts";
-
-export const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+import { type Setup, sharedOptions } from "./setup.ts";
+import { stageOn } from "./stage.ts";
+import type { Story } from "./story.ts";
 
 /** Each one polls. Hundreds would make their own requests time out on two cores. */
 const OPERATORS = 40;
 
 export class Crowd {
   readonly #library = new Map<number, Books>();
-  readonly setup: Setup = {
-    library: this.#library,
-    queues: Object.keys(QUEUES) as Story["queue"][],
-    hangMs: 1_000,
-    leaseMs: 6_000,
-    requestTimeoutMs: 1_500,
-  };
+  readonly setup: Setup;
 
-  async play(stories: readonly Story[], jobs: Producer): Promise<Played[]> {
+  constructor(stories: readonly Story[]) {
+    this.setup = { library: this.#library, stories, hangMs: 1_000, shared: sharedOptions(6_000, 1_500) };
+  }
+
+  async play(stories: readonly Story[], broker: Broker, platform: Platform): Promise<Played[]> {
+    const stage = stageOn(broker, platform, 120_000);
     const played: Played[] = [];
     const left = stories.values();
     const operators = Array.from({ length: OPERATORS }, async () => {
       for (const story of left) {
         const books = new Books(story.seed, Date.now);
         this.#library.set(story.seed, books);
-        played.push(await play(story, books, { jobs, sleep, patienceMs: 120_000 }));
+        played.push(await play(story, books, stage));
       }
     });
     await Promise.all(operators);

@@ -4,10 +4,12 @@
  * @module
  */
 import { MemoryBroker } from "../../../../adapters/memory.ts";
-import type { Broker, BrokerQueue } from "../../../../src/broker.ts";
+import type { Broker, BrokerQueue, ExchangeRequest } from "../../../../src/broker.ts";
 
 export class Failover {
-  readonly #requests: { at: number; repeat(): unknown }[] = [];
+  #requests: { at: number; isWrite: boolean; repeat(): unknown }[] = [];
+  /** Ends each watch of the current store. */
+  readonly #watches: ((error: Error) => void)[] = [];
   readonly #now: () => number;
   #pastTime: number | undefined;
   #store: MemoryBroker = this.#empty();
@@ -32,7 +34,10 @@ export class Failover {
           if (typeof current()[verb] !== "function") return current()[verb];
           return (...args: unknown[]) => {
             const repeat = () => Reflect.apply(current()[verb] as () => unknown, current(), args);
-            if (verb !== "watch") this.#requests.push({ at: this.#now(), repeat });
+            const settled = verb === "exchange" ? (args[0] as ExchangeRequest).settle : [];
+            const isWrite = verb === "settle" || settled.length > 0;
+            if (verb === "watch") this.#watches.push(args[1] as (error: Error) => void);
+            else this.#requests.push({ at: this.#now(), isWrite, repeat });
             return repeat();
           };
         },
@@ -51,15 +56,23 @@ export class Failover {
     return this.#requests.length;
   }
 
+  /** Returns the number of requests before the last few that carried saves or verdicts. */
+  before(writes: number): number {
+    const places = this.#requests.flatMap(({ isWrite }, place) => (isWrite ? place : []));
+    return places.at(-writes) ?? places[0] ?? this.requests;
+  }
+
   /** Keeps this many requests, and returns the time of the last one. Nobody may use the store meanwhile. */
   async keep(count: number): Promise<number> {
     const kept = this.#requests.slice(0, count);
+    this.#requests = [...kept];
     this.#store = this.#empty();
     for (const { at, repeat } of kept) {
       this.#pastTime = at;
       await repeat();
     }
     this.#pastTime = undefined;
+    for (const end of this.#watches.splice(0)) end(new Error("The connection has ended"));
     return kept.at(-1)!.at;
   }
 }

@@ -8,7 +8,8 @@ import type { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
 import { type Broker, drain, startWorker } from "../../../../src/mod.ts";
 import type { Platform } from "../../../../src/platform.ts";
 import { Link, type LinkFault } from "../link.ts";
-import { type Setup, workerOf } from "./app.ts";
+import { workerOf } from "./app.ts";
+import type { Setup } from "./setup.ts";
 
 export const FAULTS = ["lost", "replyLost", "replyLost", "stop", "crashBefore", "crashAfter"] as const;
 

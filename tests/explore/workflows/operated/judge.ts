@@ -4,7 +4,7 @@
  * @module
  */
 import type { Books, NotUndone } from "./books.ts";
-import { type Call, callsIn, type Part } from "./story.ts";
+import { type Call, callsIn, type Part, withDescendants } from "./story.ts";
 
 /** The parts of `find(…).run` that are judged. */
 export interface Shown {
@@ -65,6 +65,10 @@ export function judgeUndos(family: Family, books: Books, isCalm: boolean): void 
     const reasons =
       call?.kind === "child" ? [...REASONS.child, isHalfway && "unfinished"] : call?.undo ? REASONS.step : [];
     if (!reasons.includes(reason)) books.violate("reason", `${step} is named as ${reason}`);
+    const hasBegun = ({ kind, name, undo }: Call): boolean =>
+      kind === "step" && !undo && (books.accounts.has(name) || books.closed.has(name));
+    if (isCalm && reason === "unfinished" && !withDescendants(callsIn(call?.body ?? [])).some(hasBegun))
+      books.violate("unfinished", `${step} has left nothing`);
   }
   for (const { name, kind, does, undo } of calls) {
     const account = books.accounts.get(name);

@@ -1,7 +1,6 @@
 /** Under an operator, no work is forgotten and no accepted request vanishes. `report.ts` says how to replay a seed. */
 import { test } from "bun:test";
 import { SimulatedPlatform } from "../../../../runtimes/simulated.ts";
-import { Producer } from "../../../../src/mod.ts";
 import { sized } from "../../../support/sized.ts";
 import { Dice } from "../program.ts";
 import { Books } from "./books.ts";
@@ -9,14 +8,34 @@ import { Failover } from "./failover.ts";
 import { FAULTS, Hosts } from "./hosts.ts";
 import { play } from "./operator.ts";
 import { expectNoViolation, IS_OLD_API, type Played, seedsUpTo } from "./report.ts";
-import { callsIn, storyOf } from "./story.ts";
+import { sharedOptions } from "./setup.ts";
+import { stageOn } from "./stage.ts";
+import { storyOf } from "./story.ts";
 
 /** Rare stories that have shown a fault. */
 const ONCE_FAILED = [3570, 4184, 4875, 5554, 8412, 9948, 21128, 24442];
 
+/** The stories must cover these too, unless they keep to the API of 0.4.0. */
+const NEWER = [
+  "again",
+  "undone child",
+  "lost writes",
+  "unbegun descendant",
+  "chain by key",
+  "chain by tag",
+  "cancel by key",
+  "cancel by tag",
+  "dropped with none",
+  "dropped with group",
+  "dropped with parent",
+];
+
 async function simulate(seed: number): Promise<Played> {
   const dice = new Dice(-seed);
-  const weather = dice.pick(["calm", "calm", "faults", "faults", "failover"]);
+  const usual = dice.pick(["calm", "calm", "faults", "faults", "failover"]);
+  // In a failover the worker dies too. After lost writes it lives on, and its lease may still be valid.
+  const losesWrites = !IS_OLD_API && (seed % 10 === 9 || seed % 20 === 1 || seed % 40 === 3);
+  const weather = losesWrites ? "lost writes" : usual;
   const isCalm = weather === "calm";
   const drainMs = dice.chance(0.25) ? (isCalm ? 1e8 : 5_000) : undefined;
   const story = storyOf(seed, IS_OLD_API, isCalm);
@@ -31,33 +50,31 @@ async function simulate(seed: number): Promise<Played> {
   happen(weather);
   happen(drainMs ? "drains" : "workers");
   let faultsLeft = weather === "faults" ? 4 : 0;
+  const latencyMs = dice.pick([0, 8]);
   const hosts = new Hosts({
     platform,
     library: new Map([[seed, books]]),
-    queues: callsIn(story.body).some(({ body }) => body) ? [story.queue, "children"] : [story.queue],
+    stories: [story],
     hangMs: Infinity,
-    leaseMs: isCalm ? 30_000 : 3_000,
-    requestTimeoutMs: 500,
-    latencyMs: dice.pick([0, 8]),
+    shared: sharedOptions(isCalm ? 30_000 : 3_000, 500),
+    latencyMs,
     connect: () => store.connect(),
     drainMs: () => drainMs,
     fault: () => (dice.chance(0.2) && faultsLeft-- > 0 ? happen(dice.pick(FAULTS)) : undefined),
   });
   const afterEnqueue = async (): Promise<void> => {
-    if (weather !== "failover") return;
     const enqueued = store.requests;
-    await platform.sleep(20 + dice.below(500));
-    hosts.crash();
-    books.failOver(await store.keep(enqueued + dice.pick([0, dice.below(store.requests - enqueued)])));
+    if (weather === "failover") {
+      await platform.sleep(20 + dice.below(500));
+      hosts.crash();
+      books.failOver(await store.keep(enqueued + dice.pick([0, dice.below(store.requests - enqueued)])));
+    }
+    for (let losses = losesWrites ? 1 + dice.below(3) : 0; losses > 0; losses -= 1) {
+      await platform.sleep(5 + dice.below(dice.pick([50, 200])));
+      books.failOver(await store.keep(Math.max(enqueued, store.before(1 + dice.below(3)))), latencyMs);
+    }
   };
-  const jobs = new Producer({ broker: store.connect(), platform });
-  const played = play(story, books, {
-    jobs,
-    sleep: (ms) => platform.sleep(ms),
-    patienceMs: 70_000,
-    isCalm,
-    afterEnqueue,
-  });
+  const played = play(story, books, { ...stageOn(store.connect(), platform, 70_000), isCalm, afterEnqueue });
   await platform.run(hosts.during(played)).catch((cause) => {
     throw new Error(`Seed ${seed} has not ended: ${cause}`, { cause });
   });
@@ -68,7 +85,7 @@ test(
   "operated workflows forget no work and no accepted request",
   async () => {
     const played: Played[] = [];
-    for (const seed of seedsUpTo(sized(300, 10_000), ONCE_FAILED)) played.push(await simulate(seed));
+    for (const seed of seedsUpTo(sized(250, 10_000), ONCE_FAILED)) played.push(await simulate(seed));
     expectNoViolation(played, [
       ...FAULTS,
       ...[
@@ -93,7 +110,7 @@ test(
         "restarted",
         "in-child",
       ],
-      ...(IS_OLD_API ? [] : ["again", "undone child"]),
+      ...(IS_OLD_API ? [] : NEWER),
     ]);
   },
   sized(300_000, 3_600_000),

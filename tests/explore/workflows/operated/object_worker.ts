@@ -5,12 +5,12 @@ import {
   queueObject,
   workersPlatform,
 } from "../../../../runtimes/workers/mod.ts";
-import { Producer } from "../../../../src/mod.ts";
 import { workerOf } from "./app.ts";
 import { Crowd } from "./crowd.ts";
-import type { Story } from "./story.ts";
+import { type Story, storyOf } from "./story.ts";
 
-const crowd = new Crowd();
+// The objects are defined before the stories arrive. These need every queue.
+const crowd = new Crowd(Array.from({ length: 1_000 }, (_, seed) => storyOf(seed, false, true)));
 const io = (ms: number, signal?: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     setTimeout(resolve, ms);
@@ -22,7 +22,7 @@ export class Queues extends queueObject({ definition: workerOf({ isDead: false, 
 export default {
   async fetch(request: Request, env: { QUEUES: ObjectNamespace }, ctx: never): Promise<Response> {
     const broker = new DurableObjectBroker({ namespace: env.QUEUES });
-    const jobs = new Producer({ broker, platform: workersPlatform({ ctx, plan: "paid" }) });
-    return Response.json(await crowd.play((await request.json()) as Story[], jobs));
+    const platform = workersPlatform({ ctx, plan: "paid" });
+    return Response.json(await crowd.play((await request.json()) as Story[], broker, platform));
   },
 };

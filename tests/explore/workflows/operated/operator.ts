@@ -3,31 +3,29 @@
  *
  * @module
  */
-import { type Producer, queue } from "../../../../src/mod.ts";
+import { queue } from "../../../../src/mod.ts";
 import type { Body } from "./app.ts";
 import type { Books } from "./books.ts";
+import { playChain } from "./chains.ts";
 import { type Family, hasFailedUndo, judgeRepeated, judgeUndos, membersOf, type Shown } from "./judge.ts";
 import type { Played } from "./report.ts";
+import { playRetention } from "./retention.ts";
+import type { Stage } from "./stage.ts";
 import { type Action, callsIn, DEADLINE_MS, type Part, type Story, withDescendants } from "./story.ts";
-
-export interface Stage {
-  readonly jobs: Producer;
-  sleep(ms: number): Promise<void>;
-  /** A run counts as stranded if nothing happens in its story for this long. */
-  readonly patienceMs: number;
-  /** True if the clock is simulated and no worker is disturbed. */
-  readonly isCalm?: boolean;
-  afterEnqueue?(): Promise<void>;
-}
 
 const hasEnded = ({ status }: Shown): boolean => ["done", "failed", "cancelled"].includes(status);
 const workflow = (name: string) => queue<Body>(name).workflow(() => {});
 const children = workflow("children");
 
 export async function play(story: Story, books: Books, stage: Stage): Promise<Played> {
-  await new Operator(story, books, stage)
-    .play()
-    .catch((error) => books.violate("ends", `the operator got ${error}`));
+  const { seed, chain, retention } = story;
+  const playing = chain
+    ? playChain(seed, chain, books, stage)
+    : retention
+      ? playRetention(seed, retention, books, stage)
+      : new Operator(story, books, stage).play();
+  await playing.catch((error) => books.violate("ends", `the operator got ${error}`));
+  books.isOver = true;
   return { story, diary: books.diary, violations: [...books.violations], covered: [...books.covered] };
 }
 
@@ -39,7 +37,8 @@ class Operator {
   readonly #id: string;
   #sent = 0;
   #messages: { value: string; again: boolean }[] = [];
-  #cancel: { unbegun: string[] } | undefined;
+  /** The steps of the run, and those of its descendants, that must not begin any more. */
+  #cancel: { unbegun: string[]; below: string[] } | undefined;
 
   constructor(story: Story, books: Books, stage: Stage) {
     this.#story = story;
@@ -63,9 +62,10 @@ class Operator {
   }
 
   #enqueue(parts: readonly Part[]): Promise<unknown> {
-    const { seed, queue: name } = this.#story;
-    const key = /keyed|starved/.test(name) ? { key: this.#id } : {};
-    return this.#stage.jobs.enqueue(this.#queue, { seed, parts }, { id: this.#id, ...key });
+    const { seed, queue: name, cancelsBy } = this.#story;
+    const key = /keyed|starved/.test(name) || cancelsBy === "key" ? { key: this.#id } : {};
+    const tags = cancelsBy === "tag" ? { tags: [this.#id] } : {};
+    return this.#stage.jobs.enqueue(this.#queue, { seed, parts }, { id: this.#id, ...key, ...tags });
   }
 
   async #find(id = this.#id): Promise<Shown | undefined> {
@@ -85,8 +85,8 @@ class Operator {
   }
 
   /** Returns the steps that have not begun, and whose start is not in this record. */
-  #unbegun(run: Shown | undefined): string[] {
-    return callsIn(this.#story.body)
+  #unbegun(run: Shown | undefined, parts = this.#story.body): string[] {
+    return callsIn(parts)
       .filter(({ kind, name }) => kind === "step" && !this.#books.accounts.has(name))
       .map(({ name }) => name)
       .filter((name) => !run?.calls?.find((call) => call.name === name)?.history?.length);
@@ -96,8 +96,41 @@ class Operator {
     return names.filter((name) => this.#books.accounts.has(name));
   }
 
-  #judgeHalt(verb: string, unbegun: readonly string[]): void {
-    for (const name of this.#begun(unbegun)) this.#books.violate("begins", `${name} began after a ${verb}`);
+  #judgeHalt(verb: string, unbegun: readonly string[], sentence: "begins" | "descendant" = "begins"): void {
+    for (const name of this.#begun(unbegun)) this.#books.violate(sentence, `${name} began after a ${verb}`);
+  }
+
+  /** Returns the descendants that the run and its children wait for. */
+  async #awaitedChildren(
+    id = this.#id,
+    parts = this.#story.body,
+  ): Promise<{ id: string; parts: readonly Part[] }[]> {
+    const found = [];
+    const calls = callsIn(parts).filter(({ body }) => body);
+    for (const { name, state, child } of calls.length > 0 ? ((await this.#find(id))?.calls ?? []) : []) {
+      const body = calls.find((call) => call.name === name)?.body;
+      if (body && child && state === "open")
+        found.push({ id: child.id, parts: body }, ...(await this.#awaitedChildren(child.id, body)));
+    }
+    return found;
+  }
+
+  /** Returns true if the run has accepted the cancel. */
+  async #sendCancel(): Promise<boolean> {
+    const { jobs, distantJobs } = this.#stage;
+    const { cancelsBy } = this.#story;
+    if (cancelsBy === undefined) {
+      const was = await this.#ask("cancel", jobs.cancel(this.#queue, this.#id));
+      return was === "ready" || was === "delayed" || was === "held";
+    }
+    const result = await distantJobs.bulk("cancel", { queue: this.#queue, [cancelsBy]: this.#id });
+    this.#books.note(`OPERATOR cancel by ${cancelsBy}: ${JSON.stringify(result)}`);
+    if (result.changed > 0) this.#books.covered.add(`cancel by ${cancelsBy}`);
+    const run = await this.#find();
+    const isCancelled = run?.pending === "cancel" || run?.events?.some(({ type }) => type === "cancelled");
+    if (run && !hasEnded(run) && !isCancelled && !result.isIncomplete)
+      this.#books.violate("stops", `the run is still ${run.status}`);
+    return result.changed > 0;
   }
 
   async #accepted(verb: string, event: string): Promise<string[]> {
@@ -124,10 +157,14 @@ class Operator {
       return this.#act("resume");
     }
     if (verb === "cancel") {
-      const was = await this.#ask(verb, jobs.cancel(...to));
-      if (was === "ready" || was === "delayed" || was === "held")
-        this.#cancel ??= { unbegun: await this.#accepted(verb, "cancelled") };
-      return was;
+      // A child that is enqueued during the cancel was about to begin.
+      const descendants = await this.#awaitedChildren();
+      if (!(await this.#sendCancel()) || this.#cancel) return;
+      const [unbegun, below] = [await this.#accepted(verb, "cancelled"), [] as string[]];
+      for (const { id, parts } of descendants) below.push(...this.#unbegun(await this.#find(id), parts));
+      if (below.length > 0) this.#books.covered.add("unbegun descendant");
+      this.#cancel = { unbegun, below };
+      return;
     }
     const value = `mail ${this.#sent++}`;
     const again = verb === "again";
@@ -231,6 +268,7 @@ class Operator {
       if (member.run.status !== "replaced") judgeUndos(member, books, isCalm);
     if (this.#cancel) {
       this.#judgeHalt("cancel", this.#cancel.unbegun);
+      this.#judgeHalt("cancel", this.#cancel.below, "descendant");
       const isRight = run.status === "cancelled" || (run.status === "failed" && hasFailedUndo(family));
       if (!isRight && !books.hasNextRun) books.violate("cancel", `it is ${run.status}`);
     }

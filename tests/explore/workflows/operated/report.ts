@@ -1,6 +1,7 @@
 /**
  * Chooses the seeds, and sums up their books. `STORY=17` plays only that seed, and prints all that happened.
- * `STORIES=100` plays that many. `STORY_API=old` plays only what 0.4.0 accepts.
+ * `STORIES=100` plays that many, and `STORIES=101-200` the next ones. `STORY_API=old` plays only what 0.4.0
+ * accepts.
  *
  * @module
  */
@@ -19,10 +20,9 @@ const { STORY, STORIES, STORY_API } = process.env;
 export const IS_OLD_API: boolean = STORY_API === "old";
 
 export function seedsUpTo(usual: number, more: readonly number[] = []): number[] {
-  const length = Number(STORIES ?? usual);
-  return STORY
-    ? [Number(STORY)]
-    : [...new Set([...Array.from({ length }, (_, index) => index + 1), ...more])];
+  if (STORY) return [Number(STORY)];
+  const [last = usual, first = 1] = STORIES?.split("-").map(Number).reverse() ?? [];
+  return [...new Set([...Array.from({ length: last - first + 1 }, (_, index) => first + index), ...more])];
 }
 
 export function print({ story: { body, ...rest }, diary, violations }: Played): void {
@@ -35,10 +35,12 @@ export function expectNoViolation(played: readonly Played[], covered: readonly s
   for (const one of played) tally.count(...one.covered);
   console.log(`${played.length} stories: ${JSON.stringify(tally.counts)}`);
   const kinds = new Map<string, string[]>();
-  for (const violation of played.flatMap(({ violations }) => violations)) {
-    const [sentence = "", detail = ""] = violation.split(" | ");
-    kinds.set(sentence, [...(kinds.get(sentence) ?? []), detail]);
-  }
+  // A story counts once for each sentence that it breaks.
+  for (const { violations } of played)
+    for (const [sentence = "", detail = ""] of new Map(
+      violations.map((one) => one.split(" | ") as [string, string]),
+    ))
+      kinds.set(sentence, [...(kinds.get(sentence) ?? []), detail]);
   expect(
     [...kinds].map(([sentence, all]) => `${sentence} (${all.length}): ${all.slice(0, 4).join("; ")}`).sort(),
   ).toEqual([]);

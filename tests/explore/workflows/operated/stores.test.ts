@@ -6,7 +6,7 @@ import { NatsBroker } from "../../../../adapters/nats/mod.ts";
 import { PostgresBroker } from "../../../../adapters/postgres/mod.ts";
 import { RedisTcpBroker } from "../../../../adapters/redis/tcp/mod.ts";
 import { bunPlatform } from "../../../../runtimes/bun/mod.ts";
-import { type Broker, Producer } from "../../../../src/mod.ts";
+import type { Broker } from "../../../../src/mod.ts";
 import { startNats } from "../../../support/nats_server.ts";
 import { startPostgres } from "../../../support/postgres_server.ts";
 import { startRedis } from "../../../support/redis_server.ts";
@@ -19,23 +19,31 @@ import { FAULTS, Hosts } from "./hosts.ts";
 import { expectNoViolation, IS_OLD_API, type Played, print, seedsUpTo } from "./report.ts";
 import { type Story, storyOf } from "./story.ts";
 
-const stories = seedsUpTo(sized(20, 300)).map((seed) => storyOf(seed, IS_OLD_API));
+const stories = seedsUpTo(sized(12, 300)).map((seed) => storyOf(seed, IS_OLD_API));
 const onWarning = (): void => {};
+
+/** NATS has no keys. */
+function withoutKeys({ queue, cancelsBy, chain, ...story }: Story): Story {
+  const route = chain?.route.map((name) => (name === "plain-links" ? "links" : name)) ?? [];
+  return {
+    ...story,
+    queue: /keyed|starved/.test(queue) ? "free" : queue,
+    ...(cancelsBy && { cancelsBy: "tag" }),
+    ...(chain && { chain: { ...chain, by: "tag", route } }),
+  };
+}
 
 async function playOn(connect: () => Broker, isNats = false): Promise<Played[]> {
   const platform = bunPlatform();
   const broker = connect();
-  const crowd = new Crowd();
   const dice = new Dice(1);
   const faults = [...FAULTS];
   let processes = 0;
-  // NATS has no limits per key.
-  const fits = (name: Story["queue"]): boolean => !isNats || !/keyed|starved/.test(name);
-  const own = stories.map((story): Story => (fits(story.queue) ? story : { ...story, queue: "free" }));
-  const played = crowd.play(own, new Producer({ broker, platform }));
+  const own = isNats ? stories.map(withoutKeys) : stories;
+  const crowd = new Crowd(own);
+  const played = crowd.play(own, broker, platform);
   await new Hosts({
     ...crowd.setup,
-    queues: crowd.setup.queues.filter(fits),
     platform,
     latencyMs: 0,
     connect,

@@ -43,6 +43,32 @@ export const QUEUES = {
   children: {},
 } as const;
 
+export interface Chain {
+  readonly by: "key" | "tag";
+  /** The links take turns in these queues. */
+  readonly route: readonly ("links" | "other-links" | "plain-links")[];
+  /** A run may also sleep after its enqueue, leave its work to a child, or call `run.continue`. */
+  readonly style: "enqueue" | "linger" | "child" | "continue";
+  /** How long the work of one link takes. */
+  readonly ms: number;
+  readonly lanes: number;
+  /** When the operator cancels. */
+  readonly afterMs: number;
+}
+
+export interface Retention {
+  /** The other work that depends on the run that fails. */
+  readonly dependent: "none" | "group" | "parent";
+  /** True if that work can do without the run. */
+  readonly isSpared: boolean;
+  /** True if the run receives one message. */
+  readonly reads: boolean;
+  /** With an undo, the run cannot be resumed. */
+  readonly hasUndo: boolean;
+  /** A late request is sent after the run has failed. */
+  readonly requests: readonly { readonly verb: "signal" | "send" | "again"; readonly isLate: boolean }[];
+}
+
 export interface Story {
   readonly seed: number;
   readonly queue: keyof typeof QUEUES;
@@ -51,10 +77,56 @@ export interface Story {
   readonly actions: readonly Action[];
   /** What the operator does after the run's end. */
   readonly sequel: "none" | "resume" | "restart" | "restartFrom" | "again";
+  /** Default: the operator cancels the run by its id. */
+  readonly cancelsBy?: "key" | "tag";
+  /** These two take the place of the fields above. */
+  readonly chain?: Chain;
+  readonly retention?: Retention;
 }
 
-/** @param isOldApi leaves out `again` and the undos of children, which 0.4.0 refuses. */
+/**
+ * The seed's last digit chooses the kind of story: 3 is a chain, 7 is about retention, and 1 and 6 cancel by
+ * key or tag.
+ *
+ * @param isOldApi leaves out those, `again` and the undos of children, which 0.4.0 refuses.
+ */
 export function storyOf(seed: number, isOldApi: boolean, isCalm = false): Story {
+  const story = runStoryOf(seed, isOldApi, isCalm);
+  if (isOldApi) return story;
+  const dice = new Dice(seed + 2 ** 24);
+  const empty = { seed, queue: "free", body: [], signals: [], actions: [], sequel: "none" } as const;
+  if (seed % 10 === 3) return { ...empty, chain: chainOf(dice) };
+  if (seed % 10 === 7) return { ...empty, retention: retentionOf(dice) };
+  if (seed % 5 !== 1) return story;
+  const actions: Action[] = [{ verb: "cancel", afterMs: dice.below(150) }, ...story.actions];
+  return { ...story, actions, cancelsBy: dice.pick(["key", "tag"]) };
+}
+
+function chainOf(dice: Dice): Chain {
+  const by = dice.pick(["key", "tag"]);
+  const style = dice.pick(["enqueue", "enqueue", "linger", "child", "continue"]);
+  const hasPlain = by === "key" && style !== "continue";
+  const queue = () => (hasPlain && dice.chance(0.5) ? "plain-links" : dice.pick(["links", "other-links"]));
+  const route = Array.from({ length: style === "continue" ? 1 : 1 + dice.below(3) }, queue);
+  return { by, route, style, ms: dice.pick([5, 20, 60]), lanes: 1 + dice.below(2), afterMs: dice.below(100) };
+}
+
+function retentionOf(dice: Dice): Retention {
+  const dependent = dice.pick(["none", "none", "group", "parent"]);
+  // Only a run by itself has a next one.
+  const verb = () => dice.pick(dependent === "none" ? ["signal", "send", "again"] : ["signal", "send"]);
+  const [count, early] = [dice.below(4), dice.below(3)];
+  const requests = Array.from({ length: count }, (_, index) => ({ verb: verb(), isLate: index >= early }));
+  return {
+    dependent,
+    isSpared: dice.chance(0.3),
+    reads: dice.chance(0.5),
+    hasUndo: dice.chance(0.3),
+    requests,
+  };
+}
+
+function runStoryOf(seed: number, isOldApi: boolean, isCalm: boolean): Story {
   const dice = new Dice(seed);
   const signals: string[] = [];
   let count = 0;
