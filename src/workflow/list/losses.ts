@@ -5,7 +5,8 @@
  */
 import type { BrokerQueue, GroupRef, JobRef, PeekedJob, RecordPage } from "../../broker.ts";
 import { tiesOf } from "../../job/groups/headers.ts";
-import { JournalLostError, readJournal } from "../../job/pages.ts";
+import { UnreadableJournalError } from "../../job/journal_faults.ts";
+import { readJournal } from "../../job/pages.ts";
 import { readSaved, type Saved } from "../../job/saved.ts";
 import { parentOf } from "../../job/waits/answers.ts";
 import { waitingFor } from "../../job/waits/details.ts";
@@ -93,7 +94,7 @@ export class Losses {
       send("readRecords", () => queue.readRecords?.(query) as Promise<RecordPage>),
     ).then(
       ({ entries }) => new Journal(entries),
-      (error) => (error instanceof JournalLostError ? new Journal([]) : Promise.reject(error)),
+      (error) => (error instanceof UnreadableJournalError ? new Journal([]) : Promise.reject(error)),
     );
     const unread = [
       ...newControls(journal, signals).map(({ action }) => `a request to ${action}`),
